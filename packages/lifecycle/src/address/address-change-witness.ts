@@ -1,6 +1,6 @@
 /**
- * A peer's role in another member's address change (address-change.ts): it probes that member's old URLs and records
- * its new incarnation.
+ * A peer's role as a witness of another member's address change (address-change.ts). The witness probes the moving
+ * member's old URLs, and records the member's new incarnation (its new URL, with a counter that grows at each move).
  */
 import type { Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
@@ -13,18 +13,18 @@ interface WitnessOptions {
   readonly identity: MemberIdentity;
   readonly member: () => Member;
   readonly gate: Pick<PeerGate, "recordMove" | "urlsOf">;
-  /** As IdentityMonitor.processAt. */
+  /** Resolves with the ID of the process that responds as `memberId` at `url`; see IdentityMonitor.processAt. */
   readonly processAt: (url: string, memberId: string) => Promise<string | null>;
 }
 
-/** The limit on remembered new URLs. Far more than a cluster has members. */
+/** The maximum number of other members' new peer URLs to remember. This is far more than a cluster has members. */
 const CLAIMED_URLS_MAX = 24;
 
 export class MoveWitness {
   readonly #options: WitnessOptions;
   /**
-   * The new URLs of the members that have sent a request, by member ID. Members that move at the same time find each
-   * other through these URLs.
+   * The new peer URLs of the members that have sent an address change request, by member ID. Members that move at the
+   * same time find each other through these URLs.
    */
   readonly #claimedUrls = new Map<string, string>();
 
@@ -32,7 +32,7 @@ export class MoveWitness {
     this.#options = options;
   }
 
-  /** The new peer URLs that other members have claimed. */
+  /** The new peer URLs that other members have announced in their address change requests. */
   get newUrls(): string[] {
     const recorded = Object.values(this.#options.identity.record.others).map(({ peerUrl }) => peerUrl);
     return [...new Set([...this.#claimedUrls.values(), ...recorded.slice(-CLAIMED_URLS_MAX)])];
@@ -60,11 +60,11 @@ export class MoveWitness {
       if (isOutdated(claim, known)) return { kind: "elsewhere", peerUrl: known!.peerUrl };
       return { kind: gate.recordMove(id, claim) ? "recorded" : "notRecorded" };
     }
-    // A data directory that has lost its identity file claims too low an incarnation number, but is still the member
-    // that has moved.
+    // Accept an outdated incarnation number (address change counter) if the sender is leaving the URL recorded for it.
+    // A data directory that has lost its identity file reports too low a number, but is still the same member.
     if (isOutdated(claim, known) && !request.oldUrls.includes(known!.peerUrl))
       return { kind: "elsewhere", peerUrl: known!.peerUrl };
-    // The witness dials only URLs that it already knows, not URLs from the request.
+    // Probe only URLs that this member already knows for the moving member, never URLs taken from the request.
     const urls = gate.urlsOf(id, membership.member(id)?.peerUrls ?? []).filter((url) => url !== claim.peerUrl);
     const processes = await Promise.all(urls.map((url) => processAt(url, memberId)));
     const at = processes.findIndex((process) => process !== null && process !== claim.process);

@@ -1,16 +1,18 @@
 /**
- * Takes a member to a new address. Its data directory may have moved, or may be a copy whose original still runs or will start again, and
- * nothing on this machine tells which. So the member takes no part in Raft until the other voters have fenced off the old address.
+ * Moves a member to a new address. The member's data directory may have moved, or may be a copy whose original still
+ * runs or will start again, and this machine cannot tell which. So the member takes no part in Raft until the other
+ * voters (the witnesses) have fenced off the old address. Each move gives the member a new incarnation number.
  *
- *   look: this member and the voters ask at the old URL ── the member runs there ─▶ rejected as a duplicate; nothing has changed
- *     └─▶ "claimed": the next incarnation is durable here
- *           └─▶ "recorded": enough voters have it durably (address-change-witness.ts), and reject the old one ─▶ Raft starts
+ *   "look": this member and the voters probe the old URL ── the member runs there ─▶ rejected as a duplicate; nothing has changed
+ *     └─▶ "claimed": the next incarnation is durable on this member
+ *           └─▶ "recorded": it is durable on enough voters (address-change-witness.ts), which reject the old one ─▶ Raft starts
  *                 └─▶ "listed": the member list has the new URL
  *
- * Each step may be repeated after a crash. Members that move at the same time testify for each other while they wait.
+ * Each stage may be repeated after a crash. Members that move at the same time act as witnesses for each other while
+ * they wait.
  *
- * Invariant: a copy at the old address has no quorum with the voters that have not recorded the move. Only an operator's confirmation
- * lowers that to a quorum that includes the moving member.
+ * Invariant: a copy at the old address cannot form a quorum with the voters that have not recorded the move. Only an
+ * operator's confirmation relaxes this requirement, to a quorum of witnesses that counts the moving member.
  */
 import { type Member, Reconfiguration } from "@quorate/member";
 import { idText, type Member as ListedMember } from "@quorate/membership";
@@ -28,8 +30,8 @@ export interface MoveOptions {
   /** The member list after the whole Raft log has been applied. */
   readonly members: readonly ListedMember[];
   /**
-   * The URLs of --new-addresses. By including this member's own URL, the operator confirms that it no longer runs at
-   * its old address.
+   * The URLs of --new-addresses. By including this member's new URL, the operator confirms that the member no longer
+   * runs at its old address.
    */
   readonly newUrls: readonly string[];
   /** Additional peer URLs at which other members may be listening. */
@@ -43,31 +45,36 @@ export interface MoveOptions {
    * requests.
    */
   readonly begins: () => void;
-  /** Called in each round of waiting, with a human-readable reason. */
+  /** Called each time the address change has to wait and retry, with a human-readable reason. */
   readonly waiting: (text: string) => void;
   /** Returns true once the member has been interrupted or asked to stop. */
   readonly isEnding: () => boolean;
 }
 
-/** The witnesses' responses in one round of requests. */
+/** The responses of the witnesses (the other voters) to one round of address change requests. */
 interface WitnessResults {
-  /** Each witness's result, by the witness's member ID. */
+  /** What each witness (another voter) has reported about the address change, by the witness's member ID. */
   readonly findings: ReadonlyMap<string, MoveFinding>;
-  /** The highest incarnation number that any witness has recorded for this member. */
+  /** The highest incarnation number (address change counter) that any responding voter has recorded for this member. */
   readonly number: number;
 }
 
-/** Before it responds, a witness connects to the old URL, completes a handshake and sends a request there. */
+/**
+ * The round trips to allow for a voter's response to an address change request. Before responding, the voter connects
+ * to the old URL, completes a handshake and sends a request there.
+ */
 const WITNESS_ROUND_TRIPS = 5;
 const QUERY_BACKOFF = new Backoff({ minMs: 100, maxMs: 1000 });
-/** The limit on peer URLs learned from witnesses. Far more than a cluster has members. */
+/**
+ * The maximum number of peer URLs to learn from other voters' responses. This is far more than a cluster has members.
+ */
 const LEARNED_URLS_MAX = 64;
 /** An unused port. A member is briefly listed with this port while it swaps addresses with another member. */
 const PARKING_PORT = 1;
 
 /**
- * Returns the peer URLs that a member is leaving; empty if its address is unchanged. `members` is as in
- * {@link MoveOptions}.
+ * Returns the old peer URLs that a member is moving away from; empty if its address is unchanged. `members` is the
+ * member list after the whole Raft log has been applied.
  */
 export function oldUrlsOf({ record, peerUrl }: MemberIdentity, members: readonly ListedMember[]): readonly string[] {
   const { incarnation, memberId } = record;
@@ -75,7 +82,8 @@ export function oldUrlsOf({ record, peerUrl }: MemberIdentity, members: readonly
   if (incarnation === null) return listed.includes(peerUrl) ? [] : listed;
   if (incarnation.peerUrl === peerUrl && incarnation.stage !== "claimed") return [];
   const old = [...new Set([incarnation.peerUrl, ...listed])].filter((url) => url !== peerUrl);
-  // A member that returns to its listed URL in the middle of an address change must have that URL recorded too.
+  // If a member returns to the URL in the member list in the middle of an address change, the voters must record that
+  // return as a move too. So never return an empty list here.
   return old.length > 0 ? old : [peerUrl];
 }
 
@@ -103,8 +111,8 @@ export class Move {
   }
 
   /**
-   * Has the voters fence off the old address. Call before the member starts. Resolves with the reason why the member
-   * must not start, or with null if it may start or is stopping.
+   * Asks the other voters to reject any copy of this member at its old address. Call before the member starts. Resolves
+   * with the reason why the member must not start, or with null if the member may start or is stopping.
    */
   async fenceOldAddress(): Promise<Interruption | null> {
     const { member, identity, members, isEnding, waiting } = this.#options;
@@ -170,8 +178,8 @@ export class Move {
   }
 
   /**
-   * Persists the incarnation. Otherwise a crash would lose the address change while the other members reject the old
-   * incarnation.
+   * Persists the member's new incarnation (move counter and URL). Otherwise a crash would lose the address change,
+   * while the other members already reject the old incarnation.
    */
   #store(number: number, stage: MoveStage): void {
     const { identity } = this.#options;
@@ -203,7 +211,8 @@ export class Move {
     const findings = new Map<string, MoveFinding>();
     let number = 0;
     for (const outcome of outcomes) {
-      // A member of an earlier release accepts any copy of a member, so waiting for it gains nothing.
+      // Count a member of an earlier release as having agreed. Such a member cannot fence an old address, so waiting
+      // for it gains nothing.
       if (outcome.kind === "earlierRelease" && outcome.memberId !== null)
         findings.set(outcome.memberId, { kind: request.step === "look" ? "absent" : "recorded" });
       if (outcome.kind !== "answered" || outcome.answer.testimony === undefined) continue;
@@ -268,7 +277,8 @@ export class Move {
       if (outcome === "lost") continue;
       const holder = member.state.membership.members().find(({ peerUrls }) => peerUrls.includes(peerUrl));
       if (holder !== undefined && member.network.activeSinceMs(holder.id) !== null) {
-        // The member listed at this URL has moved too, and may be waiting for this member's old URL.
+        // The member that is listed at the wanted URL has moved too, and may be waiting for this member's old URL. Free
+        // the old URL by temporarily listing this member at an unused port.
         if (!isParked)
           isParked =
             (await this.#propose(peerUrl.replace(/\d+$/, `${PARKING_PORT}`), backoff.delayMs(1))) === "applied";
@@ -283,8 +293,8 @@ export class Move {
   }
 
   /**
-   * Proposes `peerUrl` for this member. "lost" means no outcome within `limitMs`: Raft drops a membership change while
-   * another is in progress.
+   * Proposes `peerUrl` as this member's peer URL. Resolves with "lost" if there is no outcome within `limitMs`, as when
+   * Raft drops the proposal because another membership change is in progress.
    */
   #propose(peerUrl: string, limitMs: number): Promise<"applied" | "rejected" | "lost"> {
     const { member } = this.#options;

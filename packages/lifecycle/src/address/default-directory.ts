@@ -1,10 +1,11 @@
 /**
- * Chooses the data directory of a member that has neither --data-dir nor --name. The default is named after the member's address, so
- * after a change of address it is empty, and the data is in a sibling directory. Whether that is a clone's is decided later (address-change.ts).
+ * Chooses the data directory of a member that has neither --data-dir nor --name. The default directory is named after
+ * the member's address. So after an address change the default directory is empty, and the data is in a sibling
+ * directory. address-change.ts decides later whether that data belongs to a clone.
  *
  * Invariants:
- *  - the directory of a running member is never chosen;
- *  - no cluster is founded beside a stopped member that was started with --address or --join.
+ * - the directory of a running member is never chosen;
+ * - no new cluster is bootstrapped next to the directory of a stopped member that was started with --address or --join.
  */
 import { assert } from "@quorate/platform";
 import type { Admission } from "../supervisor/state-machine.ts";
@@ -16,8 +17,9 @@ export interface Sibling {
   readonly memberId: bigint | null;
   readonly isRunning: boolean;
   /**
-   * The address in its member list. "same": the one of this start. "gone": an IP address that this machine does not have. "other": any
-   * other, or unknown. "none": the member was started with etcd's flags.
+   * How the address stored in that directory's member list relates to this start. "same": the address of this start.
+   * "gone": an IP address that this machine does not have. "other": any other address, or unknown. "none": the member
+   * was started with etcd's flags.
    */
   readonly address: "same" | "gone" | "other" | "none";
 }
@@ -55,14 +57,16 @@ function choose(siblings: readonly Sibling[], admission: Admission, tokenMemberI
   if (same.length > 1) return { kind: "ambiguous", candidates: same };
   if (same.length === 1) return { kind: "sibling", sibling: same[0]! };
   if (admission === "token") {
-    // A join token never bootstraps a cluster. An unused token means that the operator wants a new member.
+    // A start with a join token never bootstraps a cluster, so the default directory is safe. Reuse a sibling directory
+    // only if its member joined with this token: an unused token means that the operator wants a new member.
     const own = stopped.find(
       ({ address, memberId }) => address === "gone" && memberId !== null && memberId === tokenMemberId,
     );
     return own === undefined ? { kind: "default", beside: siblings } : { kind: "sibling", sibling: own };
   }
   if (addressed.length === 1 && stopped[0]?.address === "gone") return { kind: "sibling", sibling: stopped[0] };
-  // A machine with a join secret joins the cluster of the running members.
+  // With a join secret, this machine joins the cluster of the members that run in sibling directories, so the default
+  // directory is safe.
   const joins = admission === "secret" && stopped.length < addressed.length;
   return stopped.length === 0 || joins
     ? { kind: "default", beside: siblings }

@@ -35,8 +35,9 @@ export function ownMember(config: Pick<ClusterConfig, "name">, cluster: readonly
 }
 
 /**
- * Throws {@link BootstrapError} if the cluster lists this member as already started. Its WAL is then lost or stale, and
- * so are its votes and entries. A member publishes its client URLs only once its Raft log has entries.
+ * Throws {@link BootstrapError} if the cluster lists this member as already started. In that case the member's WAL was
+ * lost or is stale, and the member has forgotten its votes and entries. A member publishes its client URLs, which mark
+ * it as started, only once its Raft log has entries.
  */
 export function rejectIfAlreadyStarted(
   members: readonly Member[],
@@ -108,7 +109,7 @@ export class UrlComparison {
   readonly #options: UrlComparisonOptions;
   readonly #endMs: number;
 
-  /** Starts the shared timeout. */
+  /** Starts the timeout that all DNS lookups of this instance share. */
   constructor(options: UrlComparisonOptions) {
     this.#options = options;
     this.#endMs = options.clock.monotonicMs() + LIMIT_MS;

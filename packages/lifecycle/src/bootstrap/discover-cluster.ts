@@ -1,21 +1,26 @@
 /**
- * Finds out at a member's first start who the members are and which ids they have, before there is a log. If it refuses the start,
+ * Determines the members and their IDs at a member's first start, before there is a Raft log. If the start is rejected,
  * nothing has been written.
  *
  *   --initial-cluster ───────┐
- *   --discovery-srv (DNS) ───┼─▶ names and URLs ─┬─ new ──────▶ ids from URLs and token          (beginCluster)
- *   --discovery-endpoints ───┘                   └─ existing ─▶ ids from the running cluster     (join-existing-cluster.ts)
+ *   --discovery-srv (DNS) ───┼─▶ names and URLs ─┬─ new ──────▶ IDs from URLs and token          (bootstrapNewCluster)
+ *   --discovery-endpoints ───┘                   └─ existing ─▶ IDs from the running cluster     (join-existing-cluster.ts)
  *
  * Invariants:
- *  - a new cluster's ids depend on the configuration alone, so that all its members come to the same ones;
- *  - a member that has been running is refused if its disk is empty, or a copy from before its first entry: it has forgotten its
- *    votes and entries, so with its old id it could elect a second leader or undo acknowledged writes;
- *  - a member joins a running cluster only if it supports the cluster's version, and takes ids from the cluster, not from its flags.
- * A joining member asserts its id. The rest depends on what other members compute and answer, so discover-cluster.test.ts checks it.
+ * - a new cluster's IDs depend only on the configuration, so that all its members compute the same IDs;
+ * - a member that has run before is rejected if its disk is empty, or is a copy from before its first entry. Such a
+ *   member has forgotten its votes and entries, so under its old ID it could elect a second leader or undo acknowledged
+ *   writes;
+ * - a member joins a running cluster only if it supports the cluster's version, and takes the IDs from the cluster, not
+ *   from its flags.
  *
- * A start may end before the log has any entry: by a crash, or while the leader is still sending a snapshot, which can take long.
- * The next start then has a log that says who the member is, with every vote that it has given, so nothing is forgotten, and it
- * goes on. It only asks again who the others are. Not before its log has entries does a member let the cluster know that it runs.
+ * A joining member checks its ID with an assertion. The other invariants depend on other members' responses, so
+ * discover-cluster.test.ts checks them.
+ *
+ * A start may end before the Raft log has any entry: in a crash, or while the leader is still sending a snapshot, which
+ * can take long. The next start then finds a WAL with the member's identity and all its votes, so the member continues,
+ * and only requests the member list again. A member announces to the cluster that it has started only once its Raft log
+ * has entries.
  */
 import { type Bootstrap, BootstrapError, type WalIdentity } from "@quorate/member";
 import { clusterIdOf, type Member, memberIdOf } from "@quorate/membership";
@@ -54,9 +59,9 @@ export async function discoverCluster(config: ClusterConfig, deps: DiscoveryDeps
 
 /**
  * Repeats discovery for a member whose WAL exists but has no entries. The WAL decides whether the member joins or
- * bootstraps a cluster, whatever the current flags are. A joining member needs no response, because the leader knows it
- * and will connect. But a single peer that lists it as already started rejects the start. Rejects as
- * {@link discoverCluster} does.
+ * bootstraps a cluster, whatever the current flags are. A joining member may start even if no peer responds, because
+ * the leader knows the member and will connect. But the start is rejected if any peer lists the member as already
+ * started. Rejects as {@link discoverCluster} does.
  */
 export async function discoverAgain(
   stored: WalIdentity,
@@ -158,7 +163,8 @@ async function bootstrapNewCluster(
   }
   checkDuplicates("discovery cluster", met);
   const found = withIds(met, token);
-  // Two members with the same name are parsed as one member with the URLs of both.
+  // If this member's ID is missing, another member has registered under the same name: the two are parsed as one member
+  // with the URLs of both.
   if (!found.members.some((each) => each.id === memberId)) {
     throw new BootstrapError(
       `discovery cluster ${formatClusterMap(met)} has another member of the name ${JSON.stringify(config.name)}`,

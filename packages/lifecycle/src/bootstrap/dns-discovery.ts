@@ -1,8 +1,10 @@
 /**
- * Finds a new cluster's members in the SRV records of a domain: `_etcd-server-ssl._tcp.DOMAIN` for members reached by TLS and
- * `_etcd-server._tcp.DOMAIN` for the others, both optional. The record that leads to our own advertised address gets our name. The
- * others are numbered, from 0 for each service, so that the first members of both services count as one member with two URLs. That
- * is how etcd does it, and member ids depend on it.
+ * Finds a new cluster's members in the SRV records of a domain: `_etcd-server-ssl._tcp.DOMAIN` for members that use
+ * TLS, and `_etcd-server._tcp.DOMAIN` for members that do not. Both services are optional.
+ *
+ * The record that resolves to this member's advertised address gets this member's name. The other records are named by
+ * number, starting from 0 for each service, so the first records of the two services count as one member with two URLs.
+ * etcd does the same, and member IDs depend on this naming.
  */
 
 import { parseUrl, type ServiceUrl } from "@quorate/membership";
@@ -84,7 +86,7 @@ async function nodesOf(
         continue;
       }
       const own = ours.get(address);
-      // A record that is skipped below uses up a number as well.
+      // Other members are named by a counter. An SRV record that is skipped below still increments the counter.
       const nodeName = own === undefined ? String(count++) : name;
       const url = `${scheme}://${addressOf(host, port)}`;
       if (own !== undefined && own.scheme !== scheme) {

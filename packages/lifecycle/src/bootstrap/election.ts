@@ -1,15 +1,21 @@
 /**
- * Decides, round after round, what a machine without data does about the others that it has found: join their cluster, wait, or bootstrap
- * a new one. When in doubt it waits, because a second cluster would be a split brain.
+ * The bootstrap election. After each round of discovery handshakes, decides what a machine without data does: join the
+ * cluster of the machines that it has found, wait, or bootstrap a new cluster. When in doubt the machine waits, because
+ * a second cluster would be a split brain.
  *
- * A machine that finds enough others, all of them answering and none with data, votes for the one with the lowest peer URL. That one first
- * announces a candidacy, and bootstraps the cluster when all machines that it finds vote for this candidacy.
+ * If a machine finds enough machines, and all of them respond and have no data, it votes for the machine with the
+ * lowest peer URL. That machine first announces a candidacy, and bootstraps the cluster when all machines that it finds
+ * vote for this candidacy.
  *
  * Invariants:
- *  - a machine votes for one candidacy, until the machine at the candidate's URL reports another or none;
- *  - a candidate never returns to a candidacy that it has withdrawn;
- *  - a machine that has once heard of a cluster neither votes nor bootstraps, and tells the others.
- * So two winners have no machine in common, however their views of DNS differ. No single machine can assert that; election.test.ts does.
+ * - a machine keeps voting for one candidacy until the machine at the candidate's URL reports a different candidacy or
+ *   none;
+ * - a candidate never returns to a candidacy that it has withdrawn;
+ * - a machine that has ever learned of a cluster neither votes nor bootstraps, and reports that cluster to the other
+ *   machines.
+ *
+ * So no machine votes for two winners, even if the machines see different DNS records. No single machine can check
+ * that, so election.test.ts does.
  */
 import { assert } from "@quorate/platform";
 import { decodeJoinToken, peerOf } from "../join/join-token.ts";
@@ -21,7 +27,9 @@ export interface Round {
   readonly statuses: readonly PeerStatus[];
   /** A human-readable message for each name that does not resolve and each address that does not respond. */
   readonly doubts: readonly string[];
-  /** A bootstrap requires `count` machines, which must include those in `names`. */
+  /**
+   * A new cluster is bootstrapped only when `count` machines have found each other, including all machines in `names`.
+   */
   readonly count: number;
   readonly names: readonly string[];
 }
@@ -61,7 +69,7 @@ export class BootstrapElection {
   decide(round: Round): Decision {
     this.#knowsCluster ||= round.statuses.some(({ kind }) => kind === "cluster");
     if (this.#knowsCluster) return joinOrWait(round);
-    // A machine may have several addresses.
+    // Deduplicate the statuses by process ID, because one machine may respond at several addresses.
     const machines = [...new Map((round.statuses as readonly EmptyStatus[]).map((each) => [each.run, each])).values()];
     const obstacle = this.#obstacle(machines, round);
     const [first] = machines.sort((a, b) => (a.peerUrl < b.peerUrl ? -1 : 1));
@@ -90,7 +98,7 @@ export class BootstrapElection {
     this.#vote = { peerUrl, candidacy };
   }
 
-  /** Withdraws the vote for a candidacy that is over. */
+  /** Withdraws this machine's vote in the bootstrap election if the candidacy that it voted for has ended. */
   #withdrawVote(machines: readonly EmptyStatus[], isFirst: boolean): void {
     if (this.#vote === null) return;
     const { peerUrl, candidacy } = this.#vote;

@@ -39,7 +39,8 @@ export async function joinCluster(
   }
   const { clusterId, members, matched } = await runningCluster(cluster, own, deps);
   const memberId = matched.get(own)!;
-  // etcd would continue here, and the member could vote twice in one term. It must be removed and added again instead.
+  // Reject a member that has started before and lost its data. etcd would continue here, and the member could vote
+  // twice in one term. The operator must remove the member and add it again instead.
   rejectIfAlreadyStarted(members, memberId, own);
   // The peer that responded may lag, and not yet have the entry that marks this member as started.
   await rejectIfKnownToPeers(memberId, own, otherUrls(cluster, own), deps);
@@ -62,9 +63,9 @@ function checkLearnerCount(members: readonly Member[], maxLearners: number): voi
 }
 
 /**
- * Returns the first peer's member list that matches the configured one. Earlier peers may lag, or be joining members
- * with an empty list, and cannot catch up while electing a leader needs this member's vote. Rejects with
- * {@link BootstrapError} if no list matches.
+ * Queries the peers in order, and returns the first member list that matches the configured members. A peer with a
+ * different list is skipped: it may lag, or be a joining member with an empty list, and it cannot catch up if electing
+ * a leader needs this member's vote. Rejects with {@link BootstrapError} if no list matches.
  */
 async function runningCluster(
   cluster: readonly ClusterMember[],
@@ -142,8 +143,8 @@ async function matchMembers(
  * that this server does not support.
  *
  * Only members with a quorum can report whether a downgrade is in progress; no response counts as no downgrade. If the
- * others have no quorum without this member, as when a single member has just added it, they are not queried: both
- * sides would wait for each other.
+ * other members have no quorum without this member, as when a single-member cluster has just added it, they are not
+ * asked about a downgrade, because both sides would wait for each other.
  */
 export async function checkVersions(
   config: Pick<ClusterConfig, "electionTicks" | "heartbeatMs">,

@@ -13,8 +13,8 @@ export const JOIN_TOKEN_ADVICE =
 const RESIZE = '"quorate cluster resize" with the addresses of all members';
 
 /**
- * Returns advice on replacing `own`, which has run as `memberId` and has lost its data, or everything except an empty
- * WAL.
+ * Returns advice for the operator on replacing the member `own`, which has run as `memberId` and has since lost all its
+ * data, or has only an empty WAL left.
  */
 export function replaceAdvice(
   own: ClusterMember,
@@ -43,8 +43,8 @@ export function replaceAdvice(
 }
 
 /**
- * Returns advice for `own`, whose --initial-cluster differs from the running cluster's `members`: how to add it, or the
- * correct list.
+ * Returns advice for the operator if the --initial-cluster of member `own` differs from the running cluster's
+ * `members`: either how to add the member, or the correct --initial-cluster value.
  */
 export function addAdvice(own: ClusterMember, members: readonly Member[]): string {
   const isOwn = ({ peerUrls }: Member): boolean => own.peerUrls.some((url) => peerUrls.includes(url));
@@ -61,9 +61,9 @@ export function addAdvice(own: ClusterMember, members: readonly Member[]): strin
 }
 
 /**
- * Returns advice on re-adding `own`, a removed member; `others` are the remaining members. Its data is obsolete if its
- * own Raft log has the removal, which a quorum has committed. But peers also report a removal after
- * --force-new-cluster, and then only this member may have the newest writes.
+ * Returns advice on re-adding `own`, a removed member; `others` are the remaining members. The removed member's data is
+ * obsolete if its Raft log has the removal, which a quorum has committed. But peers also report a removal after
+ * --force-new-cluster, and in that case the removed member may be the only one with the newest writes.
  */
 export function returnAdvice(
   own: ClusterMember & { readonly isInvited?: boolean },
@@ -86,8 +86,8 @@ export function returnAdvice(
 }
 
 /**
- * Returns advice for `own`, an observer that must join as a learner and is not permitted to add itself. `former` is its
- * learner entry from before it lost its data.
+ * Returns advice for `own`, an observer that must join as a learner and is not permitted to add itself. `former` is the
+ * observer's old learner entry in the member list, if the observer has lost its data.
  */
 export function learnerAdvice(own: ClusterMember, others: readonly Member[], former: Member | undefined): string {
   const removal = former === undefined ? "" : `${ctl(others)} member remove ${idText(former.id)} && `;
@@ -125,7 +125,7 @@ function word(text: string): string {
 }
 
 /**
- * The start of a member's response to a joining member that it cannot connect back to. The joining member adds advice
- * about its own flags.
+ * The beginning of the error message that a member sends to a joining machine if the member cannot connect back to that
+ * machine. The joining machine appends advice about its own flags.
  */
 export const UNREACHABLE_JOINER = "the cluster cannot reach this machine at";

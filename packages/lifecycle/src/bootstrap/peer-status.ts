@@ -23,9 +23,12 @@ export interface EmptyStatus {
   readonly peerUrl: string;
   /** Identifies the process: random, and different at each start. */
   readonly run: string;
-  /** This machine's own candidacy; null if it is no candidate. */
+  /** The ID of this machine's candidacy in the bootstrap election; null if this machine is not a candidate. */
   readonly candidacy: string | null;
-  /** The candidacy that this machine votes for, which may be its own; null if there is none. */
+  /**
+   * The ID of the candidacy that this machine votes for in the bootstrap election, possibly its own; null if it has not
+   * voted.
+   */
   readonly backs: string | null;
 }
 
@@ -35,7 +38,10 @@ export interface AnsweringMember {
   /** The cluster's CA. */
   readonly authority: {
     readonly hasKey: boolean;
-    /** Returns a new join token that names these members and expires at `untilMs` (Unix time). Called only with the CA key. */
+    /**
+     * Returns a new join token that lists these peer URLs and expires at `untilMs` (Unix time). Called only if this
+     * member has the CA's private key.
+     */
     invite(peerUrls: readonly string[], untilMs: number): string;
   };
   readonly clock: Clock;

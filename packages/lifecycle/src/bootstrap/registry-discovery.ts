@@ -1,13 +1,14 @@
 /**
- * v3 discovery: the members of a new cluster find each other through keys in another cluster, under a common token.
+ * v3 discovery: the members of a new cluster find each other through keys in another cluster (the discovery cluster),
+ * under a common token.
  *
- *   /_etcd/registry/<token>/_config/size            how many there will be; the operator has put it there
+ *   /_etcd/registry/<token>/_config/size             the expected number of members, written by the operator
  *   /_etcd/registry/<token>/members/<hex member id>  name=url[,name=url2], one per member
  *
- *   size ─▶ members ─▶ put ourselves ─▶ members again ─▶ watch for the rest ─▶ the first <size> by create revision
- *                └─full─▶ refused          └─full─▶ refused: others were faster
+ *   read size ─▶ read members ─▶ register ─▶ read members again ─▶ watch for the rest ─▶ the first <size> by create revision
+ *                     └─full─▶ rejected           └─full─▶ rejected: other members registered first
  *
- * Requests that the other cluster does not answer are repeated for ever, with growing pauses. The log says why.
+ * If the discovery cluster does not respond, requests are retried indefinitely with backoff, and the reason is logged.
  */
 
 import { DiscoveryError } from "@quorate/member";

@@ -1,11 +1,12 @@
 /**
- * Bootstrap by a shared secret: a machine with --join-secret and no usable data looks for the others, for as long as that takes.
+ * Bootstrap by a shared secret: a machine with --join-secret and no usable data searches for the other machines,
+ * without a time limit.
  *
  *   names of --join ─▶ addresses ─▶ handshakes ─┬─ a voter issues a join token ─▶ a certificate, as with any other join token
- *         ▲                                     ├─ all machines agree that this one bootstraps the cluster
+ *         ▲                                     ├─ all machines agree that this machine bootstraps the cluster
  *         └──────────── election.ts: wait ──────┘
  *
- * Invariant: a machine whose files show that a cluster exists bootstraps none.
+ * Invariant: a machine whose files show that a cluster exists never bootstraps a new cluster.
  */
 import { BootstrapError, fanOut, type Unreachable } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
@@ -60,8 +61,8 @@ export interface SecretDiscoveryOptions {
   /** True if this machine's files show that a cluster exists. */
   readonly knowsCluster: boolean;
   /**
-   * The join token of an unfinished join. Its peers are queried too, because after `cluster rejoin` --join may name
-   * none of them. Default: none.
+   * The stored join token of an unfinished join. Discovery also queries the peers listed in this token, because after
+   * `cluster rejoin` the --join flag may name none of those peers. Default: none.
    */
   readonly storedToken?: string | null;
   /**
@@ -84,15 +85,16 @@ export interface SecretDiscoveryDeps {
   readonly log: Log;
 }
 
-/** The pause between rounds grows while the reason to wait stays the same. */
+/** The delay between rounds of discovery handshakes, which grows while the reason to wait stays the same. */
 const BACKOFF = new Backoff({ minMs: 250, maxMs: 2000, factor: 1.1 });
 const LOG_EVERY_MS = 30_000;
 /** Members redial a peer that is down at intervals shorter than this. */
 const REDIAL_MS = 2000;
 
 /**
- * Resolves with the join token that `redeem` has accepted, or with null if this machine is to bootstrap the cluster. The listener is
- * closed by then. Rejects as the listener's `open` does, and as `redeem` does with anything but a BootstrapError.
+ * Resolves with the join token that `redeem` has accepted, or with null if this machine must bootstrap the cluster. The
+ * listener is closed by then. Rejects if the listener cannot be opened, or if `redeem` rejects with anything other than
+ * a BootstrapError.
  */
 export async function discoverBySecret(
   options: SecretDiscoveryOptions,
@@ -139,8 +141,8 @@ export async function discoverBySecret(
 
 /**
  * Resolves with true if a voter with a leader reports that member `id` was removed from the cluster whose CA has this
- * `fingerprint`. A member normally accepts its removal only from a majority of its peers, but after a scale-down most
- * peers that an old volume lists are gone.
+ * `fingerprint`. A member normally believes that it was removed only if a majority of its peers say so. But after a
+ * StatefulSet scale-down, most peers in an old volume's member list are gone.
  */
 export async function wasRemoved(
   id: bigint,
@@ -156,8 +158,8 @@ export async function wasRemoved(
 }
 
 /**
- * Runs one round of handshakes without the election, for an observer or a rejoining member. Resolves with a join token,
- * or with the reason to wait.
+ * Runs one round of discovery handshakes without the bootstrap election, for an observer or a rejoining member.
+ * Resolves with a join token, or with the reason to wait.
  */
 export async function askForJoinToken(
   endpoints: readonly Endpoint[],
@@ -170,8 +172,8 @@ export async function askForJoinToken(
 }
 
 /**
- * Returns the machines required for a bootstrap. A scaled-up StatefulSet may have enough new pods for a second cluster,
- * so the lowest ordinals, which hold the data, must be among them.
+ * Returns the machines that must be present before a new cluster is bootstrapped. A scaled-up StatefulSet may have
+ * enough new pods for a second cluster, so the pods with the lowest ordinals, which hold the data, are always required.
  */
 export function requiredMachines(
   { count, pod }: Pick<SecretDiscoveryOptions, "count" | "pod">,
@@ -181,7 +183,10 @@ export function requiredMachines(
   return { count, names: Array.from({ length }, (_, ordinal) => `${pod!.set}-${ordinal}`) };
 }
 
-/** The statuses are in the order of their arrival, so the member that answers first supplies the join token. */
+/**
+ * Performs a discovery handshake with every address. The returned statuses are in order of arrival, so the member that
+ * responds first supplies the join token.
+ */
 async function handshakeAll(
   endpoints: readonly Endpoint[],
   network: DiscoveryNetwork,
@@ -207,8 +212,8 @@ async function handshakeAll(
 }
 
 /**
- * Resolves with the rejection message, or null if the token was accepted. A rejection is not fatal: this start is
- * unattended, and the next token may come from another member.
+ * Resolves with the message with which the cluster has rejected a join token, or with null if the token was accepted. A
+ * rejection is not fatal: this start is unattended, and the next token may come from another member.
  */
 async function rejectionOf(redeemed: Promise<void>): Promise<string | null> {
   try {

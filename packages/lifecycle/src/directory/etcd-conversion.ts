@@ -1,25 +1,29 @@
 /**
- * The steps by which a data directory changes between etcd's format and ours in place, in either direction, on a real disk or a
- * simulated one. The server builds the new files; this file decides the order in which they replace the old ones.
+ * Converts a data directory in place between etcd's format and Quorate's, in either direction, on a real or simulated
+ * disk. The server builds the new files; this file decides the order in which they replace the old files.
  *
  *   <conversion>/built/             the new contents of member/ are built here, the WAL in wal/. A crash discards them
- *   <wal-dir>/<fence>               is made. From here on neither etcd nor a release of ours opens the WAL
+ *   <wal-dir>/<fence>               is created. From here on neither etcd nor any Quorate release opens the WAL
  *   <conversion>/outgoing.<name>/   renamed from built/: the commit point. The old files move to aside/<name>/member/
  *   <conversion>/incoming/          renamed again. The new files move into member/ and the WAL directory
  *                                   incoming/, the fence and <conversion> are removed, in this order
  *
- * <conversion> is the directory "conversion" in member/.
- * Files move one by one, and member/, member/snap/ and the WAL directory stay, because each may be a mount point or a link.
+ * <conversion> is the directory "conversion" in member/. The fence is a directory named like a WAL segment
+ * ({@link FENCE_NAME}). Files move one by one, and member/, member/snap/ and the WAL directory stay, because each may
+ * be a mount point or a symbolic link.
  *
- * in-place-swap.ts has a journal of its own, and file-operations.ts what the two share. etcd reads no journal, so a conversion needs the fence, may be undone
- * until the commit, and expects files that an etcd has made meanwhile. It builds in place, since a second copy would double the space.
+ * in-place-swap.ts uses a separate journal, and file-operations.ts has the shared code. etcd reads no journal, so a
+ * conversion needs the fence, can be rolled back until the commit, and tolerates files that an etcd process has created
+ * in the meantime. The new files are built in place, because a second copy would double the disk usage.
  *
  * Invariants:
- *  - without the fence, the directory holds all of the old files or all of the new ones;
- *  - the WAL directory always has a name that ends in ".wal". etcd bootstraps an empty member where it finds none;
- *  - new files that were not committed are never used, since the old program may have run after they were built;
- *  - no old file is deleted. The old files get a fence of their own, so that nothing starts on stale data.
- * They are about every state that a crash can leave, so etcd-conversion.test.ts checks them with a crash before each call to the disk.
+ * - without the fence, the directory holds all of the old files or all of the new files;
+ * - the WAL directory always has an entry whose name ends in ".wal", because etcd bootstraps an empty member if it
+ *   finds none;
+ * - new files that were not committed are never used, because the old server may have run after they were built;
+ * - no old file is deleted. The old files get a separate fence, so that no server starts on stale data.
+ *
+ * These must hold after any crash, so etcd-conversion.test.ts checks them with a crash before each disk call.
  */
 import { posix } from "node:path";
 import { databasesIn } from "@quorate/member";
@@ -27,22 +31,31 @@ import { assert, type Disk } from "@quorate/platform";
 import { asideName, type Files, holdsWal, movableNames, namesIn, unusedName } from "./file-operations.ts";
 import type { MemberPaths } from "./layout.ts";
 
-/** A directory with the name of etcd's last possible WAL segment. etcd always selects that segment, fails to read it, and exits. */
+/**
+ * The name of the fence: a directory that keeps etcd from starting during a conversion. It is named like etcd's last
+ * possible WAL segment, so etcd always selects it, fails to read it, and exits.
+ */
 export const FENCE_NAME = "ffffffffffffffff-0000000000000000.wal";
 
 const ETCD_SEGMENT = /^[0-9a-f]{16}-[0-9a-f]{16}\.wal$/;
 const ETCD_SNAPSHOT = /^[0-9a-f]{16}-[0-9a-f]{16}\.snap$/;
-/** The segments of both programs, and the files that they preallocate or keep after a repair. */
+/**
+ * Matches the WAL segments of etcd and Quorate, and the files that either server preallocates or keeps after a WAL
+ * repair.
+ */
 const WAL_FILE = /\.(wal|tmp|broken)($|\.)/;
 const OUTGOING = "outgoing.";
 const INCOMING = "incoming";
 
-/** The given paths differ from those with which the conversion began. Nothing was changed. */
+/** Thrown if the data or WAL directory differs from the one with which the conversion began. Nothing was changed. */
 export class ConversionPathError extends Error {
   readonly kind = "ConversionPath";
 }
 
-/** Whether etcd has WAL segments in the directory, which may be missing. A fence counts as one. */
+/**
+ * Returns true if the WAL directory, which may be missing, contains etcd WAL segments. The {@link FENCE_NAME} directory
+ * counts as a segment.
+ */
 export function hasEtcdWal(disk: Disk, walDirectory: string): boolean {
   return namesIn(disk, walDirectory).some((name) => ETCD_SEGMENT.test(name));
 }
@@ -57,7 +70,10 @@ export function isConversionUnfinished(disk: Disk, dataDirectory: string): boole
   return disk.exists(conversionPath(dataDirectory));
 }
 
-/** Returns the directory in which the caller builds the new contents of member/, with an empty wal/ in it. The caller holds the lock. */
+/**
+ * Returns the directory in which the caller builds the new contents of member/. The directory contains an empty wal/.
+ * The caller must hold the data directory's lock.
+ */
 export function beginConversion({ dataDirectory }: MemberPaths, files: Files): string {
   assert(!isConversionUnfinished(files.disk, dataDirectory), "a directory has one conversion at a time");
   const built = builtPath(dataDirectory);
@@ -66,9 +82,9 @@ export function beginConversion({ dataDirectory }: MemberPaths, files: Files): s
 }
 
 /**
- * Commits the built files, which must be durable, and returns the directory to which {@link finishConversion} moves the
- * old files. `verify` runs after the fence is in place, and throws if the old program has used the old files since they
- * were read.
+ * Commits the converted files, which must be durable, and returns the directory to which {@link finishConversion} moves
+ * the old files. `verify` runs once the {@link FENCE_NAME} directory blocks the WAL, and must throw if the old server
+ * (etcd or Quorate) has used the old files since they were read.
  */
 export function commitConversion(
   paths: MemberPaths,
@@ -105,8 +121,8 @@ export function finishConversion(paths: MemberPaths, files: Files): void {
   const outgoing = disk.readDirectory(conversion).find((name) => name.startsWith(OUTGOING));
   const isCommitted = outgoing !== undefined || disk.exists(incoming);
   if (isCommitted && !disk.exists(fence)) throw wrongWalDirectory(paths);
-  // A wrong --wal-dir also matters before the commit and after the last move: the fence in the real WAL directory would
-  // never be removed.
+  // Check --wal-dir even before the commit and after the last file has moved. With a wrong --wal-dir, the FENCE_NAME
+  // directory that blocks the real WAL directory would never be removed.
   const hasWal = namesIn(disk, walDirectory).some((name) => name.endsWith(".wal"));
   if (!hasWal && hasDatabase(disk, `${dataDirectory}/member`)) throw wrongWalDirectory(paths);
   // A killed process may have left a rename that is not durable yet.
@@ -145,8 +161,9 @@ function moveOut(paths: MemberPaths, aside: string, files: Files): void {
   assert(disk.exists(`${walDirectory}/${FENCE_NAME}`), "old files move only behind the fence");
   files.makeDurably(aside);
   moveWalOut(walDirectory, `${aside}/wal`, files);
-  // An operator who has moved the WAL to --wal-dir may have left a copy, on which a start without that flag would run. A fence shows that
-  // member/wal is the WAL directory itself, perhaps by a link.
+  // Quarantine any stale WAL in member/wal. An operator who moved the WAL to --wal-dir may have left a copy there,
+  // which a start without that flag would use. If member/wal contains FENCE_NAME, it is the real WAL directory (perhaps
+  // through a symbolic link), not a copy.
   const leftover = namesIn(disk, `${member}/wal`);
   const hasLeftover = leftover.some((name) => WAL_FILE.test(name)) || disk.exists(`${aside}/wal.leftover`);
   if (hasLeftover && !leftover.includes(FENCE_NAME)) moveWalOut(`${member}/wal`, `${aside}/wal.leftover`, files);
@@ -158,7 +175,10 @@ function moveOut(paths: MemberPaths, aside: string, files: Files): void {
   for (const directory of [aside, member]) disk.syncDirectory(directory);
 }
 
-/** Moves the WAL files from `from` to `to`, after creating a fence in `to`. */
+/**
+ * Moves the WAL files from `from` to `to`. First creates the {@link FENCE_NAME} directory in `to`, so that no server
+ * starts on the moved files.
+ */
 function moveWalOut(from: string, to: string, files: Files): void {
   const { disk } = files;
   for (const directory of [to, `${to}/${FENCE_NAME}`]) files.makeDurably(directory);
@@ -170,8 +190,9 @@ function moveWalOut(from: string, to: string, files: Files): void {
 }
 
 /**
- * What to do if the destination exists. An etcd that is started during the conversion creates an empty snap/db before
- * it fails on the fence, and that file must replace neither the old database ("keep") nor the new one ("replace").
+ * What a move does if its destination exists. An etcd that is started during the conversion creates an empty snap/db
+ * before it fails to read the WAL. That empty file must overwrite neither the old database ("keep") nor the new
+ * database ("replace").
  */
 type IfExists = "keep" | "replace";
 
@@ -206,7 +227,7 @@ function isDirectory(disk: Disk, path: string): boolean {
   return succeeds(() => disk.readDirectory(path), "ENOTDIR", "ENOENT");
 }
 
-/** False if `call` fails with one of the codes; other errors are thrown. */
+/** Runs `call`, and returns false if it fails with one of the error `codes`. Rethrows any other error. */
 function succeeds(call: () => unknown, ...codes: string[]): boolean {
   try {
     call();

@@ -14,7 +14,7 @@ export interface Files extends Pick<Platform, "clock" | "disk" | "log"> {
   /** Copies a file, replacing `to` if it exists, and fsyncs the copy. */
   copyFile(from: string, to: string): void;
   isLockName(name: string): boolean;
-  /** Absent for a disk that has no mount points and no symbolic links. */
+  /** Queries about mount points and symbolic links. Absent for a disk that has neither. */
   readonly mounts?: MountFiles;
 }
 
@@ -39,7 +39,10 @@ export function movableNames({ dataDirectory }: MemberPaths, files: Files): stri
   return files.disk.readDirectory(`${dataDirectory}/member`).filter((name) => !stays(name));
 }
 
-/** Whether `name` in member/ is the default WAL directory, or is or contains the one of --wal-dir. */
+/**
+ * Returns true if the entry `name` in member/ is the default WAL directory, is the --wal-dir directory, or contains the
+ * --wal-dir directory.
+ */
 export function holdsWal({ dataDirectory, walDirectory }: MemberPaths, name: string): boolean {
   const path = posix.resolve(dataDirectory, "member", name);
   return name === "wal" || `${posix.resolve(walDirectory)}/`.startsWith(`${path}/`);

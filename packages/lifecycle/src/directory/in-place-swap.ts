@@ -1,22 +1,26 @@
 /**
- * Replaces or quarantines a member whose member/ or member/wal is a mount point or a symbolic link. staging.ts renames member/ as a
- * whole, which fails for a mount point and would take the data or the WAL off its disk. Here both directories stay, and their contents
- * are swapped through a journal on the member's own volume:
+ * Replaces or quarantines a member whose member/ or member/wal is a mount point or a symbolic link. staging.ts renames
+ * member/ as a whole, which fails for a mount point and would move the data or the WAL off its disk. This file leaves
+ * both directories in place, and swaps their contents through a journal directory on the member's volume:
  *
- *   member/swap/new/                     the contents to come; empty for a quarantine
- *               old/<time>-<why>/member/ the contents that go, with a copy of the WAL if that has a directory of its own
+ *   member/swap/new/                     the incoming contents; empty for a quarantine
+ *               old/<time>-<why>/member/ the outgoing contents, with a copy of the WAL if the WAL has a separate directory
  *
  *   prepare as swap.unfinished/ ─▶ rename to swap/ ─▶ move the old out, to aside/ ─▶ move the new in ─▶ remove swap/
- *   └─ the member is untouched ─┘                     └─ after a crash, the next start takes the rest of these steps ─┘
+ *   └─ the member is untouched ─┘                     └─ after a crash, the next start performs the remaining steps ─┘
  *
- * etcd-conversion.ts has a journal of its own, and file-operations.ts what the two share. Only Quorate reads this journal, so it needs no fence, and whole
- * directories move. A swap happens on a bad day, perhaps on a full volume, so it keeps the old member on the volume of member/.
+ * etcd-conversion.ts uses a separate journal, and file-operations.ts has the shared code. Only Quorate reads the swap
+ * journal, so a swap needs no fence against etcd, and moves whole directories. A swap happens during an incident,
+ * perhaps on a full volume, so the old member's files stay on the volume of member/.
  *
  * Invariants:
- *  - all that is copied to the member's volume is copied before the journal counts, so a full volume leaves the member as it was;
- *  - while the journal exists, `inspect` finds a staged directory, so no half of a member is opened;
- *  - nothing new is moved in before all that is old is durably in aside/.
- * The steps assert the order. Durability cannot be asserted, so in-place-swap.test.ts crashes at every step.
+ * - all copying to the member's volume happens before the journal takes effect, so a full volume leaves the member
+ *   unchanged;
+ * - while the journal exists, `inspect` reports a staged directory, so a half-swapped member is never opened;
+ * - no new file is moved in before all old files are durably in aside/.
+ *
+ * Assertions check the order of the steps. They cannot check durability, so in-place-swap.test.ts injects a crash at
+ * every step.
  */
 import { assert, type Disk } from "@quorate/platform";
 import {
@@ -66,8 +70,9 @@ export function layoutProblem(paths: MemberPaths, files: Files): string | null {
 }
 
 /**
- * Writes the journal from which {@link finishSwap} quarantines the member as `asideName` and, unless `staged` is null,
- * replaces it with a copy of `staged`. The caller holds the member's lock. If this throws, the member is unchanged.
+ * Writes the journal from which {@link finishSwap} quarantines the member's files as `asideName` and, unless `staged`
+ * is null, replaces them with a copy of the directory `staged`. The caller holds the member's lock. If this throws, the
+ * member is unchanged.
  */
 export function beginSwap(paths: MemberPaths, staged: string | null, asideName: string, files: Files): void {
   const { disk, mounts } = files;
@@ -85,7 +90,8 @@ export function beginSwap(paths: MemberPaths, staged: string | null, asideName: 
     const old = `${journal}/old/${asideName}/member`;
     if (hasWalToCopy || outgoing(paths, files).length > 0) files.makeDurably(old);
     if (hasWalToCopy) {
-      // Otherwise a power failure could bring back a segment that the member has deleted, and that the copy lacks.
+      // Fsync the WAL directory before copying it. Otherwise a power failure could bring back a WAL segment that the
+      // member has deleted, and that the copy therefore lacks.
       disk.syncDirectory(paths.walDirectory);
       files.makeDurably(`${old}/wal`);
       copyWal(paths.walDirectory, `${old}/wal`, files);
@@ -109,7 +115,7 @@ export function finishSwap(paths: MemberPaths, files: Files): void {
   const member = `${paths.dataDirectory}/member`;
   const journal = `${member}/${JOURNAL}`;
   assert(isSwapUnfinished(paths.dataDirectory, disk), "files are swapped only while the journal exists");
-  // A process that was killed may have left its last rename unsynced.
+  // Fsync member/ first, because a killed process may have left a rename there that is not durable yet.
   disk.syncDirectory(member);
   const [asideName] = namesIn(disk, `${journal}/old`);
   if (asideName !== undefined) moveOut(paths, asideName, files);
@@ -163,7 +169,7 @@ function outgoing(paths: MemberPaths, files: Files): string[] {
   return movableNames(paths, files).filter((name) => !stays(name));
 }
 
-/** Whether the WAL has a directory of its own, which is emptied and filled instead of moved. */
+/** Returns true if the WAL is in a separate directory, which a swap empties and refills instead of moving it. */
 function doesWalStay(paths: MemberPaths, { mounts }: Files): boolean {
   return hasWalElsewhere(paths) || (mounts?.kindOf(`${paths.dataDirectory}/member/wal`) ?? null) !== null;
 }

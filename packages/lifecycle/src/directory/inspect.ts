@@ -49,8 +49,8 @@ export function inspect(disk: Disk, paths: MemberPaths): Inspection {
 }
 
 /**
- * Returns why the member must not be exported to etcd, with advice; null if there is no known reason. etcd would ignore
- * a marker file or a staged directory, and would serve and vote with a stale history.
+ * Returns why the member's data must not be exported to etcd's format, with advice; null if there is no known reason.
+ * etcd would ignore a marker file or a staged replacement directory, and would serve and vote with stale data.
  */
 export function exportObstacle({ kind }: Contents): string | null {
   const start = 'start "quorate serve" on it, which repairs it or says why';
@@ -109,8 +109,8 @@ function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): C
 }
 
 /**
- * Returns a marker file's text, or a fallback if it is unreadable: a superseded or diverged member must not start in
- * either case.
+ * Returns a marker file's text, or a fallback text if the file is unreadable. A superseded or diverged member must not
+ * start even if its marker file cannot be read.
  */
 function markerText(disk: Disk, dataDirectory: string, marker: Marker, meaning: string): string {
   try {

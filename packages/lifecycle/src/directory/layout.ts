@@ -1,23 +1,24 @@
 /**
- * The files in a data directory that decide what a start does. inspect.ts reads them.
+ * The files in a data directory that determine how a member starts. inspect.ts reads them. A marker is a small file
+ * that records one fact about the member.
  *
- *   <data-dir>/observer.json              the directory is an observer's
- *              member/                    the member that starts
- *                     superseded          marker: another cluster has replaced this member's; the text says when and which
- *                     removed             marker: the member has heard that it was removed
+ *   <data-dir>/observer.json              the directory belongs to an observer
+ *              member/                    the current member's files
+ *                     superseded          marker: another cluster has replaced this member's cluster; the text says when and which
+ *                     removed             marker: the member has learned that it was removed
  *                     forgetful           marker: the WAL was rolled back, and lacks entries that the member had acknowledged
  *                     diverged            marker: the member holds committed entries that its cluster has lost; the text has the proof
  *                     merged              marker: an operator has merged or dismissed those writes, so the member may rejoin
- *                     diverged-peers      the ids of other members that are diverged, for `cluster status`
+ *                     diverged-peers      the IDs of other members that have diverged, for `cluster status`
  *                     damaged             marker: the database is corrupt; the text says where. The member serves until it is repaired
- *                     rejoin              marker: an operator asks the member to leave its cluster for another; the text says which
+ *                     rejoin              marker: an operator asks the member to switch to another cluster; the text says which
  *                     identity            the history ID, and the incarnations of members that have moved (identity/member-identity.ts)
  *                     conversion/         the directory is being converted from or to etcd's format (etcd-conversion.ts)
  *                     snap/db             etcd's database
- *                     swap/               journal of a replacement in place, if member/ or member/wal is a mount point or link (in-place-swap.ts)
- *                     aside/              as below, if member/ is a mount point or link
+ *                     swap/               journal of an in-place replacement, if member/ or member/wal is a mount point or link (in-place-swap.ts)
+ *                     aside/              like <data-dir>/aside/, used if member/ is a mount point or link
  *              member.rescued/            a staged directory, complete and durable, which replaces member/ at the next start.
- *              member.restored/             A running member restarts for it (staging.ts)
+ *              member.restored/             A running member restarts to use it (staging.ts)
  *              member.following/
  *              aside/<time>-<why>/member/ a quarantined member with its WAL; `cluster restore` accepts it as a data directory
  */

@@ -1,10 +1,12 @@
 /**
- * The steps by which a staged directory replaces a member, on a real disk or a simulated one. layout.ts draws the data directory.
+ * Replaces a member's files with a staged directory (a complete new member/, prepared next to the current one), on a
+ * real or simulated disk. layout.ts describes the data directory.
  *
  *   staged ─▶ claimed ─▶ the member, with its WAL, is quarantined ─▶ the new WAL is copied to --wal-dir ─▶ renamed to member/
  *
- * A crash between any two steps is harmless: the next start takes the rest of them. in-place-swap.ts has the steps for a member/ that cannot be renamed.
- * The server's data-directory/staging-and-quarantine.test.ts crashes at every step.
+ * A crash between any two steps is harmless: the next start performs the remaining steps. in-place-swap.ts handles a
+ * member/ that cannot be renamed. The server's data-directory/staging-and-quarantine.test.ts injects a crash at every
+ * step.
  */
 import { posix } from "node:path";
 import { createWal, ForceNewClusterMarker, type Platform, type WalIdentity } from "@quorate/member";
@@ -14,8 +16,8 @@ import { beginSwap, finishSwap, isSwapUnfinished, needsSwap } from "./in-place-s
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
 
 /**
- * The kinds of staged directory. "following" is an empty WAL with the identity under which a new cluster expects this
- * member.
+ * The kinds of staged directory, which replaces member/ at the next start. "following" is an empty WAL with the
+ * identity under which a recovered cluster expects this member.
  */
 export type StagedKind = "rescued" | "restored" | "following";
 const STAGED_KINDS: readonly StagedKind[] = ["rescued", "restored", "following"];
@@ -28,7 +30,8 @@ function stagedPath(dataDirectory: string, kind: StagedKind): string {
 /** Returns the kind of the pending staged directory; null if there is none. */
 export function stagedIn(dataDirectory: string, disk: Disk): StagedKind | null {
   const found = STAGED_KINDS.find((kind) => disk.exists(stagedPath(dataDirectory, kind))) ?? null;
-  // The swap journal is created before the staged directory is removed, so checking in this order never misses both.
+  // Check for an in-place swap journal after checking for a staged directory. The journal is created before the staged
+  // directory is removed, so this order never misses both.
   return isSwapUnfinished(dataDirectory, disk) ? "following" : found;
 }
 
@@ -45,7 +48,8 @@ export function withdraw(dataDirectory: string, kind: StagedKind, files: Pick<Fi
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return false;
     throw error;
   }
-  // Otherwise a power failure could bring the staged directory back, without the files that are deleted next.
+  // Fsync the removal before deleting the files. Otherwise a power failure could bring the staged directory back with
+  // some of its files missing.
   files.disk.syncDirectory(dataDirectory);
   files.removeAll(withdrawn);
   return true;
@@ -73,7 +77,10 @@ export function discardFollower(dataDirectory: string, files: Pick<Files, "remov
   files.removeAll(`${dataDirectory}/${UNFINISHED}`);
 }
 
-/** Stages `directory`, replacing any other staged directory. It must be durable and on the same file system. */
+/**
+ * Stages `directory` to replace member/ at the next start, in place of any other staged directory. `directory` must be
+ * durable, and on the same file system as the data directory.
+ */
 export function stage(directory: string, dataDirectory: string, kind: StagedKind, files: Files): void {
   for (const each of STAGED_KINDS) withdraw(dataDirectory, each, files);
   files.disk.rename(directory, stagedPath(dataDirectory, kind));
@@ -81,9 +88,9 @@ export function stage(directory: string, dataDirectory: string, kind: StagedKind
 }
 
 /**
- * Replaces the member with the staged directory. The caller has created member/ if it was missing, and holds its lock.
- * Does nothing if the staged directory was withdrawn. If a swap is unfinished, only finishes that swap, and a staged
- * directory may remain.
+ * Replaces the member's files with the staged directory. The caller has created member/ if it was missing, and holds
+ * the member's lock. Does nothing if the staged directory was withdrawn. If an in-place swap (in-place-swap.ts) is
+ * unfinished, only finishes that swap, and a staged directory may remain.
  */
 export function adopt(paths: MemberPaths, kind: StagedKind, files: Files): void {
   const { dataDirectory, walDirectory } = paths;
@@ -99,7 +106,8 @@ export function adopt(paths: MemberPaths, kind: StagedKind, files: Files): void 
   // quarantined.
   const claimed = stagedPath(dataDirectory, "following");
   if (staged !== claimed) disk.rename(staged, claimed);
-  // Carry the marker over, so that a --force-new-cluster left in a unit file still has no effect.
+  // Carry the --force-new-cluster marker file over to the new member, so that the flag still has no effect if it was
+  // left in a systemd unit file.
   if (new ForceNewClusterMarker(`${dataDirectory}/member`, files).exists())
     new ForceNewClusterMarker(claimed, files).write();
   const why = kind === "rescued" ? "before-rescue" : kind === "restored" ? "before-restore" : "superseded";

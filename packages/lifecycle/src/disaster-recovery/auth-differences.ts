@@ -24,14 +24,17 @@ export type AuthDifference =
   | {
       readonly kind: "user" | "role";
       readonly name: string;
-      /** "copy" or "cluster" if the user or role exists only there; otherwise the attribute that differs. */
+      /**
+       * "copy" if the user or role exists only in the data being merged, and "cluster" if it exists only in the running
+       * cluster. Otherwise the attribute that differs.
+       */
       readonly what: "copy" | "cluster" | "password" | "roles" | "permissions";
     };
 
 /**
- * Returns the auth differences; empty if the copy has no auth change since `sharedVersion`, its {@link authVersionOf}
- * at the fork (default: unknown). The auth tables have no history, so the differences include the cluster's own
- * changes.
+ * Returns the differences in users and roles between a copy of the data and the running cluster. `sharedVersion` is the
+ * {@link authVersionOf} at the point where the two forked (default: unknown); the result is empty if the copy has no
+ * auth change since then. The auth tables have no history, so the differences include the cluster's own changes.
  */
 export function authDifferences(
   copy: AuthContents,

@@ -1,7 +1,7 @@
 /**
- * A backup records the backup settings that produced it, so that a restore on a new machine can reuse them. They are a
- * row of the "cluster" table that is added only to the backup file: members may have different settings, and their
- * databases must stay identical.
+ * Stores in each backup the settings that produced the backup, so that a restore on a new machine can reuse those
+ * settings. The settings are a row of the "cluster" table that is added only to the backup file: members may have
+ * different settings, and their databases must stay identical.
  */
 import { type BackupSettings, backupSettingsIn } from "@quorate/health";
 import type { MemberView } from "@quorate/member";
@@ -14,8 +14,8 @@ export function backupSettingsRow(settings: BackupSettings): SnapshotRow {
 }
 
 /**
- * Returns the settings of the backup that this database is, or was restored from; undefined if they are missing or
- * unreadable.
+ * Returns the backup settings stored in this database, which is a backup or was restored from one; undefined if the
+ * settings are missing or unreadable.
  */
 export function storedBackupSettings({ backend }: Pick<MemberView["state"], "backend">): BackupSettings | undefined {
   const row = backend.storage.get("cluster", KEY);

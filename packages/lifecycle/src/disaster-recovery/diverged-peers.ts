@@ -1,7 +1,7 @@
 /**
  * Tracks diverged peers: members that hold committed entries which the cluster has lost. A diverged member leaves Raft
- * and serves no clients, so it notifies the other members on their peer ports, and they report it. They persist its ID,
- * because it may be switched off afterwards.
+ * and serves no clients, so it notifies the other members on their peer ports, and those members report the divergence.
+ * They persist the diverged member's ID, because its machine may be switched off afterwards.
  */
 import type { Platform } from "@quorate/member";
 import { idText, type Membership } from "@quorate/membership";

@@ -1,11 +1,13 @@
 /**
- * Chooses the revision at which a rescued or restored cluster begins. It must exceed every revision that clients of the lost cluster
- * have seen, or their caches and fencing tokens would match other contents. It should stay far below 10^14, which Lua clients round.
+ * Chooses the revision at which a rescued or restored cluster begins. That revision must exceed every revision that
+ * clients of the lost cluster have seen. Otherwise their cached revisions and fencing tokens would refer to different
+ * data. The revision should also stay far below 10^14, where Lua clients start to round numbers.
  *
- * Nothing that is left proves how far the lost cluster got. Files may be old, another cluster may have been restored from them and lost
- * since, and a member that runs may have been started on an empty disk, with the same ids. So the clock gives the bound: a counter that
- * started in 2026 and grows faster than a cluster writes is ahead of every cluster that began at an earlier value of that counter. The new
- * cluster begins above the counter only if a known revision has passed it, since a later restore from files could not know that lead.
+ * No surviving data proves which revision the lost cluster reached. Files may be old, another cluster may have been
+ * restored from them and lost since, and a running member may have been started on an empty disk with the same IDs. So
+ * the bound comes from the clock: a counter that starts in 2026 and grows faster than a cluster can write is ahead of
+ * every cluster that began at an earlier value of that counter. The new cluster begins above the counter only if a
+ * known revision has already passed the counter, because a later restore from files could not know about that lead.
  */
 import { ROUNDED_FROM_REVISION } from "@quorate/health";
 import { assert } from "@quorate/platform";
@@ -14,19 +16,25 @@ import { assert } from "@quorate/platform";
 const MARGIN = 1_000_000_000;
 /** The assumed maximum write rate: 100,000 writes per second, sustained. */
 const REVISIONS_PER_MS = 100;
-/** The beginning of 2026, in UTC. */
+/** The time at which the clock-based revision counter starts: the beginning of 2026, in UTC. */
 const COUNTER_START_MS = 1_767_225_600_000;
-/** The counter stops here, in 2054, so that a clock that is far ahead cannot raise the revision to 15 digits. */
+/**
+ * The time, in 2054, at which the clock-based revision counter stops, so that a clock that is far ahead cannot raise
+ * the revision to 15 digits.
+ */
 const COUNTER_END_MS = COUNTER_START_MS + (0.9 * ROUNDED_FROM_REVISION) / REVISIONS_PER_MS;
 /**
- * The rate of the counter in commit f942494b, microseconds since 1970. A cluster restored by that build must stay ahead
- * of that counter.
+ * The rate of the clock-based revision counter in the build of commit f942494b, which counted microseconds since 1970.
+ * The revisions of a cluster restored by that build must stay ahead of that older counter.
  */
 const OLD_REVISIONS_PER_MS = 1000;
 const CLOCK_SKEW_MAX_MS = 60 * 60_000;
 
 export interface KnownRevisions {
-  /** The data directories and snapshots that were read, with the Unix time (ms) at which each was written. At least one. */
+  /**
+   * The revision of each data directory and snapshot that was read, with the Unix time (ms) at which it was written.
+   * Never empty.
+   */
   readonly copies: readonly { readonly revision: number; readonly writtenMs: number }[];
   /** The revisions reported by members that are still running. */
   readonly reported: readonly number[];
@@ -36,8 +44,8 @@ export interface KnownRevisions {
 export function firstRevision({ copies, reported }: KnownRevisions, nowMs: number): number {
   assert(copies.length > 0, "a new cluster begins with a copy");
   const latest = Math.max(...copies.map(({ revision }) => revision), ...reported);
-  // A file date before the counter's start is unusable, and may be fake: archives and container images date their files
-  // 1970.
+  // Do not trust a file modification time from before COUNTER_START_MS. It may be fake: archives and container images
+  // date their files to 1970.
   const reachable = copies.map(
     ({ revision, writtenMs }) => revision + (writtenMs < COUNTER_START_MS ? 0 : revisionsBetween(writtenMs, nowMs)),
   );
@@ -52,8 +60,8 @@ export function firstRevision({ copies, reported }: KnownRevisions, nowMs: numbe
 }
 
 /**
- * Whether the clock is evidently behind, so that {@link firstRevision} may be too low: it shows a time before the counter's start, or more
- * than an hour before a copy was written.
+ * Returns true if this machine's clock is evidently behind, so that {@link firstRevision} may be too low: `nowMs` is
+ * before 2026, or more than an hour before one of the data copies was written.
  */
 export function isClockBehind(copies: KnownRevisions["copies"], nowMs: number): boolean {
   return nowMs < COUNTER_START_MS || copies.some(({ writtenMs }) => writtenMs > nowMs + CLOCK_SKEW_MAX_MS);

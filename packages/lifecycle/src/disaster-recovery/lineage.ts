@@ -7,9 +7,9 @@
  *                                             which the new cluster expects the member, if any. So fencing has no timeout
  *                 ── GET /members/lineage ──▶ 200: the same information, for a member about to serve clients, and for commands
  *
- * The lineage is a row of the "cluster" table that no other code reads. Snapshots carry it to every later member, so it
- * needs no Raft log entry. It applies only in the cluster that it names, because a backup may be restored with any IDs,
- * including the old cluster's.
+ * The lineage is a row of the "cluster" table that no other code reads. Snapshots carry the row to every later member,
+ * so it needs no Raft log entry. The lineage applies only in the cluster whose ID it records, because a backup may be
+ * restored with any IDs, including the old cluster's.
  */
 import { type BackupSettings, compareLogEnds, type LogEnd, type RescueRevisions } from "@quorate/health";
 import type { Member, MemberView } from "@quorate/member";
@@ -32,7 +32,10 @@ export interface Supersession {
 
 /** The stored record of the rescue or restore that created a cluster. IDs are hexadecimal. */
 export interface Lineage extends Omit<Supersession, "memberId"> {
-  /** The revisions at the time of the rescue. Absent after a restore, or a rescue by commit f942494b. */
+  /**
+   * The revisions at the time of the rescue. Absent after a restore, or after a rescue by the build of commit f942494b,
+   * which did not record them.
+   */
   readonly revisions?: RescueRevisions | undefined;
   /** Present if the rescued cluster had been created by --force-new-cluster. */
   readonly fork?: RescuedFork | undefined;
@@ -81,7 +84,8 @@ export function supersessionFor(
   const lineage = lineageOf(state);
   if (lineage === null || !lineage.replaces.includes(clusterId)) return null;
   const successor = lineage.successors[memberId];
-  // A member that has started may have voted, so its ID is not handed out again to a stale copy.
+  // Offer the new member ID only if no member has started under that ID. A member that has started may have voted, so a
+  // stale copy of the old member must not get the same ID.
   const awaited = state.membership
     .members()
     .find(({ id, clientUrls }) => idText(id) === successor && clientUrls.length === 0);
@@ -103,7 +107,10 @@ export function isForming({ state }: Pick<MemberView, "state">): boolean {
 interface LineageInquiryOptions {
   readonly member: Member;
   readonly client: {
-    /** GET /members/lineage, as the member `memberId` of the cluster `clusterId`. Never rejects. */
+    /**
+     * Sends GET /members/lineage as member `memberId` of cluster `clusterId`, to learn whether the peer's cluster has
+     * replaced that cluster. Never rejects.
+     */
     supersession(
       urls: readonly string[],
       clusterId: bigint,
@@ -113,16 +120,16 @@ interface LineageInquiryOptions {
     ): Promise<{ readonly kind: "answered"; readonly news: Supersession } | { readonly kind: "unreachable" }>;
   };
   /**
-   * Called when this cluster has been replaced, possibly more than once. The host disconnects the member's clients
-   * immediately.
+   * Called, possibly more than once, when this member learns that its cluster has been replaced. The server disconnects
+   * the member's clients immediately.
    */
   readonly replaced: (news: Superseded) => void;
 }
 
-/** The minimum timeout per round trip; otherwise the election timeout applies. */
+/** The minimum timeout per round trip. If the election timeout is longer, it is used instead. */
 const TIMEOUT_MS_MIN = 1000;
 
-/** Finds out whether another cluster has replaced this member's. */
+/** Queries the peers to find out whether a rescue or restore has replaced this member's cluster. */
 export class LineageInquiry {
   readonly #options: LineageInquiryOptions;
   /** The requests in flight, by target member ID. */
@@ -135,8 +142,8 @@ export class LineageInquiry {
   }
 
   /**
-   * Handles a peer's rejection of a Raft request. Commit f942494b sends no `news` with the rejection, so the lineage is
-   * then requested separately.
+   * Handles a peer's rejection of a Raft request. `news` describes the cluster that has replaced this member's cluster.
+   * The build of commit f942494b sends no such description, so in that case it is requested separately.
    */
   rejectedBy(id: bigint, news: Supersession | null): void {
     const peerUrls = this.#options.member.state.membership.member(id)?.peerUrls;
@@ -145,7 +152,10 @@ export class LineageInquiry {
     else this.#onSuperseded(news, id, peerUrls);
   }
 
-  /** Requests the lineage from each disconnected peer. Resolves when all requests have completed or failed. */
+  /**
+   * Asks each disconnected peer whether its cluster has replaced this member's cluster. Resolves when all requests have
+   * completed or failed.
+   */
   async askOthers(): Promise<void> {
     const { member } = this.#options;
     for (const { id, peerUrls } of member.state.membership.members()) {
@@ -178,8 +188,8 @@ export class LineageInquiry {
 
   #onSuperseded(news: Supersession, id: bigint, peerUrls: readonly string[]): void {
     const { member, replaced } = this.#options;
-    // Report the position again: the member may have acknowledged writes since its last request. After a restore, such
-    // writes are not tracked.
+    // Report this member's log position to the new cluster again, because the member may have acknowledged writes since
+    // its last request. Only a rescue tracks such writes; a restore does not.
     if (news.upTo !== undefined && !member.isStopping && !this.#finalReports.has(id))
       this.#finalReports.set(id, this.#request(peerUrls));
     // If the old cluster has accepted writes since the rescue was prepared, joining the new cluster would lose them

@@ -1,30 +1,34 @@
 /**
- * Decides what `quorate cluster merge` does with a copy of a cluster's data that holds writes which the running cluster lacks. The copy
- * is the data directory of a diverged or a superseded member. The plan is a three-way merge of the last states, key by key.
+ * Decides what `quorate cluster merge` does with a copy of a cluster's data that holds writes which the running cluster
+ * lacks. The copy is the data directory of a diverged or superseded member. The plan is a three-way merge of the latest
+ * states, key by key.
  *
  *              shared      rescued
  *   ─────────────┼───────────┤        first ├────────────▶ the cluster
  *                └───────────────────────────────────────▶ the copy
  *
- * Only a rescue sets the three revisions apart. Between `shared` and `rescued` lie the entries that the rescued member did not know to be
- * committed. The copy has either the same ones there or, if the rescued member was its partitioned leader, others.
+ * The three revisions differ only after a rescue. The revisions between `shared` and `rescued` come from entries that
+ * the rescued member did not know to be committed. The copy has the same entries in that range, or different entries if
+ * the rescued member was a partitioned leader.
  *
  * Invariants:
- *  - a change is free of obstacles only if the cluster is known to have left the key alone since the fork. So without a known fork, no
- *    change is;
- *  - a change of the copy is applied or listed, unless the cluster has its result already;
- *  - no flag deletes a key that the copy is not known to have deleted, or that a lease keeps alive in the cluster.
+ * - a change is applied without the operator's choice only if the cluster is known not to have modified the key since
+ *   the fork. So if the fork is unknown, every change needs the operator's choice;
+ * - each change in the copy is applied or reported, unless the cluster already has its result;
+ * - no flag deletes a key that the copy is not known to have deleted, or that is attached to a lease in the cluster.
  */
 import type { RescueRevisions } from "@quorate/health";
 import { assert } from "@quorate/platform";
 
-/** Where the histories of the copy and the cluster have diverged. */
+/**
+ * The revisions at which the history of the data being merged (the copy) diverged from the running cluster's history.
+ */
 export interface Fork extends Pick<RescueRevisions, "shared" | "rescued" | "first"> {
   /** True if the operator has specified the fork revision, which may therefore be wrong. Default: false. */
   readonly isAssumed?: boolean;
 }
 
-/** The fork of two histories that are the same up to `revision`. */
+/** Returns the fork point of two histories that are identical up to `revision`. */
 export function forkAt(revision: number): Fork {
   return { shared: revision, rescued: revision, first: revision };
 }
@@ -33,13 +37,19 @@ export function forkAt(revision: number): Fork {
 export type RevisionDigests = ReadonlyMap<number, number>;
 
 export interface ComparedRevisions {
-  /** Both histories are complete after this revision. At least 1, the revision of an empty store. */
+  /**
+   * Neither the copy nor the cluster has compacted any revision after this revision. At least 1, the revision of an
+   * empty store.
+   */
   readonly compactRevision: number;
-  /** The last revision that both histories have reached. */
+  /** The last revision that both the cluster and the data being merged have reached. */
   readonly lastRevision: number;
 }
 
-/** The last revision up to which both histories are the same; null if a compaction hides it. */
+/**
+ * Returns the last revision up to which the cluster and the data being merged have identical histories; null if that
+ * revision was compacted.
+ */
 export function commonRevision(
   copy: RevisionDigests,
   cluster: RevisionDigests,
@@ -61,15 +71,18 @@ export interface KeyVersion {
   readonly value: Uint8Array;
 }
 
-/** The part of one key's history that the copy or the cluster still has after compaction. */
+/** What remains of one key's history after compaction, in either the running cluster or the data being merged. */
 export interface KeyHistory {
-  /** Undefined if there is no record of the key. */
+  /** The key's latest record; undefined if there is no record of the key. */
   readonly last: KeyVersion | undefined;
-  /** The last record up to the revision `shared`. */
+  /** The key's last record at or before the fork revision (`shared`): the base of the three-way merge. */
   readonly base: KeyVersion | undefined;
   /** The revision of the last deletion; 0 if there is no record of one. */
   readonly deletedRevision: number;
-  /** Records up to this revision may have been compacted, except those that were still current at this revision. */
+  /**
+   * The store's compacted revision. The key's records up to this revision may be gone, except a record that was still
+   * current at this revision.
+   */
   readonly compactRevision: number;
 }
 
@@ -90,21 +103,25 @@ export function withVersion(history: KeyHistory, version: KeyVersion, fork: Fork
 }
 
 /**
- * Why a change is not applied without the operator's choice.
- *  - "conflict": the cluster has changed the key too, or may have.
- *  - "missing": the cluster lacks the key, and it is unknown whether the cluster has deleted it.
- *  - "extra": only the cluster has the key, and it is unknown whether the copy has deleted it.
- *  - "lease": the change gives the key a lease, or deletes a key that has one. The lease's holder decides whether such a key exists.
+ * Why a change from the copy (the data being merged) is not applied unless the operator chooses to.
+ * - "conflict": the cluster has changed the key too, or may have.
+ * - "missing": the cluster lacks the key, and it is unknown whether the cluster has deleted it.
+ * - "extra": only the cluster has the key, and it is unknown whether the copy has deleted it.
+ * - "lease": the change attaches the key to a lease, or deletes a key that has a lease. The lease's holder decides
+ *   whether such a key exists.
  */
 export type Obstacle = "conflict" | "missing" | "extra" | "lease";
 
 export interface MergeStep {
-  /** The operation that makes the cluster's key equal to the copy's. */
+  /** The operation that makes the key in the running cluster match the key in the data being merged. */
   readonly change: "put" | "delete";
   readonly obstacle: Obstacle | null;
 }
 
-/** Null if the copy has not changed the key, or the cluster has the result already. `fork` is null if it is unknown. */
+/**
+ * Returns how to merge one key from `copy` into `cluster`. Returns null if the copy has not changed the key, or the
+ * cluster already has the same result. `fork` is null if the fork point is unknown.
+ */
 export function mergeStepOf(copy: KeyHistory, cluster: KeyHistory, fork: Fork | null): MergeStep | null {
   assert(fork === null || (fork.shared <= fork.rescued && fork.rescued <= fork.first), "a rescue only adds revisions");
   const [wanted, current] = [existing(copy.last), existing(cluster.last)];
@@ -119,7 +136,10 @@ export function mergeStepOf(copy: KeyHistory, cluster: KeyHistory, fork: Fork | 
   return { change, obstacle: found };
 }
 
-/** The outcome of comparing one key. "unchanged" means that the copy did not cause the difference. */
+/**
+ * The outcome of comparing one key in the cluster and in the data being merged. "unchanged" means that only the cluster
+ * has changed the key.
+ */
 type Verdict = Exclude<Obstacle, "lease"> | "unchanged" | null;
 
 function withoutFork(copy: KeyHistory, cluster: KeyHistory): Verdict {
@@ -136,23 +156,27 @@ function afterFork(copy: KeyHistory, cluster: KeyHistory, fork: Fork): Verdict {
     const isDeleted = cluster.deletedRevision > first;
     const isHidden = cluster.compactRevision > first;
     const wasShared = base !== undefined || wanted!.createRevision <= shared;
-    // If the cluster lacks a supposedly shared key that it never deleted, the real fork is earlier than the given one.
+    // If the key supposedly existed before the fork, but the cluster lacks it and never deleted it, then the real fork
+    // is earlier than the given fork revision. Report that as a conflict.
     if (!isDeleted && !isHidden)
       return wasShared && shared === rescued ? "conflict" : isCopyChanged ? null : "unchanged";
     if (!isCopyChanged) return "unchanged";
     return isDeleted || wasShared ? "conflict" : "missing";
   }
   if (current.modRevision <= shared) {
-    // After the fork, one revision may name different writes. So equal revisions count only with equal contents.
+    // After the fork, the same revision number may stand for different writes in the copy and in the cluster. So
+    // compare the contents as well as the revisions.
     const isBase = base?.modRevision === current.modRevision && hasSameContents(base, current);
     if (isBaseKnown ? isBase : !isAssumed) return null;
     return copy.last === undefined ? "extra" : "conflict";
   }
   if (!isCopyChanged) return "unchanged";
   if (wanted !== undefined) return current.modRevision > rescued ? "conflict" : null;
-  // The copy cannot have deleted a key that the cluster has created later, but it may have deleted an earlier key of that name.
+  // The cluster created this key after the fork, so the copy cannot have deleted it. But the copy may have deleted an
+  // earlier key of the same name, which is a conflict.
   if (current.createRevision > rescued) return base === undefined ? "unchanged" : "conflict";
-  // The copy may never have had a key that was created after `shared`, and clients of the cluster have seen it.
+  // This key was created after the last shared revision, so the copy may never have had it. Clients of the cluster have
+  // seen the key, so it is not deleted without the operator's choice.
   if (current.createRevision > shared) return copy.last === undefined ? "extra" : "conflict";
   if (isAssumed && copy.last === undefined) return "extra";
   return current.modRevision > rescued ? "conflict" : null;
@@ -160,9 +184,12 @@ function afterFork(copy: KeyHistory, cluster: KeyHistory, fork: Fork): Verdict {
 
 /** The merge overrides that the operator has enabled. */
 export interface Choices {
-  /** The copy wins wherever it is known to have a value or a deletion. */
+  /**
+   * True to resolve conflicts in favor of the data being merged, wherever that data is known to have a value or a
+   * deletion for the key.
+   */
   readonly overwrites: boolean;
-  /** Keys that are "missing" are created. */
+  /** True to create keys that the cluster lacks, even if it is unknown whether the cluster has deleted them. */
   readonly createsMissing: boolean;
 }
 

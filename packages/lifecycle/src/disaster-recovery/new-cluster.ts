@@ -2,12 +2,13 @@
  * Computes the membership and initial contents of a rescued or restored cluster.
  *
  * Invariants:
- * - the cluster and all its members have new IDs, so that no old member can vote in it or impersonate one of its
- *   members;
- * - its revisions start above all known revisions, and all earlier ones are compacted: a client that has seen later
- *   revisions than the copy has must read again, instead of silently missing changes;
- * - members that are carried over are voters from the start, so this machine alone acknowledges nothing if there are
- *   others.
+ * - the new cluster and all its members have new IDs, so that no old member can vote in the cluster or impersonate a
+ *   new member;
+ * - the new cluster's revisions start above all known revisions, and all earlier revisions are compacted. A client that
+ *   has seen later revisions than the recovered data has must therefore read again, instead of silently missing
+ *   changes;
+ * - members that are carried over from the old cluster are voters from the start. If there are any, this machine cannot
+ *   acknowledge writes alone.
  */
 
 import type { BackupSettings } from "@quorate/health";
@@ -28,13 +29,13 @@ export interface NewClusterOptions {
   readonly copy: CopyContents;
   /** The cluster that is being replaced; null if it is unknown. */
   readonly old: CachedMemberList | null;
-  /** The local member: a member of `old`, or else the one that the settings describe. */
+  /** The member on this machine: a member of the old cluster, or else the member that the configuration describes. */
   readonly own: OldMember;
   /** The other members of `old` that are carried over into the new cluster. */
   readonly along: readonly OldMember[];
-  /** The first revision of the new cluster; above the copy's. */
+  /** The first revision of the new cluster, which is higher than the revision of the recovered data. */
   readonly revision: number;
-  /** Present if --force-new-cluster started the copy's history. */
+  /** Present if the recovered data comes from a cluster that was started with --force-new-cluster. */
   readonly forced?: ForcedHistory | undefined;
   /** The old cluster's backup settings. Default: none. */
   readonly backups?: BackupSettings | undefined;
@@ -44,11 +45,11 @@ interface NewCluster {
   /** The identity of the local member. */
   readonly bootstrap: Bootstrap;
   readonly contents: Contents;
-  /** The new IDs of `own` and of each member in `along`. */
+  /** The new member ID of the local member, and of each other old member that is carried over. */
   readonly successors: ReadonlyMap<OldMember, bigint>;
 }
 
-/** The maximum number of replaced clusters that a lineage records. */
+/** The maximum number of replaced clusters whose IDs a recovered cluster remembers. */
 const REPLACED_MAX = 16;
 
 /** Plans the recovered cluster. `newId` returns a random ID that has never been used. */
@@ -99,14 +100,15 @@ function forkOf({ forced, copy, old }: NewClusterOptions): RescuedFork | undefin
   if (forced === undefined) return undefined;
   const { removedIds, upTo, authVersion, uncommittedCount } = forced.fork;
   const ids = (copy.roster ?? old)?.members.map(({ id }) => idText(id)) ?? [];
-  // A Raft entry creates at most one revision.
+  // A Raft entry creates at most one revision, so subtracting the number of uncommitted entries gives a revision that
+  // both sides of the fork share.
   const shared = Math.max(0, (forced.unusedAtRevision ?? 0) - uncommittedCount);
   return { keptIds: ids.filter((id) => !removedIds.includes(id)), removedIds, upTo, shared, authVersion };
 }
 
 /**
- * Returns the peer URLs of the old members that are left out. Empty for a restore at another address, such as a test
- * restore, which must not compete with recoveries on the members' own machines.
+ * Returns the peer URLs of the old members that are not carried over into the new cluster. Empty for a restore at
+ * another address, such as a test restore, which must not compete with recoveries on the members' own machines.
  */
 function formerUrlsOf({ old, own, along, forced }: NewClusterOptions): string[] {
   const members = old?.members ?? [];

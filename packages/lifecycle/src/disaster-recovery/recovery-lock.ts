@@ -2,10 +2,10 @@
  * Ensures that only one rescue or restore at a time carries over a cluster's running members. Two concurrent recoveries
  * would each expect the other's member in their new cluster, and neither would reach a quorum.
  *
- * Just before a command stages its directory, it acquires a lock on each member that it carries over, in member ID
- * order. So of two commands that see the same members exactly one proceeds, and of two that share any member at most
- * one. A lock is never released: its member restarts in the new cluster, or the lock expires. In the new cluster the
- * lock stays held until the other members have started, for at most the same duration.
+ * Just before a recovery command stages its new data directory, it acquires a lock on each member that it carries over,
+ * in member ID order. If two commands see the same members, exactly one proceeds. If they share any member, at most one
+ * proceeds. A lock is never released: either its member restarts in the new cluster, or the lock expires. In the new
+ * cluster the lock stays held until the other members have started, for at most the lock's TTL.
  */
 import { assert } from "@quorate/platform";
 
@@ -14,7 +14,10 @@ export const RECOVERY_LOCK_MS = 30_000;
 
 export type LockAnswer =
   | { readonly kind: "granted" }
-  /** `holder` is the peer URL of the member on whose machine the other command runs; null if that is not known. */
+  /**
+   * Another recovery command holds the lock. `holder` is the peer URL of the member on whose machine that command runs;
+   * null if unknown.
+   */
   | { readonly kind: "held"; readonly holder: string | null; readonly remainingMs: number }
   /** The member already belongs to a new cluster. */
   | { readonly kind: "replaced" }
@@ -32,8 +35,9 @@ export class RecoveryLock {
   }
 
   /**
-   * Tries to acquire the lock. The holder may reacquire it, since its data directory allows one command at a time.
-   * `isForming` is true while the cluster still waits for a member that a rescue or restore has carried over.
+   * Tries to acquire the recovery lock. The current holder may reacquire the lock, because the holder's data directory
+   * allows only one recovery command at a time. `isForming` is true while the cluster still waits for a member that a
+   * rescue or restore has carried over.
    */
   take(holder: string, nowMs: number, isForming: boolean): Extract<LockAnswer, { kind: "granted" | "held" }> {
     assert(holder !== "", "a lock has a holder");

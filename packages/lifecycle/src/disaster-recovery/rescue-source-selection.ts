@@ -11,14 +11,15 @@ import { assert } from "@quorate/platform";
 import type { CopyContents } from "./wal-replay.ts";
 
 export interface Candidate extends Pick<CopyContents, "roster" | "memberIds" | "foundedAs" | "lastEntry" | "revision"> {
-  /** The date of its files (Unix time, ms), which breaks a tie. */
+  /** The modification time of this copy's files (Unix time, ms), which breaks ties when copies are ranked. */
   readonly writtenMs: number;
 }
 
 /**
- * Ranks copies, best first, by Raft's election rule: the later term of the last entry, then the longer log. Revisions
- * would mislead, because a deposed leader may have many unacknowledged writes. `foreign` is the first copy from a
- * different cluster than `own`, or from before a restore of that cluster; if there is one, the order is meaningless.
+ * Ranks copies of a cluster's data, best first, by Raft's election rule: the later term of the last entry wins, then
+ * the longer log. Ranking by revision would mislead, because a deposed leader may have many unacknowledged writes. The
+ * returned `foreign` is the first copy that comes from a different cluster than `own`, or from before a restore of that
+ * cluster. If such a copy exists, the ranking is meaningless.
  */
 export function rankCopies<T extends Candidate>(
   copies: readonly T[],
@@ -31,8 +32,8 @@ export function rankCopies<T extends Candidate>(
   );
   const foreign = order.find(({ roster: memberList, memberIds, foundedAs, revision }, rank) => {
     if (memberList !== null && own.roster !== null) return memberList.clusterId !== own.roster.clusterId;
-    // A snapshot has no cluster ID. A snapshot from before a restore by etcd's tools has later Raft entries but older
-    // revisions.
+    // A snapshot has no cluster ID, so detect a snapshot from before a restore by etcd's tools by its position: it has
+    // later Raft entries than the other copies, but older revisions.
     const isOutOfOrder = order.slice(rank).some((each) => each.revision > revision);
     return foundedAs !== own.foundedAs || !memberIds.some((id) => own.memberIds.includes(id)) || isOutOfOrder;
   });
@@ -40,8 +41,8 @@ export function rankCopies<T extends Candidate>(
 }
 
 /**
- * Returns why a running member rules out a rescue from `best`; null if it does not. `report` is null if the member sent
- * none.
+ * Returns why a running member rules out a rescue from the data copy `best`; null if the member does not rule it out.
+ * `report` is the member's status report, or null if it sent none.
  */
 export function objectionOf(
   report: Pick<SelfReport, "lastEntry" | "leader"> | null,
@@ -57,7 +58,7 @@ export interface OldPeerAnswer {
   /** True if the machine reports that a rescue or restore has replaced the old cluster. */
   readonly isSuperseded: boolean;
   readonly hasLeader: boolean;
-  /** Its member list; null if it sends none. */
+  /** The member list that the machine has returned; null if it returned none. */
   readonly members: readonly Pick<Member, "id">[] | null;
 }
 
@@ -83,8 +84,9 @@ export function unseenQuorum(members: readonly Member[], seenIds: readonly bigin
 type Salvaged = Pick<Candidate, "roster" | "lastEntry"> & { readonly loss: Loss | null };
 
 /**
- * Returns a better source than `copy`, which is one of `salvaged`: another member's copy that is newer, or equally new
- * with less data loss. Undefined if there is none, or if `copy` has lost nothing.
+ * Returns a better rescue source than `copy`, which is one of the copies `salvaged` from corrupt files. A better source
+ * is another member's copy that is newer, or equally new with less data loss. Returns undefined if there is no better
+ * source, or if `copy` has lost nothing.
  */
 export function preferredTo<Intact extends Pick<Candidate, "roster" | "lastEntry">, Salvage extends Salvaged>(
   copy: Salvage,
@@ -95,8 +97,8 @@ export function preferredTo<Intact extends Pick<Candidate, "roster" | "lastEntry
   if (copy.loss === null) return undefined;
   const leastLostFirst = [...intact, ...salvaged.toSorted(compareLosses)];
   return leastLostFirst.find((other, rank) => {
-    // An earlier copy of the same member's directory is a backup that the salvage builds on, and so is the copy of a
-    // lagging member.
+    // Skip snapshots and earlier copies of the same member's directory. Like a lagging member's copy, they only serve
+    // as backups that the salvage builds on.
     if (other.roster === null || other.roster.memberId === copy.roster?.memberId) return false;
     const order = compareLogEnds(other.lastEntry, copy.lastEntry);
     return order > 0 || (order === 0 && rank < leastLostFirst.indexOf(copy));
@@ -104,8 +106,8 @@ export function preferredTo<Intact extends Pick<Candidate, "roster" | "lastEntry
 }
 
 /**
- * Orders copies by data loss, least first: first by losses that may affect any key or user, then by the number of known
- * affected keys.
+ * Orders salvaged data copies by how much they have lost, least first. Losses that may affect any key or user are
+ * compared first, and then the number of keys known to be affected.
  */
 function compareLosses(one: Salvaged, other: Salvaged): number {
   const [sizes, otherSizes] = [one, other].map(({ loss }) => [

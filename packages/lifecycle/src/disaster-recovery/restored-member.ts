@@ -24,13 +24,16 @@ import { RefusedError } from "./refused-error.ts";
 /** The initial data of a new cluster's members. */
 export interface Contents {
   readonly snapshotPath: string;
-  /** Added to the latest revision, after which all earlier revisions are compacted. 0 disables both. */
+  /**
+   * The amount to add to the latest revision. All earlier revisions are then compacted. 0 disables both the bump and
+   * the compaction.
+   */
   readonly bumpRevision: number;
   /** Member IDs to mark as removed, so that they cannot be reused. Default: none. */
   readonly removedIds?: readonly bigint[];
   /** Additional rows for the metadata tables. Default: none. */
   readonly rows?: readonly TableChange[];
-  /** The origin of the new history. Default: a restore at the current time, with no former members. */
+  /** How and when the new cluster was created. Default: by a restore at the current time, with no former members. */
   readonly origin?: Pick<History, "atMs" | "by" | "formerUrls">;
 }
 
@@ -68,7 +71,10 @@ export async function buildMember(
   await buildLog(walDirectory, bootstrap, platform);
 }
 
-/** Writes an empty record at the raised revision, and schedules a compaction up to it, which the first start carries out. */
+/**
+ * Writes an empty record at the bumped revision, and schedules a compaction up to that revision. The member's first
+ * start performs the compaction.
+ */
 async function raiseRevision(storage: Storage, latest: number, amount: number, log: Log): Promise<void> {
   const raised = latest + amount;
   if (!Number.isSafeInteger(raised)) {

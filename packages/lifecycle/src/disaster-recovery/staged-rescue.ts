@@ -1,7 +1,7 @@
 /**
- * Decides whether a staged rescue is withdrawn. It may have been prepared long before its member applies it. If the old
- * cluster has regained a quorum meanwhile, it may have acknowledged writes that the rescued copy lacks, and the new
- * cluster would fence it.
+ * Decides whether to cancel a rescue whose new data directory is staged but not yet in use. The directory may have been
+ * prepared long before its member switches to it. If the old cluster has regained a quorum in the meantime, that
+ * cluster may have acknowledged writes that the rescued data lacks, and the new cluster would fence it.
  */
 import { hasMajority } from "@quorate/health";
 import type { Member } from "@quorate/member";
@@ -23,8 +23,10 @@ export function isRescueObsolete(members: readonly OldMemberView[]): boolean {
   return members.some(({ hasLeader }) => hasLeader) || hasMajority(members);
 }
 
-/** Returns true if a running member is the leader or is connected to it. A staged rescue is then withdrawn. */
+/**
+ * Returns true if this running member is the leader or is connected to the leader. A pending rescue is then canceled.
+ */
 export function hasLiveLeader({ consensus, network }: Pick<Member, "consensus" | "network">): boolean {
-  // A learner remembers a leader that is gone.
+  // Require an active connection to the leader, because a learner keeps reporting a leader that is gone.
   return consensus.isLeader || (consensus.leader !== NO_NODE && network.activeSinceMs(consensus.leader) !== null);
 }

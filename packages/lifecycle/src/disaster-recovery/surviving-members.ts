@@ -1,11 +1,11 @@
 /**
  * Detects running members that --force-new-cluster is about to remove. Any process that accepts connections at a
- * member's peer URL counts as that member, even if it hangs, is starting, or our certificates have expired: only a
- * response can show that another service has the address. The exception is a port that closes an idle connection, as a
- * TCP proxy does when its backend is down.
+ * member's peer URL counts as that member, even if the process hangs or is starting, or this member's certificates have
+ * expired: only a response can show that another service has the address. The exception is a port that closes an idle
+ * connection, as a TCP proxy does when its backend is down.
  *
- * If this member was down while the others were replaced, it knows none of the new members. But they know it, and dial
- * it several times a second.
+ * If this member was down while all other members were replaced, it knows none of the new members. But the new members
+ * know this member and dial it several times a second, so incoming requests count too.
  */
 import type { SelfReport } from "@quorate/health";
 import { fanOut, type Survivor, type Unreachable } from "@quorate/member";
@@ -13,7 +13,10 @@ import { type Member, type Membership, parseUrls } from "@quorate/membership";
 import { assert, sleep, type Timers } from "@quorate/platform";
 import { headerOf, idOf, type ReceivedHeaders } from "../identity/compatibility.ts";
 
-/** After a power failure machines start within some seconds of each other. */
+/**
+ * The default number of probe rounds, one second apart. After a power failure, machines start within a few seconds of
+ * each other.
+ */
 const ROUNDS = 10;
 const PAUSE_MS = 1_000;
 
@@ -26,7 +29,7 @@ export interface PeerProbes {
    * one, waits for a request or handshake. A member at its connection limit sends an empty line.
    */
   hangsUp(url: string): Promise<boolean>;
-  /** Whether the machine there has lost its data, and waits to be admitted. */
+  /** Resolves with true if the machine at `url` has lost its data, and is waiting to be admitted to a cluster. */
   isWaitingToJoin(url: string): Promise<boolean>;
   /** Fetches the member's status report; null if it provides none or does not respond. */
   report(url: string, memberId: bigint, clusterId: bigint): Promise<SelfReport | null>;
@@ -42,7 +45,10 @@ interface Search {
   readonly rounds?: number;
 }
 
-/** The members that have sent requests to this member, except those that its own Raft log has removed. */
+/**
+ * Records the members that have sent peer requests to this member, except members whose removal is in this member's
+ * Raft log.
+ */
 export class Callers {
   readonly #membership: Pick<Membership, "clusterId" | "isRemoved">;
   readonly #members = new Map<bigint, Member>();
@@ -65,8 +71,8 @@ export class Callers {
     if (id === null || !isOfCluster || this.#membership.isRemoved(id)) return;
     try {
       const peerUrls = parseUrls(headerOf(headers, "x-peerurls")).map(({ text }) => text);
-      // Only Raft requests carry peer URLs. A lineage request between them has none, and must not erase the recorded
-      // URLs.
+      // Only Raft requests carry the sender's peer URLs. A GET /members/lineage request has none, and must not erase
+      // the URLs that were recorded earlier.
       if (peerUrls.length > 0) this.#members.set(id, { id, name: "", peerUrls, clientUrls: [], isLearner: false });
     } catch {}
   }

@@ -3,25 +3,30 @@
  * so that a record outlives the member that created it. They also copy dismissed records, so that a member that was
  * down cannot undo a dismissal.
  *
- * Invariant: an open record is closed only by a dismissal for the same holder and fork that covers all its writes.
+ * Invariant: an open record is closed only by a dismissal that names the same old member and fork point, and covers all
+ * of the record's writes.
  */
 import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
 import { UNMERGED_MAX, withoutMerged, withRecord } from "./unmerged-writes.ts";
 
 export interface Ledger {
   readonly open: readonly UnmergedWrites[];
-  /** The records that an operator has dismissed, oldest first. */
+  /** The records of unmerged writes that an operator has dismissed, oldest first. */
   readonly dismissed: readonly UnmergedWrites[];
 }
 
 /**
- * Returns `ledger` with `record` added as open. In all functions of this file, an unchanged list keeps its identity.
+ * Returns `ledger` with `record` added to its open records. Like all functions in this file, it returns the same array
+ * object for a list that has not changed.
  */
 export function withOpen({ open, dismissed }: Ledger, record: UnmergedWrites): Ledger {
   return { open: dismissed.some((each) => covers(each, record)) ? open : withRecord(open, record), dismissed };
 }
 
-/** `ledger` after an operator's dismissal, whose arguments are those of {@link withoutMerged}. */
+/**
+ * Returns `ledger` after an operator has dismissed records of unmerged writes. The other arguments select the records,
+ * as in {@link withoutMerged}.
+ */
 export function withDismissal(
   ledger: Ledger,
   clusterId: string,
@@ -35,7 +40,8 @@ export function withDismissal(
 
 /** Returns `ledger` merged with the ledgers that the other members report. */
 export function withCopies(ledger: Ledger, others: readonly Ledger[]): Ledger {
-  // Otherwise members with full lists would endlessly pass each other the records that they have evicted.
+  // Once the list of dismissed records is full, copy a dismissal only if it closes an open record. Otherwise members
+  // with full lists would endlessly pass each other the records that they have evicted.
   const copy = (into: Ledger, record: UnmergedWrites): Ledger =>
     into.dismissed.length < UNMERGED_MAX || into.open.some((each) => covers(record, each))
       ? withDismissed(into, record)
@@ -45,7 +51,7 @@ export function withCopies(ledger: Ledger, others: readonly Ledger[]): Ledger {
   return open.reduce(withOpen, dismissed.reduce(copy, ledger));
 }
 
-/** The well-formed records in a file's or a report's list. */
+/** Returns the well-formed records of unmerged writes in a list that was read from a file or a status report. */
 export function recordsAmong(list: unknown): UnmergedWrites[] {
   return Array.isArray(list) ? list.filter(isRecord) : [];
 }
@@ -60,8 +66,8 @@ function withDismissed({ open, dismissed }: Ledger, record: UnmergedWrites): Led
 }
 
 /**
- * Returns true if `dismissed` covers `record`. --force-new-cluster keeps the cluster ID, so one holder can be excluded
- * from the same cluster twice; the fork distinguishes the two records.
+ * Returns true if the dismissed record covers all writes of `record`. --force-new-cluster keeps the cluster ID, so the
+ * same member can be excluded from the same cluster twice; the fork point distinguishes the two records.
  */
 function covers(dismissed: UnmergedWrites, record: UnmergedWrites): boolean {
   const { clusterId, peerUrl, upTo, rescue } = dismissed;
@@ -69,7 +75,8 @@ function covers(dismissed: UnmergedWrites, record: UnmergedWrites): boolean {
     return false;
   if (compareLogEnds(record.upTo, upTo) !== 0 || record.rescue.first !== rescue.first) return false;
   const order = compareLogEnds(record.lastEntry, dismissed.lastEntry);
-  // Without a common log, a shorter WAL may have other writes.
+  // If the two clusters share no Raft log, a shorter WAL may hold different writes, so the dismissal must match the
+  // record exactly.
   if (upTo.index === 0) return order === 0 && record.revision === dismissed.revision;
   return order <= 0 && record.revision <= dismissed.revision;
 }

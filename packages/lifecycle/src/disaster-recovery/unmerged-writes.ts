@@ -3,9 +3,9 @@
  * network partition leaves two clusters that both acknowledge writes until the partition heals. The old members are
  * then fenced, and their writes exist only in their data directories.
  *
- * So every request through which a member can learn that it is superseded carries that member's log position. The
- * member of the new cluster records the position before it responds, and reports it until an operator has merged the
- * writes (merge-plan.ts) or dismissed them.
+ * So every request through which a member can learn that its cluster was replaced carries that member's log position.
+ * The receiving member of the new cluster records the position before it responds, and keeps reporting the unmerged
+ * writes until an operator has merged (merge-plan.ts) or dismissed them.
  */
 import {
   compareLogEnds,
@@ -27,7 +27,10 @@ export const POSITION_HEADER = "x-quorate-position";
 export interface Position {
   readonly revision: number;
   readonly lastEntry: LogEnd;
-  /** `revision` reflects the entries up to this index. After a crash, later entries may include acknowledged writes. */
+  /**
+   * The member's applied index, to which `revision` corresponds. After a crash, entries beyond this index may include
+   * acknowledged writes.
+   */
   readonly appliedIndex: number;
   /** The member's {@link authVersionOf}. Changes to users and roles create no revision. */
   readonly authVersion: number;
@@ -42,13 +45,13 @@ export interface OldCaller extends Position {
 }
 
 /**
- * Describes a --force-new-cluster in the rescued copy's past. Members with the old cluster ID may then have WALs that
- * cannot be ordered against the rescued WAL.
+ * Describes a --force-new-cluster start in the past of the rescued data. After such a start, members with the old
+ * cluster ID may have WALs that cannot be ordered against the rescued WAL.
  */
 export interface RescuedFork extends Pick<Fork, "authVersion" | "removedIds" | "upTo"> {
-  /** The members of the history that --force-new-cluster started. */
+  /** The IDs of the members of the cluster that --force-new-cluster created. */
   readonly keptIds: readonly string[];
-  /** The last revision that is known to be common to both histories. */
+  /** The last revision that is known to be common to the clusters before and after --force-new-cluster. */
   readonly shared: number;
 }
 
@@ -75,7 +78,7 @@ interface CopyMemberList {
   readonly members: readonly Member[];
 }
 
-/** The limit on records of unmerged writes. Far more than a cluster has members. */
+/** The maximum number of records of unmerged writes. This is far more than a cluster has members. */
 export const UNMERGED_MAX = 32;
 
 export function positionOf({ state, consensus }: Pick<MemberView, "consensus" | "state">): Position {
@@ -96,7 +99,7 @@ export function positionText(member: Pick<MemberView, "consensus" | "state">): s
   return `${revision},${lastEntry.term},${lastEntry.index},${appliedIndex},${authVersion}`;
 }
 
-/** Null unless `text` is what {@link positionText} returns. */
+/** Parses a log position in the format of {@link positionText}; null if `text` is malformed. */
 export function positionIn(text: string): Position | null {
   const numbers = /^\d{1,16}(,\d{1,16}){4}$/.exec(text)?.[0].split(",").map(Number);
   if (numbers === undefined || !numbers.every(Number.isSafeInteger)) return null;
@@ -105,9 +108,9 @@ export function positionIn(text: string): Position | null {
 }
 
 /**
- * Returns the point at which every copy of the rescued cluster diverges from this cluster. Undefined unless a rescue
- * created this cluster, and if the rescued copy had been forked. The revisions do not apply to clusters before the
- * rescued one.
+ * Returns the point at which the data of every member of the rescued cluster diverges from this cluster. Returns
+ * undefined if no rescue created this cluster, or if the rescued data had been through --force-new-cluster. The
+ * returned revisions do not apply to clusters older than the rescued cluster.
  */
 export function rescuePointOf(lineage: Rescue | null): RescuePoint | undefined {
   const [point] = rescuePointsOf(lineage);
@@ -122,8 +125,8 @@ export function rescuePointsOf(lineage: Rescue | null): LineagePoint[] {
 }
 
 /**
- * Returns `known` plus a record of the writes that `caller` holds beyond the rescued data, or `known` itself if there
- * are no new ones.
+ * Returns the `known` records of unmerged writes, plus a record of the writes that the old member `caller` holds beyond
+ * the rescued data. Returns `known` itself if the caller has no new writes.
  */
 export function withCaller(
   known: readonly UnmergedWrites[],
@@ -131,7 +134,7 @@ export function withCaller(
   caller: OldCaller,
 ): readonly UnmergedWrites[] {
   const found = rescuePointsOf(lineage).find(({ clusterId }) => clusterId === caller.clusterId);
-  // A restore discards later writes intentionally.
+  // Record nothing unless a rescue replaced the caller's cluster. A restore discards later writes intentionally.
   if (found === undefined) return known;
   const { fork, ...point } = found;
   const { shared, rescued, first } = point.rescue;
@@ -142,8 +145,8 @@ export function withCaller(
 }
 
 function writesBeyondFork(point: RescuePoint, fork: RescuedFork, caller: OldCaller): UnmergedWrites | null {
-  // A member that the fork did not remove joined one of the two sides later, or was excluded by an earlier
-  // --force-new-cluster.
+  // The fork point applies only to members that this --force-new-cluster start removed. Any other member joined one of
+  // the two clusters later, or was excluded by an earlier --force-new-cluster start.
   const isRemoved = fork.removedIds.includes(caller.memberId ?? "");
   const shared = isRemoved ? Math.min(fork.shared, point.rescue.shared) : 0;
   const rescue = { ...point.rescue, shared, sharedAuthVersion: fork.authVersion };
@@ -152,8 +155,8 @@ function writesBeyondFork(point: RescuePoint, fork: RescuedFork, caller: OldCall
 }
 
 /**
- * Returns a record of the writes that a member of a competing history (identity/history.ts) holds and `own` lacks; null
- * if there are none, or they were discarded intentionally.
+ * Returns a record of the writes that a member of a competing cluster history (identity/history.ts) holds and this
+ * member's history `own` lacks. Returns null if there are no such writes, or they were discarded intentionally.
  */
 export function unmergedOfRival(own: HistoryView, { history }: HistoryView, caller: OldCaller): UnmergedWrites | null {
   const { clusterId } = caller;
@@ -164,13 +167,16 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
   }
   const { fork, unusedAtRevision: rescued } = own.history ?? {};
   if (fork === undefined || rescued === undefined) return null;
-  // Another member of the same history was also started with --force-new-cluster. The two logs cannot be ordered.
+  // True if a second member of the same original cluster was also started with --force-new-cluster. The Raft logs of
+  // the two forced clusters cannot be ordered.
   const isSibling = history?.fork !== undefined && history.id !== fork.formerId;
-  // After a second --force-new-cluster, the fork does not apply to the members that the first one excluded.
+  // Find the history that the caller came from. After a second --force-new-cluster start, the latest fork point does
+  // not apply to the members that the first forced start excluded.
   const formerId = isSibling ? history.fork.formerId : (history?.id ?? "");
   const isRelated = formerId === fork.formerId || (!isSibling && (formerId === "" || fork.formerId === ""));
   const forkedAt = Math.min(rescued, (isSibling && history.unusedAtRevision) || rescued);
-  // A Raft entry creates at most one revision.
+  // A Raft entry creates at most one revision, so subtracting the number of uncommitted entries gives a revision that
+  // both sides of the fork share.
   const shared = isRelated ? Math.max(0, forkedAt - fork.uncommittedCount) : 0;
   const rescue = { shared, rescued, first: rescued + 1, sharedAuthVersion: fork.authVersion };
   const upTo = isSibling || !isRelated ? { term: 0, index: 0 } : fork.upTo;
@@ -179,8 +185,9 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
 }
 
 /**
- * Returns true if a rescued cluster without client writes may hold acknowledged writes that its competitor `own` lacks:
- * it was rescued from a later WAL, from another cluster, or from the other side of a fork.
+ * Returns true if `caller`, a rescued cluster without client writes, may hold acknowledged writes that the competing
+ * cluster `own` lacks. That is the case if `caller` was rescued from a later WAL, from another cluster, or from the
+ * other side of a --force-new-cluster fork.
  */
 export function hasRescuedMore(caller: RescuedWal, own: RescuedWal): boolean {
   if (caller.upTo === undefined) return false;
@@ -189,7 +196,10 @@ export function hasRescuedMore(caller: RescuedWal, own: RescuedWal): boolean {
   return compareLogEnds(caller.upTo, own.upTo) > 0;
 }
 
-/** `known` with `record`, which replaces an earlier one of its member. Returns `known` itself if there is nothing new. */
+/**
+ * Returns the `known` records with `record` added, replacing any earlier record for the same member. Returns `known`
+ * itself if `record` has nothing new.
+ */
 export function withRecord(known: readonly UnmergedWrites[], record: UnmergedWrites): readonly UnmergedWrites[] {
   const earlier = known.find(
     ({ clusterId, peerUrl, leftAtMs }) =>
@@ -208,7 +218,8 @@ export function withRecord(known: readonly UnmergedWrites[], record: UnmergedWri
 
 function writesBeyond(point: RescuePoint, caller: OldCaller): UnmergedWrites | null {
   const { peerUrl, revision, lastEntry, appliedIndex, authVersion } = caller;
-  // By Raft's election rule, a WAL that is at least as up to date as the caller's has all that the caller has committed.
+  // By Raft's election rule, if the rescued WAL is at least as up to date as the caller's WAL, it has every entry that
+  // the caller has committed.
   if (compareLogEnds(lastEntry, point.upTo) <= 0) return null;
   const hasAuthChanges = authVersion > point.rescue.sharedAuthVersion;
   if (revision <= point.rescue.shared && !hasAuthChanges && appliedIndex >= lastEntry.index) return null;
@@ -216,8 +227,9 @@ function writesBeyond(point: RescuePoint, caller: OldCaller): UnmergedWrites | n
 }
 
 /**
- * Returns how many of the writes in `record` are in a copy of the old cluster whose WAL ends at `lastEntry`. Revisions
- * cannot show this, because a partitioned leader has counted writes that were never committed.
+ * Returns whether none, part or all of the unmerged writes in `record` are in a copy of the old cluster's data whose
+ * WAL ends at `lastEntry`. Compares log positions, not revisions, because a partitioned leader's revision may include
+ * writes that were never committed.
  */
 export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | "part" | "all" {
   if (compareLogEnds(lastEntry, record.upTo) <= 0) return "none";
@@ -225,11 +237,12 @@ export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | 
 }
 
 /**
- * Returns the records whose holders share the history of the given copy, in the order of `known`. Only those records
- * may be closed by merging the copy. `currentIds` has the hexadecimal member IDs of the surviving cluster.
+ * Returns the records of unmerged writes whose members have the same history as the given data copy, in the order of
+ * `known`. Merging the copy may close only those records. `currentIds` has the hexadecimal member IDs of the surviving
+ * cluster.
  *
- * --force-new-cluster keeps the cluster ID, so the surviving cluster and every other forced member may have the same ID
- * as the copy.
+ * The cluster ID is not enough to select the records: --force-new-cluster keeps that ID, so the surviving cluster and
+ * every other forced member may have the same ID as the copy.
  */
 export function recordsOfCopy(
   known: readonly UnmergedWrites[],
@@ -241,14 +254,15 @@ export function recordsOfCopy(
   const peerUrls = members.find(({ id }) => id === memberId)?.peerUrls ?? [];
   const own = records.find(({ peerUrl }) => peerUrls.includes(peerUrl));
   if (own === undefined || currentIds.includes(idText(memberId))) return [];
-  // Without a common log, nothing is known about how two holders relate.
+  // If the copy shares no Raft log with the surviving cluster, it is unknown how other members' writes relate to the
+  // copy, so return only the copy's own record.
   return own.upTo.index === 0 ? [own] : records.filter(({ upTo }) => compareLogEnds(upTo, own.upTo) === 0);
 }
 
 /**
- * Returns true if `record` may refer to the copy at `path`. Only a split-brain record needs this check: the clusters
- * that one machine starts with etcd's flags share their ID and nothing else. The name of a directory in aside/ has a
- * timestamp, so it identifies the copy wherever it is mounted.
+ * Returns true if `record` may refer to the data copy at `path`. Only the record of a split brain needs this check,
+ * because all clusters that one machine bootstraps with etcd's flags have the same ID but unrelated data. The name of a
+ * quarantine directory in aside/ has a timestamp, so the name identifies the copy wherever it is mounted.
  */
 export function mayBeOfCopy(
   record: UnmergedWrites,
@@ -260,8 +274,9 @@ export function mayBeOfCopy(
 }
 
 /**
- * `known` without the holders that have nothing beyond `revision` of the cluster `clusterId`. `peerUrl`: only that one; default: all.
- * `leftAtMs`: only the record of that split; default: all.
+ * Returns the `known` records of unmerged writes, without those of members of cluster `clusterId` that have no writes
+ * beyond `revision`. If `peerUrl` is given, removes only that member's record. If `leftAtMs` is given, removes only the
+ * record of the split brain that was resolved at that time.
  */
 export function withoutMerged(
   known: readonly UnmergedWrites[],

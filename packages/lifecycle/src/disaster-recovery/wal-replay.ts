@@ -30,21 +30,22 @@ export interface CopyContents {
   /** The IDs of all members that the copy knows, including removed ones. */
   readonly memberIds: readonly bigint[];
   /**
-   * The ID of the cluster created by this data's last rescue or restore, which reset terms and indexes; null if there
-   * was none.
+   * The ID of the cluster that the last rescue or restore of this data created; null if the data was never rescued or
+   * restored. That recovery reset the Raft terms and indexes.
    */
   readonly foundedAs: string | null;
   readonly lastEntry: LogEnd;
   readonly revision: number;
   /** The last revision that is known to be committed. Default: `revision`. */
   readonly committedRevision?: number;
-  /** The copy's `authVersionOf` at `committedRevision`. */
+  /** The auth version (`authVersionOf`) of the data at `committedRevision`. */
   readonly committedAuthVersion: number;
   readonly isAuthEnabled: boolean;
-  /** The settings of the backup that this copy is, or that its cluster was restored from. */
+  /** The backup settings stored in this data, if the data is a backup or its cluster was restored from a backup. */
   readonly backups?: BackupSettings | undefined;
   /**
-   * The rescues in this data's past, whichever cluster they name, because a snapshot has no cluster ID. Default: none.
+   * All rescues recorded in this data. They are not filtered by cluster ID, because a snapshot has no cluster ID.
+   * Default: none.
    */
   readonly rescuePoints?: readonly LineagePoint[];
 }
@@ -54,14 +55,17 @@ interface Opened {
   readonly locks: readonly { release(): void }[];
 }
 
-/** `open` opens the member's files, and is called twice. Rejects with its error, or with that of the log or the database. */
+/**
+ * Applies all WAL entries of a stopped member, committed or not. `open` opens the member's files, and is called twice.
+ * Rejects if `open` rejects, or with an error of the WAL or the database.
+ */
 export async function applyWholeLog(
   open: () => Promise<Opened>,
   options: MemberOptions,
   snapshotPath: string,
 ): Promise<CopyContents> {
   const stopped = await open();
-  // The database contains only committed entries.
+  // Read the revision before the WAL is replayed, while the database contains only committed entries.
   const committedRevision = stopped.parts.state.store.revision;
   const committedAuthVersion = authVersionOf(stopped.parts.state.auth);
   const lastEntry = await commitAll(stopped);
@@ -75,7 +79,8 @@ export async function applyWholeLog(
       const owner = { failed: reject, flush: nothing, ready: nothing, removed: nothing, idle: nothing };
       const outward = { network: () => NO_NETWORK, fetchVersions: nothing };
       const opened = new Member({ ...parts, isObserver: false }, options, outward, owner);
-      // The member is not started: without timers it never campaigns, and no lease expires.
+      // Begin applying entries without starting the member. With no timers running, the member never campaigns, and no
+      // lease expires.
       opened.consensus.begin();
       look();
     });

@@ -13,12 +13,12 @@ export type ReceivedHeaders = Readonly<Record<string, string | string[] | undefi
 export interface LocalIdentity {
   readonly memberId: bigint;
   readonly clusterId: bigint;
-  /** As `a.b.c`: etcd members panic when they read anything else. */
+  /** This member's version, which must have the form `a.b.c`: etcd members panic on any other format. */
   readonly serverVersion: string;
   readonly minClusterVersion: string;
   /** The URLs that this member advertises to others. */
   readonly peerUrls: readonly string[];
-  /** Returns the value of IDENTITY_HEADER. Default: the header is not sent. */
+  /** Returns the value of the x-quorate-identity header (IDENTITY_HEADER). Default: the header is not sent. */
   readonly claim?: (() => string) | undefined;
 }
 
@@ -26,14 +26,14 @@ export type Incompatibility = "incompatible version" | "cluster ID mismatch";
 
 /**
  * An observer sends this string in the first bytes of each connection: as its user agent, or among the protocols
- * offered in the TLS handshake. A machine that listens for members dialing it can thus ignore observers without needing
- * a certificate.
+ * offered in the TLS handshake. A machine that is waiting to be dialed by members can thus recognize and ignore
+ * observers, even without a certificate.
  */
 export const OBSERVER_MARK = "quorate-observer";
 
 /**
- * A cluster that has replaced the sender's cluster sets this header on its rejection, to a Supersession in JSON
- * (peer-client.ts).
+ * The response header with which a recovered cluster rejects a member of the cluster that it has replaced. The value is
+ * a Supersession in JSON (peer-client.ts).
  */
 export const SUPERSEDED_HEADER = "x-quorate-superseded";
 /** The response body of a rejection that has {@link SUPERSEDED_HEADER}. */
@@ -98,7 +98,10 @@ export function idOf(hex: string): bigint | null {
   return BigInt(`0x${hex}`);
 }
 
-/** Major and minor version as one number to compare; NaN for a malformed version, so that every comparison fails. */
+/**
+ * Returns the major and minor version as one comparable number; NaN for a malformed version, so that every comparison
+ * fails.
+ */
 function minorOf(version: string): number {
   const parts = /^(\d{1,6})\.(\d{1,6})\.\d{1,6}(?:[-+].*)?$/.exec(version);
   return parts === null ? Number.NaN : Number(parts[1]) * 1_000_000 + Number(parts[2]);

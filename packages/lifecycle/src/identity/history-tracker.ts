@@ -1,10 +1,11 @@
 /**
- * Tracks the history (history.ts) of one open member: completes the record when the member is ready, reports whether
- * clients have written to it, and obtains a history for a member that has none.
+ * Tracks the history (history.ts) of one open member: the line of Raft logs that began with a bootstrap or recovery.
+ * Completes the stored history when the member is ready, reports whether clients have written to the history, and
+ * obtains a history for a member that has none:
  *
- *   a follower ──▶ adopts its leader's, because its Raft log derives from the leader's
- *   a leader ────▶ adopts the bootstrap history, once every other member has reported that it has no other. So a cluster that began
- *                  with etcd or an earlier release gets a history ID when all its members run this release
+ *   a follower ──▶ adopts its leader's history, because its Raft log derives from the leader's
+ *   a leader ────▶ adopts the bootstrap history, once every other member has reported that it has no different history. So a
+ *                  cluster that began with etcd or an earlier release gets a history ID when all its members run this release
  *   an observer ─▶ adopts the history ID of its upstream member
  */
 import type { Member } from "@quorate/member";
@@ -24,16 +25,22 @@ interface HistoryTrackerOptions {
 }
 
 const ASK_BACKOFF = new Backoff({ minMs: 250, maxMs: 15_000 });
-/** A history with more new revisions than this counts as used, even if they are all lease expiries. */
+/**
+ * A recovered cluster with more new revisions than this counts as written to by clients, even if all those revisions
+ * are lease expiries.
+ */
 const EXPIRIES_MAX = 100_000;
 
 export class HistoryTracker {
   readonly #options: HistoryTrackerOptions;
   #isUsed = false;
-  /** Up to this revision, all revisions of the history are known to be lease expiries. */
+  /** All revisions since the recovery, up to this revision, are known to be lease expiries and not client writes. */
   #checkedRevision = 0;
   #failureCount = 0;
-  /** The monotonic time of the next attempt; Infinity while a request is in flight. */
+  /**
+   * The monotonic time of the next attempt to obtain the history from other members; Infinity while a request is in
+   * flight.
+   */
   #dueMs = 0;
 
   constructor(options: HistoryTrackerOptions) {
@@ -50,8 +57,8 @@ export class HistoryTracker {
   }
 
   /**
-   * Returns the history to store once the member is ready. The applied state then shows whether --force-new-cluster has
-   * taken effect.
+   * Returns the history record to store once the member is ready. By then the applied state shows whether
+   * --force-new-cluster has taken effect.
    */
   completed(): History | null {
     const { forced, history } = this.#options.identity.record;
@@ -64,7 +71,10 @@ export class HistoryTracker {
     return { unusedAtRevision: store.revision, ...begun, unusedAuthVersion: authVersionOf(auth) };
   }
 
-  /** Obtains a history if the member has none. Call periodically while the member is ready. */
+  /**
+   * Obtains the cluster's history record from other members if this member has none. Call periodically while the member
+   * is ready.
+   */
   async learn(): Promise<void> {
     const { identity } = this.#options;
     const member = this.#options.member();
@@ -87,8 +97,8 @@ export class HistoryTracker {
   }
 
   /**
-   * Fetches the profiles of these members; null unless all respond. Sends nothing unless all are connected and run a
-   * release with history IDs.
+   * Fetches the identity and history (Profile) of each of these members; null unless all respond. Sends no request
+   * unless all are connected and run a release with history IDs.
    */
   async #profilesOf(ids: readonly bigint[]): Promise<Profile[] | null> {
     const { ask, gate, identity } = this.#options;
@@ -102,8 +112,8 @@ export class HistoryTracker {
   }
 
   /**
-   * Returns true if clients have written to the history. Lease expiries do not count. A revision whose metadata was
-   * compacted counts as a client write.
+   * Returns true if clients have written to the cluster since this history began. Lease expiries do not count. A
+   * revision whose metadata was compacted counts as a client write.
    */
   #hasClientWrites({ by, unusedAtRevision = 0, unusedAuthVersion }: History): boolean {
     const { auth, backend, membership, store } = this.#options.member().state;

@@ -1,30 +1,38 @@
 /**
- * A history is one line of Raft logs and revisions. A bootstrap begins one, and so does every restore, rescue and forced start. The cluster
- * ID cannot name it, because `snapshot restore` and --force-new-cluster keep that ID, as etcd's do.
+ * A history is one unbroken line of Raft logs and revisions. Every bootstrap, restore, rescue and --force-new-cluster
+ * start begins a new history. The cluster ID cannot identify a history, because `snapshot restore` and
+ * --force-new-cluster keep that ID, as in etcd.
  *
- * Members of different histories exchange no Raft messages. When two histories of one lineage meet, {@link yieldsTo} decides which goes on:
+ * Members of different histories exchange no Raft messages. When two histories that descend from the same cluster meet,
+ * {@link yieldsTo} decides which one yields (stops). A history is "used" once clients have written to it.
  *
- *                     the other is unused                   the other is used
- *   this is unused    yields if the other is later          yields
- *   this is used      goes on                               yields if the other is later
+ *                             the other history is unused        the other history is used
+ *   this history is unused    yields if the other is later       yields
+ *   this history is used      continues                          yields if the other is later
  *
- * So a mistaken restore or forced start never ends a cluster that works, unless clients have written to both.
+ * So a mistaken restore or forced start never stops a working cluster, unless clients have written to both histories.
  *
  * Invariants, which history.test.ts checks for all cases:
- *  - two histories never yield to each other, however old their knowledge of each other is, because "used" is final;
- *  - a history yields only to one that has a leader, or to a later one that is used.
+ * - two histories never both yield, however stale their knowledge of each other is, because a used history stays used;
+ * - a history yields only to a history that has a leader, or to a later history that is used.
  */
 import type { LogEnd } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import { assert } from "@quorate/platform";
 
-/** The origin of one history. IDs are hexadecimal. */
+/**
+ * Describes how and when a cluster history began: by a bootstrap, restore, rescue or --force-new-cluster. IDs are
+ * hexadecimal.
+ */
 export interface History {
   readonly id: string;
   readonly by: "bootstrap" | "restore" | "rescue" | "force";
   /** The Unix time (ms) at which the history began; 0 for a bootstrap. */
   readonly atMs: number;
-  /** The peer URLs of the former members that were left out. A second recovery may have run at one of them. */
+  /**
+   * The peer URLs of the old cluster's members that the recovery left out. A second, competing recovery may have run at
+   * one of these URLs.
+   */
   readonly formerUrls: readonly string[];
   /** Present only after --force-new-cluster. */
   readonly fork?: Fork | undefined;
@@ -39,29 +47,35 @@ export type ForcedHistory = Pick<History, "formerUrls" | "unusedAtRevision"> & {
 
 /** The point at which --force-new-cluster forked from the old history. */
 export interface Fork {
-  /** The ID of the old history; "" if it was not known. */
+  /** The ID of the history from which --force-new-cluster forked; "" if that ID was not known. */
   readonly formerId: string;
   readonly removedIds: readonly string[];
   /** The peer URLs of the removed members, in the order of `removedIds`. */
   readonly removedUrls: readonly string[];
-  /** The end of the old history's log on this member. */
+  /** The last Raft log entry that the forced member had before --force-new-cluster. */
   readonly upTo: LogEnd;
   /** The number of trailing Raft log entries that were not known to be committed. */
   readonly uncommittedCount: number;
-  /** A lower bound for the `authVersionOf` at the fork. */
+  /** A lower bound for the auth version (`authVersionOf`) at the time of the --force-new-cluster start. */
   readonly authVersion: number;
 }
 
-/** Whether clients may have written to a history. "undecided": entries have yet to be applied. */
+/**
+ * Whether clients may have written to a cluster since its history began. "undecided" means that the member has yet to
+ * apply some entries.
+ */
 export type Use = "unused" | "undecided" | "used";
 
 /** A member's report of its history. IDs are hexadecimal. */
 export interface HistoryView {
   readonly clusterId: string;
   readonly memberId: string;
-  /** The clusters that this one has replaced. */
+  /** The IDs of the clusters that this member's cluster has replaced by a rescue or restore. */
   readonly replaces: readonly string[];
-  /** Null if the member does not know it: its cluster began with etcd or an earlier release, or it has just joined. */
+  /**
+   * The member's history. Null if the member does not know its history, because its cluster began with etcd or an
+   * earlier release, or because the member has just joined.
+   */
   readonly history: History | null;
   readonly use: Use;
   readonly hasLeader: boolean;
@@ -77,15 +91,19 @@ export function bootstrapHistory(clusterId: bigint): History {
  * never 0.
  */
 export function restoredHistoryId(clusterId: bigint, revision: number): string {
-  // An odd factor maps different revisions to different offsets.
+  // The multiplier is odd, so different revisions give different IDs modulo 2^64.
   const id = BigInt.asUintN(64, clusterId + (BigInt(revision) + 1n) * 0x9e3779b97f4a7c15n);
   return idText(id === 0n ? 1n : id);
 }
 
-/** Returns true if the two members have different histories of one lineage, of which only one may continue. */
+/**
+ * Returns true if the two members have different histories that descend from the same cluster, so that only one of the
+ * histories may continue.
+ */
 export function areRivals(a: HistoryView, b: HistoryView): boolean {
   if (a.clusterId !== b.clusterId) {
-    // A cluster fences the one that it replaces by that one's ID (disaster-recovery/lineage.ts).
+    // If one cluster has replaced the other, they do not compete: the new cluster fences the old one by its cluster ID
+    // (disaster-recovery/lineage.ts).
     if (a.replaces.includes(b.clusterId) || b.replaces.includes(a.clusterId)) return false;
     return a.history !== null && b.history !== null && a.replaces.some((id) => b.replaces.includes(id));
   }
@@ -104,8 +122,9 @@ export function yieldsTo(own: HistoryView, other: HistoryView): boolean {
 }
 
 /**
- * Returns whether `own` counts as used against a rival. A --force-new-cluster after an earlier recovery has that
- * recovery's writes, which a rival from before the recovery lacks.
+ * Returns whether the history `own` counts as written to by clients when it is compared with a competing history. A
+ * history that --force-new-cluster started after an earlier recovery contains that recovery's writes, which a
+ * competitor from before the recovery lacks.
  */
 export function useAgainst(own: HistoryView, { history }: HistoryView): Use {
   const formerId = own.history?.fork?.formerId;

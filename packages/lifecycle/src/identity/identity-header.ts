@@ -9,8 +9,8 @@ export const IDENTITY_HEADER = "x-quorate-identity";
 export const DUPLICATE_HEADER = "x-quorate-duplicate";
 
 /**
- * Identifies one copy of a member's data directory. The number increases each time the directory starts at another
- * address.
+ * Identifies one copy of a member's data directory, by a number that increases each time the directory is started at a
+ * different address.
  */
 export interface Incarnation {
   readonly number: number;
@@ -29,7 +29,10 @@ export function encodeClaim({ process, number, historyId, peerUrl }: Claim): str
   return `${process};${number};${historyId};${encodeURIComponent(peerUrl)}`;
 }
 
-/** A sender whose header is missing or malformed counts as etcd at `peerUrl`. Fields that a later release appends are ignored. */
+/**
+ * Parses the identity header of a peer request. If the header is missing or malformed, the sender is treated as an etcd
+ * member at `peerUrl`. Fields that a later release appends are ignored.
+ */
 export function decodeClaim(header: string, peerUrl: string): Claim {
   const parts = /^([0-9a-f]{1,16});(\d{1,9});([0-9a-f]{0,16});([!-:<-~]{0,1024})(?:;|$)/.exec(header);
   const claimedUrl = parts === null ? null : urlIn(parts[4]!);
@@ -47,8 +50,8 @@ export function urlIn(encoded: string): string | null {
 }
 
 /**
- * Returns true if `claimed` is a stale copy that `known` has superseded. A copy at the same address, such as a reverted
- * disk, counts as the member.
+ * Returns true if the incarnation `claimed` belongs to a stale copy of a member that has since moved to the address in
+ * `known`. A copy at the same address, such as a reverted disk, counts as the member itself.
  */
 export function isOutdated(claimed: Incarnation, known: Incarnation | undefined): boolean {
   return known !== undefined && claimed.peerUrl !== known.peerUrl && claimed.number <= known.number;

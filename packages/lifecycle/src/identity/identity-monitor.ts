@@ -1,13 +1,14 @@
 /**
- * Runs the identity protocol (identity-protocol.ts) for one open member. It decides which of two competing histories
- * continues, and acts as a witness for members that change their address. The host calls {@link IdentityMonitor.tick}
- * about twice a second once the member has started.
+ * Runs the identity protocol (identity-protocol.ts) for one open member. Decides which of two competing cluster
+ * histories continues and which yields (stops), and acts as a witness for members that change their address. The server
+ * calls {@link IdentityMonitor.tick} about twice a second once the member has started.
  *
  * Invariants (the simulator's oracle `no-silent-loss` checks the second):
- * - a member yields only on a response to its own request, never on an incoming request. It queries a URL named by a
- *   sender only if the built-in CA authenticates both;
- * - the surviving history records the other's writes before it responds, so no member yields with untracked writes. The
- *   member reports its position once more when it yields, because it has acknowledged writes until then.
+ * - a member yields only on a response to its own request, never on an incoming request. A member queries a URL named
+ *   by a sender only if the built-in CA authenticates both sides;
+ * - the surviving history records the yielding history's writes before responding, so no member yields with untracked
+ *   writes. A member reports its log position once more when it yields, because it has acknowledged writes until that
+ *   moment.
  */
 import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
 import type { Member, MemberResources } from "@quorate/member";
@@ -34,7 +35,10 @@ import { mayHoldWrites, rivalAmong } from "./stranded-member.ts";
 
 export interface IdentityMonitorOptions {
   readonly identity: MemberIdentity;
-  /** Returns the member. Not called before the member is created, which itself needs the peer gate. */
+  /**
+   * Returns the member. This is a function because the member is created later: creating it needs this monitor's
+   * PeerGate. Not called before then.
+   */
   readonly member: () => Member;
   readonly inquire: Inquire;
   /** The peers known at startup, as in MemberResources. */
@@ -43,17 +47,20 @@ export interface IdentityMonitorOptions {
   readonly canMove: boolean;
   /** Durably stores a record of unmerged writes before it returns. */
   readonly unmerged: (record: UnmergedWrites) => void;
-  /** Interrupts the member, possibly more than once. The host disconnects the member's clients immediately. */
+  /**
+   * Makes the member stop serving, and may be called more than once. The server disconnects the member's clients
+   * immediately.
+   */
   readonly interrupt: (interruption: Interruption) => void;
 }
 
-/** The minimum timeout per round trip; otherwise the election timeout applies. */
+/** The minimum timeout per round trip. If the election timeout is longer, it is used instead. */
 const TIMEOUT_MS_MIN = 1000;
 /** The minimum interval between requests to one URL. Peer traffic can reveal the same conflict many times a second. */
 const ASK_EVERY_MS = 1000;
 /**
- * How long a recovered cluster polls its former members' URLs. Two recoveries of one cluster have no other traffic with
- * each other.
+ * How long a recovered cluster keeps polling the URLs of the old cluster's members. Polling is the only way for two
+ * separate recoveries of one cluster to discover each other.
  */
 const FORMER_MS = 7 * 24 * 60 * 60_000;
 const COPIES_MAX = 64;
@@ -64,7 +71,7 @@ export class IdentityMonitor {
   readonly witness: MoveWitness;
   readonly #options: IdentityMonitorOptions;
   readonly #tracker: HistoryTracker;
-  /** The latest history comparison with each peer URL. */
+  /** For each peer URL, the latest request that compares this member's cluster history with that peer's history. */
   readonly #comparisons = new Map<string, { readonly done: Promise<void>; endedMs: number }>();
   #finalReport: Promise<unknown> = Promise.resolve();
   #isReady = false;
@@ -99,7 +106,7 @@ export class IdentityMonitor {
       isStranded: this.#isStranded || undefined,
       history: record.history,
       use: this.#tracker.use,
-      // A learner remembers a leader that is gone.
+      // Require an active connection to the leader, because a learner keeps reporting a leader that is gone.
       hasLeader: this.#isReady && (isLeader || member.network.activeSinceMs(leader) !== null),
       claim,
       position: positionOf(member),
@@ -107,8 +114,9 @@ export class IdentityMonitor {
   }
 
   /**
-   * Call when the member is ready. Resolves when clients may be served: the requests to all disconnected members have
-   * completed or failed, and so have those to the former members if no client has written to this history yet.
+   * Call when the member is ready. Resolves when the member may serve clients, which is when the identity requests to
+   * all disconnected members have completed or failed. If no client has written since a recovery, also waits for the
+   * requests to the old cluster's members.
    */
   async ready(): Promise<void> {
     const member = this.#member;
@@ -121,7 +129,8 @@ export class IdentityMonitor {
       ...unconnected.flatMap(({ peerUrls }) => peerUrls),
       ...(this.#tracker.use === "used" ? [] : this.#formerUrls),
     ];
-    // Compare again: earlier comparisons did not yet know whether this history is used.
+    // Compare histories with these peers again, because the earlier comparisons did not yet know whether clients have
+    // written to this member's history.
     await Promise.all(urls.map((url) => this.#compare(url)));
     this.tick();
   }
@@ -132,8 +141,8 @@ export class IdentityMonitor {
   }
 
   /**
-   * Resolves when the history to which this member has yielded has received the member's final position, or the request
-   * has failed.
+   * Resolves when the competing cluster to which this member has given way has received this member's final log
+   * position, or that request has failed.
    */
   async reported(): Promise<void> {
     await this.#finalReport;
@@ -199,8 +208,8 @@ export class IdentityMonitor {
   }
 
   /**
-   * Stops this member if it is stranded (stranded-member.ts). Requires the built-in CA, the only proof that a process
-   * at a member's address belongs to this lineage.
+   * Stops this member if the rest of its cluster has switched to a competing cluster (stranded-member.ts). Requires the
+   * built-in CA, which is the only proof that a process at a member's address descends from the same cluster.
    */
   async #checkStranded(): Promise<void> {
     const { canMove, firstPeers, identity, interrupt } = this.#options;
@@ -222,8 +231,8 @@ export class IdentityMonitor {
       return isLost() ? rivalAmong(this.profile, isLearner, outcomes) : null;
     };
     let url = await findRival();
-    // This member may be the last holder of acknowledged writes. The second round makes the rival record those writes
-    // before it responds.
+    // This member may be the last one that holds some acknowledged writes. Send a second round of requests with
+    // `isStranded` set, which makes the competing cluster record those writes before it responds.
     if (url !== null && mayHoldWrites(this.profile)) {
       this.#isStranded = true;
       url = await findRival();
@@ -248,13 +257,14 @@ export class IdentityMonitor {
 
   #answerRival(own: Profile, caller: Profile): void {
     const { clusterId, memberId } = caller;
-    // Prefer the listed URL: a member that was restarted without its original flags advertises a default URL.
+    // Prefer the sender's URL from the member list, because a member that was restarted without its original flags
+    // advertises a default URL.
     const { membership } = this.#member.state;
     const listed = clusterId === own.clusterId ? membership.member(BigInt(`0x${memberId}`))?.peerUrls[0] : undefined;
     const former = own.history?.formerUrls.find((url) => url === caller.claim.peerUrl);
     const knownUrl = listed ?? own.history?.fork?.removedUrls[own.history.fork.removedIds.indexOf(memberId)] ?? former;
-    // The sender may yield on this response. If its history has become used since it sent the request, it sends
-    // another.
+    // Record the sender's unmerged writes now, because this response may make the sender stop. If clients have written
+    // to the sender's history since it sent this request, the sender sends another request.
     if (losesWrites(caller, own)) this.#record(own, caller, knownUrl || caller.claim.peerUrl);
     if (knownUrl && yieldsTo(own, caller)) void this.#compareSoon(knownUrl);
   }
@@ -270,9 +280,10 @@ export class IdentityMonitor {
   }
 
   /**
-   * Returns true if `other` belongs to a recovery that ran on a member's machine and excluded this member. The
-   * recovered cluster may have moved since, to an address that this member's Raft requests do not reach. If the member
-   * that it was recovered from still runs, it is only a copy, such as a test restore.
+   * Returns true if `other` belongs to a recovered cluster that was created on a member's machine and excluded this
+   * member. That cluster may have moved since, to an address that this member's Raft requests do not reach. If the
+   * member whose data was recovered is still running, the recovered cluster is only a copy, such as a test restore, and
+   * does not count.
    */
   #isLeftOutBy(own: Profile, other: Profile): boolean {
     const { history } = other;
@@ -281,7 +292,8 @@ export class IdentityMonitor {
     if (!(isForced ? areRivals(own, other) && yieldsTo(own, other) : other.replaces.includes(own.clusterId)))
       return false;
     const { network, state } = this.#member;
-    // The sender's ID does not identify the original member: the sender may have joined the recovered cluster later.
+    // Find the member whose data was recovered by its URL, not by the sender's ID: the sender may have joined the
+    // recovered cluster later.
     const isOriginal = ({ peerUrls }: ListedMember): boolean =>
       !peerUrls.some((url) => history.formerUrls.includes(url));
     const hasOriginal = state.membership
@@ -290,17 +302,18 @@ export class IdentityMonitor {
     const { identity } = this.#options;
     const { copies = [] } = identity.record;
     if (copies.includes(history.id)) return false;
-    // Persist that this history is a copy. It keeps polling for days, and after a power failure this member may start
-    // before the original.
+    // Persist that the sender's cluster is only a copy. That cluster keeps polling for days, and after a power failure
+    // this member may start before the member from which the copy was made.
     if (hasOriginal) identity.update({ copies: [...copies, history.id].slice(-COPIES_MAX) });
-    // A read-only restore drill must not stop a cluster. A real recovery sends another request once clients have
-    // written to it.
+    // A test restore that clients only read from must not stop this cluster. A real recovery sends another request once
+    // clients have written to the recovered cluster.
     return !hasOriginal && other.use === "used";
   }
 
   /**
-   * Records a member of the replaced cluster, and warns if it has a leader. With etcd's flags, old members are fenced
-   * only at the addresses that they know, which this cluster may have left.
+   * Records a member of the cluster that this cluster has replaced, and warns if that member has a leader. With etcd's
+   * flags, old members are fenced only when they dial the addresses that they know, and this cluster may have left
+   * those addresses.
    */
   #metReplaced(other: Profile, peerUrl: string): void {
     this.#recordReplaced(other, peerUrl);
@@ -335,7 +348,8 @@ export class IdentityMonitor {
     const own = this.profile;
     const other = outcome.answer.from;
     if (own.replaces.includes(other.clusterId)) this.#metReplaced(other, url);
-    // The peer has recorded the position in the request. This member may have acknowledged a later write since.
+    // The peer has recorded the log position that this member sent in the request. That position is outdated if this
+    // member may have acknowledged another write since.
     const isOutdated = !isRepeated && compareLogEnds(own.position.lastEntry, told.position.lastEntry) !== 0;
     if (other.replaces.includes(own.clusterId) && this.#isLeftOutBy(own, other)) {
       if (isOutdated) return this.#compare(url, true);
@@ -343,7 +357,8 @@ export class IdentityMonitor {
     }
     if (!areRivals(own, other)) return true;
     if (own.use !== told.use || (isOutdated && yieldsTo(own, other))) return this.#compare(url, true);
-    // Record the writes here too: the peer may be unable to send its own request if this member has moved.
+    // Record the peer's unmerged writes from its response too, because the peer may be unable to send its own request
+    // if this member has moved.
     if (losesWrites(other, own)) this.#record(own, other, url);
     const { log } = this.#member.options;
     if (yieldsTo(own, other)) this.#yield(url, yieldText(own, other, url));
@@ -358,8 +373,9 @@ export class IdentityMonitor {
   }
 
   /**
-   * Yields to the history at `url`, and reports the final position. Merging another member's copy closes every record
-   * that the copy covers, so this member's record must include its last acknowledged write.
+   * Stops this member in favor of the competing cluster at `url`, and reports this member's final log position there.
+   * Merging another member's data closes every record of unmerged writes that the data covers, so this member's record
+   * must include its last acknowledged write.
    */
   #yield(url: string, text: string): void {
     this.#finalReport = Promise.all([this.#finalReport, this.ask(url)]);
@@ -372,19 +388,23 @@ export function duplicateOf(memberId: bigint, peerUrl: string): Interruption {
   return { kind: "duplicate", text };
 }
 
-/** Whether `rival` yields to `own`, and may hold acknowledged writes that `own` lacks. */
+/**
+ * Returns true if the competing history `rival` must stop in favor of `own`, and may hold acknowledged writes that
+ * `own` lacks.
+ */
 function losesWrites(rival: Profile, own: Profile): boolean {
   return (useAgainst(rival, own) === "used" || hasRecoveredMore(rival, own)) && yieldsTo(rival, own);
 }
 
 /**
- * Returns true if a recovered cluster without client writes may have kept acknowledged writes that its rival `own`
- * lacks.
+ * Returns true if `caller`, a recovered cluster without client writes, may have recovered acknowledged writes that the
+ * competing cluster `own` lacks.
  */
 function hasRecoveredMore(caller: Profile, own: Profile): boolean {
   if (caller.clusterId !== own.clusterId) return hasRescuedMore(caller, own);
   const [theirs, ours] = [caller.history?.fork, own.history?.fork];
-  // The history from which the sender was forked has everything that the sender had committed.
+  // If the caller forked from this member's history with --force-new-cluster, this history already has every entry that
+  // the caller had committed.
   if (theirs?.formerId === own.history?.id) return false;
   return theirs !== undefined && ours !== undefined && compareLogEnds(theirs.upTo, ours.upTo) > 0;
 }

@@ -7,49 +7,61 @@ import type { Position } from "../disaster-recovery/unmerged-writes.ts";
 import type { History, HistoryView } from "./history.ts";
 import type { Claim } from "./identity-header.ts";
 
-/** A member's description of itself: its history, identity claim and log position. */
+/**
+ * A member's description of itself in an identity request or response: its cluster history, its identity header fields
+ * and its log position.
+ */
 export interface Profile extends HistoryView {
   readonly claim: Claim;
   readonly position: Position;
-  /** Only if a rescue has made the cluster: the end of the WAL that was rescued. */
+  /** The last entry of the rescued WAL. Present only if a rescue created the cluster. */
   readonly upTo?: LogEnd | undefined;
   /**
    * Present if the rescued WAL had been through --force-new-cluster, so that `upTo` cannot be ordered against other
    * WALs.
    */
   readonly isForked?: true | undefined;
-  /** Present if the member is about to stop because its cluster has stopped (stranded-member.ts). */
+  /**
+   * Present if the member is about to stop because the rest of its cluster has switched to a competing cluster
+   * (stranded-member.ts).
+   */
   readonly isStranded?: true | undefined;
 }
 
 export interface IdentityRequest {
   readonly from: Profile;
-  /** Present if the sender is moving to the peer URL in its claim (address/address-change.ts). */
+  /** Present if the sender is changing its address to the peer URL in its profile (address/address-change.ts). */
   readonly move?: MoveRequest | undefined;
 }
 
 export type MoveRequest =
   /**
-   * Checks whether the member runs elsewhere, and changes nothing. `oldUrls` are the data directory's previous peer
-   * URLs.
+   * Asks the receiver to check whether the moving member still runs at another address, without changing anything.
+   * `oldUrls` are the previous peer URLs in the moving member's data directory.
    */
   | { readonly step: "look"; readonly oldUrls: readonly string[] }
-  /** Requests that the witness record the claimed incarnation. */
+  /** Asks the receiver to record the sender's new address and incarnation number durably. */
   | { readonly step: "record" };
 
 export interface IdentityResponse {
   readonly from: Profile;
-  /** The witness's response. Present only if the request has `move` and both members have the same history. */
+  /**
+   * The response to an address change request. Present only if the request has `move` and both members have the same
+   * history.
+   */
   readonly testimony?: Testimony | undefined;
 }
 
 export interface Testimony {
   readonly finding: MoveFinding;
-  /** The sender's incarnation number as recorded by the witness; 0 if there is none. */
+  /**
+   * The incarnation number (address change counter) that the responding member has recorded for the moving member; 0 if
+   * there is none.
+   */
   readonly number: number;
-  /** The witness's member list. IDs are hexadecimal. */
+  /** The responding member's member list. IDs are hexadecimal. */
   readonly members: readonly MemberEntry[];
-  /** Additional peer URLs that other members have claimed to the witness. */
+  /** The new peer URLs that other moving members have announced to the responding member. */
   readonly newUrls: readonly string[];
 }
 
@@ -61,14 +73,14 @@ export interface MemberEntry {
 
 export type MoveFinding =
   | { readonly kind: "absent" | "recorded" | "notRecorded" | "removed" }
-  /** The member runs at `peerUrl`, or another copy of its data directory has moved there. */
+  /** The moving member is still running at `peerUrl`, or another copy of its data directory has moved there. */
   | { readonly kind: "elsewhere"; readonly peerUrl: string };
 
 export type InquiryOutcome =
   | { readonly kind: "answered"; readonly answer: IdentityResponse }
   /**
-   * A member of an earlier release, or etcd. `memberId` is null unless it belongs to the sender's cluster and reports
-   * its ID.
+   * The peer is etcd, or a Quorate release without identity requests. `memberId` is null unless the peer belongs to the
+   * sender's cluster and reports its ID.
    */
   | { readonly kind: "earlierRelease"; readonly memberId: string | null }
   | { readonly kind: "unreachable" };

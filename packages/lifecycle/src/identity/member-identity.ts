@@ -1,11 +1,11 @@
 /**
- * Holds an open member's history, incarnation and process ID. The first two are stored in `member/identity`, with the incarnations of
- * the other members that have moved:
+ * Holds an open member's history (history.ts), incarnation (identity-header.ts) and process ID. The history and the
+ * incarnation are stored in `member/identity`, together with the incarnations of other members that have moved:
  *
  *   CRC-32C as 8 hexadecimal digits │ space │ IdentityRecord as JSON
  *
- * etcd and earlier releases ignore the file. Without it, or with a corrupt one, the member is treated as they are, until it has taken its
- * history from the leader.
+ * etcd and earlier releases ignore the file. If the file is missing or corrupt, the member is treated like an etcd
+ * member until it has obtained its history from the leader.
  */
 import { crc32c } from "@quorate/crc32c";
 import type { ForceNewClusterPlan, MemberResources, Platform } from "@quorate/member";
@@ -18,8 +18,8 @@ import { bootstrapHistory, type ForcedHistory, type History } from "./history.ts
 import { type Claim, encodeClaim, type Incarnation } from "./identity-header.ts";
 
 /**
- * The progress of an address change. "claimed": too few voters have recorded it. "recorded": the member list still has
- * the old peer URL.
+ * The progress of an address change. "claimed": too few voters have recorded the new address. "recorded": enough voters
+ * have, but the member list still has the old peer URL. "listed": the member list has the new peer URL.
  */
 export type MoveStage = "claimed" | "recorded" | "listed";
 
@@ -30,13 +30,16 @@ export interface IdentityRecord {
   readonly history: History | null;
   /** The history of a --force-new-cluster start that may have been interrupted before it changed the WAL. */
   readonly forced: History | null;
-  /** Null unless the member can change its address, which requires that it uses the built-in CA and has served. */
+  /**
+   * This member's address and move counter. Null unless the member can change its address, which requires that it uses
+   * the built-in CA and has served clients.
+   */
   readonly incarnation: (Incarnation & { readonly stage: MoveStage }) | null;
   /** The incarnations of other members that have changed their address, by member ID. */
   readonly others: Readonly<Record<string, Incarnation>>;
   /**
-   * The IDs of recovered histories that sent requests while their original member was running, oldest first. They never
-   * fence this member.
+   * The history IDs of recovered clusters that are only copies (such as test restores), oldest first. They sent
+   * requests while the member that they were recovered from was still running, and they never fence this member.
    */
   readonly copies?: readonly string[];
 }
@@ -54,7 +57,10 @@ export class MemberIdentity {
   #record: IdentityRecord;
   #header = "";
 
-  /** Call when the member's files are open. Begins the history of a new cluster. `canMove`: as in IdentityMonitorOptions. */
+  /**
+   * Call when the member's files are open. If the member has just bootstrapped a cluster, this creates the cluster's
+   * history. `canMove` is true if the member updates its peer URL automatically.
+   */
   constructor(
     parts: Pick<MemberResources, "hasBootstrapped" | "id" | "state">,
     peerUrl: string,
@@ -69,7 +75,7 @@ export class MemberIdentity {
     this.#dataDirectory = dataDirectory;
     this.#deps = deps;
     this.#record = readIdentity(dataDirectory, { clusterId, memberId: parts.id }, deps);
-    // The record is written when the member is ready.
+    // Set the history only in memory here. The identity file is written when the member is ready.
     if (parts.hasBootstrapped) this.#record = { ...this.#record, history: bootstrapHistory(clusterId) };
   }
 
@@ -84,20 +90,23 @@ export class MemberIdentity {
 
   get claim(): Claim {
     const { history, incarnation } = this.#record;
-    // With etcd's flags a member never starts a new incarnation. Under another URL, peers would reject its stored
-    // incarnation as a stale copy.
+    // A member configured with etcd's flags never increments its incarnation number when its URL changes. If it sent
+    // the stored number with a different URL, peers would reject it as a stale copy.
     const peerUrl =
       !this.#canMove && incarnation !== null && incarnation.number > 0 ? incarnation.peerUrl : this.peerUrl;
     return { process: idText(this.process), number: incarnation?.number ?? 0, historyId: history?.id ?? "", peerUrl };
   }
 
-  /** The value of IDENTITY_HEADER. */
+  /** The value of the x-quorate-identity header (IDENTITY_HEADER) that this member sends. */
   get header(): string {
     this.#header ||= encodeClaim(this.claim);
     return this.#header;
   }
 
-  /** Returns whether the change is durable. If it is not, a warning is logged, and the change lasts as long as the process. */
+  /**
+   * Updates the identity record, and returns true if the change is durable. If writing the file fails, logs a warning,
+   * and the change lasts only until the process exits.
+   */
   update(change: Partial<Omit<IdentityRecord, "clusterId" | "memberId">>): boolean {
     const before = this.#record.incarnation?.number ?? 0;
     this.#record = { ...this.#record, ...change };
@@ -119,12 +128,14 @@ export function recordForcedStart(
 ): void {
   const { own, others, lastEntry: upTo, uncommittedCount } = forcing;
   const record = readIdentity(dataDirectory, forcing, deps);
-  // The previous start crashed after it had written the forced entries and before it served a client.
+  // The history is already recorded: the previous start crashed after it had written the --force-new-cluster entries to
+  // the WAL, and before it served a client.
   if (others.length === 0 && record.forced !== null) return;
-  // A copy at another address, such as a test copy, does not replace the cluster, and must not contact its members.
+  // A forced start on a copy of the data at another address, such as a test copy, does not replace the original
+  // cluster, and must not contact that cluster's members.
   const isInPlace = own?.peerUrls.some((url) => peerUrls.includes(url)) === true;
-  // Repeating --force-new-cluster removes no member. A new history would count as unused, and would forget the excluded
-  // members.
+  // Keep the current history if a repeated --force-new-cluster removes no member. A new history would count as having
+  // no client writes, and would forget the members that the first forced start excluded.
   if (isInPlace && others.length === 0 && record.history?.fork !== undefined) return;
   const forced: History = {
     id: idText(randomId(deps)),
@@ -140,7 +151,8 @@ export function recordForcedStart(
       authVersion: authVersionOf(forcing.state.auth),
     },
   };
-  // With its old history ID, the member would neither fence the others nor report their writes.
+  // Fail the start if the new history cannot be stored. With its old history ID, the member would neither fence the
+  // removed members nor report their unmerged writes.
   if (!writeMarker(dataDirectory, "identity", encodeIdentity({ ...record, forced }), deps)) {
     const path = markerPath(dataDirectory, "identity");
     throw new Error(`--force-new-cluster has changed nothing, because it cannot write ${path}`);
@@ -185,7 +197,7 @@ export function encodeIdentity(record: IdentityRecord): string {
   return `${checksumOf(json)} ${json}\n`;
 }
 
-/** Null if the text is corrupt. */
+/** Parses the contents of `member/identity`; null if they are corrupt. */
 export function decodeIdentity(text: string): IdentityRecord | null {
   const json = text.slice(9).trimEnd();
   if (text.slice(0, 9) !== `${checksumOf(json)} ` || !json.startsWith("{")) return null;

@@ -1,15 +1,16 @@
 /**
- * Decides for each Raft request and each dialed stream whether the other end is the member that it claims to be. The transport asks
- * before any message reaches Raft.
+ * Decides for each Raft request and each dialed stream whether the peer is the member that it claims to be in its
+ * identity header. The transport calls this gate before any message reaches Raft.
  *
- *   a claim ─┬─ another history ───────────────────────▶ rejected; the two compare their histories (identity-monitor.ts)
- *            ├─ an outdated incarnation ───────────────▶ rejected as a duplicate
- *            ├─ a later incarnation ───────────────────▶ recorded, and admitted in place of the earlier one
- *            └─ another process than the one that answers at the member's peer URL
- *                 └─ held off while that URL is asked again ─┬─ the known process answers ─▶ rejected as a duplicate
- *                                                            └─ another one answers ───────▶ admitted: the member has restarted
+ *   the peer has ─┬─ a different history ─────────────────▶ rejected; the two members compare histories (identity-monitor.ts)
+ *                 ├─ an outdated incarnation ─────────────▶ rejected as a duplicate
+ *                 ├─ a later incarnation ─────────────────▶ recorded, and admitted in place of the earlier incarnation
+ *                 └─ a different process ID than the process known at the member's peer URL
+ *                      └─ deferred while that URL is queried again ─┬─ the known process responds ─▶ rejected as a duplicate
+ *                                                                   └─ another process responds ───▶ admitted: the member has restarted
  *
- * No verdict rests on a timeout. A process is a duplicate only if another has answered as the same member after it was first heard.
+ * No decision depends on a timeout. A process counts as a duplicate only if, after its first request, a different
+ * process has responded as the same member.
  *
  * Invariant: this member has connections with at most one process of each other member.
  */
@@ -21,14 +22,17 @@ import type { MemberIdentity } from "./member-identity.ts";
 export type Verdict =
   | { readonly kind: "admitted" }
   | { readonly kind: "otherHistory" }
-  /** The caller should try again. */
+  /** The peer's identity is still being checked, so the peer should retry. */
   | { readonly kind: "undecided" }
-  /** The member runs at `peerUrl`, or has moved there. */
+  /** The peer is a duplicate: the real member runs at `peerUrl`, or has moved there. */
   | { readonly kind: "duplicate"; readonly peerUrl: string };
 
 /** The transport operations that the peer gate uses. Both may be called reentrantly, from within a call to the gate. */
 export interface GatedConnections {
-  /** Closes all open streams with this member, and reports each dialed one to {@link PeerGate.streamClosed} before it returns. */
+  /**
+   * Closes all open streams with member `id`. Before returning, calls {@link PeerGate.streamClosed} for each closed
+   * stream that the local member had dialed.
+   */
   disconnect(id: bigint): void;
   /** Signals that {@link PeerGate.urlsOf} has changed for member `id`. */
   moved(id: bigint): void;
@@ -36,9 +40,12 @@ export interface GatedConnections {
 
 export interface GateCallbacks {
   isRemoved(id: bigint): boolean;
-  /** Asks which process answers as the member at `url`; "" for etcd and earlier releases, null if none does. Never rejects. */
+  /**
+   * Resolves with the ID of the process that responds as member `id` at `url`; "" for etcd and earlier releases, and
+   * null if no such process responds. Never rejects.
+   */
   processAt(url: string, id: bigint): Promise<string | null>;
-  /** The member at `url` may have another history. */
+  /** Called when the member at `url` may belong to a different cluster history than this member. */
   metHistory(url: string): void;
   /** Called when a peer has proved that this member is a clone of the member at `peerUrl`. */
   duplicate(peerUrl: string): void;
@@ -51,11 +58,14 @@ interface Counterpart {
   url: string;
   dialedCount: number;
   isAsked: boolean;
-  /** The IDs of other processes that claimed to be this member while this process was still responding. */
+  /** The IDs of other processes that claimed the same member ID while this process was still responding. */
   readonly duplicates: Set<string>;
 }
 
-/** The limit on tracked peers and clones. Far more than a cluster has members, or a member has clones. */
+/**
+ * The maximum number of tracked peers, and of tracked clones. This is far more than a cluster has members, or a member
+ * has clones.
+ */
 const RECORDS_MAX = 64;
 const ADMITTED: Verdict = { kind: "admitted" };
 const UNDECIDED: Verdict = { kind: "undecided" };
@@ -71,13 +81,15 @@ export class PeerGate {
     this.#callbacks = owner;
   }
 
-  /** Registers the transport, which calls this once when it is created. */
+  /**
+   * Registers the peer transport with this gate. The transport calls this method once, when the transport is created.
+   */
   attach(connections: GatedConnections): void {
     assert(this.#connections === null, "a gate has one transport");
     this.#connections = connections;
   }
 
-  /** This member's claim, for IDENTITY_HEADER. */
+  /** The value of the x-quorate-identity header (IDENTITY_HEADER) that this member sends. */
   get header(): string {
     return this.#identity.header;
   }
@@ -89,15 +101,18 @@ export class PeerGate {
   }
 
   /**
-   * Returns the URL at which a member has accepted a stream with an identity claim; null if no stream is open, or the
-   * member is etcd or an earlier release.
+   * Returns the URL at which member `id` has accepted a stream and sent an identity header; null if no stream is open,
+   * or the member is etcd or an earlier release.
    */
   urlWithClaimOf(id: bigint): string | null {
     const known = this.#counterparts.get(id);
     return known !== undefined && known.dialedCount > 0 && known.process !== "" ? known.url : null;
   }
 
-  /** Validates a request from member `id`. `header` may be "". `peerUrl` is the first URL in its X-PeerURLs. */
+  /**
+   * Validates the identity of a peer request from member `id`. `header` is the request's identity header, or "" if
+   * absent. `peerUrl` is the first URL in the request's X-PeerURLs header.
+   */
   judgeRequest(id: bigint, header: string, peerUrl: string): Verdict {
     const claim = decodeClaim(header, peerUrl);
     const verdict = this.#judgeClaim(id, claim);
@@ -133,7 +148,10 @@ export class PeerGate {
     if (--known.dialedCount === 0) known.duplicates.clear();
   }
 
-  /** The process at `url` has rejected a dial. `header` is its claim, and `duplicateOf` the URL in DUPLICATE_HEADER or "". */
+  /**
+   * Called when the process at `url` has rejected this member's dial. `header` is that process's identity header, and
+   * `duplicateOf` is the URL in its DUPLICATE_HEADER, or "".
+   */
   dialRejected(url: string, header: string, duplicateOf: string): void {
     if (duplicateOf !== "") return this.#callbacks.duplicate(duplicateOf);
     const { historyId } = decodeClaim(header, url);
@@ -169,7 +187,7 @@ export class PeerGate {
     if (known?.process === process) return known;
     if (known !== undefined) this.#connections?.disconnect(id);
     assert((known?.dialedCount ?? 0) === 0, "no stream of the earlier process is open");
-    // The sender chooses its ID, so the map must be bounded.
+    // A sender can claim any member ID, so the size of this map must be bounded.
     if (this.#counterparts.size >= RECORDS_MAX)
       for (const [each, { dialedCount }] of this.#counterparts) if (dialedCount === 0) this.#counterparts.delete(each);
     const counterpart = { process, url: "", dialedCount: 0, isAsked: false, duplicates: new Set<string>() };
@@ -178,8 +196,8 @@ export class PeerGate {
   }
 
   /**
-   * Checks whether the known process still runs. An open stream does not prove that: it outlives its process if the
-   * machine loses power.
+   * Checks whether the process known for member `id` is still running, after a second process has claimed that ID. An
+   * open stream is no proof, because a stream outlives its process if the machine loses power.
    */
   async #askAgain(id: bigint, known: Counterpart, rival: string): Promise<void> {
     known.isAsked = true;

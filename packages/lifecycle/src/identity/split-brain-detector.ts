@@ -1,14 +1,16 @@
 /**
- * Detects a split: two clusters that claim one address, as after a machine was reinstalled and has started a cluster of its own. Raft's
- * requests cannot show that if the two have different CAs, because no handshake succeeds. So a member sends a summary of its cluster to
- * each peer that it has no connection to, if need be without certificates, and gets a summary in return.
+ * Detects a split brain: two clusters that both list a member at one address, as when a reinstalled machine has
+ * bootstrapped a new cluster. Raft requests cannot reveal this if the two clusters have different CAs, because no TLS
+ * handshake succeeds. So a member sends a summary of its cluster to each disconnected peer, without certificates if
+ * necessary, and receives a summary in response.
  *
- *   member ── POST /members/summary ──▶ the process at a peer's address        both record the other if the cluster IDs differ
+ *   member ── POST /members/summary ──▶ the process at a peer's address        each records the other if the cluster IDs differ
  *
  * Invariants:
- *  - summaries are not authenticated, so they only lead to findings and log lines. This file has no means to stop or change a member;
- *  - a summary holds no key, no name and no revision;
- *  - the records are limited in number and size, and expire when the other cluster falls silent.
+ * - summaries are not authenticated, so they lead only to status findings and log lines. This file cannot stop or
+ *   change a member;
+ * - a summary contains no key, no name and no revision;
+ * - the records are limited in number and size, and expire when the other cluster stops sending and responding.
  */
 import { type ForeignCluster, splitText } from "@quorate/health";
 import type { MemberView } from "@quorate/member";
@@ -18,7 +20,9 @@ import { type Lineage, lineageOf } from "../disaster-recovery/lineage.ts";
 
 /** The description that a cluster sends to another cluster. etcd and earlier releases provide fewer fields, or none. */
 export interface Summary {
-  /** Hexadecimal; "" if it is only known to be another cluster. */
+  /**
+   * The hexadecimal cluster ID; "" if the peer is known to belong to another cluster, but that cluster's ID is unknown.
+   */
   readonly clusterId: string;
   readonly memberCount?: number;
   readonly hasWrites?: boolean;
@@ -43,7 +47,7 @@ export interface OwnCluster {
 }
 
 export interface SplitDetectorOptions {
-  /** Null while the member stops, when its database may be closed. */
+  /** Returns the state of this member's cluster; null while the member is stopping, when its database may be closed. */
   readonly own: () => OwnCluster | null;
   /** The peers that have no connection to this member. */
   readonly disconnected: () => readonly Member[];
@@ -57,7 +61,10 @@ export interface SplitDetectorOptions {
 export const CALLERS_MAX = 8;
 /** How often {@link SplitDetector.check} should be called. */
 export const CHECK_EVERY_MS = 1000;
-/** A caller's record lasts for this many of its checks, each of which may take an election timeout. */
+/**
+ * A summary received from a foreign cluster is remembered for this many of the sender's periodic checks. Each check may
+ * take an election timeout.
+ */
 const CHECKS_REMEMBERED = 5;
 const LOG_EVERY_MS = 60_000;
 const MEMBER_COUNT_MAX = 10_000;
@@ -89,7 +96,8 @@ export class SplitDetector {
     if (peers.length === 0) return this.#answering.clear();
     const own = this.#options.own();
     if (own === null) return;
-    // After a rescue or a restore, old members run at these addresses until they are fenced.
+    // Skip the members that a rescue or restore has carried over and that have not started yet. Members of the old
+    // cluster run at those addresses until they are fenced.
     const awaited = Object.values(own.lineage?.successors ?? {});
     const urls = peers
       .filter(({ id, clientUrls }) => clientUrls.length > 0 || !awaited.includes(idText(id)))
@@ -129,7 +137,7 @@ export class SplitDetector {
     this.#log(other, own);
   }
 
-  /** Logs the split brain directly, because a member without a quorum logs no findings. */
+  /** Logs the split brain directly, because a member without a quorum does not log its health findings. */
   #log(other: ForeignCluster, { members, revision }: OwnCluster): void {
     const { clock, log } = this.#options;
     if (clock.monotonicMs() - this.#loggedMs < LOG_EVERY_MS) return;
@@ -160,7 +168,7 @@ function summaryOf({ clusterId, members, revision }: OwnCluster): Summary {
   return { clusterId: idText(clusterId), memberCount: members.length, hasWrites: revision > 1 };
 }
 
-/** Null unless `text` is a {@link Summary} in JSON. Unknown fields are dropped. */
+/** Parses a {@link Summary} from JSON; null if `text` is malformed. Unknown fields are dropped. */
 export function summaryIn(text: string): Summary | null {
   const { clusterId, memberCount, hasWrites, isSuccessor } = fieldsIn(text);
   if (typeof clusterId !== "string" || !/^[0-9a-f]{1,16}$/.test(clusterId) || typeof hasWrites !== "boolean")

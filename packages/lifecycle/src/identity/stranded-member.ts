@@ -1,13 +1,15 @@
 /**
- * Detects a stranded member: one that was new or down when its cluster yielded to a rival history (history.ts), before
- * the member had the history or knew whether it was used. No leader is left to notify it. It detects this once the
- * members that admitted it have switched to the other cluster.
+ * Detects a stranded member: a member whose cluster stopped in favor of a competing history (history.ts) while the
+ * member was new or down. Such a member did not yet know its own history, or whether clients had written to that
+ * history, and no leader is left to notify it. The member detects its situation once the members that admitted it have
+ * switched to the other cluster.
  */
 import type { InquiryOutcome, Profile } from "./identity-protocol.ts";
 
 /**
- * Returns the peer URL of the rival cluster; null unless the member is stranded. `outcomes` are the responses from the
- * other members' URLs. A learner with an empty WAL does not know its lineage yet, and has no vote to lose.
+ * Returns a peer URL of the competing cluster to which this member's peers have switched; null if they have not left
+ * this member stranded. `outcomes` are the responses from the other members' URLs. A learner with an empty WAL does not
+ * yet know which clusters its cluster descends from, and has no vote to lose.
  */
 export function rivalAmong(
   own: Pick<Profile, "clusterId" | "replaces">,
@@ -17,7 +19,8 @@ export function rivalAmong(
   if (outcomes.some(({ kind }) => kind === "earlierRelease")) return null;
   const profiles = outcomes.flatMap((outcome) => (outcome.kind === "answered" ? [outcome.answer.from] : []));
   if (profiles.some(({ clusterId }) => clusterId === own.clusterId)) return null;
-  // A cluster that replaces this cluster is no rival: it fences the old members itself, and may carry them over.
+  // A cluster that has replaced this member's cluster does not count as a competitor: that cluster fences the old
+  // members itself, and may carry them over.
   const isRival = ({ clusterId, hasLeader, replaces }: Profile): boolean =>
     hasLeader &&
     !replaces.includes(own.clusterId) &&
@@ -27,8 +30,8 @@ export function rivalAmong(
 }
 
 /**
- * Returns true if a stranded member may hold acknowledged writes. It cannot find out which of its entries were
- * committed.
+ * Returns true if a member whose cluster has stopped without it may hold acknowledged writes. Such a member cannot find
+ * out which of its entries were committed.
  */
 export function mayHoldWrites({ position }: Pick<Profile, "position">): boolean {
   return position.lastEntry.index > 0;

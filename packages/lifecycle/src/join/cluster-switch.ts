@@ -1,7 +1,7 @@
 /**
- * Resolves a split brain: the only member of a cluster leaves it, and joins the other cluster that lists a member at
- * the same address. Only an operator on the member's machine can request this, with `quorate cluster rejoin` or by
- * starting the member with the other cluster's join token.
+ * Resolves a split brain: the only member of a cluster leaves that cluster, and joins the other cluster that lists a
+ * member at the same address. Only an operator on the member's machine can request this switch, with `quorate cluster
+ * rejoin` or by starting the member with the other cluster's join token.
  *
  *   request ─▶ the member closes ─▶ the other cluster admits it ─▶ its files are quarantined ─▶ it starts empty, as a learner
  *                                   └─ otherwise nothing changes
@@ -28,8 +28,9 @@ export function switchRequestIn(text: string): SwitchRequest {
 }
 
 /**
- * Returns why the member may not leave its cluster, as a clause; null if it may. `hasOwnCa`: it uses the built-in CA
- * (--address or --join). `hasSecret`: it also has a join secret, with which the other cluster issues it a join token.
+ * Returns why the member may not leave its cluster for another, as part of a sentence; null if it may. `hasOwnCa` is
+ * true if the member uses the built-in CA (--address or --join). `hasSecret` is true if the member also has a join
+ * secret, with which it can obtain a join token from the other cluster.
  */
 export function switchProblem(
   memberList: CachedMemberList | null,
@@ -51,19 +52,20 @@ export function switchProblem(
 }
 
 /**
- * Describes the data of the cluster being left, as the object of "holds" in a message. `revision` is null if it is
- * unreadable.
+ * Returns a phrase such as "3 changes" that describes the data of the cluster being left, to follow the word "holds" in
+ * a message. `revision` is null if the data is unreadable.
  */
 export function heldText(revision: number | null, { replaces }: Pick<CachedMemberList, "replaces">): string {
   if (revision === null) return "an unknown number of changes";
-  // A restore or rescue skips revisions.
+  // A restore or rescue skips revisions, so in a recovered cluster the revision is not a count of changes.
   if (replaces.length > 0) return `keys up to revision ${revision}`;
   return revision === 1 ? "no change of any key" : `${revision - 1} ${revision === 2 ? "change" : "changes"}`;
 }
 
 /**
- * Returns the record with which the other cluster reports the quarantined writes until they are merged or dismissed;
- * null if there are none. `copy` is null if the data is unreadable.
+ * Returns a record of the writes that a member leaves in quarantine when it switches clusters; null if there are none.
+ * The new cluster reports the record until the writes are merged or dismissed. `copy` is null if the quarantined data
+ * is unreadable.
  */
 export function unmergedOfLeft(
   copy: Pick<CopyContents, "revision" | "lastEntry" | "committedAuthVersion"> | null,
@@ -82,9 +84,9 @@ export function unmergedOfLeft(
 }
 
 /**
- * Returns the IDs under which another cluster expects a new member at one of `ownUrls`; null if none does. `lists` are
- * the member lists that its members returned. A member that has started may have voted, so one list that shows it as
- * started overrides the lists of lagging members.
+ * Returns the cluster and member IDs under which another cluster expects a new member at one of `ownUrls`; null if no
+ * cluster does. `lists` are the member lists that the other cluster's members returned. A member that has started may
+ * have voted, so if any list shows the member as started, that list overrides the lists of lagging members.
  */
 export function awaitedIdentity(
   lists: readonly Pick<CachedMemberList, "clusterId" | "members">[],

@@ -18,8 +18,8 @@ export interface JoinClientDeps {
   /** When this returns true, the request in progress rejects with a BootstrapError. Default: never. */
   readonly isStopping?: () => boolean;
   /**
-   * Use a longer timeout, because the start is unattended and the members' DNS names may take a while to resolve.
-   * Default: false.
+   * True to wait longer for a response, because the start is unattended and the members' DNS names may take a while to
+   * resolve. Default: false.
    */
   readonly isPatient?: boolean;
 }
@@ -32,22 +32,22 @@ export type PostJoin = (peer: string, request: JoinRequest | ObserverRequest) =>
 
 const RETRY_MS = 500;
 /**
- * The start fails if no member responds for this long before anything has changed, because the address is probably
- * wrong.
+ * A join fails if no member responds for this long before the join has changed anything, because the configured address
+ * is then probably wrong.
  */
 const NO_RESPONSE_TIMEOUT_MS = 10_000;
 const UNATTENDED_TIMEOUT_MS = 120_000;
 /**
- * The consecutive failures after which a "place" (add as learner) request is abandoned. A member probes this machine on
- * each request, and on busy machines the probe or the request may time out. A request that timed out may still have
- * added the learner, which would block other joins.
+ * The number of consecutive failures after which a "place" (add as learner) request is abandoned. A member probes this
+ * machine on each request, and on busy machines the probe or the request may time out. A request that timed out may
+ * still have added the learner, which would block other joins.
  */
 const ADD_LEARNER_ATTEMPTS = 3;
 
 const SILENCE_ADVICE =
   "If the members run, open their peer port in the firewall, or start them with an --address that this machine can reach, and make a new join token";
 
-/** The member of the join token was removed before it had any data. */
+/** Thrown if the member that the join token added was removed again before it had received any data. */
 class JoinerRemovedError extends BootstrapError {
   readonly wasRemoved = true;
 }

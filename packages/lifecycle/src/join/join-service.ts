@@ -54,7 +54,10 @@ export interface ObserverRequest {
   readonly hosts: readonly string[];
   /** The observer's clock, in milliseconds since 1970. */
   readonly nowMs: number;
-  /** `publicKey` is SPKI and `certificate` X.509, both as PEM; `signature` is {@link signatureOf} the hosts. */
+  /**
+   * The observer's credentials. `publicKey` is SPKI and `certificate` is X.509, both as PEM. `signature` is the
+   * observer's signature over `hosts`; see {@link signatureOf}.
+   */
   readonly proof:
     | { readonly code: string; readonly publicKey: string }
     | { readonly certificate: string; readonly signature: string };
@@ -69,8 +72,9 @@ export type ObserverAnswer =
 
 export type JoinAnswer =
   /**
-   * In PEM, `certificate` is the joining member's certificate followed by the CA's. `hasMemberThere`: a listed member
-   * has the joining member's address.
+   * The response to a "certificate" request. `certificate` is the joining member's certificate followed by the CA
+   * certificate, as PEM. `hasMemberThere` is true if the member list already has a member at the joining member's
+   * address.
    */
   | {
       readonly kind: "certificate";
@@ -83,9 +87,9 @@ export type JoinAnswer =
   | { readonly kind: "place"; readonly clusterId: string; readonly members: readonly string[] }
   | { readonly kind: "vote" }
   | Extract<ObserverAnswer, { readonly kind: "observer" }>
-  /** Retry shortly. */
+  /** The join request cannot be handled yet, so the client should retry shortly. */
   | { readonly kind: "later"; readonly why: string }
-  /** Retry at one of these peers, each `host:port`. */
+  /** The client should resend the join request to one of these peers, each given as `host:port`. */
   | { readonly kind: "elsewhere"; readonly peers: readonly string[] }
   /** Permanently rejected. `why` is one human-readable sentence. */
   | { readonly kind: "refused"; readonly why: string; readonly isRemoved?: boolean };
@@ -97,7 +101,7 @@ export interface JoinHost {
   clusterVersion(): string;
   members(): readonly Member[];
   isRemoved(id: bigint): boolean;
-  /** The leader's id; 0n if none is known. */
+  /** Returns the leader's ID; 0n if no leader is known. */
   leader(): bigint;
   isConnected(id: bigint): boolean;
   add(member: Member, done: (error: ErrorKind | null) => void): void;
@@ -215,7 +219,8 @@ export class JoinService {
     }
     const offClock = nowMs === undefined ? null : clockProblem(nowMs, clock.wallMs());
     if (offClock !== null) return refused(offClock);
-    // Leave out members' hostnames: a certificate with a voter's name could fetch the CA key.
+    // Leave existing members' hostnames out of the new certificate, because a certificate with a voter's hostname could
+    // be used to fetch the CA key.
     const taken = host.members().flatMap(({ peerUrls }) => peerUrls.map((url) => parseUrl(url).host));
     const names = this.#options.names?.filter((name) => !taken.includes(name));
     const certificate = authority.certify(createPublicKey(publicKey), parseUrl(peerUrl).host, clock, names);
@@ -245,7 +250,8 @@ export class JoinService {
       }
       if (host.leader() === 0n) return { kind: "later", why: NO_MAJORITY };
       if (there !== undefined) {
-        // The joining member responds that it has not started, so a member list must come from another process.
+        // A joining machine responds to the probe with "has not started". So if the probe got a member list, another
+        // member is running at that address.
         if (reached.kind === "answered") return refused(`the cluster has a member at ${peerUrl} already, which runs`);
         const waiting = await this.#changeMembership({ toAdd: [], toRemove: [idText(there.id)] });
         if (waiting !== null) return waiting;

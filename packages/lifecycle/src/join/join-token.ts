@@ -43,10 +43,14 @@ const FINGERPRINT_AT = 8 + 8 + 4;
 const PROOF_AT = FINGERPRINT_AT + FINGERPRINT_BYTES;
 const PEERS_AT = PROOF_AT + PROOF_BYTES;
 /**
- * The maximum number of peers in a token. More would only lengthen it: any member that responds can name the others.
+ * The maximum number of peer addresses in a join token. More addresses would only lengthen the token, because any
+ * member that responds can name the other members.
  */
 const PEERS_MAX = 3;
-/** The maximum clock skew of a joining machine. Voters check the expiry of join tokens by their own clocks. */
+/**
+ * The maximum allowed difference between a joining machine's clock and a voter's clock. Voters check the expiry of join
+ * tokens by their own clocks.
+ */
 const CLOCKS_APART_MS = 10 * 60_000;
 
 /** Returns the fingerprint of a CA's public key, which does not change when the CA certificate is renewed. */
@@ -99,7 +103,8 @@ export function decodeJoinToken(text: string): JoinToken {
 
 /** Returns true only if a voter of this cluster has issued the token and it is unmodified. */
 export function isGenuine(code: string, secret: Buffer): boolean {
-  // Node accepts other encodings of the same bytes, which decodeJoinToken() rejects.
+  // Check the characters first, because Node's base64 decoder also accepts other encodings of the same bytes, which
+  // decodeJoinToken() rejects.
   if (!/^q1-[\w-]+$/.test(code)) return false;
   const bytes = Buffer.from(code.slice(PREFIX.length), "base64url");
   if (bytes.length <= PEERS_AT) return false;

@@ -22,14 +22,17 @@ export interface Subject {
 }
 
 export interface ObserverAdmission {
-  /** The cluster's CA. This member has its key. */
+  /** The cluster's CA, whose private key this member has. */
   readonly authority: {
     readonly joinTokenSecret: Buffer;
     readonly certificatePem: string;
     /** Returns an observer's certificate, followed by the CA's, as PEM. */
     certifyObserver(publicKey: KeyObject, hosts: readonly string[], clock: Clock, previous: Validity | null): string;
   };
-  /** Null unless the CA has issued the certificate to an observer, and its key has signed `hosts`. Throws if it is malformed. */
+  /**
+   * Verifies an observer's renewal request. Returns null unless this CA has issued the certificate to an observer, and
+   * the certificate's key has signed `hosts`. Throws if the request is malformed.
+   */
   readonly verifyRenewal: (
     proof: { readonly certificate: string; readonly signature: string },
     hosts: readonly string[],
@@ -71,7 +74,8 @@ function subjectByToken(
 ): Subject | string {
   if (!isGenuine(code, authority.joinTokenSecret)) return NOT_GENUINE;
   const { memberId, untilMs } = decodeJoinToken(code);
-  // Reject used tokens: operators assume that they are worthless, and leave them in unit files and process listings.
+  // Reject a join token that a member has already used: operators assume that used tokens are worthless, and leave them
+  // in systemd unit files and process listings.
   if (host.isRemoved(memberId) || host.members().some(({ id }) => id === memberId))
     return 'the join token was used by a member: "quorate cluster invite --observer" makes one for observers';
   if (clock.wallMs() > untilMs) return expiredText(untilMs);

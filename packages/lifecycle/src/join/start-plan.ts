@@ -1,12 +1,12 @@
 /**
- * Decides how a member with --address or --join gets its certificate and its place in a cluster at a start.
+ * Decides at startup how a member with --address or --join obtains its certificate and its cluster membership.
  *
- *   it has a WAL ───────────────────▶ resume, unless the flags contradict the files
- *   a new join token ───────────────▶ redeem it
- *   --join-secret ──────────────────▶ discover the others (bootstrap/secret-discovery.ts)
+ *   the member has a WAL ───────────▶ resume, unless the flags contradict the files
+ *   a new join token ───────────────▶ redeem the token
+ *   --join-secret ──────────────────▶ discover the other machines (bootstrap/secret-discovery.ts)
  *   a stored join token ────────────▶ resume the join
- *   a member has run here before ───▶ reject: its data is lost
- *   otherwise ──────────────────────▶ bootstrap a cluster, unless the members of one dial this machine
+ *   a member has run here before ───▶ reject the start: that member's data is lost
+ *   otherwise ──────────────────────▶ bootstrap a cluster, unless members of an existing cluster dial this machine
  *
  * Invariant: a machine that has data, has run a member, or is given a join token never bootstraps a cluster.
  */
@@ -39,9 +39,15 @@ export type StartPlan =
   /** Reject the start: the join token is from a different cluster than the member's. */
   | { readonly kind: "rejectForeignToken" }
   | { readonly kind: "rejectLostData" }
-  /** `hasFallback`: if the token is rejected, the start resumes with the stored one. */
+  /**
+   * Obtain a certificate with this join token. If `hasFallback` is true and the token is rejected, the start resumes
+   * with the stored join token.
+   */
   | { readonly kind: "redeemToken"; readonly token: string; readonly hasFallback: boolean }
-  /** `knowsCluster`: the machine's files show that a cluster exists. */
+  /**
+   * Discover the other machines through the join secret. `knowsCluster` is true if the machine's files show that a
+   * cluster exists.
+   */
   | { readonly kind: "discover"; readonly knowsCluster: boolean }
   | { readonly kind: "bootstrapUnlessDialed" };
 
@@ -58,16 +64,17 @@ export function planStart(facts: StartFacts): StartPlan {
 function choose({ hasWal, ca, token, hasSecret }: StartFacts): StartPlan {
   if (hasWal) {
     if (!ca.exists) return { kind: "rejectOtherFlags" };
-    // The same command restarts a member, so a token from its own cluster is no mistake.
+    // Operators restart a member with the same command line, so a join token from the member's own cluster is accepted.
+    // Only a token with another CA is an error.
     const isForeign = token !== null && !decodeJoinToken(token).authority.equals(ca.fingerprint);
     return { kind: isForeign ? "rejectForeignToken" : "resume" };
   }
   const stored = ca.invitation;
   if (token !== null) {
     if (stored === codeIn(token)) return { kind: "resume" };
-    // An earlier join attempt has left no data, so the new token wins. But a member with corrupt files may have issued
-    // itself a token and been interrupted; --join then still has the used token of its first start, so keep the stored
-    // one as a fallback.
+    // An earlier join attempt has left no data, so use the token from --join. But keep the stored token as a fallback:
+    // a member with corrupt files may have issued itself a token and then been interrupted, while --join still has the
+    // used token of its first start.
     return { kind: "redeemToken", token, hasFallback: ca.hasKey && stored !== null };
   }
   // A CA certificate without its key shows that a cluster has admitted this machine.
@@ -77,8 +84,9 @@ function choose({ hasWal, ca, token, hasSecret }: StartFacts): StartPlan {
 }
 
 /**
- * How a member whose WAL is missing or has no entries enters its cluster. `stored`: the identity in that WAL. `token`: the stored join token.
- * "awaitLeader": the cluster knows the member already, as after a rescue that has taken it along.
+ * Decides how a member whose WAL is missing or has no entries enters its cluster. `stored` is the identity in that WAL,
+ * and `token` is the stored join token. The result "awaitLeader" means that the cluster already knows the member, as
+ * when a rescue has carried the member over.
  */
 export function planEntry(
   stored: Pick<WalIdentity, "kind" | "memberId"> | null,
@@ -90,9 +98,9 @@ export function planEntry(
 }
 
 /**
- * Returns the peers (`host:port`) that a learner asks for promotion, in order. `named` are the peers in its join token,
- * which a rescue or restore may since have excluded. Those cannot rejoin while this learner holds the only learner
- * slot, so the current voters come first.
+ * Returns the peers (`host:port`) that a learner asks for promotion, in order. `named` are the peers in the learner's
+ * join token. A rescue or restore may have excluded those peers since, and they cannot rejoin while this learner holds
+ * the only learner slot. So the current voters come first.
  */
 export function promotersOf(named: readonly string[], voters: readonly Pick<Member, "peerUrls">[]): string[] {
   const voting = voters.flatMap(({ peerUrls }) => peerUrls.map(peerOf));

@@ -1,12 +1,12 @@
 /**
- * One attempt by an observer without a WAL to find its cluster and determine its role there:
+ * One attempt by an observer without a WAL to find its cluster and determine its role in that cluster:
  *
- *   seeds ─▶ the member list ─┬─ a learner was added for it ─────────────────▶ that learner
- *                             ├─ a member serves observers ──────────────────▶ an observer, with a random id
- *                             ├─ some members do not answer ─────────────────▶ wait
- *                             └─ all are etcd, or releases without observers ─▶ a new learner (learner.ts)
+ *   seed URLs ─▶ the member list ─┬─ a learner was added for this observer ──────────────▶ run as that learner
+ *                                 ├─ a member supports observers ────────────────────────▶ run as an observer, with a random ID
+ *                                 ├─ some members do not respond ────────────────────────▶ wait
+ *                                 └─ all members are etcd, or releases without observers ─▶ join as a new learner (learner.ts)
  *
- * Invariant: only the last changes the membership, so it needs the answer of every member.
+ * Invariant: only the last case changes the membership, so that case needs a response from every member.
  */
 
 import { type Bootstrap, BootstrapError, fanOut } from "@quorate/member";
@@ -24,7 +24,7 @@ export interface ObserverQueries {
     urls: readonly string[],
     limitMs: number,
   ): Promise<({ readonly kind: "answered" } & MemberList) | Unreachable>;
-  /** `cluster` is null while the cluster has no version. */
+  /** Fetches a member's server and cluster versions. `cluster` is null while the cluster has no version. */
   version(
     urls: readonly string[],
     limitMs: number,
@@ -37,7 +37,10 @@ export interface ObserverQueries {
 
 export interface Search {
   readonly config: ObserverAddress & { readonly electionTicks: number; readonly heartbeatMs: number };
-  /** False in a cluster with its own CA, where an observer's certificate does not allow Raft messages. */
+  /**
+   * True if the observer may join as a learner. False in a cluster with the built-in CA, where an observer's
+   * certificate does not allow Raft messages.
+   */
   readonly mayBeLearner: boolean;
   /** Returns a random member ID. */
   readonly newId: () => bigint;
@@ -46,7 +49,7 @@ export interface Search {
   readonly clusterId: string;
   readonly client: ObserverQueries;
   readonly deps: DiscoveryDeps;
-  /** Resolves as {@link observeCluster} does. */
+  /** Joins the cluster as a learner. Resolves with the learner's identity, or with a human-readable reason to retry. */
   readonly becomeLearner: (list: MemberList) => Promise<Bootstrap | string>;
 }
 
@@ -90,7 +93,10 @@ async function listOf({ seeds, clusterId, client }: Search): Promise<MemberList 
   return ids.size === 1 ? lists[0]! : `waiting, because ${seeds.join(", ")} are members of different clusters`;
 }
 
-/** False while no member knows the cluster's version. Rejects with {@link BootstrapError} if this release cannot work with it. */
+/**
+ * Checks the cluster version. Resolves with false while no member knows that version. Rejects with
+ * {@link BootstrapError} if this release does not support that version.
+ */
 async function hasFittingVersion(
   answering: readonly Member[],
   members: readonly Member[],

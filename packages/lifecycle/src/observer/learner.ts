@@ -1,10 +1,10 @@
 /**
- * Joins an observer to an etcd cluster. etcd replicates only to members, so there the observer is a learner that serves
- * the whole API and never requests promotion. It uses the learner that was added for its peer URL, or adds one through
- * the members' client API. If it was that learner before and has lost its data, the old learner is removed first: the
- * leader would treat the empty WAL as lost entries.
+ * Joins an observer to an etcd cluster. etcd replicates only to members, so in an etcd cluster the observer is a
+ * learner that serves the whole API and never requests promotion. The observer uses the learner that was added for its
+ * peer URL, or adds a learner through the members' client API. If the observer has run as that learner before and has
+ * lost its data, the old learner is removed first, because the leader would treat the empty WAL as lost entries.
  *
- * Invariant: an observer removes no member but its own former learner.
+ * Invariant: an observer never removes any member except its own former learner.
  */
 
 import { type Bootstrap, BootstrapError } from "@quorate/member";
@@ -30,7 +30,7 @@ export interface ObserverAddress {
 export interface LearnerConfig extends ObserverAddress {
   readonly initialClusterToken: string;
   readonly maxLearners: number;
-  /** Whether other machines cannot reach this peer URL. */
+  /** Returns true if the peer URL has a loopback address, which other machines cannot reach. */
   readonly isLoopback: (peerUrl: string) => boolean;
 }
 

@@ -1,14 +1,15 @@
 /**
- * An observer holds only data replicated from the members. So if its files are corrupt, or belong to another history
- * than its cluster's, it quarantines them and resyncs under a new ID without an operator. This file decides when
- * another cluster has replaced the observer's, which quarantined directories are deleted, and how long to back off.
+ * An observer holds only data replicated from the members. So if an observer's files are corrupt, or belong to a
+ * different history than its cluster's, the observer quarantines the files and resyncs under a new ID, without an
+ * operator. This file decides when another cluster has replaced the observer's cluster, which quarantined directories
+ * are deleted, and how long to back off.
  *
- * Files of another history may have writes that the cluster lacks, or be the only copy of a cluster whose voters have
- * restarted empty.
+ * Quarantined files from a different history are worth keeping: they may have writes that the cluster lacks, or be the
+ * only copy of a cluster whose voters have restarted empty.
  *
  * Invariants:
- * - the largest intact directory is never deleted, so no number of empty starts evicts it;
- * - corrupt files never evict intact ones.
+ * - the largest intact quarantined directory is never deleted, however often the cluster restarts empty;
+ * - quarantining corrupt files never causes intact files to be deleted.
  */
 import { fanOut } from "@quorate/member";
 import { assert } from "@quorate/platform";
@@ -17,11 +18,16 @@ import { timeText } from "../time-text.ts";
 
 export interface Quarantined {
   readonly isCorrupt: boolean;
-  /** Returns the size of the directory's databases. It is called for intact directories only. */
+  /**
+   * Returns the size of the databases in this quarantined directory. Called only for directories that are not corrupt.
+   */
   sizeBytes(): number;
 }
 
-/** The number of most recent intact directories to keep, including the new one. */
+/**
+ * The number of intact quarantined directories to keep: the most recent ones, including the directory being
+ * quarantined.
+ */
 const INTACT_KEPT = 3;
 /** Corruption that recurs within this time suggests a failing disk. */
 const REPEATED_WITHIN_MS = 5 * 60_000;
@@ -57,11 +63,17 @@ export interface ReplacementSearch {
   readonly seeds: readonly string[];
   /** The peer URLs at which the observer is connected to a member. */
   readonly connected: readonly string[];
-  /** Asks a member whether its cluster has replaced the observer's. Null if it has not, or does not answer. */
+  /**
+   * Asks a member whether its cluster has replaced the observer's cluster. Resolves with null if not, or if the member
+   * does not respond.
+   */
   supersession(
     peerUrl: string,
   ): Promise<{ readonly clusterId: string; readonly by: string; readonly atMs: number } | null>;
-  /** Whether a voter with the observer's join secret has another CA. False without a secret, or with a join token in --join. */
+  /**
+   * Resolves with true if a voter with the observer's join secret uses a different CA than the observer. Always false
+   * without a join secret, or if --join has a join token.
+   */
   isOtherCaFound(): Promise<boolean>;
 }
 
@@ -73,8 +85,8 @@ export async function findReplacement(
   search: ReplacementSearch,
 ): Promise<{ readonly clusterId: string | null; readonly why: string } | null> {
   const { seeds, connected } = search;
-  // Skip connected members: they belong to the same cluster, and would face hundreds of handshakes during a leader
-  // election.
+  // Skip the members that this observer is connected to. They belong to the same cluster, and would otherwise receive
+  // handshakes from hundreds of observers during a leader election.
   const strangers = seeds.filter((url) => !connected.includes(url));
   const [news] = (await fanOut(strangers, (url) => search.supersession(url))).answers.values();
   if (news !== undefined) {

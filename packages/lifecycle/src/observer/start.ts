@@ -1,17 +1,21 @@
 /**
- * Decides what an observer does about its certificate and its data directory at a start.
+ * Decides at startup how an observer obtains its certificate, and whether it may use its data directory.
  *
- * Invariant: a voter's directory never becomes an observer's. An observer's files are disposable, and a voter's are not.
+ * Invariant: a voter's data directory never becomes an observer's directory, because an observer's files are disposable
+ * and a voter's files are not.
  */
 import { assert } from "@quorate/platform";
 
 export interface ObserverCertificateFacts {
-  /** The role in the directory's valid certificate; null if it has none. */
+  /** The role named by the valid certificate in the data directory; null if the directory has no valid certificate. */
   readonly holder: "observer" | "member" | null;
   readonly hasWal: boolean;
   /** The directory is marked as an observer's. */
   readonly isMarked: boolean;
-  /** The join token of --join. "own": it is from the CA that has issued the observer's certificate. */
+  /**
+   * Whether --join has a join token, and from which CA: "own" is the CA that issued the observer's certificate, and
+   * "other" is any other CA.
+   */
   readonly token: "none" | "own" | "other";
   /** --join-secret is given. */
   readonly hasSecret: boolean;
@@ -21,10 +25,13 @@ export type ObserverCertificateStep =
   /** Reject the start: the directory belongs to a voter, or the observer has no credentials. */
   | "rejectVoterData"
   | "rejectWithoutToken"
-  /** Get a certificate with the token of --join. With "resyncByToken", quarantine the data before that certificate is stored. */
+  /**
+   * Obtain a certificate with the join token of --join. "resyncByToken" also quarantines the observer's data before the
+   * new certificate is stored.
+   */
   | "redeemToken"
   | "resyncByToken"
-  /** Ask the voters for a join token until one issues it. */
+  /** Use the join secret to request a join token from the voters, and retry until a voter issues a token. */
   | "askBySecret"
   | "renewIfDue";
 
@@ -49,7 +56,10 @@ export interface OpenedObserverFacts {
   readonly isMarked: boolean;
 }
 
-/** Whether an opened directory is an observer's. The member list overrules the marker, because a learner may have been promoted. */
+/**
+ * Returns true if an opened data directory belongs to an observer. The member list overrides the directory's observer
+ * marker file, because an observer that ran as a learner may have been promoted to voter.
+ */
 export function isObserverDirectory({ isObserver, isLearner, isMarked }: OpenedObserverFacts): boolean {
   return isObserver || (isLearner ?? isMarked);
 }

@@ -5,13 +5,14 @@ import { type Member, parseUrl } from "@quorate/membership";
 export interface PeerCertificate {
   /** True if the certificate has the common name that is reserved for observers. */
   readonly isObserver: boolean;
-  /** Whether it is valid for this IP address or DNS name. */
+  /** Returns true if the certificate is valid for this IP address or DNS name. */
   isFor(host: string): boolean;
 }
 
 /**
- * Returns the peer's role. An observer may have a voter's address, so only the common name distinguishes it. A member
- * certificate does not prove a voter: a machine receives one before it is added, and may have been rejected since.
+ * Returns the role that a peer's certificate proves. An observer may have a voter's address, so only the certificate's
+ * common name identifies an observer. A member certificate alone does not prove that the peer is a voter: a machine
+ * receives that certificate before it is added, and its join may have been rejected since.
  */
 export function peerRoleOf(
   shown: PeerCertificate,

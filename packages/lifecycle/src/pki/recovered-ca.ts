@@ -1,6 +1,6 @@
 /**
- * Decides which CA the first member of a rescued or restored cluster uses, if its machine lacks the CA key. The old CA is kept wherever
- * that is possible, so that the certificates of clients and of the other members stay valid.
+ * Decides which CA the first member of a rescued or restored cluster uses, if that member's machine lacks the CA key.
+ * The old CA is kept whenever possible, so that the certificates of clients and of the other members stay valid.
  */
 
 /** The CA's files in one data directory. */
@@ -15,7 +15,7 @@ export interface CaFiles {
 export type CaSource<Files> =
   /** Copy the certificate and the key from these files. */
   | { readonly kind: "copy"; readonly from: Files }
-  /** A voter that is carried over into the new cluster sends the key once that cluster runs. */
+  /** Keep the old CA: a voter that is carried over into the new cluster sends the CA key once that cluster runs. */
   | { readonly kind: "voter" }
   /** Create a CA, which no client trusts yet. */
   | { readonly kind: "create" };

@@ -1,10 +1,11 @@
 /**
- * Decides when a certificate of the cluster's own CA is reissued, and when the new one expires. The machine's clock may be wrong in either
- * direction, so these rules hold whatever it says (docs/guides/security.md):
+ * Decides when a certificate of the built-in CA is reissued, and when the new certificate expires. The machine's clock
+ * may be ahead or behind, so these rules hold for any clock (docs/guides/security.md):
  *
- *  - every certificate is valid from {@link ALWAYS_MS}, so a clock that is ahead issues none that others reject. The server's
- *    built-in-ca.test.ts checks that;
- *  - a renewal never moves the expiry to an earlier time, so a clock that is behind replaces no valid certificate by an expired one.
+ * - every certificate is valid from {@link ALWAYS_MS}, so a machine whose clock is ahead never issues a certificate
+ *   that other machines reject as not yet valid. The server's built-in-ca.test.ts checks that;
+ * - a renewal never moves the expiry to an earlier time, so a machine whose clock is behind never replaces a valid
+ *   certificate with an expired one.
  */
 
 import { assert } from "@quorate/platform";
@@ -28,9 +29,9 @@ export interface Validity {
 export type RenewalReason = "missing" | "new address or name" | "issued by an earlier release" | "half of its lifetime";
 
 /**
- * Returns true if an earlier release issued this CA or leaf certificate. Such a certificate is valid from one day
- * before the issuer's clock, which may have been ahead, and a leaf lacks the authority key identifier that strict
- * verifiers require.
+ * Returns true if an earlier release issued this CA or leaf certificate. Such a certificate is valid only from one day
+ * before its issue time, by a clock that may have been ahead. Such a leaf certificate also lacks the authority key
+ * identifier that strict verifiers require.
  */
 export function isOfEarlierRelease({ notBeforeMs }: Pick<Validity, "notBeforeMs">): boolean {
   return notBeforeMs !== ALWAYS_MS;
@@ -70,7 +71,10 @@ export interface RenewalFacts {
   readonly reason: () => RenewalReason | null;
 }
 
-/** Which certificates a member reissues for itself. A CA certificate keeps its name and key, so nothing that it has signed becomes invalid. */
+/**
+ * Decides which certificates a member reissues for itself. A reissued CA certificate keeps its name and key, so the
+ * certificates that the CA has signed stay valid.
+ */
 export function planRenewal({ ca, isRequested, reason }: RenewalFacts): "none" | "noKey" | "leaf" | "caAndLeaf" {
   if (ca !== null && isOfEarlierRelease(ca)) return "caAndLeaf";
   if (!isRequested && reason() === null) return "none";

@@ -4,15 +4,18 @@
  */
 import type { CachedMemberList } from "../directory/member-list-cache.ts";
 
-/** The peer URLs of each donor: the other members of the cached member list, or of --initial-cluster if there is no such list. */
+/**
+ * Returns the peer URLs of each member that could supply an intact database (a donor). These are the other members in
+ * the cached member list, or in --initial-cluster if there is no cached list.
+ */
 export function donorsOf(
   memberList: Pick<CachedMemberList, "memberId" | "members"> | null,
   initialCluster: readonly { readonly peerUrls: readonly string[] }[],
   ownUrls: readonly string[],
 ): (readonly string[])[] {
   const known = memberList?.members.length ? memberList.members.filter(({ id }) => id !== memberList.memberId) : null;
-  // Exclude this member's own URLs: if it was started with other URLs than the list has for it, it would wait for
-  // itself.
+  // Exclude this member's own URLs. If the member was started with different URLs than the member list has for it, it
+  // would otherwise wait for a database from itself.
   return (known ?? initialCluster)
     .map(({ peerUrls }) => peerUrls)
     .filter((urls) => !urls.some((url) => ownUrls.includes(url)));
@@ -23,15 +26,15 @@ export interface RepairFacts {
   readonly canRun: boolean;
   readonly forcesNewCluster: boolean;
   /**
-   * True with --join-secret. The machine must then tell machines without data that a cluster exists, which it does
-   * while it waits for a join token.
+   * True if the member has --join-secret. Such a machine must tell machines without data that a cluster exists, and it
+   * does so only while it waits for a join token.
    */
   readonly hasSecret: boolean;
 }
 
 /**
- * Returns true if the member waits indefinitely while no donor responds, as it would wait for the others to elect a
- * leader.
+ * Returns true if a member with a corrupt database should wait indefinitely while no other member responds to its
+ * repair requests, just as it would wait for the other members to elect a leader.
  */
 export function waitsForDonors({ canRun, forcesNewCluster, hasSecret }: RepairFacts): boolean {
   return !canRun && !forcesNewCluster && !hasSecret;

@@ -1,33 +1,38 @@
 /**
  * Implements the supervisor's action "rejoin". A member whose data is unusable never keeps its ID, because it may have
- * lost a vote or an acknowledged entry. It quarantines its files, and joins as a new member at the same address.
+ * lost a vote or an acknowledged entry. The member quarantines its files, and joins as a new member at the same
+ * address.
  *
- *   cause                  with the cluster's own CA                               with etcd's flags
- *   corrupt files          issues itself a join token, if the others have a leader  ┐ once the cluster awaits a new member
- *   superseded, removed    redeems the new join token of --join                     ┘ at its address: `cluster replace`
+ *   cause                  with the built-in CA                                     with etcd's flags
+ *   corrupt files          issues itself a join token, if the others have a leader  ┐ rejoins once the cluster expects a new
+ *   superseded, removed    redeems the new join token of --join                     ┘ member at its address: `cluster replace`
  *
- * With --join-secret it waits in each case until a voter issues it a join token.
+ * With --join-secret, the member waits in all of these cases until a voter issues it a join token.
  *
- * Invariant: the files stay where they are until the member is admitted. readmission.test.ts checks that for every combination of answers.
+ * Invariant: the member's files are not moved until the member is admitted. readmission.test.ts checks that for every
+ * combination of responses.
  */
 import type { Member } from "@quorate/membership";
 import type { RejoinCause } from "../supervisor/actions.ts";
 
 export interface ReadmissionHost {
-  /** How the member was configured: by etcd's flags, with the cluster's own CA, or with that and --join-secret. */
+  /**
+   * How the member was configured: with etcd's flags, with the built-in CA, or with the built-in CA and --join-secret.
+   */
   readonly mode: "flags" | "ca" | "secret";
   /**
-   * In the mode "flags": resolves with true if some member's list has an entry for which {@link isAwaitedReplacement}
-   * is true.
+   * Resolves with true if some peer's member list has a new, unstarted member at this machine's address
+   * ({@link isAwaitedReplacement}). Used only for a member configured with etcd's flags.
    */
   isAwaited(): Promise<boolean>;
   /**
-   * Resolves with the decision of `whenToRejoin`, or "never" without the CA key. On "now" it has stored a join token.
+   * Tries to issue a join token for this machine. Resolves with the decision of `whenToRejoin`, or with "never" if the
+   * machine lacks the CA key. If the result is "now", the join token has been stored.
    */
   issueToken(): Promise<"now" | "later" | "never">;
   /**
-   * Returns true if --join has a token other than the one with which this member joined, which may still be in a unit
-   * file.
+   * Returns true if --join has a new join token. The token with which this member originally joined does not count,
+   * because that token may have been left in a systemd unit file.
    */
   hasUnusedToken(): boolean;
   /**
@@ -40,7 +45,10 @@ export interface ReadmissionHost {
   quarantine(): Promise<void>;
 }
 
-/** "leaderless": the member can rejoin once the others have a leader. "declined": it needs an operator. Rejects as the host does. */
+/**
+ * Tries to rejoin the cluster as a new member. Resolves with "leaderless" if the member can rejoin once the other
+ * members have a leader, and with "declined" if an operator is needed. Rejects if one of the host's operations rejects.
+ */
 export async function readmit(
   cause: RejoinCause,
   host: ReadmissionHost,
@@ -57,7 +65,10 @@ export async function readmit(
   return "admitted";
 }
 
-/** Whether `listed` was added for this machine and has never started. `formerId`: the id of the member whose files are here, if known. */
+/**
+ * Returns true if the member list entry `listed` was added for this machine and has never started. `formerId` is the ID
+ * of the member whose files are on this machine, if known.
+ */
 export function isAwaitedReplacement(
   listed: Member,
   ownUrls: readonly string[],

@@ -1,6 +1,7 @@
 /**
- * Decides when a member that serves with a corrupt database stops for a repair: after its backoff, and as soon as the
- * other members' responses allow it (mayStopToRepair in member/src/startup/database-repair.ts).
+ * Decides when a member that is serving with a corrupt database stops to repair the database: after its backoff delay,
+ * as soon as the other members' responses show that stopping is safe (mayStopToRepair in
+ * member/src/startup/database-repair.ts).
  */
 import { type DatabaseOffer, fanOut, type Member, mayStopToRepair } from "@quorate/member";
 import type { Member as Peer } from "@quorate/membership";
@@ -17,7 +18,7 @@ export interface RepairMonitorOptions {
 
 export class RepairMonitor {
   readonly #options: RepairMonitorOptions;
-  /** The monotonic time before which no donor is queried. */
+  /** The monotonic time before which no peer is asked for an intact database. */
   #notBeforeMs = 0;
   #isAsking = false;
 
@@ -25,12 +26,15 @@ export class RepairMonitor {
     this.#options = options;
   }
 
-  /** Suspends the requests to donors for `delayMs`. */
+  /** Suspends the requests to peers for an intact database, for `delayMs`. */
   backOff(delayMs: number): void {
     this.#notBeforeMs = this.#options.member.options.clock.monotonicMs() + delayMs;
   }
 
-  /** Call periodically. Does nothing while the database is intact, or an earlier call waits for answers. */
+  /**
+   * Asks the peers whether they can supply an intact database. Call periodically. Does nothing while the local database
+   * is intact, or while an earlier call is still waiting for responses.
+   */
   async check(): Promise<void> {
     const { member, askForOffer, offered } = this.#options;
     const { corruption, membership, backend } = member.state;
@@ -43,7 +47,8 @@ export class RepairMonitor {
       answers.push({ id: peer.id, offer });
       const connected = answers.filter(({ id }) => member.network.activeSinceMs(id) !== null);
       const voters = membership.voters().map(({ id }) => id);
-      // The leader's snapshot may have replaced the database meanwhile.
+      // Check for corruption again, because a snapshot from the leader may have replaced the corrupt database while the
+      // requests were in flight.
       if (corruption.text !== null && mayStopToRepair(member.id, voters, connected)) offered();
     });
     this.#isAsking = false;
@@ -51,8 +56,9 @@ export class RepairMonitor {
 }
 
 /**
- * Restores an opened member's knowledge of corruption that an earlier run found, which it might not encounter again for
- * a long time. Returns the marker file's text; null if there is none. Throws the system's error.
+ * Marks a newly opened member as corrupt if an earlier process left a corruption marker file, because the member might
+ * not read the corrupt data again for a long time. Returns the marker file's text; null if there is no such file.
+ * Throws if the file cannot be read.
  */
 export function recallCorruption(member: Member, dataDirectory: string, disk: Disk): string | null {
   const text = readMarker(dataDirectory, "corrupt", disk);

@@ -1,17 +1,18 @@
 /**
- * With --keep-quorum a pod that is told to stop keeps serving for as long as its cluster needs it for the quorum.
+ * With --keep-quorum, a pod that receives SIGTERM keeps serving for as long as its cluster needs the pod for a quorum.
  *
- * The StatefulSet controller cannot be relied on for that. With `podManagementPolicy: Parallel` it replaces pods from the highest
- * ordinal down, and waits for higher ordinals only (kubernetes/kubernetes#96218). It does wait for a terminating pod, so a member that
- * delays its stop pauses the rollout.
+ * The StatefulSet controller does not protect the quorum. With `podManagementPolicy: Parallel` the controller replaces
+ * pods from the highest ordinal down, and waits only for pods with higher ordinals (kubernetes/kubernetes#96218). But
+ * the controller does wait for a terminating pod, so a member that delays its shutdown pauses the rollout.
  *
  *   serving ── SIGTERM ──▶ waiting ── the others are a quorum ──▶ stopping ── they still are ──▶ the member stops
  *                             ▲───────────── they are not ────────────┘
  *
- * Invariant: a member reports "stopping" before its last check, and the others do not count it from then on. Of two members that check
- * at the same time, at least one therefore sees that the other stops.
+ * Invariant: a member reports "stopping" before its last quorum check, and from then on the other members do not count
+ * it. So if two members check at the same time, at least one sees that the other is stopping.
  *
- * Pods without the flag stop at once. A pod with it protects those of lower ordinals by not being ready, which pauses the rollout too.
+ * Pods without --keep-quorum stop immediately. A pod with the flag protects such pods at lower ordinals by failing its
+ * readiness probe, which also pauses the rollout.
  */
 
 import { fanOut, type Member, type Platform } from "@quorate/member";
@@ -35,13 +36,13 @@ export interface QuorumGuardDeps {
 /** The timeout for another voter's response, in election timeouts. */
 const ANSWER_ELECTIONS = 2;
 /**
- * A member that completes no linearizable read within this many election timeouts after SIGTERM has no quorum to lose.
- * An election takes up to two.
+ * If a member completes no linearizable read within this many election timeouts after SIGTERM, its cluster has no
+ * quorum to lose, so the member may stop. An election takes up to two election timeouts.
  */
 const NO_QUORUM_ELECTIONS = 5;
 /**
- * The limit instead of NO_QUORUM_ELECTIONS when a quorum of voters is connected, which may be slow to elect a leader or
- * to catch up.
+ * The longer limit, in election timeouts, that replaces NO_QUORUM_ELECTIONS while a quorum of voters is connected.
+ * Those voters may just be slow to elect a leader or to catch up.
  */
 const NO_LEADER_ELECTIONS = 60;
 const LOG_EVERY_MS = 60_000;
@@ -58,7 +59,10 @@ export class QuorumGuard {
     this.#deps = parts;
   }
 
-  /** Resolves with true if the member may stop, which it then must. Otherwise it resolves with false after a pause; call it again then. */
+  /**
+   * Resolves with true if the member may stop without costing the cluster its quorum; the caller must then stop the
+   * member. Otherwise resolves with false after a delay, and the caller should call again.
+   */
   async tryToStop(): Promise<boolean> {
     const { member, electionTimeoutMs, platform } = this.#deps;
     const startMs = platform.clock.monotonicMs();
@@ -84,7 +88,7 @@ export class QuorumGuard {
       return true;
     }
     if (this.#hadQuorum) this.#logWait(others);
-    // The random part separates two members that have each seen the other's last check.
+    // Add random jitter, so that two members that have each seen the other as "stopping" do not retry at the same time.
     await sleep(platform.timers, electionTimeoutMs / 2 + platform.random.below(electionTimeoutMs));
     return false;
   }
@@ -95,12 +99,14 @@ export class QuorumGuard {
     const others = this.#otherVoters();
     const connected = others.filter((each) => this.#isConnected(each));
     const down = others.filter((each) => !connected.includes(each));
-    // When a connected voter stops, this member counts toward the quorum in its place.
+    // The rollout may proceed if the connected voters form a quorum without this member: when one of those voters
+    // stops, this member counts toward the quorum in its place.
     if (down.length === 0 || isQuorumWithout(others.map((each) => (down.includes(each) ? "down" : "serving"))))
       return null;
     const lower = connected.filter(({ name }) => (podOf(name)?.ordinal ?? pod.ordinal) < pod.ordinal);
     const { answers } = await fanOut(lower, (each) => this.#ask(each));
-    // A voter that has not answered may be unguarded too, but it may also be the only other pod, and clients need one that is ready.
+    // Count only voters that have reported running without --keep-quorum. A voter that has not responded may lack the
+    // flag too. But that voter may also be the only other pod, and clients need at least one ready pod.
     const unguarded = lower.filter((each) => answers.get(each) === "unguarded");
     if (unguarded.length === 0) return null;
     return `the rollout waits for ${namesOf(down)}, because a restart of ${namesOf(unguarded)} would cost the quorum`;
@@ -150,7 +156,8 @@ export class QuorumGuard {
   async #ask(other: ClusterMember): Promise<VoterState> {
     const { client, electionTimeoutMs } = this.#deps;
     const state = await client.stopState(other, ANSWER_ELECTIONS * electionTimeoutMs);
-    // Any server can answer 404, but only a member has Raft streams.
+    // "unguarded" (no --keep-quorum) is inferred from a 404 response, which any HTTP server can send. So count the
+    // voter as down unless it also has a Raft stream to this member.
     return state === "unguarded" && !this.#isConnected(other) ? "down" : state;
   }
 

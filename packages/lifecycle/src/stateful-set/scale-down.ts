@@ -1,14 +1,16 @@
 /**
- * With --follow-stateful-set the cluster shrinks with its StatefulSet. A member is surplus if its pod's ordinal is not below the
- * number of replicas; with 0 replicas none is, because the cluster is only shut down.
+ * With --follow-stateful-set the cluster shrinks with its StatefulSet. A member is surplus if its pod's ordinal is at
+ * least the replica count. With 0 replicas no member is surplus, because the cluster is only being shut down.
  *
- *   a surplus member is told to stop ─▶ hands over, if it leads ─▶ asks the leader to remove it, and votes until that is done
- *   a surplus member is gone already ─▶ the leader removes it
+ *   a surplus member gets SIGTERM ────▶ transfers leadership, if it leads ─▶ asks the leader to remove it, and votes until it is removed
+ *   a surplus member is already gone ─▶ the leader removes it
  *
- * The leader makes one change at a time, by the plan that never gives up the majority (health/src/membership-plan.ts). Kubernetes is asked only at a
- * start, at a stop, and by a leader that misses a member.
+ * The leader makes one membership change at a time, following a plan that never loses the quorum
+ * (health/src/membership-plan.ts). Kubernetes is queried only at startup, at shutdown, and by a leader that has lost
+ * its connection to a member.
  *
- * Invariant: the leader never removes itself unasked, and no member while the StatefulSet has 0 replicas.
+ * Invariant: the leader never removes itself without a request, and removes no member while the StatefulSet has 0
+ * replicas.
  */
 
 import { advanceMembershipChange, type Member } from "@quorate/member";
@@ -75,7 +77,8 @@ export class ScaleDown {
     const member = this.#member;
     const untilMs = clock.monotonicMs() + LEAVE_MS;
     let replicas: number | null = null;
-    // Retry: a voter that stops without leaving the cluster may cost it the quorum.
+    // Retry the Kubernetes query, because a voter that stops without leaving the cluster may cost the cluster its
+    // quorum.
     for (let attempt = 0; replicas === null && attempt < ASK_ATTEMPTS; attempt++) {
       if (attempt > 0) await sleep(timers, RETRY_MS);
       replicas = await this.#set.replicas();
@@ -86,8 +89,8 @@ export class ScaleDown {
     let why = "";
     for (; clock.monotonicMs() < untilMs; await sleep(timers, RETRY_MS)) {
       const { membership } = member.state;
-      // A sole remaining voter needs this member's vote until it has persisted the removal, which only its response
-      // confirms.
+      // If only one other voter remains, keep asking even after this member has applied its own removal. That voter
+      // needs this member's vote until it has persisted the removal, which only its response confirms.
       const isFree = membership.isRemoved(member.id) && membership.voters().length > 1;
       const refusal = isFree ? null : await this.#askToLeave(replicas);
       if (refusal === null) return true;
@@ -98,8 +101,8 @@ export class ScaleDown {
   }
 
   /**
-   * Removes a member that asks to leave (`id`, hexadecimal), and the surplus members that are gone. Resolves with null once the removal is
-   * durable here, or with why it is not.
+   * Removes the member `id` (hexadecimal), which has asked to leave, and any disconnected members whose pods were
+   * scaled away. Resolves with null once the removal is durable on this member, or with the reason why it is not.
    */
   removeLeaving(id: string, replicas: number): Promise<string | null> {
     return this.#remove([id, ...this.#gone(replicas)]);
@@ -134,8 +137,8 @@ export class ScaleDown {
 
   async #removeGone(): Promise<void> {
     const member = this.#member;
-    // Assume one replica, which makes the most members surplus. If none of those is down, Kubernetes need not be
-    // queried.
+    // Check first whether any member is disconnected that even a scale-down to one replica would remove. If there is no
+    // such member, Kubernetes need not be queried.
     if (this.#isChecking || !member.consensus.isLeader || this.#gone(1).length === 0) return;
     this.#isChecking = true;
     const replicas = await this.#set.replicas();
@@ -162,7 +165,8 @@ export class ScaleDown {
     if (toRemove.every((id) => /^[\da-f]+$/.test(id) && member.state.membership.isRemoved(BigInt(`0x${id}`))))
       return this.#untilFlushed();
     if (member.isStopping) return STOPS;
-    // Two removals that are each safe may be unsafe together.
+    // Allow only one removal at a time, because two removals that each preserve the quorum may lose the quorum
+    // together.
     if (this.#isChanging) return "another member is being removed";
     this.#isChanging = true;
     const why = await new Promise<string | null>((resolve) => {
@@ -186,7 +190,7 @@ export class ScaleDown {
     return new Promise((resolve) => member.state.whenFlushed(() => resolve(null)));
   }
 
-  /** Returns the IDs of the surplus members that are disconnected. */
+  /** Returns the IDs of the disconnected members whose pod ordinal is at least `replicas`. */
   #gone(replicas: number): string[] {
     const members = this.#member.state.membership.members();
     return members

@@ -1,22 +1,26 @@
 /**
- * Decides whether a pod of a StatefulSet can stop without costing its cluster the quorum. quorum-guard.ts collects the facts.
+ * Decides whether a pod of a StatefulSet can stop without costing its cluster the quorum. quorum-guard.ts collects the
+ * inputs.
  *
- * Invariant: a voter whose cluster has a quorum only with it stops only if waiting cannot help, which is when the StatefulSet is too
- * small to tolerate a restart, or is being shut down. quorum-guard.test.ts checks that with whole clusters.
+ * Invariant: a voter that its cluster needs for a quorum stops only if waiting cannot help, because the StatefulSet is
+ * too small to tolerate a restart or is being shut down. quorum-guard.test.ts checks that with whole clusters.
  */
 
 /**
- * What another voter says of itself.
+ * The shutdown state that another voter reports.
  *
- *  - serving: it has just completed a linearizable read
- *  - waiting: the same, but it has been told to stop, and stops when that is safe
- *  - stopping: it stops, or is making its last check before that
- *  - unguarded: it runs without --keep-quorum, and stops as soon as it is told to
- *  - down: it does not answer, or cannot read through the quorum
+ * - serving: the voter has just completed a linearizable read
+ * - waiting: like serving, but the voter has received SIGTERM, and will stop when that is safe
+ * - stopping: the voter is stopping, or is making its last quorum check before it stops
+ * - unguarded: the voter runs without --keep-quorum, and stops immediately on SIGTERM
+ * - down: the voter does not respond, or cannot complete a linearizable read
  */
 export type VoterState = "serving" | "waiting" | "stopping" | "unguarded" | "down";
 
-/** Whether the voters in `others` are a quorum without the one voter that is not listed. */
+/**
+ * Returns true if the other voters form a quorum without this member. `others` has the state of every voter except this
+ * member.
+ */
 export function isQuorumWithout(others: readonly VoterState[]): boolean {
   const stayingCount = others.filter(stays).length;
   return stayingCount > (others.length + 1) / 2;
@@ -28,11 +32,14 @@ export function isQuorumWithout(others: readonly VoterState[]): boolean {
  */
 export function isWaitingUseless(others: readonly VoterState[], replicas: number | null): boolean {
   const voterCount = others.length + 1;
-  // Kubernetes also denies access when a token has expired, so the other pods have to confirm a shutdown.
+  // A denied Kubernetes request counts as 0 replicas, but an expired token is denied too. So believe that the
+  // StatefulSet is shutting down only if no other pod is still serving normally.
   if (replicas === 0 && !others.some((state) => state === "serving" || state === "unguarded")) return true;
-  // A lone voter leaves no other member without a quorum. It waits only if it knows that more are about to join.
+  // A cluster's only voter leaves no other member without a quorum when it stops. So the voter waits only if the
+  // replica count shows that more voters are about to join.
   if (voterCount === 1 && replicas === null) return true;
-  // With any other number of replicas a voter is about to join, or this one is about to be removed.
+  // A cluster of one or two voters cannot tolerate a restart, so waiting is useless unless the replica count differs
+  // from the voter count. In that case a voter is about to join, or this voter is about to be removed.
   return voterCount <= 2 && others.every(stays) && (replicas === voterCount || replicas === 0);
 }
 

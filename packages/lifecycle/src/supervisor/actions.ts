@@ -1,6 +1,6 @@
 /**
  * The actions that the state machine (state-machine.ts) can request, and the events that it receives. supervisor.ts
- * passes both between the state machine and a host.
+ * passes the actions to a host (the real or simulated server process), and passes the events back.
  */
 import type { Inspection } from "../directory/inspect.ts";
 import type { Marker } from "../directory/layout.ts";
@@ -18,7 +18,10 @@ export interface Resync {
 }
 
 export type Action =
-  /** Replace the member by the staged directory, unless that is a rescue and the old cluster has a quorum again. */
+  /**
+   * Replace the member's files with the staged directory. A directory staged by a rescue is not used if the old cluster
+   * has regained its quorum.
+   */
   | { readonly kind: "adopt"; readonly staged: StagedKind }
   /** Convert etcd's files to Quorate's format in place. If the conversion is rejected, nothing has changed. */
   | { readonly kind: "convert" }
@@ -31,21 +34,30 @@ export type Action =
   | { readonly kind: "serve"; readonly repairDelayMs: number }
   /** Stop the member and release its files. */
   | { readonly kind: "close" }
-  /** Fetch an intact database from another member. `error`: why the member cannot serve with its own; null if it can. */
+  /**
+   * Fetch an intact database from another member. `error` is why the member cannot serve with its own corrupt database;
+   * null if it can.
+   */
   | { readonly kind: "repair"; readonly error: Error | null }
   /** Stage an empty WAL with the identity under which a new cluster expects this member. */
   | { readonly kind: "follow"; readonly clusterId: bigint; readonly memberId: bigint }
   | { readonly kind: "mark"; readonly marker: Marker; readonly text: string }
-  /** If the cluster admits a new member at this address: close the member, and quarantine its files. Otherwise change nothing. */
+  /**
+   * If the cluster admits a new member at this address, close the current member and quarantine its files. Otherwise
+   * change nothing.
+   */
   | { readonly kind: "rejoin"; readonly cause: RejoinCause; readonly error: Error | null }
   /**
-   * If another cluster admits this member, which is the only one of its own: quarantine its files. Otherwise change nothing. `error`: why
-   * the start with that cluster's join token has failed; null if the directory holds the request, which is deleted in either case.
+   * If another cluster admits this member, which is the only member of its current cluster, quarantine the member's
+   * files. Otherwise change nothing.
+   *
+   * `error` is why a start with the other cluster's join token has failed. `error` is null if the switch was requested
+   * by a marker file, which is deleted whether or not the switch succeeds.
    */
   | { readonly kind: "switchCluster"; readonly error: Error | null }
   /**
-   * Notify the other members that this member has diverged, or that its writes are merged. Declined if it has been
-   * removed from the cluster.
+   * Notify the other members that this member has diverged, or that its writes have been merged. The outcome is
+   * "declined" if this member has been removed from the cluster.
    */
   | { readonly kind: "announce"; readonly isMerged: boolean }
   /**
@@ -65,7 +77,7 @@ export type Exit =
   | { readonly kind: "stopped" }
   | { readonly kind: "removed" }
   | { readonly kind: "superseded"; readonly text: string }
-  /** The member cannot be opened, and its cluster does not admit a new one in its place. */
+  /** The member cannot be opened, and its cluster does not admit a new member to replace it. */
   | { readonly kind: "cannotRejoin"; readonly cause: RejoinCause; readonly error: Error }
   | { readonly kind: "failed"; readonly error: Error };
 
@@ -79,13 +91,19 @@ export interface Superseded {
   readonly peerUrl: string;
   /** The hexadecimal ID of the new cluster. */
   readonly clusterId: string;
-  /** The id under which the new cluster expects this member, hexadecimal; null if it does not. */
+  /**
+   * The hexadecimal ID under which the new cluster expects this member; null if the new cluster does not include this
+   * member.
+   */
   readonly memberId: string | null;
 }
 
 /** Why a running member cannot continue. */
 export type Interruption =
-  /** A staged directory, or a request to switch clusters, is pending in the member's data directory. */
+  /**
+   * The data directory contains a staged directory that is waiting to replace the member's files, or a request to
+   * switch clusters.
+   */
   | { readonly kind: "staged" }
   /** The member's database is corrupt, and another member offers an intact one. */
   | { readonly kind: "repairOffered" }
@@ -104,8 +122,8 @@ export type Interruption =
   /** The data directory is a clone of a member that runs elsewhere. `text` says where, as a sentence. */
   | { readonly kind: "duplicate"; readonly text: string }
   /**
-   * A competing history of the same lineage has won over the member's own (identity/history.ts). `text` says which, as
-   * a sentence.
+   * A competing recovery of the same cluster has won over this member's history (identity/history.ts). `text` is a
+   * sentence that names the winner.
    */
   | { readonly kind: "historyReplaced"; readonly text: string }
   | Superseded;
@@ -121,7 +139,10 @@ export type Outcome =
   | { readonly kind: "interrupted"; readonly interruption: Interruption; readonly hasServed: boolean }
   | { readonly kind: "failed"; readonly error: Error };
 
-/** The outcome of the last action, and what the data directory holds after it. The first event of a process is "done". */
+/**
+ * An input to the state machine: the outcome of the last action, and the data directory's contents after that action.
+ * The first event of a process has the outcome "done".
+ */
 export interface Event {
   readonly outcome: Outcome;
   readonly directory: Inspection;

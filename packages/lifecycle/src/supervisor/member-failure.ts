@@ -4,8 +4,9 @@ import { HistoryDiverged, LogRollbackDetected } from "@quorate/raft";
 import type { Interruption } from "./actions.ts";
 
 /**
- * Maps a member's failure to an interruption; null if the process must exit immediately. On an interruption the host
- * disconnects the member's clients, because its state differs from the cluster's.
+ * Maps a running member's failure to an interruption that the supervisor can handle; null if the process must exit
+ * immediately. On an interruption the server disconnects the member's clients, because the member's state differs from
+ * the cluster's state.
  */
 export function interruptionOf(error: Error, isObserver: boolean): Interruption | null {
   if (error instanceof LogRollbackDetected) return { kind: "rolledBack" };

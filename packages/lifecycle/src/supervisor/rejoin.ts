@@ -12,12 +12,12 @@ export interface PeerView {
 }
 
 /**
- * Returns when the member may rejoin. `members` is the member list from a peer, or else the last one that this member
- * knew.
+ * Returns when a member with unusable files may rejoin as a new member. `members` is the member list from a peer, or
+ * else the last list that this member knew.
  *
- * "never" means that waiting cannot help: the member was removed, or the other voters have no quorum without it. It
- * also applies if the member `isElsewhere`, at another URL than the list has: the machine may be a clone, which must
- * not add itself as another voter.
+ * "never" means that waiting cannot help: the member was removed, or the other voters have no quorum without it. The
+ * result is also "never" if `isElsewhere` is true, meaning that the member runs at a different URL than the list has.
+ * Such a machine may be a clone, which must not add itself as another voter.
  */
 export function whenToRejoin(
   memberId: bigint,

@@ -1,30 +1,31 @@
 /**
- * Decides what happens next to the member of one data directory, from the start of its process to the exit. It is a function of state
- * and event, and does nothing itself.
+ * Decides what happens next to the member of one data directory, from process start to exit. The state machine is a
+ * pure function of state and event, and performs no I/O.
  *
  *           ┌───────────────────────────────────────────────────────────────────────────────┐
  *           ▼                                                                               │
- *   what the directory holds ─▶ open ─▶ serve ─┬─ a staged directory ─────────▶ close ──────┤
+ *   the directory's contents ─▶ open ─▶ serve ─┬─ a staged directory ─────────▶ close ──────┤
  *     │ staged: adopt            │             ├─ a new cluster expects it ───▶ close, follow
  *     │ etcd's: convert          │ corrupt     ├─ its database is corrupt ────▶ close, repair
  *     │ superseded, removed,     ▼             ├─ its WAL was rolled back ────▶ mark, close
  *     │ rolled back            repair          └─ superseded or removed ──────▶ mark, exit
  *     ▼                          │ not possible
- *   rejoin ◀─────────────────────┘              An observer has nothing that the members lack, so it
+ *   rejoin ◀─────────────────────┘              An observer has no data that the members lack, so it
  *     ├─ admitted: open                         resyncs wherever a member would repair, rejoin or exit.
- *     ├─ the others have no leader: wait, and decide again
+ *     ├─ the other members have no leader: wait, and decide again
  *     └─ otherwise: exit
  *
- * A member that holds committed entries which its leader lacks is diverged: mark, close, and then announce and wait in turns.
- * The only member of a cluster switches to another cluster if an operator asks for that, by a marker or by that cluster's join token.
+ * A member that holds committed entries which its leader lacks has diverged. It writes a marker file, closes, and then
+ * alternates between notifying the other members and waiting. The only member of a cluster switches to another cluster
+ * if an operator requests the switch, with a marker file or with the other cluster's join token.
  *
  * Invariants, which {@link next} asserts for each action:
- *  - no file is replaced or deleted while the member is open;
- *  - a member that is superseded or rolled back is not opened. A rolled-back member's vote could elect a leader
- *    that lacks acknowledged writes;
- *  - a diverged member is not opened. It gives up its files only after an operator has merged its writes, removed it, or
- *    replaced its cluster;
- *  - a data directory is deleted only by the process that has created it, and only if it has no WAL.
+ * - no file is replaced or deleted while the member is open;
+ * - a member that is superseded or rolled back is not opened. A rolled-back member's vote could elect a leader that
+ *   lacks acknowledged writes;
+ * - a diverged member is not opened. Its files are quarantined only after an operator has merged its writes, removed
+ *   the member, or replaced its cluster;
+ * - a data directory is deleted only by the process that has created it, and only if the directory has no WAL.
  */
 import { BootstrapError, isDatabaseCorruption } from "@quorate/member";
 import { assert, Backoff } from "@quorate/platform";
@@ -39,11 +40,11 @@ export interface State {
   readonly admission: Admission;
   /** True if the operator has allowed converting etcd's files, and this process has not converted any yet. */
   readonly mayConvert: boolean;
-  /** The action under way; null before the first. */
+  /** The action in progress; null before the first action. */
   readonly action: Action | null;
   /**
-   * Actions to run next, in order, as long as each succeeds. After the last, the directory's contents decide the next
-   * action.
+   * The actions to run next, in order, as long as each succeeds. After the last queued action, the data directory's
+   * contents decide the next action.
    */
   readonly queued: readonly Action[];
   /** True while the member has its files open. */
@@ -52,24 +53,32 @@ export interface State {
   readonly isStopping: boolean;
   /** The data directory did not exist when the process started, and no member has been opened since. */
   readonly isNewDirectory: boolean;
-  /** The last recovery attempted since a member was last open. Each kind is tried once, so that startup cannot loop. */
+  /**
+   * The last kind of recovery that was attempted since the member was last open. Each kind is tried only once, so that
+   * startup cannot loop.
+   */
   readonly remedy: "none" | "repair" | "rejoin";
   /**
-   * The error that prevents the member from running on its files although they have no marker file; null if none is
+   * The error that makes the member's files unusable, if no marker file records that error; null if no such error is
    * known.
    */
   readonly corruption: Error | null;
   /** The number of consecutive repairs that were not possible. */
   readonly failedRepairCount: number;
-  /** The number of waits since a member was last open. */
+  /** The number of "wait" actions since the member was last open. */
   readonly waitCount: number;
 }
 
 export type Step = State & { readonly action: Action };
 
-/** How long a member serves before it stops for another repair. */
+/**
+ * How long a member with a corrupt database keeps serving after a failed repair, before it stops for another attempt.
+ */
 const REPAIR_BACKOFF = new Backoff({ minMs: 5000, maxMs: 60 * 60_000 });
-/** The backoff between waits. Its maximum also bounds how long a staged directory may go unnoticed. */
+/**
+ * The backoff for "wait" actions. The maximum also bounds how long a newly staged rescue or restore directory may go
+ * unnoticed.
+ */
 const WAIT_BACKOFF = new Backoff({ minMs: 250, maxMs: 4000 });
 const ROLLED_BACK = "this member's log lacks entries that it had confirmed, as an old copy does";
 const CLOSE: Action = { kind: "close" };
@@ -93,7 +102,8 @@ export function next(state: State, event: Event): Step {
   assert(state.action?.kind !== "exit", "nothing follows the exit");
   const step = decide(state, event);
   const { action } = step;
-  // Marker files are written even during shutdown, so that a member that leaves its cluster then remembers it.
+  // Write marker files even during shutdown, so that a member that is removed or superseded while it stops remembers
+  // that at its next start.
   if (step.isStopping && action.kind !== "mark") return exit(step, { kind: "stopped" });
   assertSafe(step, event.directory);
   if (event.directory.kind === "diverged" && (action.kind === "rejoin" || action.kind === "resync")) {
@@ -227,14 +237,14 @@ function wait(state: State, why: string): Step {
 /** Chooses the next action from the contents of the data directory. The member is closed. */
 function start(state: State, directory: Inspection): Step {
   if (directory.kind === "conversionUnfinished") return take(state, { kind: "finishConversion" });
-  // Without the operator's consent, opening the member rejects etcd's directory and explains how to allow the
-  // conversion.
+  // Convert an etcd data directory only if the operator has allowed it. Otherwise opening the member fails with a
+  // message that explains how to allow the conversion.
   if (directory.kind === "etcd" && state.mayConvert) return take(state, { kind: "convert" });
   if (directory.kind === "staged") return take(state, { kind: "adopt", staged: directory.staged });
   if (directory.kind === "diverged") return take(state, { kind: "announce", isMerged: directory.isMerged });
   if (directory.kind === "superseded") return giveUpFiles(state, directory, "superseded", new Error(directory.text));
-  // A removed member that cannot rejoin is opened anyway. It learns of its removal again, and exits with advice that
-  // fits its cluster.
+  // A removed member first tries to rejoin. If that has failed, the member is opened anyway: it then learns of its
+  // removal again, and exits with advice that fits its cluster.
   if (directory.kind === "removed" && state.remedy !== "rejoin") return giveUpFiles(state, directory, "removed", null);
   if (directory.kind === "rolledBack") {
     const text = `${ROLLED_BACK} (only if all members were put back, delete ${directory.markerPath})`;
@@ -265,7 +275,8 @@ function afterInterruption(state: State, interruption: Interruption, hasServed: 
     case "halted":
       return take({ ...state, corruption: interruption.error }, CLOSE, { kind: "repair", error: interruption.error });
     case "rolledBack": {
-      // The state keeps the member from being opened even if the marker cannot be written.
+      // Also record the WAL rollback in memory, so that the member is not reopened even if the marker file cannot be
+      // written.
       const barred: State = { ...state, corruption: new Error(ROLLED_BACK) };
       return take(barred, { kind: "mark", marker: "rolledBack", text: "" }, CLOSE);
     }
@@ -309,8 +320,8 @@ function afterSuperseded(state: State, news: Superseded, hasServed: boolean, { i
 }
 
 /**
- * Handles a removed or superseded member. If it has not served yet, it may have been started in order to rejoin, so
- * that is tried before it exits.
+ * Handles a member that was removed, or whose cluster was replaced. If the member has not served yet, the operator may
+ * have started it so that it rejoins, so a rejoin is tried before the process exits.
  */
 function leftOut(state: State, reason: Extract<Exit, { kind: "removed" | "superseded" }>, hasServed: boolean): Step {
   const mark: Action = { kind: "mark", marker: reason.kind, text: reason.kind === "superseded" ? reason.text : "" };
@@ -330,8 +341,8 @@ function afterFailure(state: State, error: Error, directory: Inspection): Step {
     if (wasRemoved && (directory.kind === "member" || state.admission === "secret")) {
       return giveUpFiles(state, directory, "removed", null);
     }
-    // If its join token is rejected, a new machine deletes its key and token, so that a later start does not retry with
-    // them.
+    // If a new machine's join token is rejected, the machine deletes its private key and the stored token, so that a
+    // later start does not retry with them.
     const isRejected = state.admission === "token" && state.isNewDirectory && directory.kind === "empty";
     return isRejected ? take(state, { kind: "discard" }, { kind: "exit", exit: failed }) : exit(state, failed);
   }
@@ -342,7 +353,10 @@ function afterFailure(state: State, error: Error, directory: Inspection): Step {
   return giveUpFiles({ ...state, corruption: error }, directory, "damaged", error);
 }
 
-/** Whether opening a member has failed because files are corrupt, rather than misplaced, in use or of another version. */
+/**
+ * Returns true if this error from opening a member means that files are corrupt, as opposed to misplaced, in use, or of
+ * another version.
+ */
 export function isCorruption(error: unknown): boolean {
   return isDatabaseCorruption(error) || (error as { kind?: unknown } | null)?.kind === "WalCorrupt";
 }

@@ -1,4 +1,7 @@
-/** Runs the state machine for one process: passes each action to a host, and feeds the outcome back. */
+/**
+ * Runs the lifecycle state machine (state-machine.ts) for one process: passes each action to a host (the real or
+ * simulated server), and feeds the outcome back.
+ */
 import { assert, type Disk, throwIfBroken } from "@quorate/platform";
 import { inspect } from "../directory/inspect.ts";
 import type { MemberPaths } from "../directory/layout.ts";
@@ -27,7 +30,10 @@ export class Supervisor {
     this.#state = initialState(admission, host.importsEtcd);
   }
 
-  /** Call once. Resolves with the reason to exit; the caller closes the member. Rejects only with a broken invariant. */
+  /**
+   * Runs the state machine, and resolves with the reason to exit. Call only once. The caller closes the member
+   * afterwards. Rejects only if an invariant is broken.
+   */
   async run(): Promise<Exit> {
     assert(this.#state.action === null, "a supervisor runs once");
     const host = this.#host;

@@ -107,7 +107,7 @@ export class FakeDiscoveryDeps implements DiscoveryDeps {
   }
 }
 
-/** A registry in memory: each put is a revision, and calls can be made to fail. */
+/** An in-memory discovery cluster for v3 discovery. Each put creates a revision, and tests can make calls fail. */
 export class FakeRegistry implements Registry {
   readonly rows: Map<string, RegistryRow> = new Map();
   revision = 1;
