@@ -47,8 +47,8 @@ export class SplitBrainOracle {
   }
 
   /**
-   * Checks two writes that different machines acknowledged under the same member ID. That is legal only if one machine
-   * stopped before the other began, as when the member has moved.
+   * Checks two writes that different machines acknowledged under the same member ID. That is legal only if the second
+   * machine began serving after the first write was sent, as when the member has moved.
    */
   #checkCopies(earlier: AcknowledgedWrite, later: AcknowledgedWrite): void {
     if (later.server.servingSinceMs! > earlier.sentMs) return;

@@ -118,8 +118,7 @@ export class RaftInvariants implements Actor {
     const { state } = member;
     const apply = state.apply.bind(state);
     state.apply = (entries, first) => {
-      // Entries that the member cannot apply in one event-loop turn are passed again in the next turn, so check only
-      // the new entries.
+      // Entries that the member cannot apply in one event-loop turn are passed to `apply` again in the next turn.
       this.#checkApplied(watched, entries.slice(first));
       return apply(entries, first);
     };
