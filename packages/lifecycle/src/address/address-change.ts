@@ -12,7 +12,7 @@
  * they wait.
  *
  * Invariant: a copy at the old address cannot form a quorum with the voters that have not recorded the move. Only an
- * operator's confirmation relaxes this requirement, to a quorum of witnesses that counts the moving member.
+ * operator's confirmation relaxes this rule: the witnesses and the moving member together then need only be a quorum.
  */
 import { type Member, Reconfiguration } from "@quorate/member";
 import { idText, type Member as ListedMember } from "@quorate/membership";
