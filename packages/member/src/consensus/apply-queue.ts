@@ -56,8 +56,8 @@ export class ApplyQueue {
   }
 
   /**
-   * True while one long-running entry has used up the work budget of a whole event-loop turn and is still not fully
-   * applied.
+   * True while a single entry is so slow to apply that it has already taken a whole event-loop turn and is still not
+   * finished.
    */
   get isApplyBlocked(): boolean {
     return this.#isApplyBlocked;
@@ -70,8 +70,8 @@ export class ApplyQueue {
   }
 
   /**
-   * Applies committed entries until the work budget of this event-loop turn is spent. The remaining entries are applied
-   * in later turns.
+   * Applies committed entries until the work budget (how much work one event-loop turn may do) is spent. The remaining
+   * entries are applied in later turns.
    */
   applySlice(): void {
     // Apply no entries while a snapshot is pending, because the snapshot is about to replace the state.

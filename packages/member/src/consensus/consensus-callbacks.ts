@@ -14,8 +14,9 @@ export interface Proposal {
    */
   readonly isWanted: boolean;
   /**
-   * If set, only the leader of this term may propose the entry, and a follower does not forward it. Used for decisions
-   * based on that leader's clock, such as a lease expiry: the next leader may know of a renewal.
+   * If set, the proposal is valid only while this member is the leader of this term; a follower does not forward it.
+   * Used for decisions based on the leader's own clock, such as revoking an expired lease: the next leader may know
+   * that the lease was renewed.
    */
   readonly leaderTerm: number | null;
   /**

@@ -198,8 +198,9 @@ export class Consensus {
   }
 
   /**
-   * The hard state to write with a snapshot marker. Term and vote are those of the newest WAL write. The commit index
-   * covers all applied entries, and only entries that are already in the WAL.
+   * The Raft hard state to write with a snapshot marker (the WAL record of the index up to which the database is
+   * durable). Term and vote are those of the newest WAL write. The commit index covers all applied entries, and only
+   * entries that are already in the WAL.
    */
   get hardStateForMarker(): HardState {
     const { term, vote, commit } = this.#appends.hardState;
@@ -218,7 +219,10 @@ export class Consensus {
     return this.#raft.electionsSeen;
   }
 
-  /** True if this member is the leader, as last reported through the callbacks; see {@link leadsInRaft}. */
+  /**
+   * True if this member is the leader. The value changes only when the leader change is reported through the callbacks,
+   * so it can lag behind Raft's own role, {@link leadsInRaft}.
+   */
   get isLeader(): boolean {
     return this.#role === Role.Leader;
   }
@@ -247,7 +251,10 @@ export class Consensus {
     );
   }
 
-  /** The number of ReadIndex rounds started, and the last round that was confirmed and applied. */
+  /**
+   * The progress of the ReadIndex rounds that serve linearizable reads: how many rounds have started, and which round
+   * completed last.
+   */
   get readRounds(): Readonly<Pick<ReadIndexBatcher, "confirmed" | "count">> {
     return this.#reads;
   }
@@ -354,7 +361,7 @@ export class Consensus {
     if (this.#isStopped || (term !== 0 && term !== raft.term)) return;
     const message = new Message(MessageType.Prop, raft.id, raft.id);
     message.entries = entries;
-    // Only a leader needs the term set here: on a follower, Raft sets the term when it forwards the proposal.
+    // // placeholder
     if (this.leadsInRaft) message.term = term;
     if (this.#throttle.exceedsWindow(message)) this.#holdSplit(message);
     else if (this.leadsInRaft && this.mustWait) this.#inbox.hold(message);
