@@ -1,6 +1,7 @@
 /**
- * A peer's role as a witness of another member's address change (address-change.ts). The witness probes the moving
- * member's old URLs, and records the member's new incarnation (its new URL, with a counter that grows at each move).
+ * Confirms (witnesses) another member's move to a new address; see address-change.ts. This member probes the moving
+ * member's old URLs. It then records that member's new incarnation: the new URL, with a counter that grows at each
+ * move.
  */
 import type { Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
@@ -13,7 +14,10 @@ interface WitnessOptions {
   readonly identity: MemberIdentity;
   readonly member: () => Member;
   readonly gate: Pick<PeerGate, "recordMove" | "urlsOf">;
-  /** Resolves with the ID of the process that responds as `memberId` at `url`; see IdentityMonitor.processAt. */
+  /**
+   * Resolves with the ID of the process that responds as member `memberId` at `url`. The ID is random, and changes each
+   * time the member is opened. See IdentityMonitor.processAt.
+   */
   readonly processAt: (url: string, memberId: string) => Promise<string | null>;
 }
 
@@ -38,7 +42,10 @@ export class MoveWitness {
     return [...new Set([...this.#claimedUrls.values(), ...recorded.slice(-CLAIMED_URLS_MAX)])];
   }
 
-  /** Handles the request of `mover`, a member of the same cluster and history that is changing its address. */
+  /**
+   * Handles a request to confirm that another member, `mover`, is changing its address. `mover` belongs to the same
+   * cluster as this member, and its Raft log has the same origin.
+   */
   async testify(mover: Profile, request: MoveRequest): Promise<Testimony> {
     const { identity, member } = this.#options;
     const members = member()
@@ -60,8 +67,9 @@ export class MoveWitness {
       if (isOutdated(claim, known)) return { kind: "elsewhere", peerUrl: known!.peerUrl };
       return { kind: gate.recordMove(id, claim) ? "recorded" : "notRecorded" };
     }
-    // Accept an outdated incarnation number (address change counter) if the sender is leaving the URL recorded for it.
-    // A data directory that has lost its identity file reports too low a number, but is still the same member.
+    // Each address change increments the moving member's counter. Accept a counter that is too low if the sender is
+    // leaving the URL that this member has recorded for it. Such a sender is still the same member, but has lost the
+    // file that stores its counter.
     if (isOutdated(claim, known) && !request.oldUrls.includes(known!.peerUrl))
       return { kind: "elsewhere", peerUrl: known!.peerUrl };
     // Probe only URLs that this member already knows for the moving member, never URLs taken from the request.

@@ -1,7 +1,8 @@
 /**
- * Moves a member to a new address. The member's data directory may have moved, or may be a copy whose original still
- * runs or will start again, and this machine cannot tell which. So the member takes no part in Raft until the other
- * voters (the witnesses) have fenced off the old address. Each move gives the member a new incarnation number.
+ * Moves a member to a new address. This machine cannot tell whether the member's data directory was moved or copied. If
+ * it was copied, the original may still run or start again. So the member takes no part in Raft until the other voters
+ * (the witnesses) have fenced off the old address. Each move creates a new incarnation of the member: its new URL, with
+ * a counter that grows at each move.
  *
  *   "look": this member and the voters probe the old URL ── the member runs there ─▶ rejected as a duplicate; nothing has changed
  *     └─▶ "claimed": the next incarnation is durable on this member
@@ -36,7 +37,10 @@ export interface MoveOptions {
   readonly newUrls: readonly string[];
   /** Additional peer URLs at which other members may be listening. */
   readonly seeds: readonly string[];
-  /** The member ID in the join token of --join; null without a token. */
+  /**
+   * The member ID in the join token (the secret that admits a new machine) that was passed to --join; null without a
+   * token.
+   */
   readonly joinsAs: bigint | null;
   /** True if the member's certificate is valid for its current address. */
   readonly hasCertificate: boolean;
@@ -82,8 +86,8 @@ export function oldUrlsOf({ record, peerUrl }: MemberIdentity, members: readonly
   if (incarnation === null) return listed.includes(peerUrl) ? [] : listed;
   if (incarnation.peerUrl === peerUrl && incarnation.stage !== "claimed") return [];
   const old = [...new Set([incarnation.peerUrl, ...listed])].filter((url) => url !== peerUrl);
-  // If a member returns to the URL in the member list in the middle of an address change, the voters must record that
-  // return as a move too. So never return an empty list here.
+  // A member may move back to its listed URL before an earlier address change has finished. The voters must record that
+  // as a move too. An empty list would mean "not moved", so return the current URL instead.
   return old.length > 0 ? old : [peerUrl];
 }
 
@@ -164,8 +168,8 @@ export class Move {
   }
 
   /**
-   * Returns why this machine must join as a new member instead, as the end of a sentence; null if the member may change
-   * its address.
+   * Returns the reason why this member may not change its address, so that the machine must join as a new member; null
+   * if there is no such reason. The text is worded to complete an error message.
    */
   #obstacle(): string | null {
     const { joinsAs, hasCertificate, member, members } = this.#options;
@@ -178,8 +182,8 @@ export class Move {
   }
 
   /**
-   * Persists the member's new incarnation (move counter and URL). Otherwise a crash would lose the address change,
-   * while the other members already reject the old incarnation.
+   * Persists this member's new URL and its address change counter (together, its incarnation). Otherwise this member
+   * would forget the move in a crash, while the other members already reject its old address.
    */
   #store(number: number, stage: MoveStage): void {
     const { identity } = this.#options;
@@ -211,8 +215,8 @@ export class Move {
     const findings = new Map<string, MoveFinding>();
     let number = 0;
     for (const outcome of outcomes) {
-      // Count a member of an earlier release as having agreed. Such a member cannot fence an old address, so waiting
-      // for it gains nothing.
+      // Count a peer that runs an earlier release as having agreed to the address change. Such a peer cannot block this
+      // member's old address, so waiting for it gains nothing.
       if (outcome.kind === "earlierRelease" && outcome.memberId !== null)
         findings.set(outcome.memberId, { kind: request.step === "look" ? "absent" : "recorded" });
       if (outcome.kind !== "answered" || outcome.answer.testimony === undefined) continue;
@@ -241,7 +245,8 @@ export class Move {
   }
 
   /**
-   * Returns a message about the voters that are still needed; null if enough voters have returned the `wanted` result.
+   * Returns a message that says which voters must still confirm this member's address change; null if enough voters
+   * have responded with the `wanted` result.
    */
   #missingWitnessesText(findings: WitnessResults["findings"], wanted: MoveFinding["kind"]): string | null {
     const { identity, newUrls } = this.#options;
@@ -277,8 +282,9 @@ export class Move {
       if (outcome === "lost") continue;
       const holder = member.state.membership.members().find(({ peerUrls }) => peerUrls.includes(peerUrl));
       if (holder !== undefined && member.network.activeSinceMs(holder.id) !== null) {
-        // The member that is listed at the wanted URL has moved too, and may be waiting for this member's old URL. Free
-        // the old URL by temporarily listing this member at an unused port.
+        // Two members may be swapping addresses: the member list has another member at this member's new URL, and that
+        // member may be waiting for this member's old URL. Break the deadlock by temporarily listing this member at an
+        // unused port.
         if (!isParked)
           isParked =
             (await this.#propose(peerUrl.replace(/\d+$/, `${PARKING_PORT}`), backoff.delayMs(1))) === "applied";

@@ -17,18 +17,26 @@ export interface Sibling {
   readonly memberId: bigint | null;
   readonly isRunning: boolean;
   /**
-   * How the address stored in that directory's member list relates to this start. "same": the address of this start.
-   * "gone": an IP address that this machine does not have. "other": any other address, or unknown. "none": the member
-   * was started with etcd's flags.
+   * Compares the member address stored in this sibling data directory with the address of the server that is starting.
+   * - "same": the addresses are equal.
+   * - "gone": the stored address is an IP address that this machine does not have.
+   * - "other": the stored address is any other address, or is unknown.
+   * - "none": the directory's member was started with etcd's flags.
    */
   readonly address: "same" | "gone" | "other" | "none";
 }
 
 export type DirectoryChoice =
-  /** Use the default directory. `beside` lists the sibling directories, which the log output should name. */
+  /**
+   * Use the default data directory. `beside` lists the other data directories next to it, which the log output should
+   * name.
+   */
   | { readonly kind: "default"; readonly beside: readonly Sibling[] }
   | { readonly kind: "sibling"; readonly sibling: Sibling }
-  /** Only the operator knows whether to use one of `candidates` or to create a new cluster. */
+  /**
+   * Only the operator can decide whether to use one of the existing data directories in `candidates`, or to create a
+   * new cluster.
+   */
   | { readonly kind: "ambiguous"; readonly candidates: readonly Sibling[] };
 
 /**
@@ -57,16 +65,17 @@ function choose(siblings: readonly Sibling[], admission: Admission, tokenMemberI
   if (same.length > 1) return { kind: "ambiguous", candidates: same };
   if (same.length === 1) return { kind: "sibling", sibling: same[0]! };
   if (admission === "token") {
-    // A start with a join token never bootstraps a cluster, so the default directory is safe. Reuse a sibling directory
-    // only if its member joined with this token: an unused token means that the operator wants a new member.
+    // With a join token (--join), the server never bootstraps a cluster, so it is safe to start in the empty default
+    // directory. Reuse an existing data directory only if its member joined with this same token. An unused token means
+    // that the operator wants a new member.
     const own = stopped.find(
       ({ address, memberId }) => address === "gone" && memberId !== null && memberId === tokenMemberId,
     );
     return own === undefined ? { kind: "default", beside: siblings } : { kind: "sibling", sibling: own };
   }
   if (addressed.length === 1 && stopped[0]?.address === "gone") return { kind: "sibling", sibling: stopped[0] };
-  // With a join secret, this machine joins the cluster of the members that run in sibling directories, so the default
-  // directory is safe.
+  // If this machine has --join-secret and a member is running in a neighboring data directory, this machine will join
+  // that member's cluster. So starting in the empty default directory does not create a second cluster.
   const joins = admission === "secret" && stopped.length < addressed.length;
   return stopped.length === 0 || joins
     ? { kind: "default", beside: siblings }

@@ -25,7 +25,8 @@ export interface ClusterConfig extends BootstrapConfig {
 
 /** Returns this member's entry in `cluster`. Throws {@link BootstrapError} if there is none. */
 export function ownMember(config: Pick<ClusterConfig, "name">, cluster: readonly ClusterMember[]): ClusterMember {
-  // A multi-line --initial-cluster has whitespace before its names. The whitespace does not affect member IDs.
+  // Member names may have leading whitespace, if --initial-cluster was written on several lines. That whitespace does
+  // not affect member IDs.
   const own =
     cluster.find((each) => each.name === config.name) ?? cluster.find((each) => each.name.trim() === config.name);
   if (own !== undefined) return own;

@@ -163,8 +163,8 @@ async function bootstrapNewCluster(
   }
   checkDuplicates("discovery cluster", met);
   const found = withIds(met, token);
-  // If this member's ID is missing, another member has registered under the same name: the two are parsed as one member
-  // with the URLs of both.
+  // If this member's ID is missing, another member has registered with v3 discovery under the same name. The two
+  // entries were then parsed as one member with the URLs of both.
   if (!found.members.some((each) => each.id === memberId)) {
     throw new BootstrapError(
       `discovery cluster ${formatClusterMap(met)} has another member of the name ${JSON.stringify(config.name)}`,
@@ -193,7 +193,8 @@ async function checkAdvertised(
     );
   }
   const extra = advertised.filter((url) => !own.peerUrls.includes(url));
-  // In these two messages etcd prints the advertised URLs, not those of --initial-cluster.
+  // The two error messages below show the advertised URLs, not the URLs of --initial-cluster, because etcd's messages
+  // do.
   if (extra.length === 0) {
     throw new BootstrapError(
       `failed to resolve ${advertised.join(",")} to match --initial-cluster=${listed(advertised)} (${difference})`,

@@ -86,7 +86,8 @@ async function nodesOf(
         continue;
       }
       const own = ours.get(address);
-      // Other members are named by a counter. An SRV record that is skipped below still increments the counter.
+      // This member's SRV record gets the member's name, and the other records are named "0", "1" and so on. A record
+      // that is skipped below still uses up a number.
       const nodeName = own === undefined ? String(count++) : name;
       const url = `${scheme}://${addressOf(host, port)}`;
       if (own !== undefined && own.scheme !== scheme) {

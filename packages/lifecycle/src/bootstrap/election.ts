@@ -25,7 +25,10 @@ import type { EmptyStatus, PeerStatus } from "./peer-status.ts";
 export interface Round {
   /** The status of each address that responded, including this machine's own. */
   readonly statuses: readonly PeerStatus[];
-  /** A human-readable message for each name that does not resolve and each address that does not respond. */
+  /**
+   * The problems that leave this round incomplete: one message for each DNS name that does not resolve, and one for
+   * each address that does not respond.
+   */
   readonly doubts: readonly string[];
   /**
    * A new cluster is bootstrapped only when `count` machines have found each other, including all machines in `names`.
@@ -65,7 +68,10 @@ export class BootstrapElection {
     };
   }
 
-  /** Decides whether to join, bootstrap or wait. Each round must start after the decision on the previous round. */
+  /**
+   * Decides whether this machine joins a cluster, bootstraps one or waits. `round` holds the results of querying all
+   * other machines once. Those queries must have started after the previous call of this method.
+   */
   decide(round: Round): Decision {
     this.#knowsCluster ||= round.statuses.some(({ kind }) => kind === "cluster");
     if (this.#knowsCluster) return joinOrWait(round);
@@ -98,7 +104,10 @@ export class BootstrapElection {
     this.#vote = { peerUrl, candidacy };
   }
 
-  /** Withdraws this machine's vote in the bootstrap election if the candidacy that it voted for has ended. */
+  /**
+   * Withdraws this machine's vote on which machine bootstraps the cluster, if the machine that it voted for has ended
+   * that candidacy.
+   */
   #withdrawVote(machines: readonly EmptyStatus[], isFirst: boolean): void {
     if (this.#vote === null) return;
     const { peerUrl, candidacy } = this.#vote;
@@ -126,7 +135,10 @@ export class BootstrapElection {
   }
 }
 
-/** Decides for a machine that knows that a cluster exists: join with a token from the handshakes, or wait. */
+/**
+ * Decides what a machine does if it knows that a cluster exists. The machine joins if one of the responding members has
+ * sent a join token, and otherwise waits.
+ */
 export function joinOrWait({ statuses, doubts }: Pick<Round, "statuses" | "doubts">): Decision {
   const tokens = statuses.flatMap((each) => (each.kind === "cluster" ? (each.invitation ?? []) : []));
   const fingerprints = new Set(tokens.map((each) => decodeJoinToken(each).authority.toString("hex")));

@@ -134,7 +134,8 @@ async function matchMembers(
       );
     }
   }
-  // Both lists have the same length, so each running member must have matched a different configured member.
+  // The configured list and the running cluster's list have the same length. So they match only if no configured member
+  // was matched twice.
   return ids.size === cluster.length ? ids : "member count is unequal";
 }
 

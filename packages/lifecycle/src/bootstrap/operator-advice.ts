@@ -6,7 +6,10 @@
 import { idText, type Member } from "@quorate/membership";
 import type { ClusterMember } from "./initial-cluster.ts";
 
-/** The advice for a cluster with the built-in CA, whatever has happened to the machine: use a join token. */
+/**
+ * The advice for bringing a machine into a cluster that uses the built-in CA. The advice is the same whatever has
+ * happened to the machine: create a join token and start with it.
+ */
 export const JOIN_TOKEN_ADVICE =
   'run "quorate cluster invite" on the machine of another member, and start this one with the --join that it prints';
 
@@ -61,9 +64,11 @@ export function addAdvice(own: ClusterMember, members: readonly Member[]): strin
 }
 
 /**
- * Returns advice on re-adding `own`, a removed member; `others` are the remaining members. The removed member's data is
- * obsolete if its Raft log has the removal, which a quorum has committed. But peers also report a removal after
- * --force-new-cluster, and in that case the removed member may be the only one with the newest writes.
+ * Returns advice for the operator on re-adding `own`, a removed member. `others` are the remaining members.
+ *
+ * If the member's own Raft log has the removal, a quorum has committed it, and the member's data is obsolete. But peers
+ * also report a member as removed after --force-new-cluster. In that case the removed member may be the only one with
+ * the newest writes.
  */
 export function returnAdvice(
   own: ClusterMember & { readonly isInvited?: boolean },
@@ -86,8 +91,8 @@ export function returnAdvice(
 }
 
 /**
- * Returns advice for `own`, an observer that must join as a learner and is not permitted to add itself. `former` is the
- * observer's old learner entry in the member list, if the observer has lost its data.
+ * Returns advice for the operator of `own`, an observer (read replica) that must join as a learner but lacks permission
+ * to add itself. If the observer has lost its data, `former` is its old learner entry in the member list.
  */
 export function learnerAdvice(own: ClusterMember, others: readonly Member[], former: Member | undefined): string {
   const removal = former === undefined ? "" : `${ctl(others)} member remove ${idText(former.id)} && `;

@@ -10,24 +10,32 @@ export type PeerStatus = ClusterStatus | EmptyStatus;
 /** The status of a machine that has data, or knows that a cluster exists. */
 export interface ClusterStatus {
   readonly kind: "cluster";
-  /** A join token; null if the machine cannot admit a new member at the moment. */
+  /**
+   * A join token, with which the requesting machine can join this cluster; null if the responding machine cannot admit
+   * a new member at the moment.
+   */
   readonly invitation: string | null;
   /** True if the requesting member was removed from this cluster. Default: false. */
   readonly hasRemoved?: boolean;
 }
 
-/** The status of a machine without data, which takes part in the bootstrap election (election.ts). */
+/**
+ * The status of a machine without data. Such machines elect one of themselves to bootstrap the cluster (election.ts).
+ */
 export interface EmptyStatus {
   readonly kind: "empty";
   readonly name: string;
   readonly peerUrl: string;
   /** Identifies the process: random, and different at each start. */
   readonly run: string;
-  /** The ID of this machine's candidacy in the bootstrap election; null if this machine is not a candidate. */
+  /**
+   * An ID for this machine's current bid to be the one that bootstraps the cluster (election.ts); null if this machine
+   * is not a candidate.
+   */
   readonly candidacy: string | null;
   /**
-   * The ID of the candidacy that this machine votes for in the bootstrap election, possibly its own; null if it has not
-   * voted.
+   * This machine's vote on which machine bootstraps the cluster: the `candidacy` ID of the chosen machine, which may be
+   * this machine. Null if it has not voted.
    */
   readonly backs: string | null;
 }
@@ -52,8 +60,9 @@ export interface AnsweringMember {
 const TOKEN_TTL_MS = 24 * 60 * 60_000;
 
 /**
- * Returns a running member's handshake response. Only a voter with a leader issues a join token. `requesterId` is the
- * requesting member's ID, or 0n.
+ * Returns the status that a running member sends to a machine that is searching for its cluster with --join-secret. The
+ * status has a join token only if the member is a voter and has a leader. `requesterId` is the requesting member's ID,
+ * or 0n.
  */
 export function statusOfMember(
   { host, authority, clock, isServing }: AnsweringMember,

@@ -39,8 +39,8 @@ export interface DiscoveryListener {
   /** Answers each handshake with `status()` until {@link close}. Rejects if the port cannot be bound. */
   open(status: () => PeerStatus): Promise<void>;
   /**
-   * The source address and monotonic time of the last connection from a member that considers this machine its peer;
-   * null if there was none.
+   * The last time (monotonic) that a member of an existing cluster dialed this machine as one of its peers, and the
+   * address from which it dialed; null if no member has.
    */
   readonly lastCall: { readonly from: string; readonly atMs: number } | null;
   /** Called exactly once, even if {@link open} has rejected. */
@@ -61,8 +61,9 @@ export interface SecretDiscoveryOptions {
   /** True if this machine's files show that a cluster exists. */
   readonly knowsCluster: boolean;
   /**
-   * The stored join token of an unfinished join. Discovery also queries the peers listed in this token, because after
-   * `cluster rejoin` the --join flag may name none of those peers. Default: none.
+   * The join token that an earlier, unfinished join has stored on disk. Default: none. The peers listed in this token
+   * are queried too. After `cluster rejoin` (a switch to another cluster), the --join flag may name none of those
+   * peers.
    */
   readonly storedToken?: string | null;
   /**
@@ -92,9 +93,9 @@ const LOG_EVERY_MS = 30_000;
 const REDIAL_MS = 2000;
 
 /**
- * Resolves with the join token that `redeem` has accepted, or with null if this machine must bootstrap the cluster. The
- * listener is closed by then. Rejects if the listener cannot be opened, or if `redeem` rejects with anything other than
- * a BootstrapError.
+ * Searches for other machines with the same --join-secret. Resolves with a join token that `redeem` has accepted, or
+ * with null if this machine must bootstrap the cluster. The listener is closed by then. Rejects if the listener cannot
+ * be opened, or if `redeem` rejects with anything other than a BootstrapError.
  */
 export async function discoverBySecret(
   options: SecretDiscoveryOptions,
@@ -140,9 +141,11 @@ export async function discoverBySecret(
 }
 
 /**
- * Resolves with true if a voter with a leader reports that member `id` was removed from the cluster whose CA has this
- * `fingerprint`. A member normally believes that it was removed only if a majority of its peers say so. But after a
- * StatefulSet scale-down, most peers in an old volume's member list are gone.
+ * Resolves with true if member `id` was removed from its cluster, according to any one voter that has a leader.
+ * `fingerprint` identifies the cluster's CA.
+ *
+ * A member normally accepts that it was removed only if a majority of its peers report that. But a pod may start on an
+ * old volume after a StatefulSet scale-down, and most peers in that volume's member list no longer exist.
  */
 export async function wasRemoved(
   id: bigint,
@@ -158,8 +161,8 @@ export async function wasRemoved(
 }
 
 /**
- * Runs one round of discovery handshakes without the bootstrap election, for an observer or a rejoining member.
- * Resolves with a join token, or with the reason to wait.
+ * Asks each machine with the same --join-secret once for a join token, and never bootstraps a cluster. Used by an
+ * observer (read replica) and by a member that rejoins. Resolves with the token, or with the reason to wait.
  */
 export async function askForJoinToken(
   endpoints: readonly Endpoint[],
@@ -172,8 +175,9 @@ export async function askForJoinToken(
 }
 
 /**
- * Returns the machines that must be present before a new cluster is bootstrapped. A scaled-up StatefulSet may have
- * enough new pods for a second cluster, so the pods with the lowest ordinals, which hold the data, are always required.
+ * Returns the machines that must be present before a new cluster is bootstrapped. In a StatefulSet these always include
+ * the pods with the lowest ordinals, because those pods hold the data. Otherwise the new pods of a scale-up could form
+ * a second cluster.
  */
 export function requiredMachines(
   { count, pod }: Pick<SecretDiscoveryOptions, "count" | "pod">,
@@ -212,8 +216,9 @@ async function handshakeAll(
 }
 
 /**
- * Resolves with the message with which the cluster has rejected a join token, or with null if the token was accepted. A
- * rejection is not fatal: this start is unattended, and the next token may come from another member.
+ * Waits for an attempt to use a join token. Resolves with null if the cluster accepted the token, and otherwise with
+ * the cluster's error message. A rejection is not fatal, because no operator is watching this start and another member
+ * may issue a token that works.
  */
 async function rejectionOf(redeemed: Promise<void>): Promise<string | null> {
   try {

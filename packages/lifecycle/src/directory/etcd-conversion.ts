@@ -82,9 +82,11 @@ export function beginConversion({ dataDirectory }: MemberPaths, files: Files): s
 }
 
 /**
- * Commits the converted files, which must be durable, and returns the directory to which {@link finishConversion} moves
- * the old files. `verify` runs once the {@link FENCE_NAME} directory blocks the WAL, and must throw if the old server
- * (etcd or Quorate) has used the old files since they were read.
+ * Commits a conversion between etcd's and Quorate's formats. The converted files must be durable. Returns the directory
+ * to which {@link finishConversion} will move the old files.
+ *
+ * This function first blocks the WAL with the {@link FENCE_NAME} directory, so that no server can start, and then calls
+ * `verify`. `verify` must throw if the old server has used the old files since they were read.
  */
 export function commitConversion(
   paths: MemberPaths,
@@ -101,7 +103,8 @@ export function commitConversion(
   files.makeDurably(`${walDirectory}/${FENCE_NAME}`);
   verify();
   const name = unusedName(disk, `${dataDirectory}/aside`, asideName(from, files));
-  // If the quarantine directory cannot be created, fail here, before the commit.
+  // Create the directory that will receive the old files now, so that a failure happens before the conversion is
+  // committed.
   files.makeDurably(quarantinePath(dataDirectory, name));
   disk.rename(built, `${conversionPath(dataDirectory)}/${OUTGOING}${name}`);
   return quarantinePath(dataDirectory, name);
@@ -121,8 +124,9 @@ export function finishConversion(paths: MemberPaths, files: Files): void {
   const outgoing = disk.readDirectory(conversion).find((name) => name.startsWith(OUTGOING));
   const isCommitted = outgoing !== undefined || disk.exists(incoming);
   if (isCommitted && !disk.exists(fence)) throw wrongWalDirectory(paths);
-  // Check --wal-dir even before the commit and after the last file has moved. With a wrong --wal-dir, the FENCE_NAME
-  // directory that blocks the real WAL directory would never be removed.
+  // Check that --wal-dir is correct at every stage of the conversion, even when there are no files to move. The
+  // conversion has put a directory (FENCE_NAME) into the real WAL directory to keep servers from starting. With a wrong
+  // --wal-dir, that directory would never be removed.
   const hasWal = namesIn(disk, walDirectory).some((name) => name.endsWith(".wal"));
   if (!hasWal && hasDatabase(disk, `${dataDirectory}/member`)) throw wrongWalDirectory(paths);
   // A killed process may have left a rename that is not durable yet.
@@ -161,9 +165,9 @@ function moveOut(paths: MemberPaths, aside: string, files: Files): void {
   assert(disk.exists(`${walDirectory}/${FENCE_NAME}`), "old files move only behind the fence");
   files.makeDurably(aside);
   moveWalOut(walDirectory, `${aside}/wal`, files);
-  // Quarantine any stale WAL in member/wal. An operator who moved the WAL to --wal-dir may have left a copy there,
-  // which a start without that flag would use. If member/wal contains FENCE_NAME, it is the real WAL directory (perhaps
-  // through a symbolic link), not a copy.
+  // Move any stale WAL out of member/wal. An operator who moved the WAL to --wal-dir may have left a copy there, and a
+  // start without that flag would use the copy. But if member/wal contains FENCE_NAME, which this conversion put into
+  // the real WAL directory, then member/wal is that directory, perhaps through a symbolic link.
   const leftover = namesIn(disk, `${member}/wal`);
   const hasLeftover = leftover.some((name) => WAL_FILE.test(name)) || disk.exists(`${aside}/wal.leftover`);
   if (hasLeftover && !leftover.includes(FENCE_NAME)) moveWalOut(`${member}/wal`, `${aside}/wal.leftover`, files);
@@ -190,9 +194,9 @@ function moveWalOut(from: string, to: string, files: Files): void {
 }
 
 /**
- * What a move does if its destination exists. An etcd that is started during the conversion creates an empty snap/db
- * before it fails to read the WAL. That empty file must overwrite neither the old database ("keep") nor the new
- * database ("replace").
+ * What a file move does if its destination exists. This matters because an etcd that is started during the conversion
+ * creates an empty snap/db before it exits. "keep" prevents that empty file from overwriting the old database.
+ * "replace" lets the new database overwrite the empty file.
  */
 type IfExists = "keep" | "replace";
 

@@ -31,8 +31,8 @@ export function namesIn(disk: Disk, directory: string): string[] {
 }
 
 /**
- * Returns the entries of member/ that an in-place replacement may move out: all except lock files, aside/ and
- * lost+found.
+ * Returns the entries of member/ that may be moved out when a member's files are replaced: all except lock files, the
+ * quarantine directory aside/, and lost+found.
  */
 export function movableNames({ dataDirectory }: MemberPaths, files: Files): string[] {
   const stays = (name: string): boolean => name === "aside" || name === "lost+found" || files.isLockName(name);
@@ -48,7 +48,10 @@ export function holdsWal({ dataDirectory, walDirectory }: MemberPaths, name: str
   return name === "wal" || `${posix.resolve(walDirectory)}/`.startsWith(`${path}/`);
 }
 
-/** Returns "<time>-<why>", the name of a quarantine directory in aside/. */
+/**
+ * Returns "<time>-<why>": the name of a subdirectory of aside/, where a member's old files are kept (quarantined)
+ * instead of deleted.
+ */
 export function asideName(why: string, { clock }: Pick<Files, "clock">): string {
   return `${timeText(clock.wallMs()).replaceAll(/[:-]/g, "")}-${why}`;
 }

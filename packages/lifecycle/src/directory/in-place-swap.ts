@@ -38,7 +38,10 @@ import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
 
 const JOURNAL = "swap";
 const UNFINISHED = "swap.unfinished";
-/** Entries of member/ that a swap never moves. snap/ holds only temporary files. */
+/**
+ * The entries of member/ that stay in place when the rest of its contents are replaced. snap/ holds only temporary
+ * files.
+ */
 const STAYING: readonly string[] = [JOURNAL, UNFINISHED, "aside", "lost+found", "snap"];
 
 /** Returns true if member/ cannot be renamed, because it or member/wal is a mount point or a symbolic link. */
@@ -50,7 +53,10 @@ export function isSwapUnfinished(dataDirectory: string, disk: Disk): boolean {
   return disk.exists(`${dataDirectory}/member/${JOURNAL}`);
 }
 
-/** Returns the directory for quarantined members, which is on the same volume as member/. */
+/**
+ * Returns the directory in which a member's old files are kept (quarantined) after they are replaced. It is on the same
+ * volume as member/.
+ */
 export function quarantineDirectoryOf(dataDirectory: string, { mounts }: Pick<Files, "mounts">): string {
   const member = `${dataDirectory}/member`;
   return `${(mounts?.kindOf(member) ?? null) === null ? dataDirectory : member}/aside`;
@@ -70,9 +76,10 @@ export function layoutProblem(paths: MemberPaths, files: Files): string | null {
 }
 
 /**
- * Writes the journal from which {@link finishSwap} quarantines the member's files as `asideName` and, unless `staged`
- * is null, replaces them with a copy of the directory `staged`. The caller holds the member's lock. If this throws, the
- * member is unchanged.
+ * Prepares a crash-safe replacement of the contents of member/, by writing a journal directory that {@link finishSwap}
+ * then executes. The current files will be quarantined under the name `asideName`. Unless `staged` is null, a copy of
+ * the directory `staged` will take their place. The caller holds the member's lock. If this throws, the member is
+ * unchanged.
  */
 export function beginSwap(paths: MemberPaths, staged: string | null, asideName: string, files: Files): void {
   const { disk, mounts } = files;
@@ -109,7 +116,10 @@ export function beginSwap(paths: MemberPaths, staged: string | null, asideName: 
   disk.syncDirectory(member);
 }
 
-/** Performs the remaining steps of the swap journal. The caller holds the member's lock. */
+/**
+ * Finishes replacing the contents of member/, by performing the remaining steps of the journal that {@link beginSwap}
+ * wrote. The caller holds the member's lock.
+ */
 export function finishSwap(paths: MemberPaths, files: Files): void {
   const { disk } = files;
   const member = `${paths.dataDirectory}/member`;
@@ -169,7 +179,10 @@ function outgoing(paths: MemberPaths, files: Files): string[] {
   return movableNames(paths, files).filter((name) => !stays(name));
 }
 
-/** Returns true if the WAL is in a separate directory, which a swap empties and refills instead of moving it. */
+/**
+ * Returns true if the WAL directory must stay in place when the member's files are replaced. Such a separate directory
+ * is emptied and refilled instead of moved.
+ */
 function doesWalStay(paths: MemberPaths, { mounts }: Files): boolean {
   return hasWalElsewhere(paths) || (mounts?.kindOf(`${paths.dataDirectory}/member/wal`) ?? null) !== null;
 }

@@ -50,7 +50,8 @@ export function inspect(disk: Disk, paths: MemberPaths): Inspection {
 
 /**
  * Returns why the member's data must not be exported to etcd's format, with advice; null if there is no known reason.
- * etcd would ignore a marker file or a staged replacement directory, and would serve and vote with stale data.
+ * Quorate notes in extra files that a member's data is stale or is about to be replaced. etcd would ignore those files,
+ * and would serve and vote with stale data.
  */
 export function exportObstacle({ kind }: Contents): string | null {
   const start = 'start "quorate serve" on it, which repairs it or says why';
@@ -109,8 +110,8 @@ function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): C
 }
 
 /**
- * Returns a marker file's text, or a fallback text if the file is unreadable. A superseded or diverged member must not
- * start even if its marker file cannot be read.
+ * Returns the text of a marker file (a small file that records why a member must not start), or a fallback text if the
+ * file is unreadable. The file's existence alone must keep the member from starting.
  */
 function markerText(disk: Disk, dataDirectory: string, marker: Marker, meaning: string): string {
   try {

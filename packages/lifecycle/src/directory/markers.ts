@@ -1,4 +1,7 @@
-/** Writes, reads and removes the marker files of layout.ts, on a real disk or a simulated one. */
+/**
+ * Writes, reads and removes marker files, on a real or simulated disk. A marker file is a small file in the data
+ * directory that records one fact about the member, such as that it was removed. layout.ts lists them.
+ */
 import type { Platform } from "@quorate/member";
 import { type Disk, throwIfBroken } from "@quorate/platform";
 import { type Marker, markerPath } from "./layout.ts";
@@ -35,7 +38,10 @@ export function writeMarker(dataDirectory: string, marker: Marker, text: string,
   }
 }
 
-/** The marker's text; null if there is no marker. Throws the system's error. */
+/**
+ * Returns the text of a marker file (a small file that records one fact about the member); null if the file does not
+ * exist. Throws the system's error.
+ */
 export function readMarker(dataDirectory: string, marker: Marker, disk: Disk): string | null {
   const path = markerPath(dataDirectory, marker);
   if (!disk.exists(path)) return null;

@@ -13,7 +13,9 @@ export interface CachedMemberList {
   readonly memberId: bigint;
   /** All members, including this member unless it was removed. */
   readonly members: readonly Member[];
-  /** The hexadecimal IDs of the clusters that this cluster has replaced, most recent first. */
+  /**
+   * The hexadecimal IDs of the clusters that this cluster has replaced through disaster recovery, most recent first.
+   */
   readonly replaces: readonly string[];
 }
 

@@ -16,8 +16,10 @@ import { beginSwap, finishSwap, isSwapUnfinished, needsSwap } from "./in-place-s
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
 
 /**
- * The kinds of staged directory, which replaces member/ at the next start. "following" is an empty WAL with the
- * identity under which a recovered cluster expects this member.
+ * The origin of a staged directory: a prepared directory that replaces member/ at the next start.
+ * - "rescued": built by `cluster rescue` (recovery from quorum loss).
+ * - "restored": built by `cluster restore`.
+ * - "following": an empty WAL, with the IDs under which a recovered cluster expects this member to join.
  */
 export type StagedKind = "rescued" | "restored" | "following";
 const STAGED_KINDS: readonly StagedKind[] = ["rescued", "restored", "following"];
@@ -27,17 +29,21 @@ function stagedPath(dataDirectory: string, kind: StagedKind): string {
   return `${dataDirectory}/member.${kind}`;
 }
 
-/** Returns the kind of the pending staged directory; null if there is none. */
+/**
+ * Returns the kind of the staged directory (a prepared replacement for member/) that is waiting in the data directory;
+ * null if there is none.
+ */
 export function stagedIn(dataDirectory: string, disk: Disk): StagedKind | null {
   const found = STAGED_KINDS.find((kind) => disk.exists(stagedPath(dataDirectory, kind))) ?? null;
-  // Check for an in-place swap journal after checking for a staged directory. The journal is created before the staged
-  // directory is removed, so this order never misses both.
+  // The order of the two checks matters, because a replacement of member/ may be in progress. That replacement creates
+  // its journal (in-place-swap.ts) before it removes the prepared directory. Checking for the journal last therefore
+  // never misses both.
   return isSwapUnfinished(dataDirectory, disk) ? "following" : found;
 }
 
 /**
- * Atomically removes a staged directory. Returns false if it does not exist, perhaps because it has already replaced
- * the member.
+ * Cancels a pending replacement of member/, by atomically removing the prepared (staged) directory. Returns false if
+ * that directory does not exist, perhaps because it has already replaced member/.
  */
 export function withdraw(dataDirectory: string, kind: StagedKind, files: Pick<Files, "disk" | "removeAll">): boolean {
   const withdrawn = `${dataDirectory}/member.withdrawn`;
@@ -48,8 +54,8 @@ export function withdraw(dataDirectory: string, kind: StagedKind, files: Pick<Fi
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return false;
     throw error;
   }
-  // Fsync the removal before deleting the files. Otherwise a power failure could bring the staged directory back with
-  // some of its files missing.
+  // Fsync the directory's removal before deleting its files. Otherwise a power failure could bring it back with files
+  // missing, and the next start would replace member/ with it.
   files.disk.syncDirectory(dataDirectory);
   files.removeAll(withdrawn);
   return true;
@@ -72,14 +78,17 @@ export function buildFollower(
   return directory;
 }
 
-/** Removes the directory that {@link buildFollower} created, unless it was staged. */
+/**
+ * Removes the directory that {@link buildFollower} created, unless {@link stage} has since scheduled it to replace
+ * member/.
+ */
 export function discardFollower(dataDirectory: string, files: Pick<Files, "removeAll">): void {
   files.removeAll(`${dataDirectory}/${UNFINISHED}`);
 }
 
 /**
- * Stages `directory` to replace member/ at the next start, in place of any other staged directory. `directory` must be
- * durable, and on the same file system as the data directory.
+ * Schedules (stages) `directory` to replace member/ at the next start, and discards any directory that was scheduled
+ * earlier. `directory` must be durable, and on the same file system as the data directory.
  */
 export function stage(directory: string, dataDirectory: string, kind: StagedKind, files: Files): void {
   for (const each of STAGED_KINDS) withdraw(dataDirectory, each, files);
@@ -88,9 +97,9 @@ export function stage(directory: string, dataDirectory: string, kind: StagedKind
 }
 
 /**
- * Replaces the member's files with the staged directory. The caller has created member/ if it was missing, and holds
- * the member's lock. Does nothing if the staged directory was withdrawn. If an in-place swap (in-place-swap.ts) is
- * unfinished, only finishes that swap, and a staged directory may remain.
+ * Replaces the member's files with the staged directory (a prepared replacement for member/). Does nothing if that
+ * directory has been removed. If an earlier replacement (in-place-swap.ts) was interrupted, finishes only that one, so
+ * a staged directory may remain. The caller has created member/ if it was missing, and holds the member's lock.
  */
 export function adopt(paths: MemberPaths, kind: StagedKind, files: Files): void {
   const { dataDirectory, walDirectory } = paths;
@@ -102,12 +111,12 @@ export function adopt(paths: MemberPaths, kind: StagedKind, files: Files): void 
     return;
   }
   if (!disk.exists(staged)) return;
-  // Claim the staged directory by renaming it first, so that it cannot be withdrawn after the member is already
-  // quarantined.
+  // Rename the replacement directory first, so that no other process can cancel the replacement after the member's
+  // current files have been moved away.
   const claimed = stagedPath(dataDirectory, "following");
   if (staged !== claimed) disk.rename(staged, claimed);
-  // Carry the --force-new-cluster marker file over to the new member, so that the flag still has no effect if it was
-  // left in a systemd unit file.
+  // Copy the file which records that --force-new-cluster has already been applied. Otherwise the flag, if left in a
+  // systemd unit file, would take effect again on the new files.
   if (new ForceNewClusterMarker(`${dataDirectory}/member`, files).exists())
     new ForceNewClusterMarker(claimed, files).write();
   const why = kind === "rescued" ? "before-rescue" : kind === "restored" ? "before-restore" : "superseded";

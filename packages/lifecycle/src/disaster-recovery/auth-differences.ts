@@ -1,6 +1,7 @@
 /**
- * Compares the users and roles in a copy of the data with those of the running cluster. `quorate cluster merge` does
- * not merge auth changes, so it lists each difference.
+ * Compares the users and roles in an old member's data with those of the running cluster. `quorate cluster merge`
+ * copies writes that the cluster lacks from such data. It does not copy auth changes, so it lists each difference
+ * instead.
  */
 import type { AppliedState } from "@quorate/member";
 
@@ -25,16 +26,19 @@ export type AuthDifference =
       readonly kind: "user" | "role";
       readonly name: string;
       /**
-       * "copy" if the user or role exists only in the data being merged, and "cluster" if it exists only in the running
-       * cluster. Otherwise the attribute that differs.
+       * How a user or role differs between an old member's data and the running cluster. "copy": it exists only in the
+       * old member's data. "cluster": it exists only in the running cluster. Any other value names the attribute that
+       * differs.
        */
       readonly what: "copy" | "cluster" | "password" | "roles" | "permissions";
     };
 
 /**
- * Returns the differences in users and roles between a copy of the data and the running cluster. `sharedVersion` is the
- * {@link authVersionOf} at the point where the two forked (default: unknown); the result is empty if the copy has no
- * auth change since then. The auth tables have no history, so the differences include the cluster's own changes.
+ * Returns the differences in users and roles between an old member's data (the copy) and the running cluster.
+ *
+ * `sharedVersion` is the auth change counter ({@link authVersionOf}) at the point where the two diverged (default:
+ * unknown). The result is empty if the copy has no auth change since then. The auth tables have no history, so the
+ * differences also include changes that the cluster has made.
  */
 export function authDifferences(
   copy: AuthContents,

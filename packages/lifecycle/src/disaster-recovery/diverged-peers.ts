@@ -25,7 +25,10 @@ export class DivergedPeers {
     this.#ids = new Set(lines.flatMap((line) => idOf(line) ?? []));
   }
 
-  /** The hexadecimal IDs of the diverged peers that are still members. */
+  /**
+   * The hexadecimal IDs of the current members that have diverged, meaning that they hold committed entries which the
+   * cluster has lost.
+   */
   get ids(): string[] {
     return [...this.#ids].filter((id) => this.#membership().member(id) !== undefined).map(idText);
   }
@@ -43,8 +46,9 @@ export class DivergedPeers {
   }
 
   /**
-   * Handles a diverged member's announcement. `isMerged` is true if an operator has merged its writes. Returns false if
-   * that member was removed, and may therefore quarantine its files.
+   * Handles a member's announcement that it holds committed entries which the cluster has lost. `isMerged` is true if
+   * an operator has since copied those writes into the cluster. Returns false if that member has been removed from the
+   * cluster, in which case it may quarantine its files.
    */
   heard(id: bigint, isMerged: boolean): boolean {
     if (this.#membership().isRemoved(id)) return false;

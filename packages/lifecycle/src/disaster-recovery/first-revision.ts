@@ -1,13 +1,16 @@
 /**
- * Chooses the revision at which a rescued or restored cluster begins. That revision must exceed every revision that
- * clients of the lost cluster have seen. Otherwise their cached revisions and fencing tokens would refer to different
- * data. The revision should also stay far below 10^14, where Lua clients start to round numbers.
+ * Chooses the revision at which a cluster begins after disaster recovery (`cluster rescue` or `cluster restore`). That
+ * revision must exceed every revision that clients of the lost cluster have seen. Otherwise their cached revisions and
+ * fencing tokens would refer to different data. The revision should also stay far below 10^14, where Lua clients start
+ * to round numbers.
  *
- * No surviving data proves which revision the lost cluster reached. Files may be old, another cluster may have been
- * restored from them and lost since, and a running member may have been started on an empty disk with the same IDs. So
- * the bound comes from the clock: a counter that starts in 2026 and grows faster than a cluster can write is ahead of
- * every cluster that began at an earlier value of that counter. The new cluster begins above the counter only if a
- * known revision has already passed the counter, because a later restore from files could not know about that lead.
+ * No surviving data proves which revision the lost cluster reached. The files may be old. Another cluster may have been
+ * restored from them and then lost too. A running member may have been started on an empty disk with the same IDs.
+ *
+ * So the revision is derived from the clock, as a counter that starts in 2026 and grows faster than any cluster can
+ * write. That counter is always ahead of a cluster that began at an earlier value of the counter. The new cluster
+ * begins above the counter only if a known revision is already above it. Any such lead is a risk, because a later
+ * restore from files could not know about it.
  */
 import { ROUNDED_FROM_REVISION } from "@quorate/health";
 import { assert } from "@quorate/platform";
@@ -16,16 +19,20 @@ import { assert } from "@quorate/platform";
 const MARGIN = 1_000_000_000;
 /** The assumed maximum write rate: 100,000 writes per second, sustained. */
 const REVISIONS_PER_MS = 100;
-/** The time at which the clock-based revision counter starts: the beginning of 2026, in UTC. */
+/**
+ * The beginning of 2026, in UTC. A recovered cluster's first revision is derived from the time that has passed since
+ * then.
+ */
 const COUNTER_START_MS = 1_767_225_600_000;
 /**
- * The time, in 2054, at which the clock-based revision counter stops, so that a clock that is far ahead cannot raise
- * the revision to 15 digits.
+ * A time in 2054. A recovered cluster's first revision is derived from the clock, and later times are capped at this
+ * one. A clock that is far ahead would otherwise produce a 15-digit revision, which Lua clients round.
  */
 const COUNTER_END_MS = COUNTER_START_MS + (0.9 * ROUNDED_FROM_REVISION) / REVISIONS_PER_MS;
 /**
- * The rate of the clock-based revision counter in the build of commit f942494b, which counted microseconds since 1970.
- * The revisions of a cluster restored by that build must stay ahead of that older counter.
+ * The revisions per millisecond in an older formula for a restored cluster's first revision. The build of commit
+ * f942494b used the microseconds since 1970 as that revision. If a cluster was restored by that build, its next
+ * recovery must start above the older formula's value.
  */
 const OLD_REVISIONS_PER_MS = 1000;
 const CLOCK_SKEW_MAX_MS = 60 * 60_000;
@@ -60,8 +67,9 @@ export function firstRevision({ copies, reported }: KnownRevisions, nowMs: numbe
 }
 
 /**
- * Returns true if this machine's clock is evidently behind, so that {@link firstRevision} may be too low: `nowMs` is
- * before 2026, or more than an hour before one of the data copies was written.
+ * Returns true if this machine's clock is evidently behind: `nowMs` is before 2026, or more than an hour before one of
+ * the recovered data directories or snapshots was written. {@link firstRevision} is derived from the clock, so it may
+ * then be too low.
  */
 export function isClockBehind(copies: KnownRevisions["copies"], nowMs: number): boolean {
   return nowMs < COUNTER_START_MS || copies.some(({ writtenMs }) => writtenMs > nowMs + CLOCK_SKEW_MAX_MS);

@@ -1,7 +1,7 @@
 /**
- * Fences the members of a replaced cluster. A cluster created by `quorate cluster rescue` or `restore` records which
- * clusters it replaces (its lineage), and notifies their members when they connect. Otherwise old members that return
- * could elect their own leader: a split brain.
+ * Fences the members of a cluster that disaster recovery (`quorate cluster rescue` or `restore`) has replaced. The new
+ * cluster stores its lineage: a record of which clusters it replaces. When a member of such a cluster connects, the new
+ * cluster notifies it. Otherwise old members that return could elect their own leader: a split brain.
  *
  *   an old member ── Raft requests ─────────▶ 410 or 403, "removed", on which etcd exits. A header has the reason, and the ID under
  *                                             which the new cluster expects the member, if any. So fencing has no timeout
@@ -18,7 +18,10 @@ import type { TableChange } from "@quorate/mvcc";
 import type { Superseded } from "../supervisor/actions.ts";
 import { type LineagePoint, positionText, type RescuedFork } from "./unmerged-writes.ts";
 
-/** The response of a recovered cluster to a member of the cluster that it replaces. IDs are hexadecimal. */
+/**
+ * The notice that a cluster created by disaster recovery sends to a member of the old cluster, to say that the old
+ * cluster has been replaced. IDs are hexadecimal.
+ */
 export interface Supersession {
   readonly clusterId: string;
   readonly by: "rescue" | "restore";
@@ -26,22 +29,32 @@ export interface Supersession {
   readonly atMs: number;
   /** The ID under which the new cluster expects the requesting member; null if the new cluster does not include it. */
   readonly memberId: string | null;
-  /** After a rescue: the last entry of the rescued Raft log. */
+  /**
+   * The last entry of the old Raft log from which the new cluster was built. Present only after `cluster rescue`
+   * (recovery from quorum loss).
+   */
   readonly upTo?: LogEnd | undefined;
 }
 
-/** The stored record of the rescue or restore that created a cluster. IDs are hexadecimal. */
+/**
+ * The stored record of the disaster recovery (`cluster rescue` or `cluster restore`) that created a cluster. IDs are
+ * hexadecimal.
+ */
 export interface Lineage extends Omit<Supersession, "memberId"> {
   /**
-   * The revisions at the time of the rescue. Absent after a restore, or after a rescue by the build of commit f942494b,
-   * which did not record them.
+   * The revisions at which this cluster diverged from the old cluster in `cluster rescue` (recovery from quorum loss).
+   * Absent after a restore from backup. Also absent if the build of commit f942494b did the recovery, because that
+   * build did not record them.
    */
   readonly revisions?: RescueRevisions | undefined;
-  /** Present if the rescued cluster had been created by --force-new-cluster. */
+  /**
+   * Where the old cluster, which this cluster replaces, had itself split off from an earlier one. Present only if the
+   * old cluster had been created by --force-new-cluster.
+   */
   readonly fork?: RescuedFork | undefined;
   /**
-   * Present if the rescued cluster had itself been created by a rescue. Members of those earlier clusters may still
-   * return.
+   * The earlier runs of `cluster rescue` (recovery from quorum loss) that this cluster's data has been through, if any.
+   * They are kept because members of those earlier clusters may still return.
    */
   readonly earlierRescues?: readonly LineagePoint[] | undefined;
   /** The IDs of the replaced clusters, most recent first. */
@@ -58,21 +71,27 @@ export function lineageRow(lineage: Lineage): TableChange {
   return { table: "cluster", key: KEY, value: Buffer.from(JSON.stringify(lineage)) };
 }
 
-/** Returns this cluster's lineage; null if it has not replaced another cluster. */
+/**
+ * Returns the record of the disaster recovery that created this cluster (its lineage); null if this cluster has not
+ * replaced another cluster.
+ */
 export function lineageOf(state: Pick<MemberView["state"], "backend" | "membership">): Lineage | null {
   const lineage = storedLineage(state);
   return lineage?.clusterId === idText(state.membership.clusterId) ? lineage : null;
 }
 
-/** Returns the record of the last rescue or restore of this database, even if the record names another cluster. */
+/**
+ * Returns the record of the last disaster recovery that this database has been through. Unlike {@link lineageOf}, it
+ * returns the record even if that recovery created a cluster with a different ID.
+ */
 export function storedLineage({ backend }: Pick<MemberView["state"], "backend">): Lineage | null {
   const row = backend.storage.get("cluster", KEY);
   return row === undefined ? null : (JSON.parse(Buffer.from(row).toString()) as Lineage);
 }
 
 /**
- * Returns the response for member `memberId` of cluster `clusterId`, both hexadecimal; null unless this member's
- * cluster has replaced that cluster.
+ * Returns the "your cluster has been replaced" notice for member `memberId` of cluster `clusterId`, both hexadecimal.
+ * Returns null unless disaster recovery created the local cluster to replace that cluster.
  */
 export function supersessionFor(
   member: Pick<MemberView, "isStopping" | "state">,
@@ -94,8 +113,8 @@ export function supersessionFor(
 }
 
 /**
- * Returns true if a member carried over by a rescue or restore has not started yet. A member has client URLs once it
- * has started.
+ * Returns true if a cluster created by disaster recovery is still waiting for one of the old cluster's members to start
+ * under its new ID. A member has client URLs once it has started.
  */
 export function isForming({ state }: Pick<MemberView, "state">): boolean {
   const expected = Object.values(lineageOf(state)?.successors ?? {});
@@ -129,12 +148,15 @@ interface LineageInquiryOptions {
 /** The minimum timeout per round trip. If the election timeout is longer, it is used instead. */
 const TIMEOUT_MS_MIN = 1000;
 
-/** Queries the peers to find out whether a rescue or restore has replaced this member's cluster. */
+/** Queries the peers to find out whether disaster recovery has replaced this member's cluster with a new cluster. */
 export class LineageInquiry {
   readonly #options: LineageInquiryOptions;
   /** The requests in flight, by target member ID. */
   readonly #pendingRequests = new Map<bigint, Promise<void>>();
-  /** The requests that report this member's final log position, by target member ID. */
+  /**
+   * The requests that tell the new cluster, which has replaced this member's cluster, where this member's Raft log
+   * ends. Keyed by the receiving member's ID.
+   */
   readonly #finalReports = new Map<bigint, Promise<unknown>>();
 
   constructor(options: LineageInquiryOptions) {
@@ -142,8 +164,9 @@ export class LineageInquiry {
   }
 
   /**
-   * Handles a peer's rejection of a Raft request. `news` describes the cluster that has replaced this member's cluster.
-   * The build of commit f942494b sends no such description, so in that case it is requested separately.
+   * Handles a Raft request that peer `id` has rejected because disaster recovery has replaced this member's cluster.
+   * `news` describes the new cluster. If `news` is null, as with a peer that runs the build of commit f942494b, this
+   * method requests the description separately.
    */
   rejectedBy(id: bigint, news: Supersession | null): void {
     const peerUrls = this.#options.member.state.membership.member(id)?.peerUrls;
@@ -164,7 +187,10 @@ export class LineageInquiry {
     await Promise.all(this.#pendingRequests.values());
   }
 
-  /** Resolves when the replacing cluster has received this member's final log position, or the request has failed. */
+  /**
+   * Resolves when this member has told the cluster that replaced its own where its Raft log ends, or that request has
+   * failed.
+   */
   async reported(): Promise<void> {
     await Promise.all(this.#finalReports.values());
   }
@@ -188,12 +214,13 @@ export class LineageInquiry {
 
   #onSuperseded(news: Supersession, id: bigint, peerUrls: readonly string[]): void {
     const { member, replaced } = this.#options;
-    // Report this member's log position to the new cluster again, because the member may have acknowledged writes since
-    // its last request. Only a rescue tracks such writes; a restore does not.
+    // Send this member's last log position to the new cluster again, because the member may have acknowledged writes
+    // since its previous request. The new cluster tracks such missing writes only if `cluster rescue` (recovery from
+    // quorum loss) created it, not after a restore from backup.
     if (news.upTo !== undefined && !member.isStopping && !this.#finalReports.has(id))
       this.#finalReports.set(id, this.#request(peerUrls));
-    // If the old cluster has accepted writes since the rescue was prepared, joining the new cluster would lose them
-    // silently.
+    // Check whether this member's Raft log goes beyond the log from which the new cluster was built. If it does,
+    // joining the new cluster would silently lose the later writes.
     const hasMore = news.upTo !== undefined && compareLogEnds(member.consensus.lastEntry, news.upTo) > 0;
     replaced({ ...news, memberId: hasMore ? null : news.memberId, kind: "superseded", peerUrl: peerUrls[0]! });
   }

@@ -1,15 +1,15 @@
 /**
- * Decides what `quorate cluster merge` does with a copy of a cluster's data that holds writes which the running cluster
- * lacks. The copy is the data directory of a diverged or superseded member. The plan is a three-way merge of the latest
- * states, key by key.
+ * Plans `quorate cluster merge`, which copies into the running cluster the writes that only an old member's data
+ * directory holds. That directory is called the copy. Its member has diverged from the cluster, or belongs to a cluster
+ * that disaster recovery has replaced. The plan is a three-way merge of the latest states, key by key.
  *
  *              shared      rescued
  *   ─────────────┼───────────┤        first ├────────────▶ the cluster
  *                └───────────────────────────────────────▶ the copy
  *
- * The three revisions differ only after a rescue. The revisions between `shared` and `rescued` come from entries that
- * the rescued member did not know to be committed. The copy has the same entries in that range, or different entries if
- * the rescued member was a partitioned leader.
+ * The three revisions differ only after `cluster rescue`, which rebuilds a cluster from one member's data after quorum
+ * loss. The revisions between `shared` and `rescued` come from entries that this member did not know to be committed.
+ * The copy has the same entries in that range, or different entries if that member was a partitioned leader.
  *
  * Invariants:
  * - a change is applied without the operator's choice only if the cluster is known not to have modified the key since
@@ -21,10 +21,14 @@ import type { RescueRevisions } from "@quorate/health";
 import { assert } from "@quorate/platform";
 
 /**
- * The revisions at which the history of the data being merged (the copy) diverged from the running cluster's history.
+ * The revisions at which an old member's data diverged from the running cluster. `cluster merge` copies the later
+ * writes from that data into the cluster.
  */
 export interface Fork extends Pick<RescueRevisions, "shared" | "rescued" | "first"> {
-  /** True if the operator has specified the fork revision, which may therefore be wrong. Default: false. */
+  /**
+   * True if the operator supplied the revision at which the old member's data and the cluster diverged, so that it may
+   * be wrong. Default: false.
+   */
   readonly isAssumed?: boolean;
 }
 
@@ -38,17 +42,20 @@ export type RevisionDigests = ReadonlyMap<number, number>;
 
 export interface ComparedRevisions {
   /**
-   * Neither the copy nor the cluster has compacted any revision after this revision. At least 1, the revision of an
-   * empty store.
+   * The revision after which both stores (the running cluster and the old member's data) still have their uncompacted
+   * history. At least 1, the revision of an empty store.
    */
   readonly compactRevision: number;
-  /** The last revision that both the cluster and the data being merged have reached. */
+  /**
+   * The last revision that both stores have reached: the running cluster, and the old member's data that is compared
+   * with it.
+   */
   readonly lastRevision: number;
 }
 
 /**
- * Returns the last revision up to which the cluster and the data being merged have identical histories; null if that
- * revision was compacted.
+ * Returns the last revision up to which the running cluster and an old member's data have identical histories; null if
+ * that revision was compacted.
  */
 export function commonRevision(
   copy: RevisionDigests,
@@ -71,11 +78,17 @@ export interface KeyVersion {
   readonly value: Uint8Array;
 }
 
-/** What remains of one key's history after compaction, in either the running cluster or the data being merged. */
+/**
+ * What remains of one key's history after compaction, in one of the two stores that are compared: the running cluster
+ * or an old member's data.
+ */
 export interface KeyHistory {
   /** The key's latest record; undefined if there is no record of the key. */
   readonly last: KeyVersion | undefined;
-  /** The key's last record at or before the fork revision (`shared`): the base of the three-way merge. */
+  /**
+   * The key's last record from before the running cluster and the old member's data diverged (at or before revision
+   * `shared`). It is the base of the three-way merge.
+   */
   readonly base: KeyVersion | undefined;
   /** The revision of the last deletion; 0 if there is no record of one. */
   readonly deletedRevision: number;
@@ -103,7 +116,8 @@ export function withVersion(history: KeyHistory, version: KeyVersion, fork: Fork
 }
 
 /**
- * Why a change from the copy (the data being merged) is not applied unless the operator chooses to.
+ * Why `cluster merge` needs the operator's choice before it applies a change from an old member's data (the copy) to
+ * the running cluster.
  * - "conflict": the cluster has changed the key too, or may have.
  * - "missing": the cluster lacks the key, and it is unknown whether the cluster has deleted it.
  * - "extra": only the cluster has the key, and it is unknown whether the copy has deleted it.
@@ -113,14 +127,15 @@ export function withVersion(history: KeyHistory, version: KeyVersion, fork: Fork
 export type Obstacle = "conflict" | "missing" | "extra" | "lease";
 
 export interface MergeStep {
-  /** The operation that makes the key in the running cluster match the key in the data being merged. */
+  /** The operation that makes the key in the running cluster match the key in the old member's data. */
   readonly change: "put" | "delete";
   readonly obstacle: Obstacle | null;
 }
 
 /**
- * Returns how to merge one key from `copy` into `cluster`. Returns null if the copy has not changed the key, or the
- * cluster already has the same result. `fork` is null if the fork point is unknown.
+ * Returns how to bring one key's change from an old member's data (`copy`) into the running cluster. Returns null if
+ * the copy has not changed the key, or the cluster already has the same result. `fork` is the point at which the two
+ * diverged, or null if that is unknown.
  */
 export function mergeStepOf(copy: KeyHistory, cluster: KeyHistory, fork: Fork | null): MergeStep | null {
   assert(fork === null || (fork.shared <= fork.rescued && fork.rescued <= fork.first), "a rescue only adds revisions");
@@ -137,8 +152,8 @@ export function mergeStepOf(copy: KeyHistory, cluster: KeyHistory, fork: Fork | 
 }
 
 /**
- * The outcome of comparing one key in the cluster and in the data being merged. "unchanged" means that only the cluster
- * has changed the key.
+ * The outcome of comparing one key in the running cluster and in an old member's data. "unchanged" means that the old
+ * member has not changed the key, and only the cluster has.
  */
 type Verdict = Exclude<Obstacle, "lease"> | "unchanged" | null;
 
@@ -156,37 +171,41 @@ function afterFork(copy: KeyHistory, cluster: KeyHistory, fork: Fork): Verdict {
     const isDeleted = cluster.deletedRevision > first;
     const isHidden = cluster.compactRevision > first;
     const wasShared = base !== undefined || wanted!.createRevision <= shared;
-    // If the key supposedly existed before the fork, but the cluster lacks it and never deleted it, then the real fork
-    // is earlier than the given fork revision. Report that as a conflict.
+    // According to the given fork revision, this key existed before the old member's data and the cluster diverged. If
+    // the cluster lacks the key and never deleted it, they must have diverged earlier. Report that as a conflict.
     if (!isDeleted && !isHidden)
       return wasShared && shared === rescued ? "conflict" : isCopyChanged ? null : "unchanged";
     if (!isCopyChanged) return "unchanged";
     return isDeleted || wasShared ? "conflict" : "missing";
   }
   if (current.modRevision <= shared) {
-    // After the fork, the same revision number may stand for different writes in the copy and in the cluster. So
-    // compare the contents as well as the revisions.
+    // Once the old member's data and the cluster have diverged, they may use the same revision number for different
+    // writes. So compare the contents as well as the revisions.
     const isBase = base?.modRevision === current.modRevision && hasSameContents(base, current);
     if (isBaseKnown ? isBase : !isAssumed) return null;
     return copy.last === undefined ? "extra" : "conflict";
   }
   if (!isCopyChanged) return "unchanged";
   if (wanted !== undefined) return current.modRevision > rescued ? "conflict" : null;
-  // The cluster created this key after the fork, so the copy cannot have deleted it. But the copy may have deleted an
-  // earlier key of the same name, which is a conflict.
+  // The cluster created this key after the old member's data had diverged, so the old member cannot have deleted it.
+  // But the old member may have deleted an earlier key of the same name, which is a conflict.
   if (current.createRevision > rescued) return base === undefined ? "unchanged" : "conflict";
-  // This key was created after the last shared revision, so the copy may never have had it. Clients of the cluster have
-  // seen the key, so it is not deleted without the operator's choice.
+  // This key was created after the last revision that the cluster and the old member's data (the copy) certainly share.
+  // So the copy may never have had the key. Clients of the cluster have seen the key, so it is deleted only if the
+  // operator chooses to.
   if (current.createRevision > shared) return copy.last === undefined ? "extra" : "conflict";
   if (isAssumed && copy.last === undefined) return "extra";
   return current.modRevision > rescued ? "conflict" : null;
 }
 
-/** The merge overrides that the operator has enabled. */
+/**
+ * The operator's choices for the doubtful cases of `cluster merge`, which copies an old member's writes into the
+ * running cluster.
+ */
 export interface Choices {
   /**
-   * True to resolve conflicts in favor of the data being merged, wherever that data is known to have a value or a
-   * deletion for the key.
+   * True to let the old member's data win if both it and the running cluster have changed a key. Applies only where
+   * that data is known to have a value or a deletion for the key.
    */
   readonly overwrites: boolean;
   /** True to create keys that the cluster lacks, even if it is unknown whether the cluster has deleted them. */

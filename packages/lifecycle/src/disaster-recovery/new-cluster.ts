@@ -1,5 +1,6 @@
 /**
- * Computes the membership and initial contents of a rescued or restored cluster.
+ * Computes the membership and initial contents of the cluster that disaster recovery (`cluster rescue` or `cluster
+ * restore`) creates.
  *
  * Invariants:
  * - the new cluster and all its members have new IDs, so that no old member can vote in the cluster or impersonate a
@@ -80,7 +81,8 @@ export function newCluster(options: NewClusterOptions, newId: () => bigint, wall
     replaces: old === null ? [] : [idText(old.clusterId), ...old.replaces].slice(0, REPLACED_MAX),
     successors: Object.fromEntries(along.map((member) => [idText(member.id), idText(successors.get(member)!)])),
   };
-  // Marking the old IDs as removed prevents the reuse of their join tokens, and clears their alarms.
+  // Mark the old cluster's member IDs as removed in the new cluster. This clears their alarms, and prevents the reuse
+  // of their join tokens, each of which contains a member ID.
   const removedIds = [...copy.memberIds, ...(old?.members.map(({ id }) => id) ?? [])];
   const contents = {
     snapshotPath: copy.snapshotPath,
@@ -100,15 +102,16 @@ function forkOf({ forced, copy, old }: NewClusterOptions): RescuedFork | undefin
   if (forced === undefined) return undefined;
   const { removedIds, upTo, authVersion, uncommittedCount } = forced.fork;
   const ids = (copy.roster ?? old)?.members.map(({ id }) => idText(id)) ?? [];
-  // A Raft entry creates at most one revision, so subtracting the number of uncommitted entries gives a revision that
-  // both sides of the fork share.
+  // Compute a revision that is certainly from before --force-new-cluster split the cluster in two. A Raft entry creates
+  // at most one revision, so it is enough to subtract the number of entries that were uncommitted at that time.
   const shared = Math.max(0, (forced.unusedAtRevision ?? 0) - uncommittedCount);
   return { keptIds: ids.filter((id) => !removedIds.includes(id)), removedIds, upTo, shared, authVersion };
 }
 
 /**
- * Returns the peer URLs of the old members that are not carried over into the new cluster. Empty for a restore at
- * another address, such as a test restore, which must not compete with recoveries on the members' own machines.
+ * Returns the peer URLs of the old members that the new cluster leaves out. The new cluster polls these URLs to detect
+ * a second recovery of the same cluster. Returns none for a restore at a different address, such as a test restore,
+ * which must not interfere with a real recovery.
  */
 function formerUrlsOf({ old, own, along, forced }: NewClusterOptions): string[] {
   const members = old?.members ?? [];

@@ -1,15 +1,21 @@
 /**
- * Ensures that only one rescue or restore at a time carries over a cluster's running members. Two concurrent recoveries
- * would each expect the other's member in their new cluster, and neither would reach a quorum.
+ * Ensures that only one disaster recovery command (`cluster rescue` or `cluster restore`) at a time moves a cluster's
+ * running members into a new cluster. Two concurrent recoveries would each expect the other's member in their new
+ * cluster, and neither would reach a quorum.
  *
- * Just before a recovery command stages its new data directory, it acquires a lock on each member that it carries over,
- * in member ID order. If two commands see the same members, exactly one proceeds. If they share any member, at most one
- * proceeds. A lock is never released: either its member restarts in the new cluster, or the lock expires. In the new
- * cluster the lock stays held until the other members have started, for at most the lock's TTL.
+ * A recovery command locks each member that it moves, in member ID order, just before it schedules its new data
+ * directory for use. If two commands see the same members, exactly one proceeds. If they share any member, at most one
+ * proceeds.
+ *
+ * A lock is never released: either its member restarts in the new cluster, or the lock expires. In the new cluster the
+ * lock stays held until the other members have started, for at most the lock's TTL.
  */
 import { assert } from "@quorate/platform";
 
-/** The lock's TTL: longer than a running member may need to switch to a staged directory. */
+/**
+ * The TTL of the lock that a disaster recovery command takes on a member. It is longer than a running member may need
+ * to restart with the recovered data.
+ */
 export const RECOVERY_LOCK_MS = 30_000;
 
 export type LockAnswer =
@@ -23,7 +29,10 @@ export type LockAnswer =
   | { readonly kind: "replaced" }
   | { readonly kind: "unreachable"; readonly message: string };
 
-/** The in-memory recovery lock of one member. */
+/**
+ * An in-memory lock on one member, which lets only one disaster recovery command at a time move the member into a new
+ * cluster.
+ */
 export class RecoveryLock {
   #holder = "";
   #expiresMs = Number.NEGATIVE_INFINITY;
@@ -35,9 +44,9 @@ export class RecoveryLock {
   }
 
   /**
-   * Tries to acquire the recovery lock. The current holder may reacquire the lock, because the holder's data directory
-   * allows only one recovery command at a time. `isForming` is true while the cluster still waits for a member that a
-   * rescue or restore has carried over.
+   * Tries to lock this member for the disaster recovery command `holder`. The current holder may acquire the lock
+   * again, because only one such command at a time can run on the holder's data directory. `isForming` is true while a
+   * previous recovery is still waiting for one of its members to start.
    */
   take(holder: string, nowMs: number, isForming: boolean): Extract<LockAnswer, { kind: "granted" | "held" }> {
     assert(holder !== "", "a lock has a holder");
