@@ -22,14 +22,14 @@ export interface AttemptDeps {
   readonly scratch: string;
   readonly callWorker: CallWorker;
   readonly log: Log;
-  /** The ledger's records of the backups that this cluster has written. */
+  /** The records of the backups that this cluster has written, from the member's `backup-ledger` file. */
   readonly records: readonly BackupSeries[];
   position(): ClusterPosition;
   /** Returns the listed backups that should be deleted. */
   expired(listed: readonly Backup[]): readonly Backup[];
   /**
-   * Assigns a backup name to a snapshot that is about to be stored, and records in the ledger that this cluster wrote
-   * the backup.
+   * Assigns a backup name to a snapshot that is about to be stored. Also adds the backup to the ledger (the member's
+   * record of which backups this cluster wrote).
    */
   record(snapshot: Omit<Backup, "name" | "series">, listed: readonly Backup[]): Promise<Backup>;
   capture(path: string): Promise<Capture>;
@@ -100,8 +100,8 @@ async function verifiedSnapshot(
 }
 
 /**
- * Claims a unique backup name. If a cloned cluster has backed up the same revision in the same second, the name of a
- * later second is used.
+ * Reserves a unique name for the backup. A name contains the time, the revision and the cluster ID, so a clone of this
+ * cluster may have taken it in the same second. In that case, a later timestamp is used.
  */
 async function claimedBackup(
   deps: AttemptDeps,

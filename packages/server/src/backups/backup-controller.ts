@@ -220,8 +220,8 @@ export class BackupController {
   }
 
   /**
-   * Records a listing of the backup destination. The other members are polled after the listing, so that their ledger
-   * records cover every listed backup that they made.
+   * Stores a listing of the backup destination, and asks the other members which backups they wrote. They are asked
+   * after the listing, so that their responses include every listed backup that they made.
    */
   async #noteListing(listed: readonly Backup[]): Promise<void> {
     const atMs = this.#nowMs();
@@ -239,8 +239,9 @@ export class BackupController {
   }
 
   /**
-   * Fetches the other members' status reports, and merges their backup records into the ledger. Members that run etcd
-   * or an earlier release, lack --backup-to, or do not respond are left out of the result.
+   * Fetches the other members' status reports, and adds the backups that they report to the ledger (this member's
+   * record of which backups the cluster wrote). The result omits members that run etcd or an earlier release, lack
+   * --backup-to, or do not respond.
    */
   async #fetchPeerReports(): Promise<Candidate[]> {
     const { config, member, client } = this.#options;
@@ -260,8 +261,8 @@ export class BackupController {
     if (news.length > 0 && !this.#stopping.signal.aborted) {
       if (this.#lastListing !== null)
         this.#lastListing = { ...this.#lastListing, kept: this.#review(this.#lastListing.listed).kept };
-      // A failure to save the ledger is ignored here, because the next backup saves the ledger again and reports the
-      // error.
+      // Ignore a failure to save the ledger (the file that records which backups this cluster wrote). The next backup
+      // saves it again and reports the error.
       await this.#ledger.save().catch(() => {});
     }
     return candidates;
@@ -363,8 +364,8 @@ export class BackupController {
   }
 
   /**
-   * Records the cluster's latest backup. An already known backup keeps its timestamp. Otherwise members that report the
-   * backup to each other would keep resetting its age.
+   * Stores which backup is the cluster's latest. If that backup is already known, its stored time is not updated.
+   * Otherwise members that report the backup to each other would keep resetting its age.
    */
   #learn({ ageMs, ...backup }: LastBackup): void {
     const atMs = this.#nowMs() - ageMs;

@@ -29,18 +29,23 @@ export interface Policy {
 }
 
 /**
- * The maximum number of backup series that the ledger records; the records are included in every status report. Backups
- * of older series are never deleted, and are reported as kept.
+ * The maximum number of backup series that a member remembers. A series is a sequence of backups that one cluster wrote
+ * under one random ID. The number is limited because every status report lists the series. Backups of older series are
+ * never deleted, and are reported as kept.
  */
 const SERIES_MAX = 64;
 const THINNED_MAX = 16;
 /**
- * This cluster may be a clone. Before it deletes an inherited backup, it waits two backup intervals plus this time to
- * see whether the original cluster writes another backup.
+ * An extra wait before deleting a backup that was written before a reboot or a disk clone. This cluster may be the
+ * clone, and the original cluster may still need the backup. So it waits two backup intervals plus this time, to see
+ * whether the original writes another backup.
  */
 const GRACE_MS = 60_000;
 
-/** True if a ledger record covers the backup. The caller must compare the cluster ID. */
+/**
+ * True if `records` (the member's records of the backups that its cluster wrote) include this backup. The caller must
+ * compare the cluster ID.
+ */
 export function isRecorded(backup: Backup, records: readonly BackupSeries[]): boolean {
   const record = records.find(({ id }) => id === backup.series);
   return record !== undefined && backup.timeMs <= record.lastTimeMs && backup.revision <= record.lastRevision;
@@ -82,8 +87,8 @@ export function review(
   const summary = {
     count: kept.length,
     sizeBytes: kept.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
-    // A backup without a series ID does not prove that another cluster shares the destination: a member of this cluster
-    // that runs an earlier release may have written it.
+    // A backup series ID identifies the cluster that wrote a backup. A backup without one does not prove that another
+    // cluster shares the destination: a member of this cluster may have written it with an earlier release.
     isShared: foreign.some(({ series, timeMs }) => series !== "" && timeMs >= startedMs),
   };
   const expired = due.filter((backup) => deletable.has(backup));
@@ -97,8 +102,10 @@ export function review(
 }
 
 /**
- * True if another cluster, such as a clone, seems to hold the same ledger record: that cluster has continued the
- * record's backup series, or has written a backup after an inherited series.
+ * True if another cluster, such as a clone, also seems to consider the backups in `record` its own. A record describes
+ * one series (a sequence of backups that one cluster wrote under one random ID). There are two signs:
+ * - the other cluster has added a backup to the series;
+ * - the series dates from before a reboot or disk clone, and the other cluster has written a backup since.
  */
 function isContested(record: BackupSeries, foreign: readonly Backup[]): boolean {
   return foreign.some(
@@ -107,11 +114,12 @@ function isContested(record: BackupSeries, foreign: readonly Backup[]): boolean 
 }
 
 /**
- * Returns the series ID for the next backup, or null if a new series must be started.
+ * Returns the series ID for the next backup, or null if a new series must be started. A series is a sequence of backups
+ * that one cluster wrote under one random ID.
  *
- * `hasAllReports` is true if every other member has just reported its ledger records. In that case, an unrecorded
- * backup in our series must come from a clone of the running machine, including its memory. Otherwise such a backup is
- * assumed to be the last one made by a member that has since gone down.
+ * The destination may hold a backup with our series ID that we have no record of. If every other member has just
+ * reported its records (`hasAllReports`), that backup must come from a clone of the running machine, including its
+ * memory. Otherwise it is assumed to be the last backup of a member that has since gone down.
  */
 export function seriesToContinue(
   records: readonly BackupSeries[],
@@ -124,7 +132,10 @@ export function seriesToContinue(
   return latest === undefined || (hasAllReports && isForked(latest)) ? null : latest.id;
 }
 
-/** Merges two lists of backup ledger records. The most recently written backup series comes last. */
+/**
+ * Merges two lists of records of the backups that this cluster wrote. Each record describes one series (a sequence of
+ * backups under one random ID). The most recently written series comes last.
+ */
 export function merged(a: readonly BackupSeries[], b: readonly BackupSeries[]): BackupSeries[] {
   const byId = new Map<string, BackupSeries>();
   for (const record of [...a, ...b]) {
@@ -138,7 +149,10 @@ export function merged(a: readonly BackupSeries[], b: readonly BackupSeries[]): 
   return [...byId.values()].sort((x, y) => x.lastTimeMs - y.lastTimeMs || (x.id < y.id ? -1 : 1)).slice(-SERIES_MAX);
 }
 
-/** Returns the well-formed records in parsed JSON from the ledger file or another member. Never throws. */
+/**
+ * Extracts the well-formed records of this cluster's backups from parsed JSON, which comes from the `backup-ledger`
+ * file or from another member. Never throws.
+ */
 export function recordsIn(value: unknown): BackupSeries[] {
   if (!Array.isArray(value)) return [];
   return value.slice(-SERIES_MAX).flatMap((each: Partial<BackupSeries> | null): BackupSeries[] => {

@@ -26,8 +26,8 @@ const COMMANDS: WorkerCommands = {
   },
   claim: async (destination, path, backup) => {
     if (await claim(await openDestination(destination), backup, await tailOf(path, DIGEST_BYTES))) return true;
-    // The backup name is taken. Names contain a timestamp in seconds, so wait for the next second. The jitter separates
-    // two writers that both backed off.
+    // The backup name is taken. Names contain a timestamp in seconds, so wait for the next second. A random delay is
+    // added, so that two writers that collided do not collide again.
     await sleep(Math.min(1000, Math.max(0, backup.timeMs + 1000 - Date.now())) + Math.random() * CLAIM_JITTER_MS);
     return false;
   },

@@ -12,7 +12,7 @@ export interface BackupDestination {
   readonly text: string;
   /**
    * Lists the backups of all clusters, oldest first, and ignores files that are not named like backups. The results
-   * have no series ID; owner-markers.ts adds it.
+   * lack the series ID, which identifies the cluster that wrote a backup. owner-markers.ts adds that ID.
    */
   list(): Promise<Backup[]>;
   /** The names of all files that begin with `prefix`, in any order. */
@@ -41,8 +41,8 @@ export interface BackupDestination {
 }
 
 /**
- * The space that backups leave free on the member's own disk, as snapshots do. A member exits if its WAL runs out of
- * space.
+ * The disk space that a backup must leave free on the member's own disk, because a member exits if its WAL runs out of
+ * space. Snapshots leave the same amount free.
  */
 export const RESERVE_BYTES: number = 256 * 1024 * 1024;
 

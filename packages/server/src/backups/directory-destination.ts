@@ -121,8 +121,8 @@ export async function tailOf(path: string, lengthBytes: number): Promise<Buffer>
 }
 
 /**
- * Renames a file, but rejects if `to` exists. `to` can exist because earlier releases write a backup without first
- * claiming its name (owner-markers.ts).
+ * Renames a file, but rejects if `to` exists. Backup names are reserved before use (owner-markers.ts), but earlier
+ * releases skip that step and may have written a file with the same name.
  */
 async function renameExclusively(from: string, to: string): Promise<void> {
   try {

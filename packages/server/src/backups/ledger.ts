@@ -23,7 +23,10 @@ import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import { merged, type Policy, recordsIn, seriesToContinue } from "./backup-ownership.ts";
 import { syncDirectory } from "./directory-destination.ts";
 
-/** Identifies where a ledger file is stored. The strings are only compared for equality. */
+/**
+ * Identifies the directory and the machine in which the `backup-ledger` file is stored, so that a copy of the file can
+ * be detected. The strings are only compared for equality.
+ */
 export interface Location {
   /** The inode and birth time of `member/`, which change when the files are copied or replaced. */
   readonly directory: string;
@@ -55,8 +58,8 @@ export class Ledger {
   #saving: Promise<void> = Promise.resolve();
 
   /**
-   * Reads the ledger file. A missing or corrupt file gives an empty ledger, and with an empty ledger no existing backup
-   * is deleted.
+   * Reads the ledger file, which records the backups that this cluster wrote. A missing or corrupt file counts as
+   * empty, so no existing backup is deleted.
    */
   constructor(options: LedgerOptions) {
     this.#options = options;
@@ -67,7 +70,9 @@ export class Ledger {
     return this.#records;
   }
 
-  /** Merges the records that another member has reported, in memory only. Returns true if any were new. */
+  /**
+   * Adds another member's records of this cluster's backups to our own, in memory only. Returns true if any were new.
+   */
   learn(reported: unknown): boolean {
     const before = JSON.stringify(this.#records);
     this.#records = merged(this.#records, recordsIn(reported));
@@ -75,8 +80,9 @@ export class Ledger {
   }
 
   /**
-   * Names a backup and records it durably before it is stored, so that a crash cannot leave a backup that the cluster
-   * does not recognize. See {@link seriesToContinue} for `listed` and `hasAllReports`. Rejects with file system errors.
+   * Names a new backup, and durably records that this cluster wrote it. This happens before the backup is stored, so
+   * that a crash cannot leave a backup that the cluster does not recognize. See {@link seriesToContinue} for `listed`
+   * and `hasAllReports`. Rejects with file system errors.
    */
   async add(
     snapshot: Omit<Backup, "name" | "series">,
@@ -125,7 +131,10 @@ function recordsAtStart(stored: StoredLedger | null, options: LedgerOptions): re
   return stored.records.map((record) => ({ ...record, isInherited: true }));
 }
 
-/** Reads the ledger file. Returns null if it is missing or unreadable. */
+/**
+ * Reads the `backup-ledger` file, which records the backups that this cluster wrote. Returns null if it is missing or
+ * unreadable.
+ */
 export function readLedger(dataDirectory: string): StoredLedger | null {
   try {
     const { clusterId, location, records } = JSON.parse(readFileSync(pathIn(dataDirectory), "utf8"));

@@ -29,8 +29,8 @@ const GROWTH_BYTES_PER_MS = 2 * MIB;
 const CHECK_MS_MIN = 10;
 const CHECK_MS_MAX = 1000;
 /**
- * If free memory is at least this multiple of a backup's estimated need, a kill of the member is not attributed to the
- * backup.
+ * Free memory counts as ample if it is at least this multiple of a backup's estimated need. If the member is killed
+ * during a backup that had ample memory, the backup is not assumed to be the cause.
  */
 const AMPLE_FACTOR = 4;
 const KILL_BACKOFF = new Backoff({ minMs: 5 * 60_000, maxMs: 6 * 3_600_000, factor: 4 });

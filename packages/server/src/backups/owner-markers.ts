@@ -1,6 +1,7 @@
 /**
- * Owner markers: an empty file next to each backup, whose name records which series (backup-ownership.ts) wrote the
- * backup. The backup's own name is a public format and cannot carry that information.
+ * Manages owner markers. An owner marker is an empty file next to a backup, and its name shows which cluster wrote the
+ * backup. The cluster is identified by a series ID, a random ID that it uses for a sequence of backups
+ * (backup-ownership.ts). The backup's own name is a public format and cannot carry that ID.
  *
  *   quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db
  *    .owner-20261224T180000Z-rev4711-cdf818194e3a8c32-3fa9c27b-90b1c4e7a2d35f68
@@ -25,34 +26,39 @@ export const DIGEST_BYTES = 32;
 const PREFIX = ".owner-";
 const MARKER = /^\.owner-(.+)-([0-9a-f]{8})-([0-9a-f]{16})$/;
 /**
- * An owner marker file without its backup counts as orphaned after this time. Until then, the backup's upload may still
- * be in progress.
+ * An owner marker (an empty file that shows which cluster wrote a backup) counts as orphaned if its backup is still
+ * missing after this time. Until then, the backup's upload may still be in progress.
  */
 const ORPHANED_MS = 24 * 3_600_000;
 /**
- * The maximum number of orphaned markers that one call of {@link prepareAndList} deletes, because the call has a
- * timeout.
+ * The maximum number of orphaned marker files (those whose backup is missing) that one call of {@link prepareAndList}
+ * deletes. The number is limited because the call has a timeout.
  */
 const ORPHANS_MAX = 50;
 
 interface Marker {
   readonly name: string;
-  /** The backup that the marker file refers to. Its series ID comes from the marker, and its size is unknown. */
+  /** The backup that this marker file belongs to, as parsed from the marker's name. The backup's size is unknown. */
   readonly backup: Backup;
   readonly digest: string;
 }
 
-/** Like `destination.list()`, but includes the series of each backup. Rejects with the destination's error. */
+/**
+ * Like `destination.list()`, but adds each backup's series ID, which identifies the cluster that wrote it. Rejects with
+ * the destination's error.
+ */
 export async function listWithSeries(destination: BackupDestination): Promise<Backup[]> {
-  // List the backups before the markers, so that every listed backup already has its marker.
+  // List the backups first, and then the marker files that show which cluster wrote each. A marker is written before
+  // its backup, so this order finds the marker of every listed backup.
   const listed = await destination.list();
   const seriesOf = seriesLookup(await markersIn(destination, PREFIX));
   return listed.map((backup) => ({ ...backup, series: seriesOf(backup) }));
 }
 
 /**
- * Prepares the destination (see {@link BackupDestination.prepare}), and deletes this cluster's orphaned markers.
- * `isOwn` returns whether the ledger records a backup that has this cluster's ID. Resolves like {@link listWithSeries}.
+ * Prepares the destination (see {@link BackupDestination.prepare}), and deletes this cluster's marker files whose
+ * backup is missing. Clones share a cluster ID, so `isOwn` decides whether this cluster wrote a backup that has its ID.
+ * Resolves like {@link listWithSeries}.
  */
 export async function prepareAndList(
   destination: BackupDestination,
@@ -74,9 +80,10 @@ export async function prepareAndList(
 }
 
 /**
- * Reserves the name of `backup` by writing an owner marker file. `digest` is the last {@link DIGEST_BYTES} of the file
- * to be stored. Resolves with false if another writer holds the name or is claiming it concurrently; two concurrent
- * writers may both get false. Rejects with the destination's error.
+ * Reserves the name of `backup` by writing an owner marker (an empty file that shows which cluster wrote the backup).
+ * `digest` is the last {@link DIGEST_BYTES} of the file to be stored. Resolves with false if another writer has
+ * reserved the name or is doing so concurrently. Two concurrent writers may both get false. Rejects with the
+ * destination's error.
  */
 export async function claim(destination: BackupDestination, backup: Backup, digest: Buffer): Promise<boolean> {
   const prefix = prefixOf(backup);
@@ -89,8 +96,9 @@ export async function claim(destination: BackupDestination, backup: Backup, dige
 }
 
 /**
- * Deletes a listed backup and its marker. If the file's digest does not match the marker, deletes only the marker and
- * resolves with false. Rejects with the destination's error.
+ * Deletes a backup and its owner marker (an empty file whose name holds the backup's writer and digest). If the
+ * backup's digest does not match the marker, deletes only the marker and resolves with false. Rejects with the
+ * destination's error.
  */
 export async function expire(destination: BackupDestination, backup: Backup): Promise<boolean> {
   const markers = await markersIn(destination, `${prefixOf(backup)}${backup.series}-`);

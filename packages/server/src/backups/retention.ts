@@ -2,8 +2,8 @@
  * The retention policy: decides which of a cluster's backups is the latest, and which have expired. backup-ownership.ts
  * decides which backups belong to the cluster.
  *
- * Periods without backups do not age the older ones out, because retention spans are also counted in backups and in
- * days that have a backup. So neither a month without backups nor a clock jump empties the destination.
+ * A retention span is not measured by the clock alone. It is also counted in backups, and in days that have a backup.
+ * So neither a month without backups nor a clock jump makes all existing backups expire.
  */
 
 import { assert } from "@quorate/platform";

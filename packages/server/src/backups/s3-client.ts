@@ -15,8 +15,8 @@ export interface Timing extends Timeouts {
 }
 
 /**
- * The timeouts of S3 requests. Listing the backups must finish within one minute, which has to fit two stall timeouts
- * plus a third of a stall timeout for aborting abandoned uploads.
+ * The timeouts of S3 requests. They are chosen so that listing the backups finishes within its one-minute limit. That
+ * minute must cover two stalled requests (`stallMs` each), plus a third of `stallMs` for aborting abandoned uploads.
  */
 export const TIMING: Timing = {
   stallMs: 25_000,

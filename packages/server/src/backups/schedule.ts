@@ -1,7 +1,7 @@
 /**
- * Decides when a backup is due and which member makes it, based on the members' status reports. Nothing is replicated
- * for this: members that see the same reports reach the same decision, and otherwise two may both make a backup, which
- * is harmless.
+ * Decides when a backup is due and which member makes it, based on the members' status reports. The decision does not
+ * go through Raft. Members that see the same reports reach the same decision. If they see different reports, two
+ * members may both make a backup, which is harmless.
  *
  * Reports contain ages instead of timestamps, so the members' clocks need not agree.
  */
@@ -52,9 +52,11 @@ function rankOf({ failure }: BackupsReport, lastAgeMs: number): number {
 
 /**
  * Returns how long a member that is low on memory should skip backups, because a peer may have been OOM-killed during a
- * backup. `earlierIds` are the members that responded to the previous poll. A peer that has stopped responding gets
- * time to restart and report that it has paused its backups. That holds even if the peer was never seen making a
- * backup, because it may have started one and died between two polls.
+ * backup. `earlierIds` are the members that responded to the previous poll.
+ *
+ * If one of them has stopped responding, the wait gives it time to restart and report that it has paused its backups.
+ * The wait applies even if that peer never reported a running backup: it may have started one and died between two
+ * polls.
  */
 export function cautionMs(earlierIds: readonly string[], others: readonly Candidate[], everyMs: number): number {
   const hasVanished = earlierIds.some((earlierId) => others.every(({ id }) => id !== earlierId));

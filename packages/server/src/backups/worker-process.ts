@@ -19,8 +19,8 @@ import type { ExpectedHash, Verdict } from "./restore-verification.ts";
 export interface WorkerCommands {
   list(destination: string): Promise<Backup[]>;
   /**
-   * Prepares the destination and then lists its backups. `records` is missing if the calling member still runs an
-   * earlier release, and started this worker from an upgraded installation.
+   * Prepares the destination and then lists its backups. `records` describe the backups that this cluster wrote. They
+   * are missing if the installation was upgraded while the calling member still runs an earlier release.
    */
   prepare(destination: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
   /** Turns the database at `path` into a snapshot file, and verifies it with a test restore. */

@@ -16,9 +16,10 @@ const LISTEN_MS = 2000;
 const HANDSHAKE = 0x16;
 
 /**
- * Listens at a peer URL for two seconds. Resolves with the address of a caller that connects twice and is not an
- * observer, or with null. Also resolves with null if the port cannot be bound; the member's own listener reports that
- * error later.
+ * Listens at a peer URL for two seconds, to detect former peers that still dial this machine. Resolves with the address
+ * of a caller that connects twice, unless it is an observer (a read replica outside the Raft membership). Resolves with
+ * null if there is no such caller, or if the port cannot be bound. The member's own listener reports a bind error
+ * later.
  */
 export function callerAt({ host, port, scheme }: ServiceUrl, timers: Timers): Promise<string | null> {
   return new Promise((resolve) => {

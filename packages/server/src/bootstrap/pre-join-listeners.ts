@@ -24,8 +24,8 @@ const CONNECTIONS_MAX = 256;
 export class PreJoinListeners {
   /**
    * The last caller that aborted the TLS handshake on seeing our temporary certificate, and the monotonic time of the
-   * call. Cluster members behave that way, so such a call shows that a cluster considers this machine one of its
-   * members.
+   * call. Cluster members reject that certificate. Such a call therefore shows that some cluster still lists this
+   * machine as a member.
    */
   lastCall: { readonly from: string; readonly atMs: number } | null = null;
   readonly #servers: Server[] = [];

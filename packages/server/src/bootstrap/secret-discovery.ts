@@ -20,8 +20,9 @@ type Options = Pick<SecretDiscoveryOptions, "knowsCluster" | "redeem" | "storedT
 };
 
 /**
- * Discovers the cluster by the join secret. Resolves with the join token that `redeem` has accepted, or with null if
- * this machine must bootstrap the cluster. Rejects with a ListenError.
+ * Finds the other machines that have the same --join-secret. If they have a cluster, it obtains a join token, passes it
+ * to `redeem`, and resolves with the token once `redeem` accepts it. Resolves with null if this machine must bootstrap
+ * the cluster. Rejects with a ListenError.
  */
 export async function findCluster(
   config: Config,

@@ -1,9 +1,9 @@
 /**
- * Parses a backup destination from a flag, an environment variable or a file, where no shell may have expanded it.
- * Unambiguous `~` and variables are expanded. Text that only looks like a relative path is rejected, or backups would
- * land in a directory named "backup@nas:".
+ * Parses a backup destination from a flag, an environment variable or a file. No shell may have processed the text, so
+ * `~` and variables are expanded here if their meaning is clear. Text such as "backup@nas:" is rejected: it is a valid
+ * relative path, but was not meant as a local directory.
  *
- * A result is final and must not be parsed here a second time. Errors omit the text, which may contain a password.
+ * Do not pass a result to these functions a second time. Errors omit the text, which may contain a password.
  */
 import { existsSync } from "node:fs";
 import { homedir, userInfo } from "node:os";
@@ -60,8 +60,8 @@ export function readDestination(typed: string, environment: NodeJS.ProcessEnv): 
 }
 
 /**
- * Like {@link readDestination}, for commands that only read backups. It also accepts a path that exists literally,
- * unless the expanded path exists too, because earlier releases wrote to unexpanded paths.
+ * Like {@link readDestination}, for commands that only read backups. Earlier releases did not expand `~` or variables,
+ * and wrote backups to the literal path. So the literal path is returned if it exists and the expanded path does not.
  */
 export function readSource(typed: string, environment: NodeJS.ProcessEnv): string {
   if (/^s3:\/\//.test(typed) || !existsSync(typed)) return readDestination(typed, environment);

@@ -15,7 +15,10 @@ export interface Backup {
    */
   readonly timeMs: number;
   readonly revision: number;
-  /** Distinguishes clusters that have the same ID: 8 hex digits from the backup's owner marker, or "" if unknown. */
+  /**
+   * A random ID that distinguishes clusters with the same cluster ID, such as clones. It is 8 hex digits, read from a
+   * marker file next to the backup, or "" if unknown.
+   */
   readonly series: string;
   /** The cluster ID in hexadecimal. */
   readonly clusterId: string;
@@ -30,8 +33,8 @@ export function backupName({ timeMs, revision, clusterId }: Pick<Backup, "timeMs
 }
 
 /**
- * Parses a backup's file name. Returns null unless {@link backupName} could have produced `name`. The name does not
- * include the series.
+ * Parses a backup's file name. Returns null unless {@link backupName} could have produced `name`. The result has no
+ * `series` (the random ID of the cluster that wrote the backup), because the name does not include it.
  */
 export function backupOf(name: string, sizeBytes = 0): Backup | null {
   const [, year, month, day, hour, minute, second, revision, clusterId] = NAME.exec(name) ?? [];

@@ -13,8 +13,8 @@ import { ConfigError, type SettingValues } from "./settings.ts";
 export interface RetentionPolicy {
   readonly allMs: number;
   /**
-   * The retention tiers. Each tier keeps one backup per period, the last one, for the latest `count` periods that have
-   * a backup. Periods are aligned to the Unix epoch, in UTC.
+   * The retention tiers, such as "one backup per day for 30 days". A tier keeps the last backup of each period, for the
+   * latest `count` periods that have a backup. Periods are aligned to the Unix epoch, in UTC.
    */
   readonly thinned: readonly { readonly periodMs: number; readonly count: number }[];
 }
@@ -50,8 +50,8 @@ export function backupsOf(values: SettingValues): BackupConfig | null {
 }
 
 /**
- * Returns warnings about backup flags that have no effect, and about backups that an earlier release wrote to the
- * unexpanded path.
+ * Returns startup warnings about backup flags that have no effect. Also warns if an earlier release wrote backups to
+ * the literal --backup-to path, without expanding `~` or variables.
  */
 export function backupNotices(values: SettingValues): string[] {
   const to = values.textOrNull("backup-to");

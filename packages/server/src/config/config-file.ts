@@ -160,7 +160,10 @@ function wordOf(key: string, { text, isPlain, line }: FileScalar): string {
   return text;
 }
 
-/** Returns a scalar as a number in flag syntax. Unlike etcd, it accepts a quoted number, which is unambiguous. */
+/**
+ * Converts a number in the configuration file to the string that one would type on the command line. Unlike etcd, it
+ * also accepts a number in quotes, because the intent is clear.
+ */
 function numberOf(flag: Flag, value: FileScalar): string {
   const text = value.isPlain ? String(integerOf(value.text) ?? value.text) : value.text;
   const problem = valueProblem(flag, text);

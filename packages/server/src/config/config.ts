@@ -84,7 +84,7 @@ export interface Config extends MemberSettings, StartupSettings, Addresses, Boot
   readonly notices: readonly string[];
   /** If true, an etcd data directory is converted in place instead of being rejected. */
   readonly importsEtcd: boolean;
-  /** This member's pod if --keep-quorum is set, otherwise null. */
+  /** The Kubernetes pod that this member runs in. Null unless --keep-quorum is set. */
   readonly guardedPod: Pod | null;
   /** If true, a starting member compares its key hash with its peers' before it serves clients. */
   readonly initialCorruptCheck: boolean;

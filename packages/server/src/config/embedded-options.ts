@@ -79,7 +79,8 @@ function asText(kind: FlagKind, value: unknown): string | null {
       return Number.isSafeInteger(value) ? String(value) : null;
     case "duration":
       if (typeof value === "string") return parseDurationMs(value) === null ? null : value;
-      // Use integer nanoseconds, because a number may be formatted with an exponent, which a duration cannot have.
+      // Format the duration as a whole number of nanoseconds. JavaScript may print a plain number with an exponent
+      // (1e-7), which the duration parser rejects.
       return typeof value === "number" && Number.isFinite(value) ? `${BigInt(Math.round(value * 1e6))}ns` : null;
     case "urls":
     case "list":

@@ -62,7 +62,10 @@ export function hasEffect(name: string): boolean {
   return GATES[name as GateName]?.isFixed !== true;
 }
 
-/** Returns the gates that are enabled by default and were disabled, although that has no effect. */
+/**
+ * Returns the feature gates that the user has turned off in vain: they are on by default, and have no effect in
+ * Quorate.
+ */
 export function gatesWithoutEffect(gates: FeatureGates): GateName[] {
   return NAMES.filter((name) => GATES[name].isFixed && GATES[name].isOnByDefault && !gates[name]);
 }

@@ -13,7 +13,10 @@ export interface Addresses {
   readonly listenClientHttpUrls: readonly ServiceUrl[];
   readonly listenMetricsUrls: readonly ServiceUrl[];
   readonly advertisePeerUrls: readonly string[];
-  /** False if `advertisePeerUrls` is the default, as for an etcd member that is restarted without the flags of its first start. */
+  /**
+   * False if --initial-advertise-peer-urls was not given, so `advertisePeerUrls` is the default. This is common when an
+   * etcd member is restarted without the flags of its first start.
+   */
   readonly isPeerUrlGiven: boolean;
   readonly advertiseClientUrls: readonly string[];
 }

@@ -22,7 +22,8 @@ import { integerIn, isTrue, SettingValues } from "./settings.ts";
 const NOT_SETTINGS: ReadonlySet<string> = new Set(["config-file", "version", "print-config"]);
 
 /**
- * Computes the effective value of flags where an empty string or 0 selects a default, or where the address is detected.
+ * For some flags, the configured value is not the one in use: "" or 0 selects a default, or an address is
+ * auto-detected. This maps each such flag to a function that returns the value in use.
  */
 const EFFECTIVE_VALUES: Readonly<Record<string, (config: Config) => string>> = {
   "data-dir": (config) => config.dataDirectory,
@@ -46,8 +47,8 @@ const EFFECTIVE_VALUES: Readonly<Record<string, (config: Config) => string>> = {
 const TEXT_IN_FILES: ReadonlySet<string> = new Set(["cors", "host-whitelist"]);
 
 /**
- * The text that --print-config shows for the one-day auto-compaction retention that --address implies. No flag value
- * expresses that retention, and the flag's own default would be misleading.
+ * The text that --print-config shows for the auto-compaction retention when --address has set it to one day. No flag
+ * value expresses that retention, and printing the flag's own default would be misleading.
  */
 const KEEPS_A_DAY =
   "# Note: a day of history is kept, less if space is short, unless auto-compaction-retention is set.";

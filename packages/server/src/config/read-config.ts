@@ -209,8 +209,9 @@ export function parseEnvironment(
 }
 
 /**
- * String flags whose valid values never include quotes. For these flags, config.ts accepts only certain words, numbers,
- * durations or URLs, or strips the quotes itself.
+ * The string flags whose valid values never contain quotes, so quotes around an environment variable's value can be
+ * removed. For these flags, config.ts accepts only certain words, numbers, durations or URLs, or strips the quotes
+ * itself.
  */
 const NEVER_QUOTED: ReadonlySet<string> = new Set([
   "auto-compaction-mode",

@@ -8,7 +8,8 @@ const SECRETS: ReadonlySet<string> = new Set(["discovery-password", "discovery-t
 /** Returns a flag's value with its secret part redacted. */
 export function redactedValue(name: string, text: string): string {
   if (text === "") return text;
-  // Host names are not secret. A join token is longer than a DNS label, even if its prefix is missing.
+  // --join holds either host names, which are shown, or a secret join token. A token is recognized by its "q1-" prefix,
+  // or by being longer than a DNS label (63 characters).
   if (name === "join" && !/q1-|[\w-]{64}/.test(text)) return text;
   if (SECRETS.has(name)) return HIDDEN;
   // --discovery-user may have the form user:password.

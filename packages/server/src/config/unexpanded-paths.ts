@@ -18,9 +18,10 @@ export function unexpandedIn(path: string): string | null {
 }
 
 /**
- * Returns why a new data or WAL directory must not be created at a path with an unexpanded placeholder, or null if the
- * path is acceptable. Quorate never expands these paths. An existing directory is always accepted, also as a parent: a
- * member may have its data under the literal name, and must not start empty at the expanded path.
+ * Returns an error message if a new data or WAL directory would be created at a path with an unexpanded placeholder,
+ * such as `$HOME`. Returns null if the path is acceptable. Quorate never expands these paths. A placeholder in the name
+ * of an existing directory is accepted, even in a parent directory. A member may have its data under that literal name,
+ * and must not start empty at the expanded path.
  */
 export function newDirectoryProblem(flag: string, path: string): string | null {
   if (unexpandedIn(path) === null) return null;

@@ -1,6 +1,7 @@
 /**
- * A member's databases (member/src/startup/database-set.ts) on the real disk, and the snapshot files created from them.
- * At startup it converts databases of an earlier release, and removes snapshot files left by a crash.
+ * Manages a member's database directories on the real disk (see member/src/startup/database-set.ts), and the snapshot
+ * files created from the databases. At startup it converts databases of an earlier release, and removes snapshot files
+ * left by a crash.
  */
 import { close, mkdirSync, openSync, read, readdirSync, rmSync } from "node:fs";
 import { DatabaseSet, type Databases, databasesIn, type OutgoingFile, removeSnapshotFiles } from "@quorate/member";

@@ -3,19 +3,20 @@
  * at any point. member/src/startup/open-member.ts opens the member's components.
  *
  *   <data-dir>/authority/     the built-in CA and certificates, with --address or --join (pki/built-in-ca.ts)
- *   <data-dir>/observer.json  marks the directory as an observer's (observer-state-file.ts)
- *   <data-dir>/unmerged.json  old members that hold writes which this rescued cluster lacks (recovery/unmerged-writes-file.ts)
- *   <data-dir>/dismissed.json old members whose writes an operator has merged or dismissed
+ *   <data-dir>/observer.json  marks the directory as that of an observer, a read replica (observer-state-file.ts)
+ *   <data-dir>/unmerged.json  after recovery from quorum loss: the former members that hold writes which the recovered
+ *                             cluster lacks (recovery/unmerged-writes-file.ts)
+ *   <data-dir>/dismissed.json former members whose extra writes an operator has copied into the cluster or discarded
  *   <data-dir>/member/        locked by the process that uses it
  *     wal/                    the WAL, which is the source of truth (or in --wal-dir); has its own lock
  *     db/                     the applied state (mvcc/src/storage); or db.<index>, built from the leader's snapshot at that index
  *     snap/                   snapshot files being received or sent; nothing in it outlives the process
- *     index                   the key index checkpoint, a cache
+ *     index                   a saved copy of the in-memory key index; only a cache
  *     reserve                 an empty file that reserves space for a nearly full volume
  *     owner                   the ID of the member that the database belongs to
  *     forced                  marks that the last start had --force-new-cluster, which takes effect only once
  *     roster.json             the cached member list (member-list-cache.ts)
- *   <data-dir>/aside/         quarantined files of earlier members (staging-and-quarantine.ts, which also handles staged rescues)
+ *   <data-dir>/aside/         quarantined files of earlier members (staging-and-quarantine.ts)
  *
  * For a new member, the WAL is created first, atomically and with the member's identity, and then the database. A
  * directory belongs to a member as soon as it has a WAL. At a restart, the WAL identifies the member and the database
@@ -66,10 +67,14 @@ export function snapshotDirectoryOf(config: Config): string {
 }
 
 /**
- * Opens the member in the data directory. `discover` determines a new member's identity and peers. It is also called,
- * with the identity in `stored`, if the first start was interrupted and left an empty WAL, but never for a member that
- * has entries. `findSurvivors` is called before --force-new-cluster removes the other members; the default finds none,
- * for tools that never force. `onConverting` receives the progress of converting an earlier release's database.
+ * Opens the member in the data directory.
+ *
+ * - `discover` determines a new member's identity and peers. It is also called if the first start was interrupted and
+ *   left an empty WAL, and then receives the identity in `stored`. It is never called for a member that has Raft
+ *   entries.
+ * - `findSurvivors` looks for other members that still run, before --force-new-cluster removes them. The default finds
+ *   none, and is for tools that never use that flag.
+ * - `onConverting` receives the progress of converting an earlier release's database.
  *
  * Rejects with {@link DataDirectoryError}, DirectoryLockError, BootstrapError, or a WAL or database error, after
  * releasing all locks.

@@ -4,15 +4,18 @@ import { hasWalElsewhere, type MemberPaths, stagedIn } from "@quorate/lifecycle"
 import { shellQuote } from "@quorate/platform";
 import { NodeDisk } from "../system/disk.ts";
 
-/** Returns the `quorate cluster rescue` command for these directories, quoted for a shell. */
+/**
+ * Returns the `quorate cluster rescue` command line (which rebuilds a cluster from one member's data) for these
+ * directories, quoted for a shell.
+ */
 export function rescueCommandFor(paths: MemberPaths): string {
   const wal = hasWalElsewhere(paths) ? ` --wal-dir ${shellQuote(paths.walDirectory)}` : "";
   return `quorate cluster rescue --data-dir ${shellQuote(paths.dataDirectory)}${wal}`;
 }
 
 /**
- * Returns the advice of an offline tool that has found corruption and knows nothing about the rest of the cluster. It
- * ends with the command to run, if one is needed.
+ * Returns the advice that an offline tool prints when it finds a corrupt data directory. The tool knows nothing about
+ * the rest of the cluster. The text ends with the command to run, if one is needed.
  */
 export function salvageAdvice(paths: MemberPaths): string {
   if (stagedIn(paths.dataDirectory, new NodeDisk()) !== null) {
@@ -25,8 +28,8 @@ export function salvageAdvice(paths: MemberPaths): string {
 }
 
 /**
- * Returns advice for an unsupported-version error, which a single flipped bit can also cause. Returns null for any
- * other error.
+ * Returns the advice to print with an error about an unsupported file format version. Such an error may also mean
+ * corruption, because one flipped bit can change the version number. Returns null for any other error.
  */
 export function formatAdvice(error: unknown, paths: MemberPaths): string | null {
   const { kind } = (error ?? {}) as { kind?: unknown };

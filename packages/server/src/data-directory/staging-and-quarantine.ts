@@ -1,6 +1,9 @@
 /**
- * Writes marker files, and stages, adopts and quarantines member directories (lifecycle/src/directory) on the real
- * disk, under the member's lock.
+ * Runs the data directory operations of lifecycle/src/directory on the real disk, under the member's lock:
+ * - writing marker files;
+ * - staging: preparing a new member directory that will replace the current one;
+ * - adopting: replacing the current member directory with the staged one;
+ * - quarantining: moving the current member's files aside.
  */
 import { closeSync, copyFileSync, existsSync, fsyncSync, openSync, readdirSync, rmSync, statSync } from "node:fs";
 import type { Marker, MemberPaths, StagedKind } from "@quorate/lifecycle";
@@ -31,23 +34,23 @@ export function removeMarker(dataDirectory: string, marker: Marker, log: Log): v
 }
 
 /**
- * Returns the kind of staged member directory that is waiting to replace the member's files, or null if there is none.
+ * Returns the kind of the staged directory (a prepared replacement for the member's files), or null if there is none.
  */
 export function stagedIn(dataDirectory: string): StagedKind | null {
   return lifecycle.stagedIn(dataDirectory, new NodeDisk());
 }
 
 /**
- * Atomically removes a staged member directory. Returns false if it does not exist, for example because it has already
- * replaced the member's files.
+ * Atomically removes a staged directory (a prepared replacement for the member's files). Returns false if it does not
+ * exist, for example because it has already replaced those files.
  */
 export function withdraw(dataDirectory: string, kind: StagedKind): boolean {
   return lifecycle.withdraw(dataDirectory, kind, { disk: new NodeDisk(), removeAll });
 }
 
 /**
- * Stages `directory` to replace the member's files, superseding any other staged directory. `directory` must be durable
- * and on the same file system as the data directory. Throws file system errors.
+ * Registers `directory` as the pending replacement for the member's files, superseding any earlier replacement.
+ * `directory` must be durable and on the same file system as the data directory. Throws file system errors.
  */
 export function stage(directory: string, dataDirectory: string, kind: StagedKind, platform: FileDeps): void {
   lifecycle.stage(directory, dataDirectory, kind, filesOf(platform));
@@ -64,8 +67,8 @@ export function discardFollower(dataDirectory: string): void {
 }
 
 /**
- * Replaces the member's files with the staged directory, if there is one. Rejects with DirectoryLockError or a file
- * system error.
+ * Replaces the member's files with the directory that {@link stage} has prepared, if there is one. Rejects with
+ * DirectoryLockError or a file system error.
  */
 export async function adoptStaged(paths: MemberPaths, platform: FileDeps): Promise<void> {
   const kind = stagedIn(paths.dataDirectory);
@@ -91,9 +94,9 @@ export function layoutProblem(paths: MemberPaths, platform: FileDeps): string | 
 }
 
 /**
- * Throws ENOSPC unless the volume of member/ has space for the files that are copied there when the staged `directory`
- * replaces the member's files: the directory itself, and a separately located WAL. If the lack of space were detected
- * only at startup, the member could not start until space is freed.
+ * Throws ENOSPC unless the volume of member/ has enough free space to replace the member's files with `directory`. The
+ * replacement may copy two things onto that volume: `directory` itself, and a WAL that is stored elsewhere. The check
+ * is made in advance, because a failure at startup would keep the member down until space is freed.
  */
 export function requireSpaceToAdopt(paths: MemberPaths, directory: string): void {
   if (!lifecycle.needsSwap(paths, { mounts: MOUNTS })) return;

@@ -1,6 +1,6 @@
 /**
- * Collects a report on the whole cluster by querying the members at their peer ports. A member or observer uses it for
- * its periodic diagnosis and for clients.
+ * Collects a status report on the whole cluster by querying the members at their peer ports. Members and observers
+ * (read replicas) use the report for their periodic health diagnosis, and serve it to clients.
  */
 import { AlarmType } from "@quorate/api";
 import type { ClusterReport, ReportedMember, SelfReport } from "@quorate/health";
@@ -19,8 +19,8 @@ export interface ClusterReportSources {
 /** A cached report is reused for this long. */
 const FRESH_MS = 500;
 /**
- * A member that takes longer than this to respond is reported as unreachable. This timeout plus the report's cache time
- * lets a failure show within two seconds.
+ * A member that takes longer than this to respond is reported as unreachable. The value is chosen so that a failed
+ * member shows up within two seconds, including the time for which a report is cached.
  */
 const RESPONSE_TIMEOUT_MS = 900;
 

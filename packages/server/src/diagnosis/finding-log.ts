@@ -1,13 +1,13 @@
 /**
- * Periodically diagnoses the cluster, as `quorate cluster status` does, and logs each finding when it appears and when
- * it is resolved.
+ * Periodically diagnoses the cluster, as `quorate cluster status` does, and logs each finding (a diagnosed problem)
+ * when it appears and when it is resolved.
  *
  *   every 30 s: check ── same findings as logged ──▶ nothing, except a daily reminder
  *                 └──── different ── 5 s ──▶ check again ── changes seen in both checks are logged
  *
- * The second check keeps an election or a restart out of the log output. A check is one request to each peer. An
- * observer checks only its own report: it cannot distinguish failed members from its own network problems, and hundreds
- * of observers would overload the members.
+ * The second check keeps brief problems, such as an election or a restart, out of the log output. A check is one
+ * request to each peer. An observer (a read replica) checks only its own status: it cannot distinguish failed members
+ * from its own network problems, and hundreds of observers would overload the members.
  */
 import { type ClusterReport, diagnose, type Finding, ownObserverFindings, type SelfReport } from "@quorate/health";
 import { type Clock, type Log, type LogFields, type Timer, type Timers, throwIfBroken } from "@quorate/platform";
@@ -49,7 +49,8 @@ export class FindingLog {
 
   /**
    * Starts the periodic cluster diagnosis. A new member (`isNewMember`) also collects one cluster report immediately,
-   * without logging, because the member that it replaces may be removed before the first periodic check.
+   * without logging. It may be replacing another member, and that member may be removed before the first periodic
+   * check.
    */
   start(isNewMember = false): void {
     if (isNewMember) void this.#collect().catch(throwIfBroken);

@@ -16,8 +16,8 @@ export interface ProcessSources {
 
 export function processReportOf({ config, tls, clientLimiter, links }: ProcessSources): ProcessReport {
   const descriptors = { used: descriptorsUsed(), limit: descriptorLimit() };
-  // Cap the reported connection count at the limit, because the limiter admits a few short-lived connections beyond its
-  // slots.
+  // Cap the reported connection count at the limit, because a few short-lived connections are admitted beyond the
+  // limit.
   const connections = { used: Math.min(clientLimiter.count, clientLimiter.slots), limit: clientLimiter.slots };
   return {
     certificates: expiriesOf(tls, config.builtInCa?.directory ?? null),

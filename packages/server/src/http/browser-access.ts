@@ -11,8 +11,8 @@ export class BrowserHostCheck {
   readonly #hosts: HostsFile;
 
   /**
-   * `given` lists the lowercase host names that browsers may use, in addition to those that do not depend on DNS. Null
-   * allows all names.
+   * `given` lists the lowercase host names that browsers may use, or is null to allow all names. Hosts that do not
+   * depend on DNS, such as IP addresses, are always allowed.
    */
   constructor(given: readonly string[] | null, hosts: HostsFile = new HostsFile()) {
     this.#given = given === null ? null : new Set(given);
@@ -164,7 +164,10 @@ function allowing(origin: string, request: HttpRequest, isKeys: boolean): Header
   };
 }
 
-/** True if a JSON API request has a staleness bound header, or a CORS preflight asks to send one. */
+/**
+ * True if a JSON API request has a header that limits how stale the response may be, or if a CORS preflight asks to
+ * send such a header.
+ */
 function hasBound(request: HttpRequest): boolean {
   const names = `${request.header("access-control-request-headers") ?? ""} ${request.names().join(" ")}`.toLowerCase();
   return names.includes(MAX_AGE) || names.includes(MIN_REVISION);

@@ -30,17 +30,17 @@ const INTERNAL = 82;
 /** The minimum number of slots for inbound peer connections. An etcd member opens up to eight to each peer. */
 const PEER_SLOTS_MIN = 48;
 /**
- * How long a connection to the peer port is protected from eviction. The time is short because members are close to
- * each other, send their requests immediately and then hold their connection slots. The sooner other connections can be
- * evicted, the sooner a starting member gets through a connection flood.
+ * How long a new connection to the peer port is protected from being closed to make room for another. The time can be
+ * short, because real members are nearby and send a request immediately, after which they are not evicted. A short time
+ * helps a starting member get through a connection flood.
  */
 const PEER_GRACE_MS = 500;
 /** The maximum number of slots for inbound peer connections, more than any cluster needs. */
 const PEER_SLOTS_MAX = 1024;
 const METRICS = 12;
 /**
- * Extra slots on the client port for short-lived HTTP/1.1 connections. The other ports need none, because they serve
- * only HTTP/1.1.
+ * The number of short-lived HTTP/1.1 connections that the client port admits beyond its connection limit. The other
+ * ports need no such allowance, because they serve only HTTP/1.1.
  */
 const OVERFLOW_SLOTS = 8;
 /**
@@ -394,9 +394,9 @@ export class ConnectionLimiter {
   }
 
   /**
-   * Writes an empty line before closing a silent connection on the peer port. Otherwise a peer probe would mistake this
-   * port for a proxy in front of a member that is down (bootstrap/peer-probes.ts). An empty line is neither an HTTP
-   * response nor a TLS record, so other callers only see the connection close.
+   * Writes an empty line to a peer-port connection that has sent nothing, just before closing it. A probe
+   * (bootstrap/peer-probes.ts) takes a close without any bytes to mean a proxy whose member is down, and the empty line
+   * prevents that. It is neither an HTTP response nor a TLS record, so other callers only see the connection close.
    */
   #signalAlive(connection: Connection): void {
     if (this.endpoint === "peer" && connection.bytesRead === 0) connection.write?.("\r\n");

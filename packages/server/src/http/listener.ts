@@ -239,8 +239,8 @@ export class Listener {
       } else if (!mayBePlain || !isNegotiated(socket, protocol)) {
         socket.destroy();
       } else if (protocol === "http2" && grpc !== undefined) {
-        // gRPC clients took their connection slots before the TLS handshake. Any other HTTP/2 client over TLS is a
-        // browser or curl, and may be served without a slot.
+        // gRPC clients were counted against the connection limit before the TLS handshake. Any other HTTP/2 client over
+        // TLS is a browser or curl, and may be served beyond the limit.
         const mayOverflow = socket !== connection;
         if (this.#limiter?.takeSlot(connection, mayOverflow) !== false) {
           const use = grpc(socket, received);
