@@ -2,12 +2,13 @@
  * All limits of HTTP/2 and gRPC connections, with their defaults and rationale. Servers and clients share the type; a
  * limit that applies to only one side is marked. Limits are per connection unless noted.
  *
- * Hostile connections can make a server hold at most:
- *   maxTornBytes                                  incomplete or paused messages (512 MiB), and
- *   maxUnsentBytes                                unread responses (1 GiB), across all connections, of which
- *                                                 one connection can hold half;
- *   maxConcurrentStreams × memory per call        about half a kilobyte here (50 MiB), more in its service, and
- *   an incomplete header field and a dynamic table    (516 KiB), for each connection.
+ * With the defaults, hostile connections can make a server hold at most this much memory:
+ * - Across all connections, `maxTornBytes` (512 MiB) of incomplete or paused messages, and `maxUnsentBytes` (1 GiB) of
+ *   unread responses. One connection can hold half of each.
+ * - Per connection, `maxConcurrentStreams` open calls. Each takes about half a kilobyte in this package (50 MiB in
+ *   total), and more in its service.
+ * - Per connection, one incomplete header field and the HPACK dynamic table (516 KiB).
+ *
  * The listener limits the number of connections.
  */
 export interface RpcLimits {
@@ -80,12 +81,16 @@ export interface RpcLimits {
   readonly turnBytes: number;
 
   /**
-   * How many legal but useless frames a peer may send, beyond one for each stream: unknown types, PRIORITY, and empty DATA that
-   * does not end a stream. Resets are not counted, as clients with short deadlines send thousands of them a second.
+   * How many legal but useless frames a peer may send in a burst, in addition to one per stream. Useless frames are
+   * those of unknown types, PRIORITY frames, and empty DATA frames that do not end a stream. RST_STREAM is not counted,
+   * because clients with short deadlines send thousands per second.
    */
   readonly glitchBurst: number;
   readonly glitchPerSecond: number;
-  /** How many SETTINGS frames a peer may send. Clients that measure their bandwidth send up to twenty at the beginning. */
+  /**
+   * How many SETTINGS frames a peer may send in a burst. Clients that measure their bandwidth send up to twenty at the
+   * start of a connection.
+   */
   readonly settingsBurst: number;
   readonly settingsPerSecond: number;
   /** The maximum number of entries in one SETTINGS frame. */
@@ -109,8 +114,8 @@ export interface RpcLimits {
    */
   readonly idleTimeoutMs: number;
   /**
-   * The minimum interval between a client's pings: etcd's --grpc-keepalive-min-time. An earlier ping counts as a strike
-   * against `maxPingStrikes` (server).
+   * The minimum interval between a client's pings (server): etcd's --grpc-keepalive-min-time. Pings that arrive sooner
+   * are counted, and more than `maxPingStrikes` of them close the connection.
    */
   readonly keepaliveMinTimeMs: number;
   /**

@@ -113,7 +113,7 @@ export class ClientCall implements Timed {
     this.#stream?.pause();
   }
 
-  /** Lets the server continue sending after `pause`. */
+  /** Undoes `pause`: grants flow-control window again, so that the server can continue sending. */
   resume(): void {
     this.#isPaused = false;
     this.#stream?.resume();
@@ -264,7 +264,7 @@ export class ClientStream extends GrpcStream {
       return;
     }
     if (this.#hasHead) {
-      // This header block holds the trailers, so it must close the stream.
+      // A response header block that is not the initial headers holds the trailers, so it must close the stream.
       if (!endsStream) this.#fail(StatusCode.Internal, "a header block between messages", ErrorCode.ProtocolError);
       else this.#ended(head);
       return;
@@ -301,8 +301,8 @@ export class ClientStream extends GrpcStream {
   }
 
   /**
-   * Called when the server closes the stream with a DATA frame, without a status. Trailers would have completed the
-   * call already.
+   * Called when the server closes the stream with a DATA frame, and has therefore sent no gRPC status. A normal call
+   * never gets here, because its trailers complete it first.
    */
   remoteEnded(): void {
     this.#fail(StatusCode.Internal, "server closed the stream without sending trailers", ErrorCode.Cancel);

@@ -45,8 +45,8 @@ export interface CallOptions {
 }
 
 /**
- * A client's default limits are higher than a server's, because the client chose the server and requested the
- * responses.
+ * The default connection limits of a client. They are higher than a server's, because a client chooses its server and
+ * receives only responses that it requested.
  */
 const CLIENT_LIMITS: Partial<RpcLimits> = {
   maxMessageBytes: 0x7fff_ff00,
@@ -204,7 +204,8 @@ export class RpcClient {
     this.#connections.remove(connection);
     if (this.#current === connection) this.#current = null;
     if (this.#waiting.size === 0 || this.#isClosed) return;
-    // Calls that were still waiting for a stream move to the next connection, unless the server was unreachable.
+    // Calls that were still waiting for a stream are started on the next connection. If this connection was never
+    // established, the server is unreachable and they are not.
     if (connection.isEstablished) this.#options.timers.nextTurn(() => this.#dispatch());
     else this.#failWaiting(connection.closeMessage);
   }

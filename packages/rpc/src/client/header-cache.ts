@@ -29,8 +29,8 @@ export class RequestHead {
    * called again. `leftMs` is the time left until the call's deadline, or Infinity if there is no deadline.
    */
   encode(encoder: HpackEncoder, leftMs: number): Buffer {
-    // The timeouts of similar calls differ by microseconds. Rounding the timeout makes their header blocks identical,
-    // so that both client and server can cache the block.
+    // Round long timeouts up to whole milliseconds. The timeouts of similar calls differ by microseconds; rounding
+    // makes their header blocks identical, so that both client and server can cache the block.
     const timeoutMs = leftMs > ROUNDED_MS ? Math.ceil(leftMs) : leftMs;
     const version = encoder.tableVersion;
     if (this.#encoder === encoder && this.#tableVersion === version && this.#timeoutMs === timeoutMs)
@@ -103,8 +103,8 @@ const NO_BLOCK: Buffer = Buffer.alloc(0);
 /** Timeouts longer than this are sent in whole milliseconds, rounded up. */
 const ROUNDED_MS = 1000;
 /**
- * The number of metadata objects whose encoded headers are cached. A client needs only a few: with and without
- * require-leader, and with the current and the previous auth token.
+ * The number of gRPC metadata objects whose encoded headers are cached. A client uses only a few such objects: they
+ * differ in etcd's require-leader header, and in the auth token (current or previous).
  */
 const KEPT_METADATA = 8;
 const KEPT_PATHS = 64;
@@ -176,9 +176,11 @@ export class ResponseHead implements FieldSink {
 }
 
 /**
- * Decodes the response header blocks of one connection. Most responses have identical headers and trailers, so a block
- * that was decoded before with the same dynamic table, and did not modify it, returns the cached {@link ResponseHead}.
- * These objects are therefore immutable once decoded.
+ * Decodes the response header blocks of one connection, with a cache, because most responses have identical headers and
+ * trailers.
+ *
+ * A block is served from the cache if it was decoded before with the same HPACK dynamic table, and did not modify that
+ * table. Cached {@link ResponseHead} objects are shared, so they are immutable.
  */
 export class ResponseHeadReader {
   /** The ResponseHead that the last `begin` call created, for a header block that spans several frames. */

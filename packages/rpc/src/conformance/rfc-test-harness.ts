@@ -1,7 +1,7 @@
 /**
- * Harness for RFC conformance tests. Sends frames to a server and records its response, so each test is one row: a
- * claim, the frames and the expected transcript. Each row is replayed byte by byte, and the connection must leak no
- * state afterwards.
+ * Harness for RFC conformance tests. It sends frames to a server and records the response. Each test is one table row:
+ * a name, the frames to send, and the expected transcript of the response. Each row is also replayed byte by byte, and
+ * the connection must leak no state afterwards.
  *
  * The server responds to `GET /word` with that word (or with the request's `origin`, for rows about header fields), and
  * serves the gRPC methods of testing/services.ts.
@@ -47,8 +47,8 @@ export function get(streamId: number, more: Fields = [], flags: number = ENDS): 
   return headers(streamId, [...getFields(), ...more], flags);
 }
 /**
- * Builds the HEADERS frame of a gRPC call. Echo returns the message, Chat streams it back immediately, and Hold never
- * responds.
+ * Builds the HEADERS frame of a gRPC call to a test method. The method Echo returns the request message, Chat streams
+ * each message back immediately, and Hold never responds.
  */
 export function call(streamId: number, method = "Echo", more: Fields = [], flags: number = EndHeaders): Buffer {
   return headers(streamId, [...requestFields(`/t.Test/${method}`), ...more], flags);
@@ -76,12 +76,18 @@ export function windowUpdate(streamId: number, bytes: number): Buffer {
 }
 export const ping: Buffer = frame(FrameType.Ping, 0, 0, Buffer.from("are you?"));
 
-/** Returns the transcript of a connection that is closed with this error code. */
+/**
+ * Returns the text that a test expects from the server when the server closes the connection with this GOAWAY error
+ * code.
+ */
 export function goaway(code: keyof typeof ErrorCode): string {
   return `goaway ${code}`;
 }
 
-/** Describes the frames as comma-separated text. Consecutive DATA frames are merged and shown as their payload. */
+/**
+ * Returns the server's frames as comma-separated text, which a test compares with its expectation. Consecutive DATA
+ * frames are joined and shown as their payload.
+ */
 function transcript(frames: readonly WireFrame[]): string {
   const words: string[] = [];
   for (const one of frames) {
@@ -164,7 +170,10 @@ function play(sent: readonly Buffer[], isGreeted: boolean, isSplit: boolean): st
   return said;
 }
 
-/** Registers a test for each rule. If `isGreeted`, the client preface and SETTINGS are sent first. */
+/**
+ * Registers one test for each row of a conformance table. If `isGreeted`, each test first sends the client preface and
+ * SETTINGS.
+ */
 export function rules(section: string, rows: readonly Rule[], isGreeted = true): void {
   for (const [claim, sent, said] of rows) {
     test(`${section}: ${claim}`, () => {

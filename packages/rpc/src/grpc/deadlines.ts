@@ -28,8 +28,8 @@ const SLOT_COUNT = 1024;
 /** The extra slot of the timer wheel that lists the calls that have expired but have not been notified yet. */
 const DUE_SLOT: number = SLOT_COUNT;
 /**
- * The maximum number of calls that are expired per event-loop turn. The cost of expiring a call depends on its service,
- * so the time spent per turn is limited too.
+ * The maximum number of calls that are failed for an expired deadline in one event-loop turn. The time spent per turn
+ * is limited too, because the cost of failing a call depends on its service.
  */
 const EXPIRIES_PER_TURN = 1000;
 const EXPIRIES_PER_CLOCK_CHECK = 50;
@@ -130,8 +130,8 @@ export class Deadlines {
   }
 
   /**
-   * Notifies the expired calls one at a time. Always takes the first call of the due list, because a call's callback
-   * may remove other calls from the list.
+   * Notifies the expired calls one at a time. Each step takes the first call from the list of expired calls instead of
+   * iterating, because a call's callback may remove other calls from that list.
    */
   readonly #expireDue = (): void => {
     if (!this.#isExpiring) return;

@@ -151,7 +151,7 @@ export abstract class GrpcStream extends Stream {
 
   /**
    * Allocates a buffer of `bytes` for a partially received message, to replace a buffer of `oldBytes`. If the memory
-   * budget is exhausted, fails the call and returns null.
+   * limit for incomplete messages is reached, fails the call and returns null.
    */
   #allocate(bytes: number, oldBytes: number): Buffer | null {
     const { torn } = this.connection;
@@ -236,7 +236,7 @@ export abstract class GrpcStream extends Stream {
     this.#queued(framed);
   }
 
-  /** Sends one message that consists of a head and a tail. The tail is not copied if it is large. */
+  /** Sends one message that consists of two byte ranges, `head` followed by `tail`. A large `tail` is not copied. */
   protected writeShared(head: Uint8Array, headStart: number, headEnd: number, tail: Uint8Array): void {
     const headLength = headEnd - headStart;
     const length = headLength + tail.length;
@@ -266,7 +266,10 @@ export abstract class GrpcStream extends Stream {
     this.#queued(framed, shared.length);
   }
 
-  /** Sends one message whose tail of `tailBytes` consists of several buffers, none of which is copied. */
+  /**
+   * Sends one message that consists of `head` followed by several more buffers, which total `tailBytes`. Those further
+   * buffers are not copied.
+   */
   protected writePieces(
     head: Uint8Array,
     headStart: number,
@@ -291,7 +294,10 @@ export abstract class GrpcStream extends Stream {
     this.#queued(MESSAGE_PREFIX_BYTES);
   }
 
-  /** Resumes reading from the body source after it returned null. */
+  /**
+   * Resumes sending a message that is produced incrementally. Call this when its `BodySource` has data again, after
+   * returning null.
+   */
   protected sourceReady(): void {
     if (this.sending === null || !this.sending.isSourceWaiting) return;
     this.sending.isSourceWaiting = false;

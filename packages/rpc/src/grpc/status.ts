@@ -29,8 +29,8 @@ export function unseen(error: RpcError): RpcError {
 const NO_TRAILERS: ReadonlyMap<string, string> = new Map();
 
 /**
- * Encodes a grpc-message: UTF-8, in which "%" and all bytes but printable ASCII are written as %XX. Unpaired surrogates become
- * U+FFFD, as in grpc-go.
+ * Encodes a status message for the grpc-message header. The text is converted to UTF-8, and then "%" and every byte
+ * that is not printable ASCII are written as %XX. Unpaired surrogates become U+FFFD, as in grpc-go.
  */
 export function encodeStatusMessage(message: string): string {
   if (!/[^ -$&-~]/.test(message)) return message;

@@ -1,14 +1,16 @@
 /**
- * Decodes the header blocks that one connection receives (HPACK, RFC 7541). It must be given every block, in order, and
- * passes the fields to a sink.
+ * Decodes the header blocks that one connection receives (HPACK, RFC 7541). The decoder must be given every block, in
+ * order. It passes each decoded field to a callback object, the sink.
  *
  * The dynamic table holds {@link HeaderField} objects, so an indexed field costs one array read. Two optimizations
- * matter for grpc-go and grpc-js clients. `tableVersion` lets the caller cache entire blocks (see
- * server/request-head.ts). `:path` literals, which grpc-js sends Huffman-coded in every request, are cached by their
- * encoded bytes. Caching other literals made requests with a deadline slower.
+ * matter for grpc-go and grpc-js clients:
+ * - `tableVersion` lets the caller cache entire blocks (see server/request-head.ts).
+ * - `:path` literals are cached by their encoded bytes, because grpc-js sends one, Huffman-coded, in every request.
+ *   Other literals are not cached: that made requests with a deadline slower.
  *
- * Invariants: the table never exceeds the size that the peer has set, which never exceeds the announced size. After an
- * HpackError the table is out of sync with the peer's, so the connection must close with COMPRESSION_ERROR.
+ * Invariants: the table never exceeds the size that the peer has set, and that size never exceeds the limit that this
+ * side announced. After an HpackError the table is out of sync with the peer's, so the connection must close with
+ * COMPRESSION_ERROR.
  */
 import { FieldKind, HeaderField, STATIC_FIELDS, STATIC_TABLE_SIZE } from "./header-field.ts";
 import { huffmanDecode } from "./huffman.ts";
@@ -45,7 +47,10 @@ export class HpackDecoder {
    * decode to the same fields.
    */
   tableVersion = 0;
-  /** The offset after the last integer or string read: a second return value of the read methods. */
+  /**
+   * The buffer offset just after the last integer or string that was read. The read methods set it as their second
+   * result.
+   */
   #at = 0;
   readonly #paths: PathMemo[] = [];
   #nextPath = 0;
@@ -70,13 +75,15 @@ export class HpackDecoder {
   }
 
   /**
-   * Decodes a complete block, or the complete fields of a fragmented block whose earlier fields totaled
-   * `listBytesBefore`. Passes the fields to the sink in order and returns the header list size in bytes. The buffer is
-   * not retained.
+   * Decodes header fields and passes them to `sink` in order. Returns the size of the header list in bytes. The buffer
+   * is not retained.
+   *
+   * The input is either a complete block, or some complete fields of a block that spans several frames. In the second
+   * case, `listBytesBefore` is the size of the block's earlier fields.
    *
    * Throws {@link HpackError} for a malformed block. Stops as soon as the list exceeds `maxListBytes`, since each byte
-   * of a block can be another field. In both cases the connection must close, because the table is out of sync with the
-   * peer's.
+   * of a block can be another field. In both cases the connection must close, because the dynamic table is out of sync
+   * with the peer's.
    */
   decode(
     buffer: Buffer,
@@ -127,9 +134,9 @@ export class HpackDecoder {
   }
 
   /**
-   * Consumes a literal header field without decoding its value. The value must be larger than the dynamic table.
-   * `buffer[start, end)` holds the part of the field before the value's bytes. Returns the field with a placeholder
-   * value. Throws {@link HpackError}.
+   * Consumes a literal header field whose value is too large to decode, and returns the field with a placeholder value.
+   * The value must be larger than the dynamic table. `buffer[start, end)` holds the field's bytes up to the start of
+   * the value. Throws {@link HpackError}.
    */
   skipValue(buffer: Buffer, start: number, end: number): HeaderField {
     const isForTable = buffer[start]! >= 0x40;

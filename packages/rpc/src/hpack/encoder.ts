@@ -1,7 +1,7 @@
 /**
- * Encodes header blocks (HPACK, RFC 7541) in two ways. {@link literalBlock} makes blocks that use no dynamic table, so that a
- * server can send the same bytes on any connection. {@link HpackEncoder} has a dynamic table, which makes the repeated
- * headers of a client's requests short.
+ * Encodes header blocks (HPACK, RFC 7541) in two ways. {@link literalBlock} uses no dynamic table, so a server can send
+ * the same bytes on any connection. {@link HpackEncoder} uses a dynamic table, which shortens the headers that a client
+ * repeats in every request.
  */
 
 import { STATIC_FIELD_INDEX, STATIC_NAME_INDEX, STATIC_TABLE_SIZE } from "./header-field.ts";
@@ -63,9 +63,11 @@ export class HpackEncoder {
   }
 
   /**
-   * Writes one complete block at `at` and returns the offset after it. `into` needs 12 bytes plus, for each field, name
-   * + value + 12. Sensitive fields, such as tokens, are sent as "never indexed". `UNINDEXED_NAMES` have a different
-   * value in each request, so indexing them would only evict other fields.
+   * Encodes `fields` as one complete header block at `into[at]`, and returns the offset after the block. `into` must
+   * have space for 12 bytes, plus name length + value length + 12 for each field.
+   *
+   * Sensitive fields, such as tokens, are sent as "never indexed". Headers in `UNINDEXED_NAMES` are not added to the
+   * dynamic table either: their value differs in each request, so they would only evict other fields.
    */
   encode(fields: readonly EncodableField[], into: Buffer, at: number): number {
     let position = at;
@@ -87,7 +89,7 @@ export class HpackEncoder {
     if (sequence !== undefined) return writeInteger(into, at, this.#wireIndex(sequence), 0x80, 0x7f);
     if (field.sensitive === true) return writeLiteral(into, at, field.name, field.value, 0x10, 0x0f);
     const sizeBytes = field.name.length + field.value.length + 32;
-    // Indexing a large field would only evict fields that are used more often.
+    // Keep large fields out of the HPACK dynamic table, because they would only evict fields that are used more often.
     if (UNINDEXED_NAMES.has(field.name) || sizeBytes > this.#limitBytes / 2) {
       return writeLiteral(into, at, field.name, field.value, 0x00, 0x0f);
     }

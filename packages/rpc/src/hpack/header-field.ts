@@ -18,7 +18,8 @@ export class HeaderField {
   /** The field's size in tables and header lists (RFC 7541, section 4.1). */
   readonly sizeBytes: number;
   /**
-   * A value that the receiver derived from this field and caches here. Must not be set on fields of the static table.
+   * A cache slot for a value that is computed from this field, such as the gRPC method that a `:path` names. Must not
+   * be set on fields of the HPACK static table, which all connections share.
    */
   memo: object | null = null;
 

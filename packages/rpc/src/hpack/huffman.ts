@@ -180,9 +180,11 @@ function buildTransitions(): Uint32Array {
 }
 
 /**
- * Builds the decoder's state transitions for twice as many input bits. It combines the transition `table[at]` with each
- * of the `width` transitions of the state that it leads to. Walking the code tree for every entry instead would trigger
- * V8's optimizing compiler, which costs 5 MB in a process that does not otherwise need it.
+ * Builds the Huffman decoder's state transitions for twice as many input bits as `table` covers. It combines the
+ * transition `table[at]` with each of the `width` transitions of its target state.
+ *
+ * The alternative is to walk the code tree for every entry. That would trigger V8's optimizing compiler, which costs 5
+ * MB in a process that does not otherwise need it.
  */
 function join(table: Uint32Array, at: number, width: number, into: Uint32Array): void {
   const first = table[at]!;

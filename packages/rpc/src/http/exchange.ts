@@ -46,14 +46,17 @@ export interface BodyReader {
   ended(): void;
 }
 
-/** Receives events of an exchange whose response is not yet complete. */
+/**
+ * Callbacks through which a request handler learns of events, such as a disconnect, before its HTTP response is
+ * complete.
+ */
 export interface ExchangeOwner {
   /** Called at most once, when the client has disconnected. Nothing more can be sent. */
   cancelled(): void;
   /**
-   * Called when the client half-closes the connection after its request (HTTP/1.1 only). Usually this means that the
-   * client has disconnected, which the server detects 90 s later. However, a few clients half-close and still wait for
-   * the response. May be called more than once.
+   * Called when the client half-closes the connection after its request (HTTP/1.1 only). Usually the client has
+   * disconnected, but the server can confirm that only 90 s later. A few clients half-close and still wait for the
+   * response. May be called more than once.
    */
   sideClosed?(): void;
   /** Called when the send queue has drained enough after `send` returned false. */

@@ -7,7 +7,8 @@
  */
 const [LF, CR, SEMICOLON] = [10, 13, 59] as const;
 /**
- * The maximum number of bytes by which ignored input (chunk extensions and trailers) may exceed the body's data bytes.
+ * Limits the input that the decoder ignores (chunk extensions and trailers). A body may have at most this many more
+ * ignored bytes than data bytes.
  */
 const IGNORED_BYTES_MAX = 16 * 1024;
 /**
@@ -44,8 +45,9 @@ export class ChunkedBody {
         at = Math.min(bytes.length, at + this.#leftBytes);
         this.pieceEnd = at;
         this.#leftBytes -= at - this.pieceStart;
-        // Subtract the data bytes from the count of ignored bytes. Streams between members never end, and a proxy might
-        // add an extension to every chunk, so a fixed limit would eventually be exceeded.
+        // Each data byte permits one more byte of ignored input, such as chunk extensions. A fixed limit would
+        // eventually be exceeded: HTTP streams between members never end, and a proxy might add an extension to every
+        // chunk.
         this.#ignoredBytes = Math.max(0, this.#ignoredBytes - (at - this.pieceStart));
         if (this.#leftBytes === 0) this.#step = "dataEnd";
         return at;

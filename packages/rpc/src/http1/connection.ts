@@ -4,19 +4,19 @@
  *   idle ─▶ read headers ─▶ handler: read body, write response ─▶ idle (keep-alive), or lingering close
  *             └─ malformed, too large or too slow ─▶ error response ─▶ lingering close
  *
- * Bytes that cannot be processed yet (a pipelined request, or a body without a reader) are buffered. If the buffer
- * grows large, the socket is paused. Each chunk, and each further request in it, is read within the time budget of
- * {@link ReadScheduler}.
+ * In a lingering close, the server half-closes after the last response, then discards input until the client closes
+ * too. This is needed because closing a socket with unread bytes makes the kernel discard the response.
  *
- * A client may half-close before it has its response, which at first looks the same as a disconnect. A disconnected
- * client's kernel rejects our TCP keepalive probes after a minute, and the next write then fails, even an empty one:
- * see `sweep`.
+ * Bytes that cannot be processed yet are buffered: a pipelined request, or a body that the handler is not reading yet.
+ * If the buffer grows large, the socket is paused. {@link ReadScheduler} limits the time spent reading in one
+ * event-loop turn. That limit is checked before each received chunk, and before each further request in the chunk.
  *
- * An idle connection stays open until the client closes it: proxies reuse connections, and would lose a request that
+ * A client may half-close before it has its response, which at first looks the same as a disconnect. If the client has
+ * disconnected, its kernel rejects our TCP keepalive probes after a minute, and our next write fails. `sweep` detects
+ * this by making an empty write once per second.
+ *
+ * An idle connection stays open until the client closes it. Proxies reuse connections, and would lose a request that
  * races with our close. The listener limits the number of connections.
- *
- * A lingering close half-closes after the last response, then discards input until the client closes too. Closing a
- * socket with unread bytes makes the kernel discard the response.
  */
 import type { Duplex } from "node:stream";
 import { type Clock, NO_BYTES } from "@quorate/platform";
@@ -65,7 +65,7 @@ export interface Http1Hooks {
 export interface Http1Context {
   readonly clock: Clock;
   readonly reading: ReadScheduler;
-  /** The memory budget for responses that clients have not read yet. */
+  /** Limits the memory, across all connections, for responses that clients have not read yet. */
   readonly unsent: MemoryBudget;
   readonly heads: HeadReader;
   readonly answerHeads: ResponseHeadCache;
@@ -124,7 +124,10 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   #searchedBytes = 0;
   #isReading = false;
   #isPaused = false;
-  /** True while this connection waits for the read scheduler to call `readOn`. */
+  /**
+   * True while reading is postponed to a later event-loop turn. `ReadScheduler`, which limits the reading time per
+   * turn, then calls `readOn`.
+   */
   #isWaiting = false;
   /** True while further requests are deferred until the client reads its responses. */
   #isHeld = false;
@@ -133,15 +136,18 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
 
   #isDirty = false;
   /**
-   * True while the connection is reported as busy: after the `asked` hook has been called, and until the `answered`
-   * hook is.
+   * True if the connection was last reported as busy, through the `asked` callback. The `answered` callback reports it
+   * as idle again.
    */
   #isBusy = false;
   /** True if the connection closes after the current response. */
   #isLast = false;
   /** True once the last response is complete. Further input is discarded. */
   #isClosing = false;
-  /** True if the client may still be sending, which requires a lingering close. */
+  /**
+   * True if the client may still be sending. The server must then half-close and discard input until the client closes,
+   * or the kernel would discard the response.
+   */
   #mustLinger = false;
   /** True once the server has half-closed. */
   #hasFinished = false;
@@ -187,8 +193,8 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   readonly #onData = (chunk: Buffer): void => this.receive(chunk);
 
   /**
-   * Processes bytes from the client, either immediately or when the time budget for reading allows. The chunk must not
-   * be mutated afterwards.
+   * Processes bytes from the client. If this event-loop turn's time for reading is used up, they are processed in a
+   * later turn. The chunk must not be mutated afterwards.
    */
   receive(chunk: Buffer): void {
     if (this.#isClosing) return;
@@ -260,7 +266,8 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
 
   #pauseOrResume(): void {
     const heldBytes = this.#unread === null ? 0 : this.#unread.length - this.#at;
-    // Incomplete headers never pause the socket, because only more input can complete them.
+    // The socket is paused only if the server is the one delaying the input. It is never paused for incomplete headers,
+    // because only more input can complete them.
     const waitsForUs = this.#exchange !== null || this.#isHeld || this.#isWaiting;
     if (waitsForUs && heldBytes >= HELD_BYTES_MAX) this.#pause();
     else if (this.#isPaused) {
@@ -365,8 +372,8 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   #finishExchange(nowMs: number): void {
     this.#exchange = null;
     this.#sinceMs = nowMs;
-    // Schedule a flush so that the `answered` hook is called, even if the response was flushed before the request body
-    // was fully read.
+    // Schedule a flush, because it is the flush that reports the connection as idle (the `answered` callback). The
+    // response's own flush may have happened before the request body was fully read.
     this.touched();
     if (this.#isLast) this.#beginClosing("local");
   }
@@ -425,8 +432,8 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   answered(): void {
     if (this.#isReading) return;
     if (this.#bodyBytes === 0 || this.#isLast) this.#finishExchange(this.#context.clock.monotonicMs());
-    // Defer the next request to a later event-loop turn, because the caller may be in the middle of other work.
-    // Pipelining clients get low priority.
+    // Defer the next request to a later event-loop turn, because the caller may be in the middle of other work. A
+    // client that pipelines requests is read with low priority.
     if (this.#unread !== null || this.#hasEnded) this.#wait(false);
   }
 
@@ -561,7 +568,8 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     } else if (this.#waitsForBody(exchange)) {
       if (sinceMs >= 3 * headMs) this.#reject(BODY_TOO_SLOW);
     } else if (this.#hasEnded) {
-      // Report the client's half-close again, because the exchange's `owner` may have been set after the first report.
+      // Report the client's half-close again, because the request handler may have registered its callbacks only after
+      // the first report.
       if (this.#bodyBytes === 0) exchange.sideClosed();
       if (!this.isClosed && !this.outbox.isBlocked) (this.#accepted.carrier ?? this.socket).write(NO_BYTES);
     }

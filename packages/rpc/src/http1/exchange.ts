@@ -1,6 +1,6 @@
 /**
  * An HTTP/1.1 request and its response. connection.ts reads the request, and this class writes the response to the
- * outbox.
+ * connection's write buffer (`Outbox`).
  */
 import type { Duplex } from "node:stream";
 import { assert } from "@quorate/platform";
@@ -37,7 +37,7 @@ export interface ExchangeCarrier extends ServerPeer {
   answered(): void;
   /** Closes the connection so that the client can detect that the response is truncated. */
   cutOff(): void;
-  /** Closes the connection asynchronously, and then cancels the exchange. */
+  /** Closes the connection asynchronously, and then notifies the request handler that the request was cancelled. */
   giveUp(): void;
   /** Transfers ownership of the socket to the caller. */
   handOver(): Duplex;
@@ -57,7 +57,7 @@ export class Http1Exchange implements HttpExchange {
   /** Receives the request body; null until `readBody` is called. */
   reader: BodyReader | null = null;
   isBodyPaused = false;
-  /** True if `send` returned false and the exchange's `owner` is waiting for its `drained` callback. */
+  /** True if `send` returned false, so the request handler is waiting for its `drained` callback. */
   isOwnerWaiting = false;
   #hasBegun = false;
   #framing: Framing = "none";
@@ -228,9 +228,9 @@ const NO_HEADERS: HeaderFields = {};
 const PLAIN_TEXT: HeaderFields = { "content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff" };
 
 /**
- * The write buffer of an HTTP/1.1 connection. Small pieces are coalesced in one slab, so the responses of an event-loop
- * turn need one write. What the socket cannot accept is queued, and each flush writes a bounded part, so a large
- * response never blocks the event loop.
+ * The write buffer of an HTTP/1.1 connection. Small pieces are copied into one buffer, so the responses of an
+ * event-loop turn need only one socket write. Data that the socket cannot accept is queued. Each flush writes at most
+ * `turnBytes` of the queue, so a large response never blocks the event loop.
  *
  *    queue: │ waiting for the client to read ─ ─ ─ ─│ ──turnBytes per flush──▶ output ──▶ socket
  */
@@ -247,7 +247,7 @@ export class Outbox {
 
   /**
    * `keepsNothing` is true if the socket holds no reference to bytes that it has written (see `Output.flush`).
-   * `onEvicted` is called if the memory budget evicts this connection.
+   * `onEvicted` is called if this connection must close to free memory for other connections.
    */
   constructor(socket: Duplex, keepsNothing: boolean, turnBytes: number, unsent: MemoryBudget, onEvicted: () => void) {
     this.#socket = socket;
@@ -325,7 +325,7 @@ export class Outbox {
     return this.isBlocked || this.isEmpty;
   }
 
-  /** Reports the buffered bytes to the memory budget. */
+  /** Counts this connection's buffered bytes against the server's memory limit for unread responses. */
   countHeld(): void {
     const share = this.#share;
     const held = this.isBlocked || !this.isEmpty ? this.bytes : 0;

@@ -18,7 +18,7 @@ const BAD_LINE: Refusal = refusal(400, "the request line is not METHOD TARGET HT
 const BAD_VERSION: Refusal = refusal(505, "only HTTP/1.0, HTTP/1.1 and HTTP/2 are spoken here");
 const BAD_FIELD: Refusal = refusal(400, "a header line is malformed");
 /**
- * The rejection for a stray carriage return in a header. This is a common mistake when users copy a header value from a
+ * The error response for a stray carriage return in a header. Users often cause it by copying a header value from a
  * response into their next request.
  */
 const EXTRA_RETURN: Refusal = refusal(

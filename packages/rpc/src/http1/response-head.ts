@@ -1,6 +1,6 @@
 /**
- * Formats the status line and headers of non-gRPC responses. HTTP/2 responses share the header value escaping and the
- * date.
+ * Formats the status line and headers of non-gRPC responses. The code for HTTP/2 responses also uses this file's header
+ * value escaping and Date formatting.
  */
 
 import type { Clock } from "@quorate/platform";

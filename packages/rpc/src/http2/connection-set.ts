@@ -1,4 +1,7 @@
-/** State shared by all connections of one server or client: timers, memory budgets and the time budget for reading. */
+/**
+ * State shared by all connections of one server or client: timers, memory limits, and the limit on time spent reading
+ * in one event-loop turn.
+ */
 import type { Clock, Timer, Timers } from "@quorate/platform";
 import type { RpcLimits } from "../limits.ts";
 import { SlabPool } from "./output-buffer.ts";
@@ -14,13 +17,13 @@ export interface ManagedConnection {
 
 const SWEEP_INTERVAL_MS = 1000;
 /**
- * If the once-per-second timeout check (the sweep) runs this long after the previous check, the process was paused, and
- * the late check enforces no timeouts.
+ * Connection timeouts are checked once per second. If a check runs this long after the previous one, the process was
+ * paused, so that check enforces no timeouts.
  */
 const LATEST_SWEEP_MS = 3 * SWEEP_INTERVAL_MS;
 /**
- * The maximum number of streams of closed connections that are aborted per event-loop turn. The cost of an abort
- * depends on the stream's service, so the time per turn is limited too. The clock is checked every
+ * The maximum number of streams to abort in one event-loop turn after their connections have closed. The time per turn
+ * is limited too, because the cost of an abort depends on the stream's service. The clock is checked every
  * {@link ABORTS_PER_CLOCK_CHECK} streams.
  */
 const ABORTS_PER_TURN = 1000;
@@ -102,8 +105,8 @@ export class ConnectionSet<C extends ManagedConnection> {
       while (connection.streamCount > 0) {
         if (this.#endingsLeft <= 0 || this.#endingMsLeft <= 0) return;
         const beganMs = this.#clock.monotonicMs();
-        // Decrement the allowance before aborting: aborting streams may close other connections, whose streams count
-        // against the same event-loop turn's limit.
+        // Count these aborts against the per-turn limit before performing them. Aborting streams may close other
+        // connections, whose streams count against the same limit.
         this.#endingsLeft -= ABORTS_PER_CLOCK_CHECK;
         connection.endStreams(ABORTS_PER_CLOCK_CHECK);
         this.#endingMsLeft -= this.#clock.monotonicMs() - beganMs;
@@ -147,21 +150,24 @@ export class ConnectionSet<C extends ManagedConnection> {
 }
 
 /**
- * Limits the memory that peers can make a server hold across all connections, for unread responses or incomplete
- * messages. A connection may hold as much as is still free, so the largest consumer gets at most half of the budget,
- * and two get a third each.
+ * Limits the total memory that peers can make a server hold, for unread responses or for incomplete messages. A
+ * connection may grow only while it holds no more than is still free. So one connection gets at most half of the
+ * budget, and two connections that grow together get a third each.
  *
- *    │ largest: half │ next: a quarter │ ... │ free │ ◀── if none is free, the largest is evicted
+ *    │ largest: half │ next: a quarter │ ... │ free │ ◀── if nothing is free, the largest connection is closed
  *
- * Small allocations skip the check, and a client may open any number of connections, so the budget can be exhausted. To
- * protect other clients, the connection that holds the most is then closed.
+ * The budget can still be exhausted, because small allocations skip the check and a client may open any number of
+ * connections. The connection that holds the most is then evicted (closed), to protect other clients.
  */
 export class MemoryBudget {
-  /** A connection that holds at most this many bytes may evict connections that hold more. */
+  /**
+   * The threshold for a small memory user. When memory runs out, a connection that holds at most this many bytes may
+   * have connections that hold more closed.
+   */
   readonly littleBytes: number;
   readonly #maxBytes: number;
   #heldBytes = 0;
-  /** The per-connection shares of this memory budget that currently hold memory. */
+  /** The memory counters of all connections that currently use part of this memory budget. */
   readonly #holders: Set<BudgetShare> = new Set();
 
   constructor(maxBytes: number) {
@@ -173,7 +179,7 @@ export class MemoryBudget {
     return this.#maxBytes - this.#heldBytes;
   }
 
-  /** Records that `share` holds `bytes` more, or fewer if negative. */
+  /** Records that the connection behind `share` holds `bytes` more of memory, or less if `bytes` is negative. */
   change(share: BudgetShare, bytes: number): void {
     this.#heldBytes += bytes;
     if (share.heldBytes === 0) this.#holders.delete(share);
@@ -181,8 +187,8 @@ export class MemoryBudget {
   }
 
   /**
-   * Frees `bytes` of the memory budget by evicting connections that each hold more than `bytes`, largest first. Returns
-   * false if not enough memory could be freed.
+   * Frees `bytes` of memory by evicting (closing) connections, largest first. Only connections that hold more than
+   * `bytes` are evicted. Returns false if not enough memory could be freed.
    */
   evictFor(bytes: number): boolean {
     while (this.freeBytes < bytes) {
@@ -199,7 +205,7 @@ export class MemoryBudget {
   }
 }
 
-/** The part of a {@link MemoryBudget} that one connection holds. */
+/** Counts the memory that one connection holds against a {@link MemoryBudget}, the limit that all connections share. */
 export class BudgetShare {
   heldBytes = 0;
   readonly #budget: MemoryBudget;
@@ -207,23 +213,26 @@ export class BudgetShare {
   #isEvicted = false;
 
   /**
-   * `onEvicted` is called once, if other connections need this connection's memory. The budget then stops counting the
-   * memory, so the callback must release it soon. It must not do so synchronously, because it is called in the middle
-   * of another connection's work.
+   * `onEvicted` is called once, if this connection must close because other connections need its memory. The budget
+   * immediately stops counting that memory, so the callback must release it soon. The release must not be synchronous,
+   * because the callback runs in the middle of another connection's work.
    */
   constructor(budget: MemoryBudget, onEvicted: () => void) {
     this.#budget = budget;
     this.#onEvicted = onEvicted;
   }
 
-  /** True if `bytes` more fit in the memory budget without evicting other connections. */
+  /**
+   * True if this connection may hold `bytes` more of the shared memory limit, without any other connection being
+   * closed.
+   */
   mayHold(bytes: number): boolean {
     return !this.#isEvicted && this.heldBytes + bytes <= this.#budget.freeBytes;
   }
 
   /**
-   * Returns true if `bytes` more fit in the memory budget. If this connection holds little memory, connections that
-   * hold more are evicted as needed.
+   * Returns true if this connection may hold `bytes` more of the shared memory limit. If this connection holds little
+   * memory, connections that hold more are closed to make space.
    */
   ensureCapacity(bytes: number): boolean {
     if (this.mayHold(bytes)) return true;
@@ -231,14 +240,17 @@ export class BudgetShare {
     return this.#budget.evictFor(this.heldBytes + bytes);
   }
 
-  /** Records that this share holds `bytes` more, or fewer if negative, even if that exceeds the budget. */
+  /** Records that this connection holds `bytes` more of memory, or less if negative. The limit is not checked. */
   change(bytes: number): void {
     if (bytes === 0) return;
     this.heldBytes += bytes;
     if (!this.#isEvicted) this.#budget.change(this, bytes);
   }
 
-  /** Called when the memory budget evicts this connection and stops counting its memory. */
+  /**
+   * Called when this connection must close to free memory for other connections. Its memory is no longer counted from
+   * then on.
+   */
   giveUp(): void {
     this.#isEvicted = true;
     this.#onEvicted();
@@ -246,17 +258,23 @@ export class BudgetShare {
 }
 
 export interface Reader {
-  /** Called when the time budget for reading allows this reader to continue. */
+  /**
+   * Continues reading. Called in a later event-loop turn, after this reader had to wait because a turn's time for
+   * reading was used up.
+   */
   readOn(): void;
 }
 
-/** Chunks received from a socket count as long from this size on, and are processed with low priority. */
+/**
+ * The size from which a chunk of bytes received from a socket counts as long. Long chunks are processed with lower
+ * priority than short ones.
+ */
 export const LONG_CHUNK_BYTES = 4096;
 
 const LONG_MS_PER_TURN = 10;
 /**
- * A short chunk that arrives within this time after the start of a time slice is read in that time slice. Not starting
- * a new time slice saves a timer.
+ * The time spent reading is measured from the first read of an event-loop turn. A short chunk that arrives within this
+ * time of that first read does not restart the measurement, which saves a timer.
  */
 const LITTLE_MS = 1;
 
@@ -265,11 +283,13 @@ const LITTLE_MS = 1;
  * from every ready socket in the same turn, and a 64 KiB chunk can hold a thousand requests. Many such chunks would
  * delay heartbeats and all other clients, and so would thousands of chunks with a hundred requests each.
  *
- *     turn   waiting, short │ waiting, long │ sockets: short chunks … long ones … │ the rest waits
- *            ──── 10 ms ────┴── one at least ─────────── 10 ms ─┘         20 ms ──┘
+ * Each turn reads in this order:
+ * - short chunks left over from earlier turns, until 10 ms have passed;
+ * - long chunks left over from earlier turns: at least one, and more until 10 ms have passed;
+ * - new chunks from the sockets: long ones until 10 ms have passed, and short ones until 20 ms have passed.
  *
- * Short chunks get more time than long ones, and are read before them, because their clients have asked for little. Chunks of
- * the same kind are read in the order they came.
+ * The remaining chunks wait for the next turn. Short chunks are favored because their clients have requested little
+ * work. Chunks of the same kind are read in arrival order.
  */
 export class ReadScheduler {
   readonly #clock: Clock;
@@ -279,10 +299,15 @@ export class ReadScheduler {
   #long: Reader[] = [];
   /** True if `#next` is scheduled for the next event-loop turn. */
   #isScheduled = false;
-  /** When the current time slice began: in this event-loop turn, or just before it. */
+  /**
+   * The time from which the reading time of this event-loop turn is measured. It lies in this turn, or just before it.
+   */
   #beganMs = Number.NEGATIVE_INFINITY;
 
-  /** `longMs` is the time budget per event-loop turn for long chunks. Short chunks get twice as much. */
+  /**
+   * `longMs` is how long one event-loop turn may spend reading large chunks from sockets. Small chunks may be read for
+   * twice as long.
+   */
   constructor(clock: Clock, timers: Timers, longMs: number = LONG_MS_PER_TURN) {
     this.#clock = clock;
     this.#timers = timers;

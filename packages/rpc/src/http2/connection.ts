@@ -72,7 +72,9 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
   get heldBytes(): number {
     return this.#reader.heldBytes + this.scheduler.queuedBytes + this.output.bytes + this.#block.heldBytes;
   }
-  /** The number of bytes in use of the memory budget for reassembling large messages. For tests. */
+  /**
+   * The number of bytes currently reserved for reassembling messages that are larger than a stream's window. For tests.
+   */
   get admittedBytes(): number {
     return this.#windows.admittedBytes;
   }
@@ -88,11 +90,11 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     start: number,
     end: number,
   ): void;
-  /** Starts a header block that spans several frames. Returns the sink for its fields. */
+  /** Starts a header block that spans several frames. Returns the object that will receive its decoded fields. */
   protected abstract headersBegin(streamId: number): FieldSink;
   /**
-   * Finishes a multi-frame header block after the sink has received all fields. `listBytes` is the size of the header
-   * list.
+   * Finishes a header block that spans several frames, after all its fields have been decoded. `listBytes` is the size
+   * of the header list.
    */
   protected abstract headersEnd(streamId: number, endsStream: boolean, listBytes: number): void;
   /** True if the stream was never opened. No frame is allowed on an idle stream, except HEADERS to a server. */
@@ -144,8 +146,8 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
   }
 
   /**
-   * Resets a stream with RST_STREAM. Does not call the stream's `aborted` callback, because the caller is acting for
-   * the stream itself.
+   * Resets a stream with RST_STREAM. The stream's `aborted` callback is not called, because the stream itself requested
+   * the reset.
    */
   resetStream(stream: Stream, code: ErrorCode): void {
     if (stream.isGone) return;
@@ -363,7 +365,7 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
       // Only servers treat DATA on a closed stream as a protocol error. Clients tolerate it.
       this.fail(ErrorCode.StreamClosed, "protocol", "DATA on a closed stream");
     }
-    // Otherwise this side closed the stream too long ago to remember it, so the frame is ignored.
+    // In the remaining case, this side closed the stream so long ago that it has no record of it. Ignore the frame.
   }
 
   #headers(flags: number, streamId: number, buffer: Buffer, start: number, end: number): void {
@@ -447,8 +449,8 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
       else this.closedStreams.stopLingering(streamId);
       return;
     }
-    // RST_STREAM frames are not rate-limited. A reset costs the server no more than the call that it cancels, and
-    // ReadScheduler limits the time spent on both calls and resets.
+    // RST_STREAM frames are not rate-limited, because a reset costs the server no more than the call that it cancels.
+    // ReadScheduler already limits the time that one event-loop turn spends on incoming frames.
     this.forgetStream(stream);
     stream.aborted("cancelled", code);
   }

@@ -1,6 +1,6 @@
 /**
- * The frames of HTTP/2 (RFC 9113): their constants, a reader that finds them in what a socket receives, and functions that write
- * those that carry neither headers nor data.
+ * The frames of HTTP/2 (RFC 9113): constants, a reader that splits a socket's bytes into frames, and functions that
+ * write control frames (those without headers or data).
  *
  *    0       1       2       3       4       5       6       7       8       9
  *   ├───────────────────────┼───────┼───────┼───────────────────────────────┤
@@ -120,9 +120,10 @@ export interface FrameSink {
 }
 
 /**
- * Splits the bytes from a socket into HTTP/2 frames, for servers and clients. A frame contained in one chunk is
- * delivered without copying, as (chunk, start, end); only a frame that spans chunks is copied into a buffer. A frame
- * with an invalid nine-byte header is rejected before its payload arrives.
+ * Splits the bytes from a socket into HTTP/2 frames, and passes them to a callback object, the sink. Servers and
+ * clients both use it. A frame contained in one chunk is delivered without copying, as (chunk, start, end). Only a
+ * frame that spans chunks is copied into a buffer. A frame with an invalid nine-byte header is rejected before its
+ * payload arrives.
  *
  * Invariants: frames reach the sink in order, each exactly once. Nothing more is read once the sink or a check has
  * stopped the reader. A chunk that arrives reentrantly, because the sink writes to a synchronous pipe, is queued.
@@ -148,8 +149,8 @@ export class FrameReader {
   }
 
   /**
-   * Reads frames from `chunk[start, end)` while the sink's `mayReadOn` allows. The chunk is not retained. Returns the
-   * offset where reading stopped; the remaining bytes must be passed again before any others.
+   * Reads frames from `chunk[start, end)` until the `mayReadOn` callback returns false. The chunk is not retained.
+   * Returns the offset where reading stopped. The caller must pass the remaining bytes again before any newer bytes.
    */
   read(chunk: Buffer, start: number, end: number): number {
     if (this.#isReading) {
@@ -211,8 +212,8 @@ export class FrameReader {
       at = next;
       if (at >= nextLookAt && at < end) {
         nextLookAt = at + BYTES_PER_CLOCK_CHECK;
-        // Do not stop early if other chunks arrived reentrantly and are queued, because this chunk must be finished
-        // before those chunks.
+        // Stop early only if no other chunks are queued. Chunks are queued when they arrive reentrantly during this
+        // read, and this chunk must be finished before them.
         if (this.#waiting === null && !this.#sink.mayReadOn()) return at;
       }
     }
@@ -321,8 +322,8 @@ export class FrameReader {
 }
 
 /**
- * The number of bytes read between checks of the clock. One check costs a thousandth of the work that this many bytes
- * of frames can cause.
+ * The number of bytes read between checks of the clock. A check is then cheap: it takes a thousandth of the time that
+ * this many bytes of frames can take to process.
  */
 const BYTES_PER_CLOCK_CHECK = 4096;
 /** A partial-frame buffer larger than this is released once the frame is complete. */

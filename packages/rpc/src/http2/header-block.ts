@@ -36,7 +36,9 @@ export class HeaderBlock {
     this.#maxFieldBytes = limits.maxHeaderListBytes * MOST_ENCODED_PER_BYTE;
   }
 
-  /** The memory held for the block, excluding what the sink retains. */
+  /**
+   * The bytes of memory buffered for this header block, excluding the fields that were already decoded and passed on.
+   */
   get heldBytes(): number {
     return this.#buffer.length;
   }
@@ -123,8 +125,8 @@ export class HeaderBlock {
 }
 
 /**
- * A Huffman code has at most 30 bits, so a string whose encoding exceeds four times the header list limit cannot fit in
- * the list.
+ * The maximum ratio of a string's Huffman-encoded length to its decoded length: a code has at most 30 bits, under four
+ * bytes. A string whose encoding exceeds four times the header list limit therefore cannot fit in the list.
  */
 const MOST_ENCODED_PER_BYTE = 4;
 const LEAST_BYTES = 1024;

@@ -6,16 +6,20 @@ import type { Duplex } from "node:stream";
 import { copyBytes, NO_BYTES } from "@quorate/platform";
 
 /**
- * The bytes that a connection has yet to write to its socket. Frames are built in place in a slab, and a flush passes
- * everything to the socket in one write, or in one vectored write if there are large shared parts.
+ * The bytes that a connection has yet to write to its socket. Frames are built in place in a write buffer, called a
+ * slab. A flush passes everything to the socket in one write. The write is vectored if large buffers were appended
+ * without copying (`appendShared`).
  *
  *    parts: │ sealed slab │ shared bytes │ sealed slab │ ...   then   slab: │ used ▓▓▓▓░░░░░░ free │
  *
- * Bytes passed to `appendShared` must never be mutated. The slab is reused as soon as the socket has released it. A TCP
- * socket whose `writableLength` is 0 after a write has passed everything to the kernel, so flushes allocate nothing
- * while the peer keeps reading. Other sockets may retain the buffer. For those, small flushes are copied into an
- * exactly sized buffer, and large flushes hand over the slab: always handing it over made a thousand connections three
- * times slower (bench/echo.ts -c 1000). Free slabs of the largest size return to the {@link SlabPool}.
+ * Bytes passed to `appendShared` must never be mutated. The slab is reused as soon as the socket has released it:
+ * - A TCP socket whose `writableLength` is 0 after a write has passed everything to the kernel. So flushes allocate
+ *   nothing while the peer keeps reading.
+ * - Other sockets may retain the buffer. For those, a small flush is copied into an exactly sized buffer, and a large
+ *   flush gives the slab to the socket. Giving it away on every flush made a thousand connections three times slower
+ *   (bench/echo.ts -c 1000).
+ *
+ * Free slabs of the largest size return to the {@link SlabPool}.
  */
 export class Output {
   /**
@@ -29,7 +33,10 @@ export class Output {
   /** The size of the next slab (write buffer) to allocate, based on the last slab that was handed to the socket. */
   #slabBytes: number = SMALLEST_SLAB_BYTES;
   readonly #spares: SlabPool | null;
-  /** The slabs (write buffers) in `#parts` that have the largest slab size. */
+  /**
+   * The filled write buffers (slabs) in `#parts` that have the maximum size. Only buffers of that size are pooled for
+   * reuse.
+   */
   readonly #sealed: Buffer[] = [];
 
   /**
@@ -45,7 +52,7 @@ export class Output {
     return this.#partBytes + this.used;
   }
 
-  /** Ensures that the slab has space for `bytes` more. */
+  /** Ensures that the current write buffer (`slab`) has space for `bytes` more. */
   reserve(bytes: number): void {
     if (this.used + bytes > this.slab.length) this.#grow(bytes);
   }
@@ -151,9 +158,9 @@ const COPIED_FLUSH_BYTES = 8192;
 const SPARE_SLABS_MAX = 256;
 
 /**
- * A pool of free slabs of the largest size, shared by the connections of a server or client. Events for 100,000
- * watchers fill 35 MB of slabs. That much garbage would trigger a full V8 collection, which takes longer than the
- * delivery (bench/observers.ts, fan-out).
+ * A pool of free write buffers (slabs) of the largest size, shared by the connections of a server or client. Events for
+ * 100,000 watchers fill 35 MB of write buffers. Without a pool, that much garbage would trigger a full V8 collection,
+ * which takes longer than delivering the events (bench/observers.ts, fan-out).
  */
 export class SlabPool {
   readonly #slabs: Buffer[] = [];
@@ -164,14 +171,16 @@ export class SlabPool {
     return this.#slabs.pop();
   }
 
-  /** Adds an unreferenced slab to the pool. Returns false if the pool is full. */
+  /**
+   * Adds a write buffer to the pool. Nothing else may still reference the buffer. Returns false if the pool is full.
+   */
   give(slab: Buffer): boolean {
     if (this.#slabs.length >= SPARE_SLABS_MAX) return false;
     this.#slabs.push(slab);
     return true;
   }
 
-  /** Empties the pool if no slab was requested since the last call. */
+  /** Empties the pool if no write buffer was requested from it since the last call of this method. */
   sweep(): void {
     if (!this.#wasTaken) this.#slabs.length = 0;
     this.#wasTaken = false;
@@ -183,9 +192,9 @@ export interface BodySource {
   /** Bytes of memory that the source holds until it is released. Default: not counted. */
   readonly heldBytes?: number;
   /**
-   * Returns the next chunk, 1 to `maxBytes` long and valid until the next `read`. Returns null if no data is ready; the
-   * source is then read again after `ServerCall.resume`. It may instead terminate its own call, but must not flush the
-   * connection.
+   * Returns the next chunk of the body, 1 to `maxBytes` long and valid until the next `read`. Returns null if no data
+   * is ready; `read` is then called again after `ServerCall.resume`. An implementation may terminate its own gRPC call
+   * from here, but must not flush the connection.
    */
   read(maxBytes: number): Uint8Array | null;
   /** Called once, when the body has been fully read or the call has terminated early. No reads follow. */
@@ -193,23 +202,24 @@ export interface BodySource {
 }
 
 /**
- * The data that one stream could not send immediately, in order: copied or shared chunks, then an optional source that
- * produces the rest incrementally, then optional trailers. Created only for streams that need it.
+ * The data that one stream could not send immediately. It is sent in this order: the queued chunks, then the output of
+ * an optional `BodySource` (which produces data on demand), then optional trailers. A queue is created only for streams
+ * that need one.
  *
  *    chunks │ open block being filled │ source ─ ─ ─ ─ │ trailers
  */
 export class SendQueue {
-  /** The number of queued bytes, excluding bytes that the body source has yet to produce. */
+  /** The number of queued bytes. Data that a `BodySource` will produce on demand later is not counted. */
   bytes = 0;
   /**
-   * An upper bound on the memory that only this queue holds: the chunks that are not shared with other streams, plus
-   * the body source's memory.
+   * An upper bound on the memory that only this queue holds. It counts the chunks that are not shared with other
+   * streams, and the memory of the `BodySource` that produces the remaining data.
    */
   ownBytes = 0;
   source: BodySource | null = null;
   sourceBytes = 0;
   /**
-   * True if the body source returned null because it had no data ready. The source is not read again until `resume` is
+   * True if the `BodySource` that produces this stream's data had none ready. It is not read again until `resume` is
    * called.
    */
   isSourceWaiting = false;
@@ -219,9 +229,9 @@ export class SendQueue {
    */
   endsStream = false;
   trailers: Buffer | null = null;
-  /** True if `send` returned false and the call's owner is waiting for the queue to drain. */
+  /** True if `send` returned false, so the sending code is waiting for this queue to drain. */
   isOwnerWaiting = false;
-  /** True if the peer is granted no window on this stream until the queue drains. */
+  /** True if WINDOW_UPDATEs for this stream are withheld from the peer until this send queue drains. */
   isPeerWaiting = false;
   #chunks: Buffer[] = [];
   #head = 0;
@@ -244,8 +254,8 @@ export class SendQueue {
     }
     if (this.#open === null || this.#openEnd + length > this.#open.length) {
       this.#seal();
-      // Allocate from Node's buffer pool: very many streams may each have one small response queued, which does not
-      // justify a full block.
+      // Allocate a small buffer from Node's buffer pool. Very many streams may each have one small response queued, and
+      // a full-size block for each would waste memory.
       this.#open = Buffer.allocUnsafe(Math.max(this.#nextBlockBytes, length));
       this.#nextBlockBytes = Math.min(this.#nextBlockBytes * 4, OPEN_BLOCK_BYTES);
       this.#openStart = 0;

@@ -11,12 +11,12 @@ export interface WindowGranter {
 }
 
 /**
- * Receive-side flow control. Tracks the windows of a connection and its streams, and admits messages larger than a
- * stream's window.
+ * Receive-side flow control. Tracks the windows of a connection and its streams, and decides when a message larger than
+ * a stream's window may be received.
  *
- * The connection window is replenished as bytes arrive, half a window at a time; the stream windows are what limits
- * memory. For a message larger than its stream's window, the window is raised by the missing bytes. Only as many such
- * messages are admitted concurrently as `assemblyBudgetBytes` allows, and the rest wait, so an admitted message can
+ * The connection window is replenished as bytes arrive, half a window at a time. Only the stream windows limit memory.
+ * For a message larger than its stream's window, the window is raised by the missing bytes. Such messages may total at
+ * most `assemblyBudgetBytes` at a time, and further ones wait. This ensures that a message whose window was raised can
  * always complete.
  */
 export class ReceiveWindows {
@@ -57,8 +57,8 @@ export class ReceiveWindows {
   }
 
   /**
-   * Called after a DATA frame on a stream that stays open. Replenishes the stream's receive window. For a message
-   * larger than the window, requests space in the reassembly memory budget instead.
+   * Replenishes a stream's receive window after a DATA frame, if the stream stays open. If the incoming message is
+   * larger than the window, requests memory for the whole message instead.
    */
   topUp(stream: Stream): void {
     const initial = this.#limits.streamWindowBytes;
@@ -85,7 +85,10 @@ export class ReceiveWindows {
     this.#granter.grantWindow(stream.id, grant);
   }
 
-  /** Releases a closed stream's share of the reassembly memory budget, or its position in the queue for that budget. */
+  /**
+   * Releases the memory reserved for a closed stream's large incoming message. If the stream was still waiting for that
+   * memory, removes it from the queue.
+   */
   forget(stream: Stream): void {
     if (stream.isAwaitingAdmission) {
       stream.isAwaitingAdmission = false;
@@ -95,8 +98,8 @@ export class ReceiveWindows {
   }
 
   /**
-   * Releases the reassembly memory budget that a completed or abandoned large message held. Then admits waiting
-   * messages in order, as long as they fit.
+   * Releases the memory reserved for a large incoming message that has completed or been abandoned. Then reserves
+   * memory for waiting messages, in order, as long as they fit.
    */
   #release(stream: Stream): void {
     this.#assemblyLeft += stream.admittedBytes;
@@ -111,9 +114,10 @@ export class ReceiveWindows {
 }
 
 /**
- * The number of per-stream window changes that the peer's SETTINGS frames may cause in one burst: about 50 ms of work.
- * Clients that estimate their bandwidth double their windows up to eight times, so eight such SETTINGS frames are
- * allowed regardless of the number of streams.
+ * Limits the work that a burst of SETTINGS frames can cause, to about 50 ms. A new initial window size changes the
+ * window of every open stream, and this is the maximum number of such changes. Eight such SETTINGS frames are allowed
+ * regardless of the number of streams, because clients that estimate their bandwidth double their windows up to eight
+ * times.
  */
 const WINDOW_CHANGE_BURST = 1_000_000;
 const WINDOW_CHANGE_PER_SECOND = 200_000;
@@ -159,7 +163,10 @@ export class FloodLimiter {
     return this.#windowChanges.take(nowMs, Math.min(streams, WINDOW_CHANGE_BURST / 8));
   }
 
-  /** Counts a WINDOW_UPDATE. The allowance grows with the number of frames sent to the peer. */
+  /**
+   * Counts a received WINDOW_UPDATE, and returns false if the peer has sent too many. The limit grows with the number
+   * of frames sent to the peer.
+   */
   windowUpdate(streamsOpened: number, framesSent: number): boolean {
     const { windowUpdateBase, windowUpdatePerStream, windowUpdatePerData } = this.#limits;
     const allowed = windowUpdateBase + windowUpdatePerStream * (streamsOpened + windowUpdatePerData * framesSent);

@@ -14,9 +14,9 @@ import { type BodySource, SendQueue } from "./output-buffer.ts";
 import type { Stream } from "./streams.ts";
 
 /**
- * DATA frames below this size count as small. Small frames are inefficient while more data is queued and the
- * flow-control window may grow. A few are allowed, because the remainder of a window is often that small. A peer that
- * grants only tiny windows receives one small frame per second.
+ * DATA frames below this size count as small, and are rate-limited while more data is queued: waiting for a larger
+ * flow-control window is more efficient. A few small frames are allowed, because the remainder of a window is often
+ * that small. A peer that grants only tiny windows receives one small frame per second.
  */
 const EFFICIENT_FRAME_BYTES = 1024;
 const LEAST_FRAME_BYTES = 64;
@@ -28,22 +28,28 @@ export interface SchedulerOwner {
    * stream if `queue.endsStream` is set.
    */
   queueEmptied(stream: Stream, queue: SendQueue): void;
-  /** Called when the queue of a stream with `isPeerWaiting` has drained, so the peer may be granted more window. */
+  /**
+   * Called when a stream's send queue has drained, if WINDOW_UPDATEs for that stream were being withheld from the peer.
+   * They may be sent again.
+   */
   peerMaySend(stream: Stream): void;
 }
 
 export class SendScheduler {
   /** The connection's send window. */
   window: number;
-  /** The number of bytes in the send queues of all streams, excluding bytes that body sources have yet to produce. */
+  /**
+   * The number of bytes in the send queues of all streams. Data that a `BodySource` will produce on demand later is not
+   * counted.
+   */
   queuedBytes = 0;
   /** The number of HEADERS and DATA frames sent. Determines how many WINDOW_UPDATEs and pings the peer may send. */
   framesSent = 0;
   readonly #output: Output;
   readonly #owner: SchedulerOwner;
   /**
-   * This connection's share of the memory budget for unsent data. It counts memory that only the send queues hold, and
-   * not bytes shared with other streams.
+   * Counts this connection's unsent data against the memory limit of all connections. Bytes that are shared with other
+   * streams are not counted.
    */
   readonly #unsent: BudgetShare;
   readonly #highWaterBytes: number;
@@ -55,7 +61,10 @@ export class SendScheduler {
    * zero, the allowance is raised by one per second.
    */
   #smallFrames: number = SMALL_FRAMES_MAX;
-  /** Streams whose window fits only a small frame, waiting because the small-frame allowance is used up. */
+  /**
+   * The streams that are waiting because their flow-control window allows only a small DATA frame, and the rate limit
+   * on small frames has been reached.
+   */
   readonly #throttled: Set<Stream> = new Set();
 
   constructor(output: Output, owner: SchedulerOwner, unsent: BudgetShare, window: number, highWaterBytes: number) {
@@ -67,31 +76,31 @@ export class SendScheduler {
   }
 
   /**
-   * Adapts the small-frame threshold after SETTINGS change the initial window, so that a deliberately small window is
-   * not throttled.
+   * Adjusts the size below which DATA frames are rate-limited as too small. Called when SETTINGS change the initial
+   * window size, so that a peer that deliberately uses a small window is not throttled.
    */
   initialWindowChanged(bytes: number): void {
     this.#efficientBytes = Math.max(LEAST_FRAME_BYTES, Math.min(EFFICIENT_FRAME_BYTES, bytes >>> 1));
   }
 
-  /** True if streams are in the ready queue, so new DATA must not bypass them. */
+  /** True if streams are waiting for their turn to send. New DATA must then queue behind them. */
   get isBusy(): boolean {
     return this.#head !== null;
   }
 
-  /** Whether `pump` would send something. */
+  /** True if a stream has queued data that can be sent now, by calling `pump`. */
   get canPump(): boolean {
     return this.#head !== null && this.window > 0 && !this.#waitsForWindow(this.#head);
   }
 
-  /** True if the memory budget allows `bytes` more in the send queues. */
+  /** True if the send queues may hold `bytes` more without exceeding the memory limit for unsent data. */
   mayHold(bytes: number): boolean {
     return this.#unsent.mayHold(bytes);
   }
 
   /**
-   * Returns true if `bytes` fit in the memory budget, after evicting connections that hold more memory if necessary.
-   * Used for responses that would otherwise be rejected.
+   * Returns true if `bytes` more fit within the memory limit for unsent data. If necessary, connections that hold more
+   * memory are closed to make space. Used for responses that would otherwise be rejected.
    */
   ensureCapacity(bytes: number): boolean {
     return this.#unsent.ensureCapacity(bytes);
@@ -119,7 +128,7 @@ export class SendScheduler {
     this.#charge(queue, queue.ownBytes + (source.heldBytes ?? 0));
   }
 
-  /** Adds the stream to the ready queue if it has data to send. May be called at any time. */
+  /** Adds the stream to the round-robin queue of senders, if it has data to send. May be called at any time. */
   wake(stream: Stream): void {
     if (stream.isReady || stream.isGone || stream.sending === null) return;
     if (this.#throttled.size > 0) this.#throttled.delete(stream);
@@ -137,7 +146,8 @@ export class SendScheduler {
   pump(budgetBytes: number): void {
     let budget = budgetBytes;
     while (budget > 0 && this.#head !== null) {
-      // While the connection's flow-control window is used up, no body source is read and no trailers are sent.
+      // Stop if the connection's flow-control window is used up. Until it grows, no data is produced on demand and no
+      // trailers are sent.
       if (this.window <= 0) return;
       const stream = this.#head;
       if (this.#waitsForWindow(stream)) return;
@@ -151,8 +161,8 @@ export class SendScheduler {
   }
 
   /**
-   * Called once per second. If the allowance of small DATA frames is used up, allows one more small frame. Returns true
-   * if `pump` would then send something.
+   * Refills the rate limit on small DATA frames: if no small frame is allowed, allows one. Called once per second.
+   * Returns true if a stream can then send something.
    */
   secondPassed(): boolean {
     if (this.#smallFrames === 0 && (this.#head !== null || this.#throttled.size > 0)) this.#smallFrames = 1;
@@ -183,7 +193,10 @@ export class SendScheduler {
     this.#unsent.change(change);
   }
 
-  /** True if the connection's window fits only a small frame and the small-frame allowance is used up. */
+  /**
+   * True if the stream must wait: the connection's flow-control window allows only a small DATA frame, and the rate
+   * limit on small frames has been reached.
+   */
   #waitsForWindow(stream: Stream): boolean {
     const queue = stream.sending;
     if (this.window >= this.#efficientBytes || this.#smallFrames > 0 || queue === null || stream.isGone) return false;
@@ -245,7 +258,10 @@ export class SendScheduler {
     return FRAME_HEADER_BYTES + length;
   }
 
-  /** Notifies the call's owner and the peer, if they are waiting, that the queue has drained. */
+  /**
+   * Handles a drained send queue: notifies the sending code if it is waiting, and resumes any withheld WINDOW_UPDATEs
+   * to the peer.
+   */
   #drained(stream: Stream, queue: SendQueue): void {
     const { isPeerWaiting } = queue;
     queue.isPeerWaiting = false;
@@ -253,7 +269,7 @@ export class SendScheduler {
       queue.isOwnerWaiting = false;
       if (!stream.isGone) stream.queueDrained();
     }
-    // If the call's owner has meanwhile refilled the send queue, the peer is still granted no flow-control window.
+    // Keep withholding flow-control window from the peer if the sending code has just refilled the send queue.
     if (isPeerWaiting && !stream.isGone && stream.sending?.isPeerWaiting !== true) this.#owner.peerMaySend(stream);
   }
 

@@ -31,7 +31,10 @@ export abstract class Stream {
   contentLeft = -1;
   /** The number of bytes still missing from the message that is being received; 0 between messages. */
   missingBytes = 0;
-  /** The bytes that this stream uses of the memory budget for reassembling large messages (see peer-limits.ts). */
+  /**
+   * The bytes of memory reserved for this stream's incoming message, if that message is larger than the window (see
+   * peer-limits.ts).
+   */
   admittedBytes = 0;
   isAwaitingAdmission = false;
   /** True if the receiver has paused the stream, so the peer is granted no more window. */
@@ -40,7 +43,10 @@ export abstract class Stream {
 
   /** The send queue; null if nothing is waiting to be sent. */
   sending: SendQueue | null = null;
-  /** True if the stream is in the scheduler's ready queue; `nextReady` links to the next stream there. */
+  /**
+   * True if the stream is in the round-robin queue of streams with data to send. `nextReady` links to the next stream
+   * in that queue.
+   */
   isReady = false;
   nextReady: Stream | null = null;
 
@@ -77,18 +83,18 @@ export abstract class Stream {
 }
 
 /**
- * The open streams of a connection by ID. Stream IDs only increase, so the streams are stored in a sorted array: adding
- * appends, removing leaves a gap, and a lookup takes one probe if there are no gaps, otherwise a binary search.
- * Whatever IDs a peer chooses, no operation scans other streams, except for compaction of the gaps: at most once in
- * half as many operations as there are slots.
+ * The open streams of a connection by ID. Stream IDs only increase, so the streams are stored in a sorted array. Adding
+ * a stream appends it, and removing one leaves a gap. A lookup takes one probe if there are no gaps, and otherwise a
+ * binary search. Only the removal of gaps scans the array, whatever IDs a peer chooses. With n slots, that happens at
+ * most once in n/2 operations.
  *
  *    ids      │ 5 │ 7 │ 9 │ 11 │ 13 │ 15 │    │    │
- *    streams  │ · │ ▓ │ · │ ▓  │ ·  │ ▓  │    │    │      · gone
+ *    streams  │ · │ ▓ │ · │ ▓  │ ·  │ ▓  │    │    │      · removed
  *                   └ first                └ end
  *
- * A Map would take the same time but make garbage. With a stream for each request it is rebuilt every few requests, and its old
- * tables, once in the old generation, keep chains of dead streams alive until the next full collection, which took half of all
- * time (bench/echo.ts).
+ * A Map would be as fast, but creates garbage. With one stream per request, V8 rebuilds the Map's hash table every few
+ * requests. Old tables that reach the old generation keep chains of closed streams alive until the next full
+ * collection. Those collections took half of the total time (bench/echo.ts).
  */
 export class StreamTable {
   size = 0;
@@ -235,7 +241,9 @@ export class ClosedStreams {
     return this.#lingering.has(id);
   }
 
-  /** Records that the peer has closed a lingering stream too. */
+  /**
+   * Records that the peer has also closed a stream that this side closed first, so no more frames are in flight on it.
+   */
   stopLingering(id: number): void {
     this.#lingering.delete(id);
   }
@@ -245,8 +253,9 @@ export class ClosedStreams {
   }
 
   /**
-   * Removes the stream from the recently closed streams. Called when a stream is evicted from the lingering set: the
-   * peer's frames on that stream are still legal, but would be errors on a recently closed stream.
+   * Removes the stream from the list of recently closed streams, on which any frame is a protocol error. Called when
+   * this side stops tracking a stream that the peer has not closed yet, because the peer's frames on that stream are
+   * still legal.
    */
   #forgetRecentlyClosed(id: number): void {
     const at = this.#recentlyClosed.indexOf(id);

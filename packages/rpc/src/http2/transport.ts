@@ -7,14 +7,15 @@
  *                      └─ error or local close: GOAWAY, streams aborted ──────────┘   (last bytes   (socket and
  *                                                                                      are sent)     streams gone)
  *
- * Writing: frames are appended to `output`, and `touched` schedules a flush, at the end of the chunk being read or when
- * the owner flushes. One flush is one socket write. While the socket is full (`isBlocked`), DATA stays in the streams'
- * queues.
+ * To write, code appends frames to `output` and calls `touched`, which schedules a flush. The flush happens after the
+ * current chunk of input has been read, or when the server or client flushes. One flush is one socket write. While the
+ * socket is full (`isBlocked`), DATA stays in the streams' queues.
  *
- * A peer is not disconnected for failing to read: its queued data stays for the life of the connection. Three things
- * limit the cost. Streams apply backpressure to their owners; {@link MemoryBudget} limits what is queued regardless;
- * and while the socket is full with `turnBytes` more pending, nothing is read from the peer. TCP and keepalive pings
- * detect dead peers.
+ * A peer is not disconnected for failing to read: its queued data stays for the life of the connection. TCP and
+ * keepalive pings detect dead peers. Three things limit the cost of a peer that does not read:
+ * - Streams apply backpressure to the code that sends on them.
+ * - {@link MemoryBudget} limits the data that is queued despite the backpressure.
+ * - Nothing is read from the peer while the socket is full and `turnBytes` more are pending.
  */
 import type { Duplex } from "node:stream";
 import type { Clock } from "@quorate/platform";
@@ -64,14 +65,17 @@ export type CloseReason =
 /** A transport's dependencies on the server or client that owns it. */
 export interface TransportOwner {
   readonly clock: Clock;
-  /** The memory budget for output that peers have not read yet. */
+  /** Limits the memory, across all connections, for output that peers have not read yet. */
   readonly unsent: MemoryBudget;
-  /** The memory budget for partially received messages. */
+  /** Limits the memory, across all connections, for partially received messages. */
   readonly torn: MemoryBudget;
   readonly reading: ReadScheduler;
   readonly spares: SlabPool;
   scheduleFlush(connection: Transport): void;
-  /** Calls the connection's `endStreams`, immediately and in later event-loop turns, until no streams are left. */
+  /**
+   * Aborts all streams of a closed connection. It calls the connection's `endStreams` immediately, and again in later
+   * event-loop turns until no streams are left.
+   */
   scheduleEnding(connection: Transport): void;
 }
 
@@ -100,7 +104,7 @@ export abstract class Transport implements SchedulerOwner {
   socketError: Error | null = null;
   /** Whether the socket keeps no reference to bytes that it has written; see `Output.flush`. */
   socketKeepsNothing = false;
-  /** This connection's share of the memory budget for partially received messages. */
+  /** Counts this connection's partially received messages against the memory limit of all connections. */
   readonly torn: BudgetShare;
   protected readonly streams: StreamTable = new StreamTable();
   /** The highest stream ID that the peer has opened; 0 on a client. */
@@ -114,13 +118,19 @@ export abstract class Transport implements SchedulerOwner {
   #isReceiving = false;
   #isDirty = false;
   #isFlushing = false;
-  /** True if the memory budget has evicted this connection, which must then close. */
+  /** True if this connection must close to free memory for other connections. */
   #isEvicted = false;
   /** True if reading is paused until the socket drains. */
   #isUnread = false;
-  /** True if reading is paused until the read scheduler calls `readOn`. */
+  /**
+   * True if reading is paused to let other connections read. `ReadScheduler` resumes it in a later event-loop turn by
+   * calling `readOn`.
+   */
   #isYielding = false;
-  /** Received bytes deferred because the time budget for reading was used up. Owned by this connection. */
+  /**
+   * Received bytes that are not processed yet, because the event-loop turn's time for reading was used up. This
+   * connection owns the buffer.
+   */
   #unread: Buffer | null = null;
   #isClosed = false;
   #closeReason: CloseReason = "peer";
@@ -232,8 +242,8 @@ export abstract class Transport implements SchedulerOwner {
       if (this.output.bytes > 0 && !this.output.flush(this.socket, this.socketKeepsNothing)) this.isBlocked = true;
     }
     this.#isFlushing = false;
-    // For fairness to other connections, write the remaining output in the next event-loop turn. This includes output
-    // that a synchronous peer triggered during this flush.
+    // Write the remaining output in the next event-loop turn, for fairness to other connections. Output can also be
+    // new: an in-process peer may have responded synchronously during this flush.
     if (!this.isBlocked && (this.output.bytes > 0 || this.scheduler.canPump)) this.touched();
   }
 
@@ -300,7 +310,8 @@ export abstract class Transport implements SchedulerOwner {
     if (reason === "local" || reason === "idle") this.#writeGoAway(this.lastPeerStreamId, ErrorCode.NoError, "");
     this.#closeAtMs = this.#owner.clock.monotonicMs() + CLOSING_TIMEOUT_MS;
     this.#beginClosing(reason);
-    // The last bytes are written even if the socket is full. If they are not sent in time, `sweep` destroys the socket.
+    // Write the last bytes even if the socket is full. If they are not sent in time, the periodic timeout check
+    // (`sweep`) destroys the socket.
     if (this.output.bytes > 0 && !this.socket.destroyed) this.output.flush(this.socket, this.socketKeepsNothing);
     this.#readAgain();
     this.socket.end();
@@ -382,8 +393,8 @@ export abstract class Transport implements SchedulerOwner {
   };
 
   /**
-   * Processes bytes from the peer, either immediately or when the time budget for reading allows. The chunk is retained
-   * only if `isOurs` is true, which transfers its ownership to this connection.
+   * Processes bytes from the peer. If this event-loop turn's time for reading is used up, they are processed in a later
+   * turn. The chunk is retained only if `isOurs` is true, which transfers its ownership to this connection.
    */
   receive(chunk: Buffer, isOurs = false): void {
     const nowMs = this.#owner.clock.monotonicMs();
@@ -489,7 +500,8 @@ export abstract class Transport implements SchedulerOwner {
         return;
       }
     }
-    // A client without active calls sends no keepalive pings, because servers disconnect clients that do.
+    // A client without active calls sends no keepalive pings, because gRPC servers disconnect clients that ping while
+    // idle.
     if (!this.isServer && this.streams.size === 0) return;
     if (this.#pingSentMs < 0 && nowMs - this.#lastReceivedMs >= this.limits.keepaliveIntervalMs) {
       this.#pingSentMs = nowMs;

@@ -126,7 +126,10 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
     else this.#held = Buffer.from(buffer.subarray(start, end));
   }
 
-  /** Fails the call and notifies its owner, which may have resources to release, such as watchers. */
+  /**
+   * Fails the call because of an unacceptable message. Also notifies the service, which may have resources to release,
+   * such as watchers.
+   */
   protected override messageRejected(code: StatusCode, text: string): void {
     if (!this.isOpen) return;
     if (code === StatusCode.Unimplemented && !this.#headersSent && this.sending === null) {
@@ -240,8 +243,9 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
   }
 
   cutOff(): void {
-    // REFUSED_STREAM is the only reset code that clients map to UNAVAILABLE. But clients may assume that a refused call
-    // had no effect, so a call that had an effect is reset with INTERNAL_ERROR.
+    // Choose the reset code. REFUSED_STREAM is preferred, because it is the only code that clients map to UNAVAILABLE.
+    // However, it also tells clients that the call had no effect. A call that had an effect is therefore reset with
+    // INTERNAL_ERROR.
     const code = this.isCarriedOut ? ErrorCode.InternalError : ErrorCode.RefusedStream;
     if (!this.isGone) this.connection.resetStream(this, code);
   }
@@ -390,8 +394,8 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
 
 const TOO_MANY_UNREAD = "grpc: too many responses are waiting to be read";
 /**
- * Responses up to this size skip the memory budget check, because the error sent in their place would hardly be
- * shorter.
+ * Responses up to this size are sent even if the memory limit for unread responses is reached, because an error would
+ * hardly be shorter.
  */
 const SMALL_MESSAGE_BYTES = 1024;
 /** The bytes of headers, frame header and trailers around the message in a fast-path response. */

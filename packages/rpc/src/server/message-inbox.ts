@@ -14,15 +14,20 @@
 import { assert, NO_BYTES } from "@quorate/platform";
 import type { Method, ServerCall, StreamHandler } from "./method.ts";
 
-/** The transport that feeds an inbox. */
+/**
+ * The transport (such as an HTTP/2 stream) that delivers a client's streamed messages to an `Inbox`, the buffer that
+ * holds them while the service is paused.
+ */
 export interface InboxSource {
   /**
-   * Called when the buffer must grow from `oldBytes` to `bytes`. The source stops reading from the client and accounts
-   * for the memory. If the budget is exhausted, it fails the call, notifies the call's owner and returns false.
+   * Called when the buffer of undelivered messages must grow from `oldBytes` to `bytes`. The transport must stop
+   * reading from the client, and account for the memory. If its memory limit is reached, the transport fails the call,
+   * notifies the service and returns false.
    */
   inboxGrows(bytes: number, oldBytes: number): boolean;
   /**
-   * Called when the buffer of `bytes` is freed. The source resumes reading from the client if the call is still open.
+   * Called when the buffer of undelivered messages, of size `bytes`, is freed. The transport resumes reading from the
+   * client if the call is still open.
    */
   inboxEmptied(bytes: number): void;
 }
@@ -44,7 +49,10 @@ export class Inbox implements StreamHandler {
   #isHalfCloseDue = false;
   #isDelivering = false;
 
-  /** `source` is null if the messages come from this process, which cannot be slowed down. */
+  /**
+   * `source` is the transport that delivers the client's messages. It is null if the messages come from this process,
+   * which cannot be slowed down.
+   */
   constructor(call: ServerCall, source: InboxSource | null) {
     this.#call = call;
     this.#source = source;
@@ -56,7 +64,7 @@ export class Inbox implements StreamHandler {
     if (this.#call.isOpen) this.#handler = handler;
   }
 
-  /** True while messages are buffered: the source must not read from the client. */
+  /** True while undelivered messages are buffered. The transport must not read from the client during that time. */
   get isBuffering(): boolean {
     return this.#buffer.length > 0;
   }

@@ -26,8 +26,10 @@ export interface StreamHandler {
 /** Receives events of a call that the service has not completed yet. */
 export interface CallOwner {
   /**
-   * Called at most once, if the call terminates before the service responds: the client cancelled it or sent an invalid
-   * message, its deadline expired (in both cases the client has already been notified), or the connection was lost.
+   * Called at most once, if the call terminates before the service responds. The possible causes are:
+   * - the client cancelled the call;
+   * - the client sent an invalid message, or the deadline expired (the client has already been sent the error);
+   * - the connection was lost.
    */
   cancelled(call: ServerCall, reason: "cancelled" | "deadline" | "connection"): void;
   /** Called when the send queue has drained enough after `send` returned false or `awaitDrain` was called. */
@@ -88,7 +90,8 @@ export interface ServerCall {
   respondFrom(totalBytes: number, source: BodySource): void;
   /**
    * Resets the call because the source passed to `respondFrom` cannot produce the rest of its message. Clients then
-   * retry automatically, unless `isCarriedOut` is set. The source is released; the owner is not notified.
+   * retry automatically, unless the call is marked as having had an effect (`isCarriedOut`). The source is released,
+   * and `owner.cancelled` is not called.
    */
   cutOff(): void;
   /** Resumes reading from the source passed to `respondFrom`, after it returned null. */
@@ -106,12 +109,13 @@ export interface ServerCall {
    */
   sendShared(head: Uint8Array, headStart: number, headEnd: number, tail: Uint8Array): boolean;
   /**
-   * The smallest tail that `sendShared` sends without copying. For a smaller tail, `send` with the whole message is
-   * equally fast. The default of 0 means that sharing always helps.
+   * The minimum size at which `sendShared` avoids copying its `tail`, the part of a message that many calls share. For
+   * a smaller tail, `send` with the whole message is equally fast. The default of 0 means that sharing always helps.
    */
   readonly sharedTailBytesMin?: number;
   /**
-   * Like `sendShared`, for a large tail in several buffers totaling `tailBytes`, so that they need not be concatenated.
+   * Like `sendShared`, but the shared part of the message is given as several buffers, which total `tailBytes`. This
+   * saves concatenating them.
    */
   sendPieces(
     head: Uint8Array,
@@ -138,8 +142,9 @@ export interface ServerCall {
   fail(code: number, message: string): void;
 
   /**
-   * Counts the call against the connection's stream limit until `releaseSlot`, even if it is cancelled. For calls whose
-   * work continues after cancellation: otherwise a client could start unlimited work by calling and cancelling.
+   * Keeps counting this call against the connection's limit on concurrent streams until `releaseSlot`, even if the call
+   * is cancelled. Use it for calls whose work continues after cancellation. Otherwise a client could start unlimited
+   * work by repeatedly calling and cancelling.
    */
   holdSlot(): void;
   releaseSlot(): void;

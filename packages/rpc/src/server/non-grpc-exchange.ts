@@ -1,12 +1,15 @@
 /**
  * The HTTP/2 stream of a non-gRPC request, such as /health or a key's URL.
  *
- *   headers ─▶ wait for read time, and for the client to read earlier responses ({@link PlainRequestQueue}) ─▶ handler
- *   body ─▶ buffered, up to one window ─ readBody ─▶ the reader, as fast as it consumes the chunks
+ * The handler runs once the headers have arrived and two conditions hold: the event-loop turn has time left for
+ * reading, and the client has read enough of its earlier responses ({@link PlainRequestQueue}).
  *
- * The client is granted window for the body only while a reader consumes it. The response is queued like that of a gRPC
- * call, and sent as fast as the client's window allows. If the response completes before the request, the rest of the
- * request is discarded, because many clients lose a response that is followed by a reset.
+ * Up to one flow-control window of the request body is buffered until the handler calls `readBody`. The client is
+ * granted more window only while the handler consumes the body.
+ *
+ * The response is queued like that of a gRPC call, and sent as fast as the client's window allows. If the response
+ * completes before the request, the rest of the request is read and discarded. The stream is not reset, because many
+ * clients lose a response that is followed by a reset.
  */
 import { assert } from "@quorate/platform";
 import { literalBlock } from "../hpack/encoder.ts";
@@ -33,8 +36,8 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
   commonHeaders: HeaderFields = {};
   readonly #handler: HttpHandler;
   /**
-   * The bytes charged to the memory budget for the request headers, and for body data buffered before `readBody` is
-   * called.
+   * The bytes of this request that count against the server's memory limit: its headers, and any body data buffered
+   * before `readBody` is called.
    */
   #keptBytes: number;
   #reader: BodyReader | null = null;
@@ -49,7 +52,10 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
   /** True if `send` returned false and the queue has not drained yet. */
   #isFull = false;
 
-  /** `keptBytes` is the memory to charge for large request headers. `endsStream` is true if the request has no body. */
+  /**
+   * `keptBytes` is the size of the request headers to count against the server's memory limit, if they are large.
+   * `endsStream` is true if the request has no body.
+   */
   constructor(
     connection: RequestConnection,
     id: number,
@@ -71,8 +77,8 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
   /** Starts the exchange, once the stream is registered with the connection. */
   start(): void {
     this.connection.torn.change(this.#keptBytes);
-    // Respect the time budget for reading before running the handler: responses can be large, and a client may request
-    // a thousand responses at once.
+    // Postpone the handler if this event-loop turn's time for reading is used up. Responses can be large, and a client
+    // may request a thousand at once.
     const { reading } = this.connection.owner;
     if (reading.hasTime()) this.readOn();
     else reading.wait(this);
@@ -273,7 +279,7 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
     this.connection.writeHeaders(this.id, literalBlock(fields), endsStream);
   }
 
-  /** Fails the exchange because the memory budget has no space for the request or its response. */
+  /** Fails the request because the server's memory limit leaves no space for the request or its response. */
   #reject(): void {
     if (this.#hasBegun) return this.cutOff();
     this.respond(503, {}, "");

@@ -20,9 +20,11 @@ export interface RequestConnection extends Connection, ServerPeer {
 }
 
 /**
- * Queues one connection's non-gRPC requests (non-grpc-exchange.ts). While the client has many unread response bytes,
- * further requests wait: a client could request the metrics ten thousand times and read nothing. Streamed responses
- * have their own limits. One stalled streamed response blocks no requests, but many together do.
+ * Delays one connection's non-gRPC requests (non-grpc-exchange.ts) while its client has many unread response bytes.
+ * Otherwise a client could request the metrics ten thousand times and read nothing.
+ *
+ * The bytes of streamed responses are not counted, because those have their own limits. Requests are delayed only if
+ * many streamed responses are stalled at the same time.
  */
 export class PlainRequestQueue {
   readonly #reading: ReadScheduler;
@@ -45,7 +47,7 @@ export class PlainRequestQueue {
     return this.#unreadBytes < this.#highWaterBytes && this.#stalled < MAX_STALLED_RESPONSES;
   }
 
-  /** Queues the exchange. Its `readOn` is called when capacity may be available. */
+  /** Queues a request that cannot be handled yet. Its `readOn` method is called when it should try again. */
   wait(exchange: Reader): void {
     this.#waiting.push(exchange);
   }
@@ -73,8 +75,8 @@ export class PlainRequestQueue {
   }
 
   /**
-   * Schedules the next waiting request. After that request has run, it calls this method again for the following
-   * request.
+   * Schedules the next waiting request. Each request calls this method again after it has run, so the whole queue is
+   * worked off in order.
    */
   dispatchNext(): void {
     if (this.#next === this.#waiting.length || !this.hasCapacity) return;
@@ -86,8 +88,8 @@ export class PlainRequestQueue {
 }
 
 /**
- * The number of stalled streamed responses at which further requests on the connection must wait. It exceeds the number
- * of unread streams that a browser's pages keep open.
+ * Further requests on a connection must wait once its client has stopped reading this many streamed responses. The
+ * value is higher than the number of unread streams that a browser's pages keep open.
  */
 const MAX_STALLED_RESPONSES = 16;
 

@@ -2,9 +2,9 @@
  * Decodes request header blocks, validates them against HTTP/2 (RFC 9113, section 8) and gRPC, and extracts what a call
  * needs.
  *
- * Clients repeat the same headers. A block with the same bytes as an earlier one, decoded with the same dynamic table
- * and without modifying it, returns the cached {@link RequestHead} after comparing about ten bytes. These objects are
- * therefore shared between calls and immutable.
+ * Clients repeat the same headers, so results are cached, and a cache hit compares only about ten bytes. A block is a
+ * hit if it has the same bytes as an earlier block, the HPACK dynamic table is unchanged, and the block does not modify
+ * that table. The cached {@link RequestHead} objects are shared between calls, so they are immutable.
  */
 
 import { assert } from "@quorate/platform";

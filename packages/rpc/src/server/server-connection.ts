@@ -51,8 +51,8 @@ export class ServerConnection extends Connection implements RequestConnection, C
   #lastPingMs = Number.NEGATIVE_INFINITY;
   #pingStrikes = 0;
   /**
-   * The value of `scheduler.framesSent` when the client's last ping arrived. Shows whether anything was sent since that
-   * ping.
+   * The number of frames that had been sent to the client when its last ping arrived. A higher current count shows that
+   * something was sent since that ping.
    */
   #framesAtPing = 0;
 
@@ -209,9 +209,9 @@ export class ServerConnection extends Connection implements RequestConnection, C
   }
 
   /**
-   * Rejects a stream that exceeds the concurrency limit; clients retry such calls automatically. Exceeding the limit is
-   * not a protocol violation, because the limit also counts cancelled calls whose work continues, and the client cannot
-   * know of those calls.
+   * Rejects a stream that exceeds the concurrency limit; clients retry such calls automatically. This is not treated as
+   * a protocol violation, because the client cannot know the exact count: the server also counts cancelled calls whose
+   * work continues.
    */
   #refuseStream(streamId: number, endsStream: boolean): void {
     // Ignore any frames that the client still sends on this stream.

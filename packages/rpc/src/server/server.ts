@@ -98,8 +98,8 @@ export class RpcServer {
   }
 
   /**
-   * The read scheduler, which divides the time for reading in each event-loop turn between this server's connections
-   * and any other readers that the caller has.
+   * The scheduler that limits the time spent reading sockets in each event-loop turn. The caller may register its own
+   * readers, which then share that time with this server's connections.
    */
   get reading(): ReadScheduler {
     return this.#connections.reading;

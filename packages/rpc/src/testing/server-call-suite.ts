@@ -70,7 +70,10 @@ class Pieces implements BodySource {
 }
 
 const LONG_TEXT = "long ".repeat(10_000);
-/** A number of LONG_TEXT messages that is large enough to make every kind of connection apply backpressure. */
+/**
+ * The number of LONG_TEXT messages that a test sends to fill all buffers. It is large enough to cause backpressure on
+ * every kind of connection.
+ */
 const TOO_MANY = 100;
 
 /**
@@ -136,8 +139,8 @@ export function serverCallSuite(name: string, open: (kind: "unary" | "stream") =
       const { call, encode } = fixture;
       assert.equal(send(fixture, "one"), true);
       const [two, three] = [encode("two"), encode("three")];
-      // An implementation may transcode the head and the tail separately (to JSON, for example), so each must consist
-      // of whole protobuf fields.
+      // Share a whole encoded message. An implementation may convert the two parts passed to `sendShared` separately
+      // (to JSON, for example), so each part must consist of whole protobuf fields.
       call.sendShared(NO_BYTES, 0, 0, two);
       call.sendPieces(three, 0, three.length, [NO_BYTES, NO_BYTES], 0);
       if (error === "") call.end();
