@@ -44,7 +44,8 @@ const DEFAULT_CHUNK_BYTES = 1024 * 1024;
 const DEFAULT_CACHE_BYTES = 64 * 1024 * 1024;
 
 /**
- * A Raft entry that writes more records than this is a mass delete: no request is large enough to put this many keys.
+ * The number of records above which a Raft entry counts as a mass delete. No request is large enough to put this many
+ * keys, so only a delete can write more.
  */
 const LARGE_ENTRY_RECORDS = 250_000;
 
@@ -132,7 +133,10 @@ export class Backend {
     return this.#isFlushing;
   }
 
-  /** The number of records, drops and table changes that are not yet durable, including the batch in flight. */
+  /**
+   * The number of changes that are not yet durable: new records, removals of compacted records, and metadata table
+   * changes. Includes the batch being flushed.
+   */
   get unflushedCount(): number {
     return this.#recordCount + this.#flushingRecordCount + this.#unflushedDrops + this.unflushedChanges;
   }
@@ -172,8 +176,8 @@ export class Backend {
   }
 
   /**
-   * The part of {@link unflushedBytes} that belongs to mass deletes. That memory is already allocated, so throttling
-   * other writes until it is flushed would not help.
+   * The part of {@link unflushedBytes} that belongs to mass deletes (Raft entries that delete very many keys). That
+   * memory is already allocated, so throttling other writes until it is flushed would not help.
    */
   get largeEntryBytes(): number {
     return this.#sealedLargeBytes + this.#flushingLargeBytes + this.#openLargeBytes;
@@ -202,10 +206,12 @@ export class Backend {
   }
 
   /**
-   * Adds a record of `sizeBytes` and returns a span of buffer memory for the record's bytes. The caller must fill the
-   * span before its next call to the backend. The exception is a put's long value, which may be written at any time
-   * while the transaction is open, because the memory is neither moved nor sealed for flushing until the transaction
-   * ends. The span object is reused and is valid until the next `reserve` or `append`.
+   * Adds a record of `sizeBytes` to the in-memory buffer, and returns the memory range (span) into which the caller
+   * writes the record's bytes. The span object is reused, and is valid until the next `reserve` or `append`.
+   *
+   * The caller must fill the span before its next call to the backend. Only a put's long value may be written later, at
+   * any time while the transaction is open. That is safe because the memory is neither moved nor flushed until the
+   * transaction ends.
    */
   reserve(main: number, sub: number, isTombstone: boolean, sizeBytes: number): RecordSpan {
     assert(!this.#isScanning, "nothing is added during a scan");
@@ -222,8 +228,9 @@ export class Backend {
   }
 
   /**
-   * Removes the corrupt records that a StorageCorruptError reported, when a compaction needs none of those records.
-   * Must be called between Raft entries. Scans that reach the records fail until the next batch is durable.
+   * Removes corrupt records without reading them. Used when a StorageCorruptError has reported the records and a
+   * compaction would discard all of them anyway. Must be called between Raft entries. Scans that reach the records fail
+   * until the next flush is durable.
    */
   dropUnreadable(drop: UnreadableDrop): void {
     assert(!this.isTxnOpen && !this.#isScanning, "unreadable records are dropped between entries");
@@ -258,8 +265,9 @@ export class Backend {
   }
 
   /**
-   * Points `span` at the record: in memory if it is still buffered at `position`, otherwise read from storage. The
-   * bytes are borrowed until the next call to the backend. The record must exist.
+   * Finds a record and sets `span` to the location of its bytes. The record is taken from the in-memory buffer if it is
+   * still there at `position`, and is otherwise read from storage. The bytes are valid until the next call to the
+   * backend. The record must exist.
    */
   read(position: number, main: number, sub: number, isTombstone: boolean, span: RecordSpan): void {
     // Storage reuses one read buffer, so a read would overwrite the record that the scan's visitor is using.
@@ -428,8 +436,9 @@ const EMPTY_BATCH: StorageBatch = { regions: [], recordCount: 0, drops: new Floa
 const DROP_BYTES = 16;
 
 /**
- * Merges the records in storage and the records in memory into one scan. Records that are being flushed may be visible
- * in both, so the scan of storage stops before the first unflushed record.
+ * A record visitor that combines the records in storage and the unflushed records in memory into one scan. A record
+ * that is being flushed may be in both places. To avoid visiting it twice, the scan of storage stops before the first
+ * unflushed record.
  */
 class MergingVisitor implements RecordVisitor {
   readonly #backend: Backend;

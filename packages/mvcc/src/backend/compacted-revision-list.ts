@@ -8,8 +8,8 @@
  */
 export class CompactedRevisionList {
   /**
-   * The revisions, two numbers each. The array starts small because each flush creates lists that mostly stay empty,
-   * and typed arrays of up to 64 bytes need no separate allocation.
+   * The revisions, each as two numbers: main, and sub × 2 + 1 if a tombstone. The array starts small because each flush
+   * creates lists that mostly stay empty. Typed arrays of up to 64 bytes need no separate allocation.
    */
   #pairs = new Float64Array(2 * 4);
   #table = new Int32Array(2 * 4);

@@ -21,8 +21,8 @@ import { FRAME_HEADER_BYTES, FrameView, frameBytes, SUB_MAX } from "./record-fra
 import type { RecordRegion, RecordSpan, RecordVisitor } from "./storage.ts";
 
 /**
- * A range of consecutive fixed-size slots in one shared memory arena: `arena.shared[origin, origin + slots ×
- * slotBytes)`.
+ * A piece of one large shared-memory allocation (an arena). The piece consists of `slots` consecutive fixed-size units:
+ * `arena.shared[origin, origin + slots × slotBytes)`.
  */
 interface MemoryRange {
   readonly arena: Arena;
@@ -31,9 +31,10 @@ interface MemoryRange {
 }
 
 /**
- * Allocates the record buffer's shared memory in reusable slots. V8 ignores shared memory when it decides whether to
- * collect garbage, so a discarded SharedArrayBuffer may never be freed. Arenas are therefore kept and reused, and their
- * total size equals the peak usage.
+ * Allocates the record buffer's shared memory. Memory is obtained in large SharedArrayBuffers (arenas) and handed out
+ * in reusable fixed-size units (slots). V8 ignores shared memory when it decides whether to collect garbage, so a
+ * discarded SharedArrayBuffer may never be freed. Arenas are therefore kept and reused, and their total size equals the
+ * peak usage.
  *
  *     arena of 16 slots   [■■■■■■■■■□□□■■□□]   allocated and free
  *     arena of 16 slots   [■□□□□□□□□□□□□□□□]
@@ -51,7 +52,7 @@ class ChunkMemory {
     this.#slotBytes = slotBytes;
   }
 
-  /** The total size of all arenas, including free slots, in bytes. */
+  /** The total size of all shared-memory allocations (arenas), including their unused parts, in bytes. */
   get reservedBytes(): number {
     let slots = 0;
     for (const arena of this.#arenas) slots += arena.isTaken.length;
@@ -84,7 +85,10 @@ const ARENA_SLOTS = 16;
 class Arena {
   readonly shared: SharedArrayBuffer;
   readonly frames: FrameView;
-  /** 1 for each allocated slot, 0 for each free slot. */
+  /**
+   * One entry for each fixed-size unit (slot) of this shared-memory allocation: 1 if the slot is in use, 0 if it is
+   * free.
+   */
   readonly isTaken: Uint8Array;
 
   constructor(slots: number, slotBytes: number) {
@@ -112,8 +116,8 @@ export class RecordBuffer {
   readonly #cacheBytes: number;
   readonly #memory: ChunkMemory;
   /**
-   * The memory chunk that backs each fixed-size slot of the buffer, starting at slot #firstSlot. A large chunk appears
-   * once for each slot that it covers.
+   * Maps buffer positions to memory chunks. Positions are divided into fixed-size ranges (slots), and entry i is the
+   * chunk that holds slot #firstSlot + i. A large chunk appears once for each slot that it covers.
    */
   #slots: Chunk[] = [];
   #firstSlot = 0;
@@ -160,7 +164,10 @@ export class RecordBuffer {
     return this.#memory.reservedBytes;
   }
 
-  /** Allocates space for a record and points `span` at it. The caller fills it as described for `Backend.reserve`. */
+  /**
+   * Allocates buffer space for a record and sets `span` to that space. The caller then writes the record's bytes there,
+   * as described for `Backend.reserve`.
+   */
   reserve(main: number, sub: number, isTombstone: boolean, sizeBytes: number, span: RecordSpan): void {
     assert(main > this.#lastMain || (main === this.#lastMain && sub > this.#lastSub), "revisions ascend");
     assert(sub >= 0 && sub <= SUB_MAX, "a sub revision is below 2^31");
@@ -297,7 +304,10 @@ export class RecordBuffer {
     return this.#chunkAt(chunk.base + chunk.capacity);
   }
 
-  /** Returns the first frame at or after `position`, which must be a frame boundary; null at the end of the buffer. */
+  /**
+   * Returns the location of the first frame (a record with its header) at or after `position`, or null at the end of
+   * the buffer. `position` must be a frame boundary.
+   */
   #firstFrameFrom(position: number): { chunk: Chunk; at: number } | null {
     if (position === this.#end) return null;
     const chunk = this.#chunkAt(position);
@@ -310,8 +320,8 @@ export class RecordBuffer {
 }
 
 /**
- * One chunk of the record buffer: a memory range that is filled with record frames from its start. `base` is the buffer
- * position of the first frame.
+ * One chunk of the record buffer: a memory range that is filled from its start with frames (records with their
+ * headers). `base` is the buffer position of the first frame.
  */
 class Chunk {
   readonly range: MemoryRange;

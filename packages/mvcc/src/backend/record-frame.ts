@@ -18,7 +18,7 @@ export const FRAME_HEADER_BYTES = 16;
  */
 export const SUB_MAX = 0x7fff_ffff;
 
-/** Typed views over a memory region that contains record frames. */
+/** Typed-array views for reading and writing a memory region that contains frames (records with their headers). */
 export class FrameView {
   /**
    * The region's bytes. This is a Buffer because Buffer.copy() is several times faster than set() for large records in
@@ -57,12 +57,12 @@ export class FrameView {
     return (this.#words[(at >>> 2) + 1]! & 1) === 1;
   }
 
-  /** True if the frame at `at` holds exactly this revision. */
+  /** True if the record whose header starts at offset `at` has exactly this revision. */
   is(at: number, main: number, sub: number, isTombstone: boolean): boolean {
     return this.main(at) === main && this.#words[(at >>> 2) + 1] === sub * 2 + (isTombstone ? 1 : 0);
   }
 
-  /** Returns the offset of the next frame. */
+  /** Returns the offset of the frame (a record with its header) that follows the frame at offset `at`. */
   next(at: number): number {
     return at + frameBytes(this.#words[at >>> 2]!);
   }

@@ -77,7 +77,10 @@ export class MetadataRowWriter {
     this.#last = revision;
   }
 
-  /** Encodes the entries so far as a row. Requires at least one entry; more may be added afterwards. */
+  /**
+   * Encodes the revision metadata added so far as one table row. Requires at least one revision; more may be added
+   * afterwards.
+   */
   row(): MetadataRow {
     const value = new Writer(this.sizeBytes + 32);
     value.varint(this.#last - this.#first);
@@ -88,8 +91,8 @@ export class MetadataRowWriter {
   }
 
   /**
-   * Makes this user and address the author of the entry being added. Returns true if the row has no earlier entry by
-   * that author.
+   * Sets the client (user and address) that is recorded as the author of the revision being added. Returns true if this
+   * metadata row has no earlier revision by that client.
    */
   #changeAuthor(user: string, address: string): boolean {
     const name = `${address.length} ${address}${user}`;

@@ -34,7 +34,7 @@ export interface RevisionsAtTime {
   /** The last revision known to have been created before the requested time; 0 if there is none. */
   readonly revisionBefore: number;
   /**
-   * A lower bound on the revisions that are known to have been created at or after the requested time. At most
+   * A lower bound: no revision below this one is known to have been created at or after the requested time. At most
    * `revisionBefore` + 1.
    */
   readonly firstRevisionSince: number;
@@ -79,8 +79,9 @@ export class RevisionMetadataTable {
   }
 
   /**
-   * Finds the revisions around `timeMs` (Unix time, above 0). A row with a time after `credibleUntilMs` was written
-   * under a wrong clock, and is not accepted as evidence that its revisions are recent.
+   * Returns the revisions that were created just before and just after `timeMs` (Unix time, above 0). A metadata row
+   * that contains a time after `credibleUntilMs` was written while a clock was wrong. Such a row is not accepted as
+   * evidence that its revisions are recent.
    */
   revisionsAtTime(timeMs: number, credibleUntilMs: number = Number.POSITIVE_INFINITY): RevisionsAtTime {
     const rows = this.#allRows();
@@ -94,8 +95,8 @@ export class RevisionMetadataTable {
   }
 
   /**
-   * Starts removing the metadata of the revisions that a compaction at `compactRevision` discards. Only one sweep may
-   * run at a time, and a sweep may safely be abandoned.
+   * Starts a sweep: a pass that removes the metadata of the revisions that a compaction at `compactRevision` discards.
+   * Only one sweep may run at a time, and a sweep may safely be abandoned.
    */
   sweep(compactRevision: number): MetadataSweep {
     this.#seal();
@@ -140,8 +141,8 @@ export class MetadataSweep {
   readonly #changed: Map<number, MetadataRow | null>;
   readonly #compactRevision: number;
   /**
-   * `#at` is the index of the next metadata row to prune. `#kept` holds the revisions in that row of which the
-   * compaction keeps a record.
+   * `#at` is the index of the next metadata row to prune. `#kept` lists that row's revisions that still have a record
+   * after the compaction.
    */
   #at = 0;
   readonly #kept = new Set<number>();
@@ -152,7 +153,10 @@ export class MetadataSweep {
     this.#compactRevision = compactRevision;
   }
 
-  /** Must be called for each record up to the compaction revision, in ascending order. */
+  /**
+   * Notes whether the compaction keeps one record. Must be called for each record up to the compaction revision, in
+   * ascending order.
+   */
   visit(revision: number, isKept: boolean): void {
     while (this.#at < this.#rows.length && this.#rows[this.#at]!.last < revision) this.#pruneRow();
     if (isKept && revision >= (this.#rows[this.#at]?.first ?? Number.MAX_VALUE)) this.#kept.add(revision);
@@ -182,7 +186,7 @@ export class MetadataSweep {
 
   /**
    * Replaces the next `count` metadata rows with one row that holds `entries`, or with no row if `entries` is empty.
-   * The sweep then continues after the replacement.
+   * Pruning then continues after the replacement.
    */
   #replace(count: number, entries: readonly RevisionMetadata[]): void {
     const writer = new MetadataRowWriter();

@@ -149,8 +149,9 @@ class DatabaseWriter implements RecordVisitor {
   }
 
   /**
-   * Writes a metadata table. Rows with hashed keys (long-auth-name-key.ts) are written under their full names, in name
-   * order. If a name is too long for bbolt as well, the row keeps its hashed key, which sorts after all names.
+   * Writes a metadata table to the snapshot. The database stores users and roles with very long names under a hash of
+   * the name (long-auth-name-key.ts). The snapshot stores them under their full names, in name order. If a name is too
+   * long for bbolt as well, the row keeps its hashed key, which sorts after all names.
    */
   #writeTable(table: Table): void {
     const named: [name: Uint8Array, value: Uint8Array][] = [];

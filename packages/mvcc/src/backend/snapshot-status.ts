@@ -63,7 +63,8 @@ class KeyCount {
     }
     const { main, sub, isTombstone } = this.#read(bytes, keyStart, keyEnd);
     this.revision = main;
-    // A restore writes an empty record to bump the revision. etcd counts it as a key with an empty name.
+    // A snapshot restore writes an empty record to bump the revision. etcd counts that record as a key with an empty
+    // name.
     let key = "";
     if (valueEnd > keyEnd) {
       const view = this.#view;

@@ -27,7 +27,9 @@ export const TABLES = [
 ] as const;
 
 /**
- * The table "stamps" (revision-metadata.ts) is specific to Quorate. It is excluded from bbolt files, sizes and hashes.
+ * The name of a metadata table. Besides etcd's tables there is "stamps", which stores when and by whom each revision
+ * was created (revision-metadata.ts). "stamps" is specific to Quorate, and is excluded from bbolt files, sizes and
+ * hashes.
  */
 export type Table = (typeof TABLES)[number] | "stamps";
 
@@ -46,7 +48,8 @@ export interface Storage {
   /** Visits a table's rows in ascending key order. Key and value are borrowed until `visit` returns. */
   scan(table: Table, visit: (key: Uint8Array, value: Uint8Array) => void): void;
   /**
-   * Points `span` at a committed record, borrowed until the next method call. Returns false if the record is absent.
+   * Reads a committed record and sets `span` to the location of its bytes, which are valid until the next method call.
+   * Returns false if the record is absent.
    */
   readRecord(main: number, sub: number, isTombstone: boolean, span: RecordSpan): boolean;
   /**
@@ -71,11 +74,12 @@ export interface Storage {
    */
   commit(batch: StorageBatch, done: (error: Error | null) => void): void;
   /**
-   * Returns the size of all records and rows as of the last commit, including dropped records whose space is not yet
-   * reclaimed. Sizes are uncompressed, so that the quota means the same as in etcd and bounds the size of a backup.
+   * Returns the size of all records and table rows as of the last commit, including compacted records whose space is
+   * not yet reclaimed. Sizes are uncompressed, so that the quota means the same as in etcd and bounds the size of a
+   * backup.
    */
   sizeBytes(): number;
-  /** Returns {@link sizeBytes} minus the dropped records. */
+  /** Returns {@link sizeBytes} minus the size of the records that compaction has dropped. */
   sizeInUseBytes(): number;
   /**
    * Returns the part of {@link sizeBytes} that is not records: the table rows and the base size of an empty database.
@@ -84,9 +88,10 @@ export interface Storage {
   /** Returns the size of the files on disk. */
   diskBytes(): number;
   /**
-   * Reclaims the space of all dropped records, even in files where automatic reclamation would not bother. Reads and
-   * commits continue. Concurrent calls share one defragmentation. Closing the storage cancels it with the code
-   * "ECANCELED". After an error the data is intact and still served, unless the error is a {@link StorageFailedError}.
+   * Reclaims the disk space of all compacted records, even in files with too few of them for automatic reclamation.
+   * Reads and commits continue. Concurrent calls share one defragmentation. Closing the storage cancels the
+   * defragmentation with the code "ECANCELED". After an error the data is intact and still served, unless the error is
+   * a {@link StorageFailedError}.
    */
   defragment(done: (error: Error | null) => void): void;
   /**
@@ -101,8 +106,8 @@ export interface Storage {
     options?: SnapshotOptions,
   ): SnapshotTask;
   /**
-   * Verifies the files' compression dictionaries on disk, since scans use cached copies. Throws
-   * {@link StorageCorruptError}.
+   * Verifies the checksum of each data file's compression dictionary on disk. A scan of the records would miss
+   * corruption there, because scans use cached copies of the dictionaries. Throws {@link StorageCorruptError}.
    */
   verifyDictionaries?(): void;
   /** Releases resources that only commits need, for use when the member is idle. The next commit reacquires them. */
@@ -134,8 +139,8 @@ export interface SnapshotOptions {
 export type SnapshotLifetime = "durable" | "process";
 
 /**
- * "bbolt" is a file that etcd can open as its database (snapshot-file.ts). "files" is an archive of the storage's own
- * files (../storage/native-snapshot.ts), readable only by a storage of the same format.
+ * The file format of a snapshot. "bbolt" is a file that etcd can open as its database (snapshot-file.ts). "files" is an
+ * archive of the storage's own files (../storage/native-snapshot.ts), readable only by a storage of the same format.
  */
 export type SnapshotForm = "bbolt" | "files";
 
@@ -164,8 +169,8 @@ export interface StorageBatch {
    */
   readonly drops: Float64Array;
   /**
-   * Records to remove without reading them, as reported by a {@link StorageCorruptError} of this storage. Default:
-   * none.
+   * Corrupt records to remove without reading them. A {@link StorageCorruptError} of this storage must have reported
+   * them. Default: none.
    */
   readonly unreadableDrops?: readonly UnreadableDrop[];
   /** The table changes, at most one per key. */
@@ -178,8 +183,8 @@ export interface UnreadableDrop {
 }
 
 /**
- * Consecutive record frames in `shared[start, end)`. The memory is shared so that a worker thread can read it without
- * copying.
+ * A range of memory, `shared[start, end)`, that holds consecutive records with their headers. The memory is shared so
+ * that a worker thread can read it without copying.
  */
 export interface RecordRegion {
   readonly shared: SharedArrayBuffer;
@@ -337,7 +342,10 @@ export class StorageCorruptError extends Error {
   readonly detail: string;
   /** The revisions that are partly or entirely unreadable; null if the corruption is not in records. */
   readonly revisions: RevisionRange | null;
-  /** The exact range of unreadable records, in whole blocks. Null if unknown, as for an error from another thread. */
+  /**
+   * The exact range of unreadable records, covering whole storage blocks. Null if the range is unknown, as when the
+   * error was raised on another thread.
+   */
   records: RecordRange | null = null;
   constructor(path: string, offset: number, detail: string, revisions: RevisionRange | null = null) {
     const hit = revisions === null ? "" : `, in revisions ${revisions.first} to ${revisions.last}`;

@@ -36,8 +36,9 @@ export class KeyIndexCheckpointError extends Error {
 }
 
 /**
- * Writes a checkpoint of the key index in time slices. Between time slices, revisions newer than the checkpoint's
- * revision may be added to the index.
+ * Writes a checkpoint of the key index: a saved copy that lets a member start without scanning every revision. The
+ * writing is split into short steps (time slices). Between steps, revisions newer than the checkpoint's revision may be
+ * added to the index.
  */
 export class CheckpointSave {
   readonly #slab: KeySlab;
@@ -54,8 +55,8 @@ export class CheckpointSave {
   #keyCount = 0;
   #revisionCount = 0;
   /**
-   * The last key written to the checkpoint; empty before the first key. Each time slice looks this key up again,
-   * because the B+tree's pages may change between time slices.
+   * The last key written to the checkpoint file; empty before the first key. The file is written in steps, and each
+   * step looks this key up again, because the B+tree's pages may change between steps.
    */
   #lastKey: Buffer = Buffer.allocUnsafe(256);
   #lastKeyLength = 0;
@@ -75,7 +76,10 @@ export class CheckpointSave {
     this.#write = write;
   }
 
-  /** Saves about `budget` (at least 1) more keys and revisions. Returns true when the checkpoint is complete. */
+  /**
+   * Writes about `budget` (at least 1) more keys and revisions to the checkpoint (the saved copy of the key index).
+   * Returns true when the checkpoint is complete.
+   */
   slice(budget: number): boolean {
     if (this.#isDone) return true;
     const tree = this.#tree;
@@ -112,8 +116,8 @@ export class CheckpointSave {
   }
 
   /**
-   * Saves one key and returns the number of revisions saved. Skips the key if all its revisions are newer than the
-   * checkpoint.
+   * Writes one key and its revisions to the checkpoint file, and returns the number of revisions written. Skips the key
+   * if all its revisions are newer than the checkpoint's revision.
    */
   #saveKey(slot: number): number {
     const nodes = this.#nodes;
@@ -177,8 +181,8 @@ export class CheckpointSave {
 }
 
 /**
- * Loads a checkpoint into the three empty parts of a key index: key slab, B+tree and revision nodes. If `run` throws,
- * all three parts must be discarded.
+ * Loads a checkpoint (a saved copy of the key index) into the three empty parts of an index: the key bytes (KeySlab),
+ * the B+tree and the revision nodes. If `run` throws, all three parts must be discarded.
  */
 export class CheckpointReader {
   readonly #slab: KeySlab;
@@ -244,7 +248,10 @@ export class CheckpointReader {
     return length;
   }
 
-  /** Loads a key's `count` revision nodes, newest first, and returns the newest. */
+  /**
+   * Loads `count` revisions of one key from the checkpoint file, newest first. Returns the ID of the index node that
+   * holds the newest revision.
+   */
   #loadNodes(count: number): number {
     const nodes = this.#nodes;
     let newest = NONE;

@@ -36,9 +36,10 @@ export interface SlotVisitor {
 }
 
 /**
- * The cursor that `compactSlice` returns encodes where in the key slab to resume, as chunk · CURSOR_STRIDE + block + 1.
- * A chunk has fewer blocks than CURSOR_STRIDE. The + 1 keeps cursor 0 free to mean a fresh start, which differs from
- * resuming partway through the revisions of the first key.
+ * The multiplier used to pack a resume position into the one number that `compactSlice` returns as its cursor. The
+ * position is a memory chunk and a block (one key) in that chunk: cursor = chunk · CURSOR_STRIDE + block + 1. A chunk
+ * has fewer blocks than CURSOR_STRIDE. The + 1 reserves cursor 0 for a fresh start, which differs from resuming partway
+ * through the first key's revisions.
  */
 const CURSOR_STRIDE = 8192;
 
@@ -59,8 +60,8 @@ export class KeyIndex {
   #liveBytes = 0;
 
   /**
-   * The revision node at which compaction resumes, if its last time slice ended partway through a key with many
-   * revisions. NONE means that compaction starts at the key's newest revision.
+   * The revision node at which compaction resumes, if compaction paused partway through a key with many revisions. NONE
+   * means that compaction starts at the key's newest revision.
    */
   #compactionNode: number = NONE;
 
@@ -113,9 +114,10 @@ export class KeyIndex {
   // Writing.
 
   /**
-   * Adds a put as the newest revision of a key, inserting the key if it is new, and returns the key's slot. A live key
-   * keeps its create revision and increments its version; otherwise the key is created at `main` with version 1. (main,
-   * sub) must be greater than all previous revisions. Throws KeyIndexLimitError for a key longer than KEY_BYTES_MAX.
+   * Adds a put as the newest revision of a key, inserting the key if it is new, and returns the key's slot (its ID in
+   * the index). A live key keeps its create revision and increments its version; otherwise the key is created at `main`
+   * with version 1. (main, sub) must be greater than all previous revisions. Throws KeyIndexLimitError for a key longer
+   * than KEY_BYTES_MAX.
    */
   put(
     buffer: Uint8Array,
@@ -134,7 +136,10 @@ export class KeyIndex {
     return slot;
   }
 
-  /** Like {@link put}, for a key whose slot the caller has already looked up. Hot path: see bench/store.ts. */
+  /**
+   * Like {@link put}, for a key whose slot (its ID in the index) the caller has already looked up. Hot path: see
+   * bench/store.ts.
+   */
   putAt(slot: number, main: number, sub: number, position: number, sizeBytes: number, hasLease: boolean): void {
     const nodes = this.#nodes;
     const newest = this.#slab.newest(slot);
@@ -212,7 +217,7 @@ export class KeyIndex {
     sizeBytes: number,
     flags: number,
   ): number {
-    // Allocate the slot first, so that nothing has changed if the slab rejects the key as too long.
+    // Allocate memory for the key first, so that nothing has changed if the allocator rejects the key as too long.
     const slot = this.#slab.allocate(buffer, start, end, 0);
     const node = this.#nodes.allocate(NONE, main, sub, createRevision, version, position, sizeBytes, flags);
     this.#slab.setNewest(slot, node);
@@ -244,7 +249,10 @@ export class KeyIndex {
 
   // Reading one key.
 
-  /** Returns the key's slot, or NONE. Also finds a key whose newest revision is a tombstone. */
+  /**
+   * Returns the key's slot (its ID in the index), or NONE if the key is absent. Also finds a key whose newest revision
+   * is a tombstone.
+   */
   find(buffer: Uint8Array, start: number, end: number): number {
     return this.#tree.find(buffer, start, end);
   }
@@ -268,22 +276,25 @@ export class KeyIndex {
     return this.#nodes.hasLease(this.#slab.newest(slot));
   }
 
-  /** Returns the key's newest node, which may be a tombstone. */
+  /** Returns the ID of the node that holds the key's newest revision, which may be a tombstone. */
   newest(slot: number): number {
     return this.#slab.newest(slot);
   }
 
   /**
-   * Returns the key's revision node that a read at `revision` sees: the newest node with main <= revision. Returns NONE
-   * if there is no such node or the node is a tombstone. HashKV treats the result as the key's only node up to
-   * `revision` that a compaction at `revision` would keep.
+   * Returns the ID of the node that holds the key's revision as seen by a read at `revision`: the newest one with main
+   * <= revision. Returns NONE if there is no such node or the node is a tombstone. HashKV assumes that a compaction at
+   * `revision` would keep this node and none of the key's other nodes up to `revision`.
    */
   nodeAt(slot: number, revision: number): number {
     const node = this.newestAtOrBefore(slot, revision);
     return node === NONE || this.#nodes.isTombstone(node) ? NONE : node;
   }
 
-  /** Returns the key's newest node with main <= revision, even if it is a tombstone, or NONE. */
+  /**
+   * Returns the ID of the node that holds the key's newest revision with main <= `revision`, even if that is a
+   * tombstone. Returns NONE if there is no such revision.
+   */
   newestAtOrBefore(slot: number, revision: number): number {
     const nodes = this.#nodes;
     const newest = this.#slab.newest(slot);
@@ -303,10 +314,10 @@ export class KeyIndex {
   }
 
   /**
-   * Like {@link nodeAt}, for callers that read many keys at one revision, which must be readable. The cost of
-   * traversing the key's revisions is subtracted from the work budget in `walk`. If `walk.reached` is not NONE
-   * afterwards, the work budget ran out and the result is meaningless: the caller must retry the same key. Hot path:
-   * see bench/range-large.ts.
+   * Like {@link nodeAt}, for callers that read many keys at one revision, which must be readable. `walk` holds the work
+   * budget (how much work may be done before yielding to the event loop), and each revision traversed reduces it. If
+   * `walk.reached` is not NONE afterwards, the budget ran out and the result is meaningless: the caller must retry the
+   * same key. Hot path: see bench/range-large.ts.
    */
   visibleAt(slot: number, revision: number, walk: ChainWalk): number {
     const newest = this.#slab.newest(slot);
@@ -330,7 +341,10 @@ export class KeyIndex {
     return this.#nodes.sizeBytes(node);
   }
 
-  /** Returns the node's contribution to {@link liveBytes} or {@link historyBytes}. */
+  /**
+   * Returns the bytes that this revision of a key counts against the quota, as part of {@link liveBytes} or
+   * {@link historyBytes}.
+   */
   countedBytes(node: number): number {
     return this.#nodes.countedBytes(node);
   }
@@ -359,12 +373,18 @@ export class KeyIndex {
     return this.#nodes.hasLease(node);
   }
 
-  /** Returns the node's lease ID, or 0n if it has no lease or {@link cacheLease} has not been called for it. */
+  /**
+   * Returns the lease ID of this revision of a key. Returns 0n if the revision has no lease, or if {@link cacheLease}
+   * has not been called for it.
+   */
   cachedLease(node: number): bigint {
     return this.#nodes.cachedLease(node);
   }
 
-  /** Caches the lease ID of a node that has a lease, for as long as the node is in the index. */
+  /**
+   * Caches the lease ID of one revision of a key, for as long as that revision is in the index. The revision must have
+   * a lease.
+   */
   cacheLease(node: number, lease: bigint): void {
     this.#nodes.cacheLease(node, lease);
   }
@@ -427,18 +447,18 @@ export class KeyIndex {
   // Compaction.
 
   /**
-   * Returns a filter that reports which changes a compaction at `revision` keeps. The filter is valid only until the
-   * first {@link compactSlice} of that compaction.
+   * Returns a filter that reports which changes a compaction at `revision` keeps. The filter is valid only until that
+   * compaction starts removing revisions from the index, in its first call to {@link compactSlice}.
    */
   compactionFilter(revision: number): CompactionFilter {
     return new CompactionFilter(this.#slab, this.#nodes, revision);
   }
 
   /**
-   * Runs one time slice of the compaction at `revision`, removing the revision nodes that the compaction does not keep
+   * Runs one short step of the compaction at `revision`, removing the key revisions that the compaction does not keep
    * ({@link CompactionFilter}). Pass cursor 0 to the first call and the returned cursor to each following call, until
-   * −1 is returned. A call processes about `budget` (at least 1) keys and nodes. Keys may be written between calls, at
-   * newer revisions only. A compaction at a different revision starts at cursor 0.
+   * −1 is returned. A call processes about `budget` (at least 1) keys and revisions. Keys may be written between calls,
+   * at newer revisions only. A compaction at a different revision starts at cursor 0.
    */
   compactSlice(revision: number, cursor: number, budget: number): number {
     const slab = this.#slab;
@@ -462,7 +482,7 @@ export class KeyIndex {
         }
         block++;
       }
-      left--; // charge the work budget even for a chunk with no keys
+      left--; // a chunk with no keys also counts toward this call's work limit
       chunk++;
       block = 0;
     }
@@ -470,8 +490,9 @@ export class KeyIndex {
   }
 
   /**
-   * Compacts one key and returns the remaining work budget. A negative result means that the budget ran out, and the
-   * next time slice must resume this key at #compactionNode.
+   * Compacts one key. `budget` is the number of keys and revisions that may still be processed before pausing, and the
+   * result is what remains of it. A negative result means that the budget ran out, and the next step must resume this
+   * key at #compactionNode.
    */
   #compactKey(slot: number, revision: number, budget: number): number {
     const nodes = this.#nodes;
@@ -523,20 +544,20 @@ export class KeyIndex {
   // Checkpoint.
 
   /**
-   * Writes a checkpoint of the whole index in chunks, each borrowed until `write` returns. The records' positions in
-   * the in-memory record buffer are not saved.
+   * Serializes the whole index as a checkpoint, from which {@link load} can recreate it. Each chunk of output is valid
+   * only until `write` returns. The records' positions in the in-memory record buffer are not saved.
    */
   save(write: (chunk: Uint8Array) => void): void {
     const saving = this.startSave(Number.POSITIVE_INFINITY, write);
     while (!saving.slice(Number.POSITIVE_INFINITY)) {
-      // The work budget is unlimited, so one call writes the whole checkpoint.
+      // The step has no work limit, so a single call serializes the whole index.
     }
   }
 
   /**
-   * Starts an incremental {@link save}, so that a large index does not block the event loop. The checkpoint contains
-   * the index as of `revision`, which must be at least the newest revision so far; later writes are excluded. If a
-   * compaction runs concurrently, only some of the saved keys are compacted, so the loaded index must be compacted
+   * Starts a {@link save} that runs in short steps, so that a large index does not block the event loop. The saved copy
+   * contains the index as of `revision`, which must be at least the newest revision so far; later writes are excluded.
+   * If a compaction runs concurrently, only some of the saved keys are compacted, so the loaded index must be compacted
    * again at the same revision.
    */
   startSave(revision: number, write: (chunk: Uint8Array) => void): CheckpointSave {

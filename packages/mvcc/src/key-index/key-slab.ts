@@ -54,7 +54,10 @@ export class KeySlab {
     return this.#chunks.length;
   }
 
-  /** Copies the key into a new block and returns its slot. Throws KeyIndexLimitError. */
+  /**
+   * Copies the key into a newly allocated block, and returns the block's address (the key's slot). Throws
+   * KeyIndexLimitError.
+   */
   allocate(buffer: Uint8Array, start: number, end: number, newest: number): number {
     const length = end - start;
     assert(length > 0, "a key is not empty");
@@ -106,8 +109,8 @@ export class KeySlab {
   }
 
   /**
-   * Returns the bytes of the chunk that holds the key with this slot. The key is at [startOf, startOf + length) in the
-   * chunk. The bytes are borrowed until the next `allocate` or `free`.
+   * Returns the whole memory chunk that holds the key at address `slot`. The key is at [startOf, startOf + length) in
+   * the chunk. The bytes are valid until the next `allocate` or `free`.
    */
   bytesOf(slot: number): Uint8Array {
     return this.#bytes[slot >>> SLOT_SHIFT]!;
@@ -118,8 +121,8 @@ export class KeySlab {
   }
 
   /**
-   * Compares the key with buffer[start, end), bytewise: negative, 0 or positive. The first `from` bytes are known to be
-   * equal.
+   * Compares the key stored at address `slot` with buffer[start, end), bytewise. Returns a negative number, 0 or a
+   * positive number. The first `from` bytes are known to be equal.
    */
   compare(slot: number, buffer: Uint8Array, start: number, end: number, from: number): number {
     const chunk = slot >>> SLOT_SHIFT;
@@ -137,8 +140,8 @@ export class KeySlab {
   }
 
   /**
-   * Returns the length of the common prefix of the slot's key and buffer[start, end), at most `limit`. The first `from`
-   * bytes are known to be equal.
+   * Returns the length of the common prefix of the key stored at address `slot` and buffer[start, end), at most
+   * `limit`. The first `from` bytes are known to be equal.
    */
   sharedPrefix(slot: number, buffer: Uint8Array, start: number, end: number, from: number, limit: number): number {
     const bytes = this.#bytes[slot >>> SLOT_SHIFT]!;
@@ -173,12 +176,12 @@ export class KeySlab {
     return length;
   }
 
-  /** Returns the number of the chunk that contains the slot. */
+  /** Returns the number of the memory chunk that contains the key at address `slot`. */
   chunkOf(slot: number): number {
     return slot >>> SLOT_SHIFT;
   }
 
-  /** Returns the index of the slot's block within its chunk. */
+  /** Returns the index, within its memory chunk, of the block that holds the key at address `slot`. */
   blockOf(slot: number): number {
     return (slot & UNIT_MASK) / this.#chunks[slot >>> SLOT_SHIFT]!.blockUnits;
   }
@@ -193,7 +196,10 @@ export class KeySlab {
     return this.#chunks[chunkNumber]?.freshCount ?? 0;
   }
 
-  /** Returns the slot of the key in this block, or NONE if the block is free or holds a separator. */
+  /**
+   * Returns the address (slot) of the key in this block. Returns NONE if the block is free or holds a B+tree separator
+   * instead of a real key.
+   */
   keyAt(chunkNumber: number, block: number): number {
     const chunk = this.#chunks[chunkNumber]!;
     const words = this.#words[chunkNumber]!;

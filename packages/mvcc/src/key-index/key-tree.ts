@@ -95,15 +95,18 @@ export class KeyTree {
     return this.#words.length * PAGES_PER_CHUNK * PAGE_WORDS * 4;
   }
 
-  /** Returns the key's slot, or NONE. Remembers the search position for insertHere. */
+  /**
+   * Returns the key's slot (its ID in the key index), or NONE if the key is absent. Remembers the search position for
+   * insertHere.
+   */
   find(buffer: Uint8Array, start: number, end: number): number {
     this.#descend(buffer, start, end);
     return this.#isMatch ? this.slotAt(this.seekPage, this.seekIndex) : NONE;
   }
 
   /**
-   * Inserts a key's slot at the position where the last `find` failed to find that key. The tree must not have changed
-   * since that `find`.
+   * Inserts a key, given by its ID (`slot`), at the position where the last `find` failed to find that key. The tree
+   * must not have changed since that `find`.
    */
   insertHere(slot: number): void {
     if (this.#height === 0) {
@@ -115,7 +118,7 @@ export class KeyTree {
     this.#insert(this.#height - 1, slot);
   }
 
-  /** Inserts a slot whose key is greater than every key of the tree. */
+  /** Inserts a key, given by its ID (`slot`), that is greater than every key in the tree. */
   append(slot: number): void {
     let page = this.#root;
     for (let level = 0; level < this.#height; level++) {
@@ -127,7 +130,7 @@ export class KeyTree {
     this.insertHere(slot);
   }
 
-  /** Removes a slot. Its key must still be in the slab. */
+  /** Removes the key with the ID `slot` from the tree. The key's bytes must still be allocated in the KeySlab. */
   remove(slot: number): void {
     const start = this.#slab.startOf(slot);
     const found = this.find(this.#slab.bytesOf(slot), start, start + this.#slab.length(slot));
@@ -264,14 +267,16 @@ export class KeyTree {
   }
 
   /**
-   * Returns the index of the page's first entry >= the key, and sets #isMatch if that entry equals the key.
+   * Returns the index of the page's first entry >= the search key, and sets #isMatch if that entry equals the search
+   * key.
    *
-   * The binary search over the heads assumes that the key has the page's common prefix. An exact match confirms this,
-   * so a hit in a leaf reads the bytes of only one key. Otherwise the prefix is checked afterwards.
+   * The binary search compares only each entry's head: the six bytes after the prefix that all keys of the page share.
+   * It assumes that the search key has that prefix too. An exact match confirms the assumption, so a hit in a leaf
+   * reads the bytes of only one key. Otherwise the prefix is checked afterwards.
    *
-   * #known is the number of leading bytes that the key is known to share with everything in this subtree, which both
-   * comparisons skip. If the key has an inner page's prefix and descends into a child between two separators, it shares
-   * that prefix with all keys in the child.
+   * #known is the number of leading bytes that the search key is known to share with every key in this subtree. Both
+   * comparisons skip those bytes. If the search key has an inner page's prefix and descends into a child between two
+   * separators, it shares that prefix with all keys in the child.
    */
   #search(page: number, buffer: Uint8Array, start: number, end: number): number {
     const words = this.#words[page >>> PAGE_SHIFT]!;
@@ -309,8 +314,9 @@ export class KeyTree {
   }
 
   /**
-   * Binary-searches the page's entries from `index` on that tie with the search key on their six-byte heads, by
-   * comparing their full bytes. The search key is known to have the page's common prefix.
+   * Breaks a tie in a page search. The page's entries from `index` on match the search key in the six bytes after the
+   * page's common prefix, so this method binary-searches them by their full bytes. The search key is known to have the
+   * common prefix.
    */
   #searchTies(page: number, index: number, buffer: Uint8Array, start: number, end: number): number {
     const skip = this.#read(page, SKIP);
@@ -335,7 +341,10 @@ export class KeyTree {
 
   // Inserting.
 
-  /** Inserts a slot into the leaf at the position of the last search, splitting the leaf if it is full. */
+  /**
+   * Inserts a key, given by its ID (`slot`), into the leaf at the position of the last search. Splits the leaf if it is
+   * full.
+   */
   #insert(level: number, slot: number): void {
     const page = this.#pathPages[level]!;
     const index = this.#pathIndexes[level]!;
@@ -348,7 +357,8 @@ export class KeyTree {
     const isAfterLast = page === this.#lastPage && index === this.#lastIndex + 1;
     const isAtEnd = index === LEAF_MAX && this.#read(page, NEXT) === NONE;
     const right = this.#splitLeaf(page, isAfterLast || isAtEnd ? index : LEAF_MAX / 2);
-    // A key at the split point goes into the left page, unless an ascending-order split has left that page full.
+    // A new key exactly at the split point goes into the left page, unless that page is still full. The left page can
+    // stay full when keys are inserted in ascending order.
     const leftCount = this.#read(page, COUNT);
     const goesLeft = index < leftCount || (index === leftCount && leftCount < LEAF_MAX);
     const target = goesLeft ? page : right;

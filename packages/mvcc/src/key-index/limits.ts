@@ -4,7 +4,10 @@
  * applied would crash every member on every start.
  */
 
-/** The null value for slots, nodes and pages: the one 32-bit number that is never a valid ID. */
+/**
+ * The null value for the IDs of keys (slots), revision nodes and B+tree pages: the one 32-bit number that is never a
+ * valid ID.
+ */
 export const NONE = 0xffff_ffff;
 
 /** The maximum key length. A Raft entry may be 512 MiB, and a key may take up nearly all of it. */

@@ -19,8 +19,9 @@ import type { RevisionNodes } from "./revision-nodes.ts";
 export const UNKNOWN = -1;
 
 /**
- * A sparse map from key slots to nodes, at 4 bytes per key. Memory is allocated per slab chunk, when the first key in
- * that chunk is set.
+ * A sparse map from a key's ID (slot) to the ID of one of that key's revisions (node), at 4 bytes per key. Keys are
+ * stored in memory chunks (key-slab.ts). The map allocates one array per chunk, when the first key in that chunk is
+ * set.
  */
 export class SlotNodes {
   readonly #slab: KeySlab;
@@ -47,8 +48,9 @@ export class SlotNodes {
   }
 
   /**
-   * Stores a revision node, or NONE, for the key. The key slab may have reused the key's chunk for smaller blocks since
-   * this map allocated the chunk's array. Some keys then fall outside the array, are not stored, and stay UNKNOWN.
+   * Stores a revision node, or NONE, for the key. This map has one fixed-size array per memory chunk of keys. A chunk
+   * may later be reused for shorter keys, and then holds more keys than the array has entries. Keys beyond the array
+   * are not stored, and stay UNKNOWN.
    */
   set(slot: number, node: number): void {
     const slab = this.#slab;
@@ -63,23 +65,27 @@ export class SlotNodes {
   }
 }
 
-/** The work budget for traversing revision chains, and the resume point if the budget runs out. */
+/**
+ * The state of a pausable search through a key's revisions: how much work may still be done before yielding to the
+ * event loop, and where to resume after a pause.
+ */
 export interface ChainWalk {
   /**
-   * The remaining work budget, where one unit is the cost of visiting one key. Each revision traversed costs
-   * {@link STEP_COST} units, and the search pauses at 0.
+   * How much work may still be done before the search pauses, which it does at 0. One unit is the cost of visiting one
+   * key. Each revision traversed costs {@link STEP_COST} units.
    */
   left: number;
   /**
-   * The revision node at which the last search used up its work budget, or NONE. If it is not NONE, the next search
-   * must be for the same key, and resumes at this node.
+   * The revision node at which the last search paused because `left` reached 0, or NONE if it did not pause. After a
+   * pause, the next search must be for the same key, and resumes at this node.
    */
   reached: number;
 }
 
 /**
- * The work budget charged for traversing one of a key's revisions, where visiting one key costs 1. Traversal costs more
- * because each revision node may be a CPU cache miss.
+ * The cost of traversing one of a key's revisions, in units where visiting one key costs 1. Long reads add up these
+ * costs to decide when to yield to the event loop. Traversal costs more because each revision node may be a CPU cache
+ * miss.
  */
 export const STEP_COST = 2;
 
@@ -103,7 +109,8 @@ export class OldRevisionCache {
   /** The cache of the most recently read revision. */
   #current: CachedRevision | null = null;
   /**
-   * The cache of the closest newer revision than the one being read (#current); null if no newer revision is cached.
+   * Among the cached revisions that are newer than the one being read (#current), the cache of the oldest. Null if no
+   * newer revision is cached.
    */
   #newer: CachedRevision | null = null;
 
@@ -117,9 +124,9 @@ export class OldRevisionCache {
   }
 
   /**
-   * Returns the key's newest node with main <= revision. `newest` is the head of the key's chain and must be newer than
-   * `revision`. Returns NONE if there is no such node, if it is a tombstone older than `revision`, or if `walk` ran out
-   * of budget.
+   * Returns the key's newest revision node with main <= `revision`. `newest` is the key's newest node of all, and must
+   * be newer than `revision`. Returns NONE if there is no such node, if the node is a tombstone older than `revision`,
+   * or if the search paused at the work limit in `walk`.
    */
   find(slot: number, newest: number, revision: number, walk: ChainWalk): number {
     if (this.#current?.revision !== revision) this.#selectRevision(revision);
@@ -206,7 +213,10 @@ export class CompactionFilter {
   readonly #revision: number;
   /** Caches each key's newest node with main <= revision. */
   readonly #found: SlotNodes;
-  /** The number of revision nodes that this filter has traversed so far, which callers charge to their work budget. */
+  /**
+   * The number of key revisions that this filter has traversed so far. Callers count them toward their limit on work
+   * per event-loop turn.
+   */
   walked = 0;
 
   constructor(slab: KeySlab, nodes: RevisionNodes, revision: number) {

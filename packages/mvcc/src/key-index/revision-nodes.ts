@@ -24,7 +24,10 @@ import { assert } from "@quorate/platform";
 import { RECORD_OVERHEAD_BYTES } from "../backend/storage.ts";
 import { KeyIndexLimitError, NONE, REVISION_MAX, VERSION_MAX } from "./limits.ts";
 
-/** A growable typed array of nodes or slots, which collects a range's result without allocating an object per key. */
+/**
+ * A growable typed array of revision node IDs or key IDs (slots). It collects the result of a range request without
+ * allocating an object per key.
+ */
 export class NodeList {
   /** The backing array, replaced on growth. Entries from `length` on are unused. */
   nodes: Uint32Array;
@@ -83,7 +86,10 @@ export const TOMBSTONE = 1;
 const HAS_LEASE = 2;
 const FREE = 4;
 
-/** The size of a node in a checkpoint, which omits its position and its link to the older node. */
+/**
+ * The size of one revision node in a saved copy of the key index, in bytes. The saved form omits the record's buffer
+ * position and the link to the key's older revision.
+ */
 export const SAVED_NODE_BYTES = 28;
 
 export class RevisionNodes {
@@ -199,8 +205,8 @@ export class RevisionNodes {
 
   /**
    * Returns the bytes that a revision node's record counts against the space limits. A tombstone with no older node
-   * counts as 0. Such a tombstone was left by a compaction at its own revision and cannot be removed until the next
-   * write. If it counted, it could keep the history at its size limit and block that write forever.
+   * counts as 0. Such a tombstone remains after a compaction at exactly the tombstone's revision, and cannot be removed
+   * until the next write. If it counted, the history could stay at its size limit and block that write forever.
    */
   countedBytes(node: number): number {
     return this.isTombstone(node) && this.older(node) === NONE ? 0 : RECORD_OVERHEAD_BYTES + this.sizeBytes(node);
@@ -236,8 +242,8 @@ export class RevisionNodes {
   }
 
   /**
-   * Serializes the node for a checkpoint: writes the node's 32-bit words 0–4, 7 and 9 (SAVED_NODE_BYTES in all) to
-   * `into` at `at`, little-endian.
+   * Serializes the node for a saved copy of the key index: writes the node's 32-bit words 0–4, 7 and 9
+   * (SAVED_NODE_BYTES in all) to `into` at `at`, little-endian.
    */
   save(node: number, into: DataView, at: number): void {
     const words = this.#chunks[node >>> NODE_SHIFT]!;
@@ -248,7 +254,8 @@ export class RevisionNodes {
   }
 
   /**
-   * Creates a node, with position −1, from the bytes that {@link save} wrote. Returns NONE if the flags are invalid.
+   * Creates a revision node from the bytes that {@link save} wrote. Its position in the record buffer is −1, which
+   * means that the record is only on disk. Returns NONE if the flags are invalid.
    */
   load(from: DataView, at: number, older: number): number {
     const flags = from.getUint32(at + 12, true) >>> HIGH_BITS;
@@ -276,7 +283,7 @@ export class RevisionNodes {
       this.#firstFree = this.older(node);
     } else {
       node = this.#freshCount;
-      // The highest node ID is unusable, because SlotNodes stores ID + 1.
+      // The highest node ID is unusable, because the SlotNodes map stores ID + 1 in 32 bits, where NONE is reserved.
       if (node === NONE - 1) throw new KeyIndexLimitError(`put: key index holds ${node} revisions, its limit`);
       if ((node & NODE_MASK) === 0) {
         this.#chunks.push(new Uint32Array(NODES_PER_CHUNK * NODE_WORDS));
@@ -334,7 +341,8 @@ export class ChainSkipIndex {
   }
 
   /**
-   * Returns the newest node with main <= revision in the slot's chain, whose head is `newest`; NONE if there is none.
+   * Returns the key's newest revision node with main <= `revision`, or NONE if there is none. `slot` identifies the
+   * key, and `newest` is the key's newest node of all.
    */
   newestAtOrBefore(slot: number, newest: number, revision: number): number {
     const chain = this.#chainOf(slot, newest);
@@ -353,7 +361,7 @@ export class ChainSkipIndex {
     return node;
   }
 
-  /** Discards the key's skip array. Must be called before a node is removed from the key's chain. */
+  /** Discards the key's entries in the skip index. Must be called before any of the key's revisions is removed. */
   invalidate(slot: number): void {
     this.#chains.delete(slot);
   }

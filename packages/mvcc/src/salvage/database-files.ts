@@ -1,9 +1,11 @@
 /**
- * Reads a possibly corrupt database directory (storage/database-directory.ts) without modifying it.
+ * Reads a possibly corrupt database directory (storage/database-directory.ts) without modifying it. The manifest is the
+ * database's journal of commits. Replaying the commits yields the catalog: the list of data files and their blocks. A
+ * hole is a range of unreadable records.
  *
  *     manifest   commit │ commit │ commit │ unreadable │ commit │ commit
- *                └── the catalog: {@link DatabaseFiles.state} ─┘  └── rows of the tables
- *     records    those in the catalog, except for its holes       │  found without a catalog: {@link DatabaseFiles.foundRecords}
+ *                └── the catalog: {@link DatabaseFiles.state} ─┘  └── only the metadata table rows are usable
+ *     records    those in the catalog, except for the holes       │  found by scanning the files: {@link DatabaseFiles.foundRecords}
  *
  * Invariants:
  * - Every record returned has passed its checksum, so it is a genuine part of the history.
@@ -36,7 +38,10 @@ export interface DatabaseState {
 
 /** A range of unreadable records. */
 export interface Hole extends RecordRange {
-  /** The number of live records in the range; null if the manifest does not record it. */
+  /**
+   * The number of uncompacted records in the range. Null if the manifest (the database's journal of commits) does not
+   * provide the number.
+   */
   readonly recordCount: number | null;
   /** The keys that could be parsed from the corrupt bytes. The list may contain wrong keys and may be incomplete. */
   readonly likelyKeys: readonly Uint8Array[];
@@ -50,10 +55,13 @@ interface FoundFile {
 export class DatabaseFiles {
   readonly directory: string;
   readonly corruptions: Corruption[] = [];
-  /** The readable manifest commits, oldest first. */
+  /** The readable commits of the manifest (the database's journal), oldest first. */
   readonly commits: readonly Commit[];
   readonly isManifestComplete: boolean;
-  /** The database state at the last manifest commit that precedes any lost commit. */
+  /**
+   * The database state that results from replaying the manifest (the database's journal of commits) up to its first
+   * unreadable commit.
+   */
   readonly state: DatabaseState;
   /** The unreadable record ranges, in ascending order. */
   readonly holes: Hole[] = [];
@@ -64,7 +72,9 @@ export class DatabaseFiles {
   readonly #disk: Disk;
   readonly #catalog: Catalog;
   readonly #found: FoundFile[] = [];
-  /** The value of {@link recordCount} when the last hole (range of unreadable records) was added. */
+  /**
+   * The number of readable records that had been counted when the last hole (range of unreadable records) was added.
+   */
   #countAtLastHole = -1;
 
   /**
@@ -90,8 +100,8 @@ export class DatabaseFiles {
   }
 
   /**
-   * Returns the last state older than `revision`, or null if the manifest lacks that state or any of its records is
-   * unreadable.
+   * Returns the last committed database state that is older than `revision`. Returns null if the manifest (the
+   * database's journal of commits) lacks that state, or if any of the state's records is unreadable.
    */
   completeStateBefore(revision: number): DatabaseState | null {
     const end = this.commits.findIndex(
@@ -105,8 +115,8 @@ export class DatabaseFiles {
   }
 
   /**
-   * Returns the metadata tables of `state`, updated with the later readable manifest commits of this database. `state`
-   * may come from another database.
+   * Returns the metadata tables of `state`, updated with the later commits that are still readable in this database's
+   * manifest (its journal). `state` may come from another database.
    */
   tablesAfter(state: DatabaseState): Tables {
     const tables = new Tables(state.tables.toSection());
@@ -124,8 +134,9 @@ export class DatabaseFiles {
   }
 
   /**
-   * Returns, in ascending order, the records in blocks that the catalog does not list. There are none if the manifest
-   * is complete. The result may include records that a compaction had dropped.
+   * Returns the records that were found only by scanning the data files, in ascending order. The manifest (the
+   * database's journal of commits) does not list their blocks, so there are none if the manifest is complete. The
+   * result may include records that a compaction had dropped.
    */
   foundRecords(): Iterable<StoredRecord> {
     return joined(this.#found.map((file) => readable(this.#readFound(file))));
@@ -159,7 +170,8 @@ export class DatabaseFiles {
     for (const file of catalog.files) {
       const path = this.#pathOf(file.id);
       const fileReader = this.#disk.exists(path) ? this.#open(file.id, report) : null;
-      // If the manifest is incomplete, a missing file is not reported: a lost commit may have deleted it.
+      // Report a missing file only if the manifest (the database's journal of commits) is complete. Otherwise a lost
+      // commit may have deleted the file on purpose.
       if (fileReader === null && this.isManifestComplete)
         report({ path, offset: 0, detail: "the file is missing", severity: "unreadable" });
       if (fileReader !== null && fileReader.sizeBytes < file.endOffset) {
@@ -177,9 +189,9 @@ export class DatabaseFiles {
   }
 
   /**
-   * Reads the blocks of a file that the manifest's catalog does not list. Gaps between the blocks may have held
-   * records, so the gaps are reported as holes (lost record ranges). Bytes after the last block are reported as a hole
-   * too, although they may only be a torn write.
+   * Reads the blocks that were found by scanning a file, and that the manifest (the database's journal of commits) does
+   * not list. Gaps between the blocks may have held records, so the gaps are reported as holes (lost record ranges).
+   * Bytes after the last block are reported as a hole too, although they may only be a torn write.
    */
   *#readFound({ id, blocks }: FoundFile): Generator<StoredRecord | Hole> {
     const fileReader = this.#open(id, ignore);
@@ -205,8 +217,9 @@ export class DatabaseFiles {
   }
 
   /**
-   * Scans the files for blocks that the manifest's catalog does not list, and returns the newest revision. If records
-   * may be missing among those blocks, adds one hole (lost record range) that covers all the missing records.
+   * Scans the files for blocks that the manifest (the database's journal of commits) does not list, and returns the
+   * newest revision. If records may be missing among those blocks, adds one hole (lost record range) that covers all
+   * the missing records.
    */
   #findRecords(): number {
     const names = this.#disk.exists(this.directory) ? this.#disk.readDirectory(this.directory) : [];
@@ -249,9 +262,9 @@ export class DatabaseFiles {
     );
     const end = { main: revision + 1, sub: 0 };
     if (revision > last.main) miss(last.main < start.main ? start : positionAfter(last), end);
-    // A missing file may have been rewritten without its compacted records. That loss can be invisible, because
-    // dropping the last change of a transaction leaves no gap in the revisions. So if any file is missing, all
-    // revisions beyond the catalog count as possibly lost.
+    // A missing file may have been replaced by a copy without its compacted records. Their absence can be undetectable,
+    // because dropping the last change of a transaction leaves no gap in the revisions. So if any file is missing, all
+    // revisions after those listed in the manifest (the database's journal) count as possibly lost.
     const { files, nextFileId } = this.#catalog;
     const newIds = ids.filter((id) => id >= nextFileId);
     const isAnyRemoved = files.some(({ id }) => !ids.includes(id)) || newIds.some((id, i) => id !== nextFileId + i);

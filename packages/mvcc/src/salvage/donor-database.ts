@@ -1,7 +1,8 @@
 /**
  * Uses another member's corrupt database (the donor) to supply records that are unreadable in the database being
- * salvaged. Both databases have the same history, so they contain the same records at the same revisions, except that
- * each has its own holes (unreadable ranges), and either may be compacted further or end earlier than the other.
+ * recovered. Both databases come from the same cluster history, so they contain the same records at the same revisions.
+ * They differ in three ways: each has its own unreadable ranges, either may be compacted further, and either may end
+ * earlier.
  */
 import { comparePositions, type RecordPosition, type RecordRange } from "../backend/storage.ts";
 import { storedCompactions } from "../store/compactor.ts";
@@ -9,24 +10,28 @@ import type { DatabaseFiles, Hole } from "./database-files.ts";
 import { joined, type StoredRecord } from "./record-streams.ts";
 
 export class Donor {
-  /** The donor database may have lost records up to this revision to compaction. */
+  /**
+   * The revision up to which compaction may have removed records from the donor (another member's database that
+   * supplies missing records).
+   */
   readonly compactedRevision: number;
   /**
-   * The revision of the donor database's last finished compaction. Each of the donor's records up to this revision
-   * holds the value that its key had at this revision.
+   * The revision of the last finished compaction in the donor (another member's database that supplies missing
+   * records). Each of the donor's records up to this revision holds the value that its key had at this revision.
    */
   readonly settledRevision: number;
   /**
-   * The record ranges for which the donor database has no data, in ascending order: its unreadable ranges, and all
-   * revisions after its last.
+   * The record ranges that the donor (another member's database) cannot supply, in ascending order: its unreadable
+   * ranges, and all revisions after its last.
    */
   readonly unknown: readonly RecordRange[];
   readonly #files: DatabaseFiles;
   readonly #lastRevision: number;
 
   /**
-   * `lastRevision` is the last revision of the database being salvaged. Later donor records are ignored, because
-   * replaying that member's WAL recreates them.
+   * `files` is the donor: another member's database that supplies missing records. `lastRevision` is the last revision
+   * of the database being recovered. Later donor records are ignored, because replaying the recovering member's WAL
+   * recreates them.
    */
   constructor(files: DatabaseFiles, lastRevision: number) {
     const { scheduled, finished } = storedCompactions(files.state.tables);
@@ -34,16 +39,18 @@ export class Donor {
     this.#lastRevision = lastRevision;
     this.compactedRevision = scheduled;
     this.settledRevision = finished;
-    // If the end of the manifest is lost, the last transaction may be incomplete.
+    // If the end of the manifest (the database's journal of commits) is lost, the last transaction found in the files
+    // may be incomplete.
     const end = files.isManifestComplete ? files.revision : Math.max(files.state.revision, files.revision - 1);
-    // Donor records after `lastRevision` are ignored. If the donor database was compacted beyond `lastRevision`, an
-    // ignored record may have superseded any record that the donor lacks, so all revisions count as unknown.
+    // This database (the donor) supplies records only up to `lastRevision`. If the donor was compacted beyond
+    // `lastRevision`, any record that it lacks may have been superseded by one of its later, ignored records. So in
+    // that case all revisions count as unknown.
     const from = { main: scheduled > lastRevision ? 0 : end + 1, sub: 0 };
     const holes = files.holes.filter((hole) => comparePositions(hole.from, from) < 0);
     this.unknown = [...holes, { from, until: { main: Number.POSITIVE_INFINITY, sub: 0 } }];
   }
 
-  /** Yields the donor's readable records in ascending order. */
+  /** Yields the readable records of the donor (another member's database) in ascending order. */
   *records(): Generator<StoredRecord> {
     const { state } = this.#files;
     for (const record of joined([state.records(), this.#recordsAfter(state.revision)])) {
@@ -52,13 +59,14 @@ export class Donor {
     }
   }
 
-  /** True if the donor has every uncompacted record from `from` through `lastRevision`. */
+  /** True if the donor (another member's database) has every uncompacted record from `from` through `lastRevision`. */
   hasAllRecords(from: RecordPosition, lastRevision: number): boolean {
     return !this.unknown.some((range) => range.from.main <= lastRevision && comparePositions(from, range.until) < 0);
   }
 
   /**
-   * Returns the parts of `holes` (unreadable record ranges) that this donor database cannot supply, in ascending order.
+   * Returns the parts of `holes` (unreadable record ranges) that the donor (another member's database) cannot supply,
+   * in ascending order.
    */
   remainderOf(holes: readonly Hole[]): Hole[] {
     return holes.flatMap((hole) =>

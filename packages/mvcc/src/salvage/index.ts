@@ -1,4 +1,7 @@
-/** Reads what remains of a corrupt database and merges it with other copies. Start with database-files.ts. */
+/**
+ * Recovers data from a corrupt database: reads what is still readable, and fills the gaps from backups and other
+ * members' databases. Start with database-files.ts.
+ */
 export { Tables } from "../storage/metadata-tables.ts";
 export { DatabaseFiles, type DatabaseState, type Hole } from "./database-files.ts";
 export type { Commit } from "./manifest-reader.ts";

@@ -1,8 +1,8 @@
 /**
- * Reads the readable commits of a possibly corrupt manifest (storage/manifest.ts) without modifying it. A commit's
- * checksum includes its offset, so commits after an unreadable one can still be found. They cannot be applied to a
- * catalog, because each edit builds on the previous one, but their table rows and dictionary checksums are usable
- * independently.
+ * Reads the readable commits of a possibly corrupt manifest (the database's journal, storage/manifest.ts) without
+ * modifying it. A commit's checksum includes its offset, so commits after an unreadable one can still be found. Their
+ * changes to the list of files and blocks are unusable, because each such change builds on the previous one. Their
+ * metadata table rows and their checksums of compression dictionaries are still usable.
  */
 
 import { type Corruption, type Disk, flippedBitText, readOrZeroes } from "@quorate/platform";
@@ -11,7 +11,7 @@ import { CHECKSUM_BYTES, correctFlippedBit, isIntact } from "../storage/block.ts
 import { END_BYTES, HEAD_BYTES, LENGTH_BYTES, MANIFEST, withFile } from "../storage/manifest.ts";
 
 export interface Commit {
-  /** The commit's byte offset in the manifest. */
+  /** The commit's byte offset in the manifest (the database's journal file). */
   readonly offset: number;
   readonly edit: Uint8Array;
   /** True if an earlier commit is unreadable. */
@@ -58,7 +58,8 @@ export function readManifestCommits(disk: Disk, directory: string): ManifestRead
   let at = HEAD_BYTES;
   while (at < bytes.length) {
     let end = intactEnd(bytes, at);
-    // A bad commit after the confirmed end may be a torn write from a crash, and was never acknowledged.
+    // Stop at a bad commit that lies after the confirmed end (the offset up to which the file is known to have been
+    // fsynced). Such a commit may be a torn write from a crash, and was never acknowledged.
     if (end < 0 && at >= confirmedEnd) break;
     if (end < 0) {
       end = correctedEnd(bytes, at);
@@ -106,7 +107,10 @@ function correctedEnd(bytes: Buffer, at: number): number {
   return end >= 0 && correctFlippedBit(bytes.subarray(at, end), 0, at) ? end : -1;
 }
 
-/** Parses a catalog edit, in the format defined by storage/file-catalog.ts and storage/revision-file.ts. */
+/**
+ * Parses one commit of the manifest (the database's journal). storage/file-catalog.ts and storage/revision-file.ts
+ * define the format.
+ */
 function commitOf(edit: Uint8Array, offset: number, isAfterGap: boolean): Commit {
   const reader = new Reader();
   reader.reset(edit, 0, edit.length);

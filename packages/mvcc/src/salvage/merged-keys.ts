@@ -3,6 +3,15 @@
  * sources:
  *
  *     a complete state   a backup, possibly with the WAL replayed on it: all keys and values at its revision
+ *     the checkpoint     a saved copy of the key index: all keys, without values, at its revision
+ *     a donor            another member's corrupt database (donor-database.ts): its readable records
+ *
+ * Each key gets the newest change found in any source. Older changes are omitted, because `cluster rescue` (recovery
+ * from quorum loss) compacts the history. The newest complete state or checkpoint shows which keys were in the
+ * unreadable records up to its revision. The contents of later unreadable records are reported as unknown, unless a
+ * donor has them.
+ *
+ *     a complete state   a backup, possibly with the WAL replayed on it: all keys and values at its revision
  *     the checkpoint     of the key index: all keys, without values, at its revision
  *     a donor            another member's corrupt database (donor-database.ts): the records outside its holes
  *
@@ -50,7 +59,10 @@ export interface UnnamedLoss extends RevisionRange {
    * possible effect is that keys are missing.
    */
   readonly mayHideChanges: boolean;
-  /** The keys from {@link Hole.likelyKeys}, excluding those that were written again later. */
+  /**
+   * The keys that could be parsed from the corrupt bytes ({@link Hole.likelyKeys}), excluding keys that were written
+   * again later.
+   */
   readonly likelyKeys: readonly string[];
 }
 
@@ -61,7 +73,8 @@ export interface MergedKeys {
   /** True if the key's value, or its absence, in {@link records} may be wrong. */
   isDoubtful(key: string): boolean;
   /**
-   * Returns one record per key in revision order, plus an empty record at {@link revision} if no key has that revision.
+   * Returns the recovered records, one per key, in revision order. If no key was last changed at {@link revision}, an
+   * empty record is added there so that the store still reaches that revision.
    */
   records(): Iterable<StoredRecord>;
 }
@@ -70,18 +83,24 @@ interface KeyState {
   /** The revision of the key's newest known change. */
   newest: RecordPosition;
   isTombstone: boolean;
-  /** True if the manifest's catalog lists the key's newest known change as a live record. */
+  /**
+   * True if the manifest (the database's journal of commits) lists the key's newest known change as an uncompacted
+   * record.
+   */
   isCataloged: boolean;
   /** The revision of the newest readable put; null if there is none or the key was deleted since. */
   value: RecordPosition | null;
   /**
-   * True if the key exists in the newest source that lists all keys: a complete database state, such as a backup, or a
-   * key index checkpoint.
+   * True if the key exists in the newest source that lists all keys. Such a source is a complete database state, such
+   * as a backup, or a saved copy of the key index.
    */
   isListed: boolean;
 }
 
-/** Reads a key index checkpoint. Returns null if it is missing or corrupt, and calls `report` if it is corrupt. */
+/**
+ * Reads a checkpoint (a saved copy of the key index). Returns null if it is missing or corrupt, and calls `report` if
+ * it is corrupt.
+ */
 export function readIndexCheckpoint(
   disk: Disk,
   path: string,
@@ -103,8 +122,9 @@ export function readIndexCheckpoint(
 }
 
 /**
- * Determines the best recoverable value of each key from the corrupt database and all other sources, holding every key
- * in memory. `states` and `donorFiles` must have the same history as `files`.
+ * Determines the best recoverable value of each key from a corrupt database (`files`) and all other sources, holding
+ * every key in memory. `states` (such as backups) and `donorFiles` (other members' databases) must come from the same
+ * cluster history as `files`.
  */
 export function mergeKeys(
   files: DatabaseFiles,
@@ -112,7 +132,8 @@ export function mergeKeys(
   index: Checkpoint | null,
   donorFiles: readonly DatabaseFiles[] = [],
 ): MergedKeys {
-  // A checkpoint that is newer than a complete manifest belongs to a different database.
+  // Ignore the saved key index (the checkpoint) if it is newer than the database's last commit and no commit is lost.
+  // Such a checkpoint belongs to a different database.
   const checkpoint = index !== null && (!files.isManifestComplete || index.lastMain <= files.revision) ? index : null;
   const listedRevision = Math.max(0, checkpoint?.lastMain ?? 0, ...states.map(({ revision }) => revision));
   const revision = Math.max(files.revision, listedRevision);
@@ -234,7 +255,7 @@ class KeyStates {
     return keys;
   }
 
-  /** Adds the keys of an index checkpoint. Must be called after all records are added. */
+  /** Adds the keys from a checkpoint (a saved copy of the key index). Must be called after all records are added. */
   addCheckpoint({ index }: Checkpoint, isListed: boolean): void {
     index.walk(NO_BYTES, null, {
       visit: (slot) => {

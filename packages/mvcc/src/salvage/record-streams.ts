@@ -1,4 +1,7 @@
-/** Streams of records in ascending revision order, which salvage merges, compares, and writes into a new database. */
+/**
+ * Functions that merge and compare streams of records, and write them into a new database. They are used to recover a
+ * corrupt database. Every stream is in ascending revision order.
+ */
 import type { Disk } from "@quorate/platform";
 import { readDatabase } from "../backend/snapshot-file.ts";
 import { comparePositions, type RecordPosition, TABLES } from "../backend/storage.ts";
@@ -16,7 +19,10 @@ export interface StoredRecord extends RecordPosition {
   readonly bytes: Uint8Array;
 }
 
-/** Merges ascending streams. If several have a record at the same revision, the earliest stream wins. */
+/**
+ * Merges record streams that are in ascending revision order into one stream. If several have a record at the same
+ * revision, the record from the first of those streams is used.
+ */
 export function* joined(streams: readonly Iterable<StoredRecord>[]): Generator<StoredRecord> {
   if (streams.length <= 1) return yield* streams[0] ?? [];
   const half = streams.length >>> 1;
@@ -34,8 +40,8 @@ export function differ(one: Iterable<StoredRecord>, other: Iterable<StoredRecord
 }
 
 /**
- * True if two ascending streams have a key change at the same revision, so that {@link differ} has something to
- * compare.
+ * True if there is a revision at which both record streams have a change to a key. Without such a revision,
+ * {@link differ} has nothing to compare. Both streams must be in ascending order.
  */
 export function overlap(one: Iterable<StoredRecord>, other: Iterable<StoredRecord>): boolean {
   for (const [a, b] of pairs(one, other)) if (a !== undefined && b !== undefined && a.bytes.length > 0) return true;
@@ -63,8 +69,8 @@ function* pairs(
 }
 
 /**
- * Creates a database from the records and the tables that snapshots include. `directory` must not exist. Throws disk
- * errors.
+ * Creates a database from `records` and `tables`. Only the metadata tables that a snapshot would include are written.
+ * `directory` must not exist. Throws disk errors.
  */
 export function writeRecords(disk: Disk, directory: string, records: Iterable<StoredRecord>, tables: Tables): void {
   const fill = fillFrom(disk, directory, (target) => {

@@ -45,16 +45,17 @@ export class RevisionFileReader {
   readonly #report: Report;
   readonly #asStored: Decompressor;
   /**
-   * Detects which records can be decompressed safely when the compression dictionary is partly corrupt; null if the
-   * whole dictionary is trusted. The two decompressors' dictionaries share the verified prefix and differ in every
-   * later byte. So a record that both decompress identically depends only on the verified prefix.
+   * Two decompressors that together detect which records are safe to decompress when the compression dictionary is
+   * partly corrupt. Null if the whole dictionary is trusted. Their two dictionaries share the prefix that passed its
+   * checksum, and differ in every later byte. So a record that both decompress identically depends only on the intact
+   * prefix.
    */
   readonly #verified: readonly [Decompressor, Decompressor] | null = null;
 
   /**
-   * `states` are the file's entries in the manifest commits, oldest first. If commits were lost, the file's compression
-   * dictionary may have grown beyond its last recorded size, and the extra part is used unverified. Call {@link close}
-   * after use.
+   * Opens the file. `states` describe the file after each commit that changed it, oldest first, as read from the
+   * manifest (the database's journal). If commits were lost, the file's compression dictionary may have grown beyond
+   * its last recorded size, and the extra part is used unverified. Call {@link close} after use.
    */
   constructor(disk: Disk, path: string, id: number, states: readonly CommittedFile[], report: Report) {
     this.path = path;
@@ -95,8 +96,8 @@ export class RevisionFileReader {
   }
 
   /**
-   * Finds the blocks from `start` on without a catalog, by looking for records followed by their valid checksum.
-   * Returns the start and end offset of each block.
+   * Finds the file's blocks from offset `start` on when their locations are unknown, by looking for records followed by
+   * their valid checksum. Returns the start and end offset of each block.
    */
   findBlocks(start: number): [offset: number, end: number][] {
     const bytes = readOrZeroes(this.#file, 0, this.sizeBytes);
@@ -175,7 +176,8 @@ export class RevisionFileReader {
   }
 
   /**
-   * A cheap sanity check, so that {@link findBlocks} does not checksum megabytes at every offset of a corrupt region.
+   * True if the bytes at the cursor could be a real record. This cheap check saves {@link findBlocks} from checksumming
+   * megabytes at every offset of a corrupt region.
    */
   #isPlausible(cursor: BlockCursor): boolean {
     if (cursor.main === 0 || !Number.isSafeInteger(cursor.main) || cursor.end < cursor.start) return false;

@@ -3,7 +3,10 @@ import { prefixEnd } from "@quorate/api";
 import { PrefixUsageAggregator, Usage } from "./prefix-usage.ts";
 import { LIVE, RecordSizeScan, type ScannedStore } from "./record-size-scan.ts";
 
-/** Cost model for the work budget: copying and comparing this many key bytes takes as long as visiting one revision. */
+/**
+ * Copying and comparing this many key bytes takes as long as visiting one revision. The scan uses this ratio to limit
+ * how much work one step does.
+ */
 const KEY_BYTES_PER_STEP = 16;
 
 export class PrefixUsageScan extends RecordSizeScan {

@@ -56,8 +56,8 @@ const NAME_BYTES_MAX = 1024;
 const SEPARATORS: ReadonlySet<number> = new Set(Buffer.from("/:"));
 const JOINERS: ReadonlySet<number> = new Set(Buffer.from("-_."));
 /**
- * A prefix shared by several keys that ends in the middle of a word is reported only if it adds at least this many
- * bytes to its parent prefix. A shorter match is taken to be a coincidence.
+ * The minimum number of bytes that a prefix must add to its parent prefix in order to be reported, if the prefix ends
+ * in the middle of a word. When keys share fewer bytes than this, the match is taken to be a coincidence.
  */
 const STEM_BYTES = 3;
 
@@ -138,9 +138,9 @@ export class PrefixUsageAggregator {
   }
 
   /**
-   * Picks the most natural length for a reported prefix. Every prefix of the last key with a length in (outerLength,
-   * length] selects the same keys. Returns 0 if the common prefix is coincidental, as with "app/" and "auth/" or with
-   * random IDs.
+   * Returns the most natural length at which to report a common key prefix. Any length in (outerLength, length] would
+   * do, because all those prefixes of the last key select the same keys. Returns 0 if the common prefix is
+   * coincidental, as with "app/" and "auth/" or with random IDs.
    */
   #nameLength(outerLength: number, length: number): number {
     const last = this.#last;

@@ -1,9 +1,9 @@
 /**
  * An incremental scan over the sizes of all records in a key range. It reads only the key index, not the records.
  *
- * The scan sees the store as of its creation, as if all compactions accepted by then had finished. The caller must pin
- * `compactRevision` until the scan ends: a step may pause within a key's revisions, and a later compaction must not
- * remove the resume point.
+ * The scan sees the store as it was when the scan was created, as if all compactions accepted by then had finished. The
+ * caller must pin `compactRevision` (hold back later compactions) until the scan ends. The reason is that a step may
+ * pause within a key's revisions, and a later compaction could remove the revision at which the scan resumes.
  */
 import type { KeyIndex } from "../key-index/key-index.ts";
 import { NONE } from "../key-index/limits.ts";
@@ -15,7 +15,10 @@ export interface ScannedStore {
   readonly compactRevision: number;
 }
 
-/** The `untilRevision` of a record that no later change has superseded. */
+/**
+ * The end revision (`untilRevision`) of a record that is still its key's current value: infinity, because no later
+ * change has superseded it.
+ */
 export const LIVE: number = Number.POSITIVE_INFINITY;
 
 export abstract class RecordSizeScan extends RangeWalk {

@@ -14,13 +14,17 @@ import { findFlippedBit, flipBit, NO_BYTES } from "@quorate/platform";
 import type { Writer } from "@quorate/protobuf";
 import type { Compressor } from "./compression.ts";
 
-/** The maximum number of records per block. Part of the file format: a catalog with a larger block is rejected. */
+/**
+ * The maximum number of records per block. The limit is part of the file format: database metadata that lists a larger
+ * block is rejected.
+ */
 export const BLOCK_RECORDS_MAX = 32;
 
 /**
- * True if a block is large enough to close. Small blocks make point reads cheap: reading 1 KiB costs two thirds of
- * reading 4 KiB, and a read must skip the preceding records in its block. But each block needs an entry in the
- * in-memory index, so a block has at least four records unless they are large.
+ * True if a block has enough records and bytes, so that the next record should start a new block. Small blocks make
+ * point reads cheap: reading 1 KiB costs two thirds as much as reading 4 KiB, and a read must skip the preceding
+ * records in its block. But each block needs an entry in the in-memory index, so a block has at least four records
+ * unless they are large.
  */
 export function isFull(storedBytes: number, recordCount: number): boolean {
   return storedBytes >= 4096 || (storedBytes >= 1024 && recordCount >= 4) || recordCount >= BLOCK_RECORDS_MAX;

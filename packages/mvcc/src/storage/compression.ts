@@ -38,13 +38,13 @@ const PLAIN_RUN = 16;
 
 const MATCH_BYTES_MIN = 4;
 /**
- * The minimum length of a match that is not at the predicted dictionary offset. A shorter match saves fewer bytes than
- * it takes to encode the match's location.
+ * The minimum length of a match that was found by hash lookup, rather than at the offset predicted from the previous
+ * dictionary match. A shorter match saves fewer bytes than it takes to encode the match's location.
  */
 const FOUND_BYTES_MIN = 6;
 /**
- * If the match at the predicted dictionary offset is at least this long, the compressor accepts it without trying other
- * candidates.
+ * The match length that is good enough to stop searching. The compressor first tries the dictionary offset predicted
+ * from the previous match, and tries no other candidate if the match there is this long.
  */
 const GOOD_BYTES = 32;
 /** The number of bytes hashed to find match candidates. */
@@ -62,9 +62,9 @@ const NATIVE_BYTES_MIN = 64;
 const SLACK_BYTES = 8;
 
 /**
- * The compression dictionary is a sample of the records that compress badly. The dictionary may grow by this many bytes
- * at first, and then by a sixteenth of the bytes stored. Each type of record thus gets a share of the dictionary
- * proportional to its stored size.
+ * The number of bytes by which a file's compression dictionary may grow at first. After that it may grow by a sixteenth
+ * of the bytes stored. The dictionary is a sample of the records that compress badly, so each type of record gets a
+ * share of the dictionary proportional to its stored size.
  */
 const FIRST_CREDIT_BYTES = 8 * 1024;
 const STORED_BYTES_PER_CREDIT = 16;
@@ -173,8 +173,9 @@ export class Compressor {
   }
 
   /**
-   * Encodes the current record. At each offset it picks the longest of three matches: the predicted dictionary offset,
-   * and the latest hash hits in the dictionary and in the record.
+   * Compresses the current record. At each offset, picks the longest of three candidate matches: the dictionary offset
+   * predicted from the previous match, the latest hash hit in the dictionary, and the latest hash hit earlier in the
+   * record.
    */
   #encode(sizeBytes: number): number {
     const { bytes, view } = this.#window;
@@ -186,7 +187,10 @@ export class Compressor {
     const end = DICTIONARY_BYTES_MAX + sizeBytes;
     let written = 0;
     let literalStart = DICTIONARY_BYTES_MAX;
-    /** The distance from the current window offset back to its predicted match in the dictionary. */
+    /**
+     * The distance from the current byte back to the place in the dictionary where its match is expected. The
+     * dictionary and the record are in one buffer.
+     */
     let shift = DICTIONARY_BYTES_MAX;
     let misses = 0;
     for (let at = literalStart; at + HASHED_BYTES <= end; ) {

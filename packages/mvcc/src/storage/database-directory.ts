@@ -51,8 +51,8 @@ export function openDirectory(disk: Disk, directory: string): ManifestContents {
     if (format === null) writeFormat(disk, directory);
     fillDirectory(disk, directory, () => new Uint8Array(0));
   } else {
-    // A crash may have occurred between renaming a manifest and fsyncing the directory. Make the rename durable before
-    // deleting files that the previous manifest needs.
+    // A crash may have occurred after a new manifest (the database's journal) was renamed into place but before the
+    // directory was fsynced. Make the rename durable before deleting files that the previous manifest needs.
     disk.syncDirectory(directory);
   }
   const contents = recoverManifest(disk, directory);
@@ -62,8 +62,8 @@ export function openDirectory(disk: Disk, directory: string): ManifestContents {
 }
 
 /**
- * Deletes or truncates the data that an interrupted commit or file rewrite left behind: all data that the manifest's
- * file catalog does not reference.
+ * Deletes or truncates the data that an interrupted commit or file rewrite left behind: all data that the catalog (the
+ * list of committed files and blocks) does not reference.
  */
 export function removeUncommitted(disk: Disk, directory: string, { files }: Catalog): void {
   const used = new Set(files.map((file) => file.name));
@@ -98,8 +98,8 @@ export function writeFormat(disk: Disk, directory: string): void {
 }
 
 /**
- * A callback that supplies the contents of a new database. It writes and fsyncs the revision files, adds the files to
- * `catalog`, and returns all metadata tables in their manifest encoding (metadata-tables.ts).
+ * A callback that supplies the contents of a new database. It writes and fsyncs the revision files, and adds them to
+ * `catalog` (the database's list of files). It returns all metadata tables, encoded as in metadata-tables.ts.
  */
 export type Fill = (catalog: Catalog) => Uint8Array;
 

@@ -1,12 +1,12 @@
 /**
- * The metadata of a database: its revision files in revision order, and the metadata tables.
+ * The catalog is the metadata of a database: the list of its revision files in revision order, and the metadata tables.
  *
- * The catalog changes through edits. The writer creates one edit per commit and appends it to the manifest, the reader
- * applies the same bytes to its own catalog, and startup replays all edits in the manifest. The three copies therefore
- * cannot diverge.
+ * The catalog changes through edits (encoded sets of changes). The writer thread creates one edit per commit and
+ * appends it to the manifest (the database's journal). The reading thread applies the same bytes to its own catalog,
+ * and startup replays all edits in the manifest. These three copies of the catalog therefore cannot diverge.
  *
  *     edit   next file ID │ number of removed files │ their IDs │ number of changed files │ for each: ID, change (revision-file.ts) │
- *            section of the tables (metadata-tables.ts), with its length
+ *            changed table rows (metadata-tables.ts), length-prefixed
  */
 
 import { NO_BYTES } from "@quorate/platform";
@@ -21,8 +21,8 @@ export class Catalog {
   #nextFileId = 1;
 
   /**
-   * Builds a catalog from a manifest's edits, which are borrowed until return. Throws a protobuf error for a malformed
-   * edit.
+   * Builds a catalog (the database's file list and metadata tables) by replaying the edits from the manifest, the
+   * database's journal. The edits are borrowed until return. Throws a protobuf error for a malformed edit.
    */
   static of(edits: readonly Uint8Array[]): Catalog {
     const catalog = new Catalog();
@@ -55,14 +55,17 @@ export class Catalog {
     return low;
   }
 
-  /** Applies an edit produced by another catalog, borrowed until return. Returns the files that the edit removes. */
+  /**
+   * Applies an edit (one commit's encoded changes) that another copy of this catalog produced. The edit is borrowed
+   * until return. Returns the files that the edit removes.
+   */
   apply(edit: Uint8Array): RevisionFile[] {
     return this.#apply(edit, false);
   }
 
   /**
-   * Initializes an empty catalog from a manifest's first edit, which is the output of {@link toEdit}. Throws a protobuf
-   * error for a malformed edit.
+   * Initializes an empty catalog from the first entry of the manifest (the database's journal). That entry is the
+   * output of {@link toEdit} and describes the whole database. Throws a protobuf error for a malformed entry.
    */
   applyFirst(edit: Uint8Array): void {
     this.#apply(edit, true);
@@ -74,8 +77,8 @@ export class Catalog {
   }
 
   /**
-   * Returns a catalog edit (a manifest entry) with all file changes since the previous edit. Also applies `section`,
-   * the encoded row changes, to the metadata tables.
+   * Encodes all file changes since the previous call as an edit: one entry for the manifest (the database's journal).
+   * Also applies `section`, the encoded row changes, to the metadata tables.
    * @param removed the files that the caller has removed from {@link files}.
    */
   takeEdit(removed: readonly RevisionFile[], section: Uint8Array = NO_BYTES): Uint8Array {
@@ -85,8 +88,8 @@ export class Catalog {
   }
 
   /**
-   * Returns a single catalog edit that recreates this whole catalog when applied to an empty catalog. `section` must be
-   * the encoding of all metadata tables in full.
+   * Encodes this whole catalog as a single edit (journal entry). Applying the edit to an empty catalog recreates this
+   * one. `section` must be the encoding of all metadata tables in full.
    */
   toEdit(section: Uint8Array): Uint8Array {
     return this.#edit([], this.files, (file, writer) => file.writeFull(writer), section);

@@ -1,9 +1,9 @@
 /**
- * Reclaims the space of dropped records: selects the files worth rewriting, and copies their live records into one new
- * file.
+ * Reclaims the disk space of records that compaction has dropped: selects the files worth rewriting, and copies their
+ * live records into one new file.
  *
- * Files are rewritten, emptiest first, while more than a seventh of the database is dropped. When keys are updated
- * repeatedly, as in Kubernetes, a compaction leaves old files almost empty, so little is copied.
+ * Files are rewritten, emptiest first, as long as dropped records make up more than a seventh of the database. When
+ * keys are updated repeatedly, as in Kubernetes, a compaction leaves old files almost empty, so little is copied.
  */
 import type { Disk } from "@quorate/platform";
 import type { RecordVisitor } from "../backend/storage.ts";
@@ -23,8 +23,8 @@ export function isWasteful(catalog: Catalog, fileBytes: number): boolean {
 }
 
 /**
- * Returns the files worth rewriting, emptiest first. A defragmentation rewrites every file with a dropped record,
- * because operators use it to erase secrets from the disk.
+ * Returns the files that are worth rewriting to reclaim space, emptiest first. For a defragmentation, that is every
+ * file with a compacted record, because operators defragment to erase secrets from the disk.
  */
 export function emptiestOf(files: readonly RevisionFile[], isDefragmenting: boolean): RevisionFile[] {
   const shareOf = (file: RevisionFile): number => file.droppedBytes / file.sizeBytes;
@@ -38,9 +38,9 @@ export function neededBytesOf(files: readonly RevisionFile[]): number {
 }
 
 /**
- * Returns `file` plus the adjacent files to merge with it, so that repeated rewrites do not leave many small files. A
- * neighbor is included only if its live bytes are at most twice those of the files selected so far. This limit ensures
- * that merging copies each record only a few times in total.
+ * Returns the files to rewrite together into one new file: `file` and its small neighbors. Combining them keeps
+ * repeated rewrites from leaving many small files. A neighbor is included only if its live bytes are at most twice
+ * those of the files selected so far. Because of this limit, each record is copied only a few times in total.
  */
 export function withNeighbors(
   files: readonly RevisionFile[],

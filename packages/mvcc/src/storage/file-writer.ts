@@ -1,4 +1,7 @@
-/** Appends records to revision files. The data is not committed until the manifest references it. */
+/**
+ * Appends records to revision files. The data counts as committed only once the manifest (the database's journal)
+ * references it.
+ */
 import { crc32 } from "node:zlib";
 import { type Disk, type DiskFile, NO_BYTES } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
@@ -103,7 +106,7 @@ export function sealedBytesOf(catalog: Catalog, fileBytes: number): number {
   return Math.min(Math.max(liveBytes / 4, fileBytes / 16), fileBytes);
 }
 
-/** Appends records to the catalog's last file, and starts a new file when that one is full. */
+/** Appends records to the database's last revision file, and starts a new file when that one is full. */
 export class Appender {
   readonly #disk: Disk;
   readonly #directory: string;
@@ -125,7 +128,7 @@ export class Appender {
     return this.#writer?.file ?? null;
   }
 
-  /** Reopens the catalog's last file for appending. `dictionary` is that file's dictionary. */
+  /** Reopens the database's last revision file for appending. `dictionary` is that file's compression dictionary. */
   resume(dictionary: Uint8Array): void {
     this.#writer = new FileWriter(this.#disk, this.#directory, this.#catalog.files.at(-1)!, dictionary);
     this.#sealedBytes = sealedBytesOf(this.#catalog, this.#fileBytes);

@@ -1,18 +1,22 @@
 /**
- * The manifest is the log of catalog edits (file-catalog.ts) that defines a database's contents. A commit takes effect
- * when its edit is durable here. The first edit is a complete catalog. When the manifest grows long, it is replaced by
- * a new file with a single edit.
+ * The manifest is the database's journal. It defines the database's contents as a series of edits to the catalog (the
+ * list of files and blocks, plus the metadata tables; see file-catalog.ts). A commit takes effect when its edit is
+ * durable here. The first edit is a complete catalog. When the manifest grows long, it is replaced by a new file with a
+ * single edit.
  *
  *     0                                       4096
  *     │ confirmed end (f64) │ CRC-32 │ zeros  │ length (u32) │ edit │ CRC-32 │ length │ edit │ CRC-32 │ …
  *
  * Numbers are little-endian. Checksums are computed as for blocks (block.ts), with file ID 0.
  *
- * The confirmed end distinguishes corruption from a torn write. It is written after each fsync and becomes durable with
- * the next. An edit before it was once durable, so a bad checksum there means corruption. An edit after it may have
- * been torn by a crash, and was never acknowledged. The confirmed end has its own page, so writing it cannot tear an
- * edit. Sector writes are atomic, so a bad checksum on the confirmed end itself means corruption. In that case every
- * edit counts as confirmed, because treating one as torn would discard all later commits and delete their files.
+ * The confirmed end is the offset up to which edits are known to be durable. It is written after each fsync, and
+ * becomes durable with the next fsync. It distinguishes corruption from a torn write:
+ * - An edit before the confirmed end was once durable, so a bad checksum there means corruption.
+ * - An edit after the confirmed end with a bad checksum may have been torn by a crash, and was never acknowledged.
+ *
+ * The confirmed end has its own page, so writing it cannot tear an edit. Sector writes are atomic, so a bad checksum on
+ * the confirmed end itself means corruption. In that case every edit counts as confirmed, because treating an edit as
+ * torn would discard all later commits and delete their files.
  */
 
 import { type Disk, type DiskFile, isNoSpace } from "@quorate/platform";
@@ -34,16 +38,23 @@ export const END_BYTES: number = 8 + 4;
 export const LENGTH_BYTES = 4;
 const CHECKSUM_BYTES = 4;
 
-/** A catalog, and the length of the manifest prefix that it was read from. */
+/**
+ * The result of reading the manifest (the database's journal): the catalog of files and tables that it describes, and
+ * the number of manifest bytes that were read.
+ */
 export interface ManifestContents {
   readonly catalog: Catalog;
   readonly sizeBytes: number;
-  /** The byte offset in the manifest at which its first edit, the complete catalog, ends. */
+  /**
+   * The byte offset at which the manifest's first entry ends. That entry describes the whole database; later entries
+   * hold only changes.
+   */
   readonly firstEnd: number;
 }
 
 /**
- * Reads the manifest at startup, truncates a torn edit, and makes the remaining edits durable.
+ * Reads the manifest (the database's journal) at startup, truncates a torn last entry, and makes the remaining entries
+ * durable.
  * @throws StorageCorruptError, before changing anything.
  */
 export function recoverManifest(disk: Disk, directory: string): ManifestContents {
@@ -64,7 +75,8 @@ export function recoverManifest(disk: Disk, directory: string): ManifestContents
 }
 
 /**
- * Reads the catalog from the first `sizeBytes` of the manifest. Edits may be appended concurrently.
+ * Rebuilds the catalog (the database's file list and metadata tables) from the first `sizeBytes` of the manifest.
+ * Commits may append to the manifest concurrently.
  * @throws StorageCorruptError
  */
 export function readManifest(disk: Disk, directory: string, sizeBytes: number): ManifestContents {
@@ -74,8 +86,8 @@ export function readManifest(disk: Disk, directory: string, sizeBytes: number): 
 }
 
 /**
- * Durably appends a catalog edit to the manifest at offset `end`, and returns the new end offset. If this throws
- * OutOfSpace, a partly written edit may remain after `end`.
+ * Durably appends an edit (one commit's encoded changes) to the manifest at offset `end`, and returns the new end
+ * offset. If this throws OutOfSpace, a partly written edit may remain after `end`.
  */
 export function appendEdit(file: DiskFile, end: number, edit: Uint8Array): number {
   const newEnd = unlessFull(() => writeEdit(file, end, edit));
@@ -84,7 +96,10 @@ export function appendEdit(file: DiskFile, end: number, edit: Uint8Array): numbe
   return newEnd;
 }
 
-/** Atomically and durably replaces the manifest with one that has only this edit. Returns its size. */
+/**
+ * Atomically and durably replaces the manifest (the database's journal) with a new one whose only entry is `edit`.
+ * Returns the new manifest's size.
+ */
 export function replaceManifest(disk: Disk, directory: string, edit: Uint8Array): number {
   const sizeBytes = writeNewManifest(disk, directory, edit);
   putNewManifestInPlace(disk, directory);

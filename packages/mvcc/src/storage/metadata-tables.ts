@@ -1,6 +1,6 @@
 /**
- * The metadata tables, kept in memory in their manifest encoding. They are read at startup and rarely afterwards, so a
- * commit only appends its encoded rows, which are parsed on demand.
+ * The metadata tables, kept in memory in the encoding used by the manifest (the database's journal). The tables are
+ * read at startup and rarely afterwards, so a commit only appends its encoded rows, which are parsed on demand.
  *
  *     section   for each changed table: name │ rows       (both length-prefixed)
  *     row       key, length-prefixed │ 0 if the key is deleted, else the value's length + 1 │ value
@@ -18,14 +18,18 @@ type RowVisitor = (key: Uint8Array, value: Uint8Array) => void;
 export class Tables {
   readonly #tables = new Map<string, Table>();
 
-  /** @param section the encoded tables from a manifest's first edit, retained without copying. Default: no rows. */
+  /**
+   * @param section all rows of all tables, encoded as in the first entry of the manifest (the database's journal).
+   * Retained without copying. Default: no rows.
+   */
   constructor(section: Uint8Array = NO_BYTES) {
     eachTable(section, (name, rows) => this.#tables.set(name, new Table(rows)));
   }
 
   /**
-   * The approximate size of the rows. A replaced or deleted row counts until the manifest is rewritten. Excludes
-   * "meta", because every commit replaces some of its few rows, and "stamps", which is not in backups.
+   * The approximate size of the rows, in bytes. A replaced or deleted row still counts until the manifest (the
+   * database's journal) is rewritten. The table "meta" is excluded, because every commit replaces some of its few rows.
+   * The table "stamps" (revision times and authors) is excluded because it is not in backups.
    */
   get sizeBytes(): number {
     let total = 0;
@@ -33,7 +37,7 @@ export class Tables {
     return total;
   }
 
-  /** Applies the encoded row changes of a later manifest edit. `section` is retained without copying. */
+  /** Applies one commit's encoded row changes. `section` is retained without copying. */
   apply(section: Uint8Array): void {
     eachTable(section, (name, rows) => {
       if (!this.#tables.has(name)) this.#tables.set(name, new Table(NO_BYTES));
@@ -56,7 +60,7 @@ export class Tables {
     return [...this.#tables.keys()];
   }
 
-  /** Encodes all rows of all tables, for the first edit of a new manifest. */
+  /** Encodes all rows of all tables, for the first entry of a new manifest (the database's journal). */
   toSection(): Uint8Array {
     const section = new SectionWriter();
     for (const [name, table] of this.#tables) table.scan((key, value) => section.add(name, key, value));

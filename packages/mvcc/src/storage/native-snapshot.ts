@@ -1,11 +1,11 @@
 /**
  * The native snapshot format: a database's files concatenated into one, without recompression. Sent only to members
- * that advertise support for it.
+ * that advertise support for it. The catalog lists the files and their blocks, and holds the metadata tables.
  *
- *     "QUORATE2" │ length of the edit (u32, little-endian) │ edit (file-catalog.ts) │ CRC-32 │ for each file: dictionary │ blocks
+ *     "QUORATE2" │ catalog length (u32, little-endian) │ catalog (file-catalog.ts) │ CRC-32 │ for each file: dictionary │ blocks
  *
- * Sender and receiver both verify every block and dictionary, so corruption does not spread between members. Blocks
- * with no live records are sent as zeros.
+ * Sender and receiver both verify every block and compression dictionary, so corruption does not spread between
+ * members. Blocks with no live records are sent as zeros.
  */
 
 import { type Disk, type DiskFile, throwIfBroken } from "@quorate/platform";

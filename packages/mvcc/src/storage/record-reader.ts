@@ -1,5 +1,5 @@
 /**
- * Reads records from a catalog's files. Every block is verified against its checksum before use. A corrupt or
+ * Reads records from a database's revision files. Every block is verified against its checksum before use. A corrupt or
  * unreadable block causes a StorageCorruptError that names the affected revisions.
  *
  * A point read costs one block read, unless the block is cached. The cache is a ring buffer of verified,
@@ -40,8 +40,8 @@ interface OpenFile {
   readonly handle: DiskFile;
   decompressor: Decompressor | null;
   /**
-   * Locates each of the file's blocks in the ring-buffer cache: the total number of bytes ever written to the cache at
-   * the moment the block had been added. 0 if the block was never cached.
+   * For each of the file's blocks, its location in the ring-buffer cache, or 0 if the block was never cached. A
+   * location is the value of the cache's running count of bytes written, taken just after the block was added.
    */
   cachedUntil: Float64Array;
 }

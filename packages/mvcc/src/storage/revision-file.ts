@@ -1,6 +1,7 @@
 /**
- * The in-memory metadata of one revision file: the offsets of its blocks, and which records are dropped. The manifest
- * persists this metadata. The file itself holds only data, and grows at two offsets:
+ * The in-memory metadata of one revision file: the offsets of its blocks, and which records compaction has dropped. The
+ * manifest (the database's journal) persists this metadata. The file itself holds only a compression dictionary and
+ * blocks of records, and grows at two offsets:
  *
  *     0                          DICTIONARY_BYTES_MAX
  *     │ dictionary ──▶   (hole)  │ block │ block │ block ──▶
@@ -55,7 +56,8 @@ export class RevisionFile {
    */
   #dropped = new Uint8Array(0);
   /**
-   * Tracks unpersisted changes: the number of blocks already in the manifest, and the dirty byte range of `#dropped`.
+   * The number of blocks already persisted in the manifest (the database's journal). The next fields give the byte
+   * range of the `#dropped` bitmap that has changed since it was persisted.
    */
   #persistedBlocks = 0;
   #dirtyStart: number = Number.POSITIVE_INFINITY;
@@ -77,12 +79,15 @@ export class RevisionFile {
     return this.#offsets[this.blockCount]!;
   }
 
-  /** The file's size on disk, assuming that the hole after the dictionary is sparse. */
+  /**
+   * The file's size on disk. Assumes that the unwritten gap between the compression dictionary and the first block
+   * takes no space, as in a sparse file.
+   */
   get diskBytes(): number {
     return this.dictionaryBytes + this.endOffset - DICTIONARY_BYTES_MAX;
   }
 
-  /** True if the file has changes that are not in the manifest yet. */
+  /** True if the file's metadata has changes that are not yet persisted in the manifest (the database's journal). */
   get isChanged(): boolean {
     return this.#persistedBlocks < this.blockCount || this.#dirtyEnd > 0;
   }
@@ -127,7 +132,10 @@ export class RevisionFile {
     return ordinal >>> 3 < this.#dropped.length && (this.#dropped[ordinal >>> 3]! & (1 << (ordinal & 7))) !== 0;
   }
 
-  /** True if all records in the block are dropped. Such a block is never read, so corruption in it is harmless. */
+  /**
+   * True if compaction has dropped all records in the block. Such a block is never read, so corruption in it is
+   * harmless.
+   */
   isDead(block: number): boolean {
     for (let ordinal = this.#ordinals[block]!; ordinal < this.#ordinals[block + 1]!; ordinal++) {
       if (!this.isDropped(ordinal)) return false;
@@ -199,7 +207,10 @@ export class RevisionFile {
     if (!isAnyLeft) this.droppedBytes = this.sizeBytes;
   }
 
-  /** Encodes the changes that are not in the manifest yet, and marks them as persisted. */
+  /**
+   * Encodes the metadata changes that are not yet in the manifest (the database's journal), and marks them as
+   * persisted.
+   */
   writeChange(writer: Writer): void {
     this.#write(writer, this.#persistedBlocks, Math.min(this.#dirtyStart, this.#dirtyEnd), this.#dirtyEnd);
     this.#persistedBlocks = this.blockCount;

@@ -1,10 +1,11 @@
 /**
- * The on-disk Storage, in files of consecutive revisions (database-directory.ts). Reads run on the caller's thread. A
- * writer thread (storage-writer.ts) makes all changes, and responds to each request with the catalog edit that it has
- * made durable.
+ * The on-disk Storage, in files of consecutive revisions (database-directory.ts). Reads run on the caller's thread, and
+ * a writer thread (storage-writer.ts) makes all changes. Each thread has its own catalog: the list of files and blocks,
+ * plus the metadata tables. The writer responds to each request with the catalog changes (the edit) that it has made
+ * durable.
  *
  *     this thread                               writer
- *     commit ── batch, in shared memory ──────▶ records, edit, fsynced
+ *     commit ── batch, in shared memory ──────▶ writes and fsyncs the records and the edit
  *     applies the edit to its catalog ◀──────── edit; whether there is space to reclaim
  *     done(null)
  *     reclaim space ("tidy") ─────────────────▶ one short step at a time, between commits, until done
@@ -82,8 +83,8 @@ const DEFAULT_CACHE_BYTES = 16 * 1024 * 1024;
 /** The size of an empty etcd database. */
 const EMPTY_BYTES = 20_480;
 /**
- * The maximum number of times that a corrupt manifest is rewritten. A disk that keeps corrupting the manifest cannot be
- * trusted.
+ * The maximum number of times that a corrupt manifest (the database's journal) is rewritten from memory. A disk that
+ * keeps corrupting the manifest cannot be trusted.
  */
 const MANIFEST_REWRITES_MAX = 3;
 const CANCELLED: SerializedError = { detail: "the storage is being closed", code: "ECANCELED" };
@@ -129,8 +130,8 @@ export class RevisionStorage implements Storage {
   readonly #maintenanceQueue: (Defragmentation | Snapshot)[] = [];
   #failure: StorageFailedError | null = null;
   /**
-   * True if a worker thread found the manifest corrupt. That worker's task is postponed until the manifest has been
-   * rewritten from the in-memory file catalog.
+   * True if a worker thread found that the manifest (the database's journal) is corrupt. That worker's task is
+   * postponed until the manifest has been rewritten from the copy of its contents in memory.
    */
   #isManifestCorrupt = false;
   #manifestRewritesLeft = MANIFEST_REWRITES_MAX;
@@ -140,7 +141,7 @@ export class RevisionStorage implements Storage {
   #closed: Done | null = null;
 
   /**
-   * Opens the directory synchronously. Reads the manifest, but no records.
+   * Opens the database directory synchronously. Reads the manifest (the database's journal of commits), but no records.
    * @throws StorageVersionError for a different storage format, StorageCorruptError, or a disk error.
    */
   constructor(options: RevisionStorageOptions) {
@@ -421,8 +422,9 @@ export class RevisionStorage implements Storage {
   }
 
   /**
-   * Returns true, and schedules {@link #rewriteManifest}, if the error is repairable manifest corruption. The failed
-   * operation can then be retried safely, because a worker thread reads the manifest before it changes any file.
+   * Returns true, and schedules {@link #rewriteManifest}, if the error reports repairable corruption of the manifest
+   * (the database's journal). The failed operation can then be retried safely, because a worker thread reads the
+   * manifest before it changes any file.
    */
   #detectCorruptManifest({ damage, detail }: SerializedError): boolean {
     if (damage?.[0] !== `${this.#options.directory}/${MANIFEST}` || this.#failure !== null) return false;
@@ -433,13 +435,13 @@ export class RevisionStorage implements Storage {
   }
 
   /**
-   * Rewrites the manifest from the in-memory file catalog. If the volume is full, returns the error but does not mark
-   * the storage as failed, because the in-memory catalog is the only intact copy.
+   * Rewrites the corrupt manifest (the database's journal) from the copy of its contents in memory. If the volume is
+   * full, returns the error but does not mark the storage as failed, because the copy in memory is the only intact one.
    */
   #rewriteManifest(): SerializedError | null {
     const { platform, directory } = this.#options;
     const catalog = this.#catalog;
-    // A new writer will be started, so any defragmentation in progress must be requested again.
+    // A new writer thread will be started, so any defragmentation in progress must be requested again.
     for (const each of this.#maintenanceQueue) if (each.kind === "defragmentation") each.isBegun = false;
     try {
       const edit = catalog.toEdit(catalog.tables.toSection());
@@ -456,8 +458,8 @@ export class RevisionStorage implements Storage {
   }
 
   /**
-   * Fails one pending operation, because the volume has no space to rewrite the corrupt manifest. Picks the pending
-   * commit if there is one, and otherwise the first queued snapshot or defragmentation.
+   * Fails one pending operation, because the volume has no space to rewrite the corrupt manifest (the database's
+   * journal). Picks the pending commit if there is one, and otherwise the first queued snapshot or defragmentation.
    */
   #rejectNext(shortage: SerializedError): void {
     const commit = this.#commit;

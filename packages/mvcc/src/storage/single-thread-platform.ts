@@ -1,6 +1,6 @@
 /**
- * A StoragePlatform that runs the writer and the snapshot tasks on the caller's thread and schedule, for the simulator
- * and tests.
+ * A StoragePlatform without worker threads, for the simulator and tests. Commits and snapshot tasks run on the caller's
+ * thread, at times that the caller's scheduler chooses.
  */
 import type { Disk } from "@quorate/platform";
 import { runTask } from "./snapshot-tasks.ts";

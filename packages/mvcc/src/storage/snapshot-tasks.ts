@@ -2,8 +2,9 @@
  * Writes a snapshot of a database, or builds a database from a snapshot. The code is synchronous and meant to run on
  * its own thread, so that gigabytes of I/O block neither the event loop nor commits.
  *
- * A snapshot captures the manifest at a given length. That state is stable, because commits only append and space
- * reclamation is paused meanwhile. Both tasks abort before the disk is full, and clean up on failure.
+ * A snapshot contains the state that the manifest (the database's journal) describes up to a given length. That state
+ * is stable, because commits only append and space reclamation is paused meanwhile. Both tasks abort before the disk is
+ * full, and clean up on failure.
  */
 import type { DiskFile } from "@quorate/platform";
 import {
@@ -136,8 +137,8 @@ function readSnapshot(platform: StorageDisk, task: TaskOf<"read">, checkCancelle
 }
 
 /**
- * Returns the factor, at most 1, that scales down the amount of disk space to leave free if the directory is on a small
- * volume.
+ * Returns the factor by which to scale the amount of disk space that must be left free. The factor is 1, or less if the
+ * directory is on a small volume.
  */
 function shareOf({ disk }: StorageDisk, directory: string): number {
   return Math.min(1, disk.spaceOf(directory).totalBytes / LARGE_VOLUME_BYTES);
