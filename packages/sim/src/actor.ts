@@ -1,6 +1,6 @@
 /**
- * The interface between the simulation loop and its actors: clients, the operator, fault injectors and oracles. Each
- * actor is constructed with a cluster.
+ * The interface between the simulation loop and its actors. An actor is a simulated client, the simulated operator, a
+ * fault injector, or an oracle (a checker of one guarantee). Each actor's constructor receives the cluster.
  */
 import type { ClusterHooks } from "./cluster/hooks.ts";
 import type { SimRun } from "./engine/simulation-run.ts";
@@ -14,23 +14,32 @@ export interface PendingCondition {
   readonly detail: string;
 }
 
-/** A participant in a run. To receive cluster events, an actor passes itself to `cluster.listen`. */
+/**
+ * A participant in a simulation run, such as a client, a fault injector or a checker. To receive cluster events, an
+ * actor passes itself to `cluster.listen`.
+ */
 export interface Actor extends ClusterHooks {
   /** True if this actor has unfinished work that must extend the fault phase beyond its planned duration. */
   delaysHealing?(): boolean;
   /** Called when the fault phase ends. The actor undoes all faults that it has injected. */
   heal?(): void;
-  /** Polled during the healing phase. The clients stop once every actor returns null. */
+  /**
+   * Returns a condition that this actor is still waiting for, or null. Polled after the faults have healed. The
+   * simulated clients stop once every actor returns null.
+   */
   pendingForService?(): PendingCondition | null;
-  /** Polled after the clients have stopped. The cluster is quiescent once every actor returns null. */
+  /**
+   * Returns a condition that this actor is still waiting for, or null. Polled after the simulated clients have stopped.
+   * The cluster counts as idle once every actor returns null.
+   */
   pendingForQuiescence?(): PendingCondition | null;
   /** Runs the final checks on the quiescent cluster. Throws a Violation if one fails. */
   verify?(): void;
 }
 
 /**
- * The run state and the actors that the simulation loop drives. A disaster recovery replaces both with the new
- * cluster's run state and actors (recovery/disaster.ts).
+ * The cluster that the simulation loop currently drives: its simulation state and its actors (clients, fault injectors
+ * and checkers). A disaster recovery replaces both with those of the new cluster (recovery/disaster.ts).
  */
 export interface ActiveCluster {
   sim: SimRun;

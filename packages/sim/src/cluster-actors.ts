@@ -1,6 +1,7 @@
 /**
- * Creates all clients, fault injectors and oracles of a cluster. Each of these actors decides from the run's fault
- * profile and seed whether it is active, and how often it acts.
+ * Creates the actors of a simulated cluster: its clients, fault injectors and oracles (checkers of guarantees). Each
+ * actor decides for itself whether it is active and how often it acts, based on the simulation's seed and fault profile
+ * (the mix of faults).
  */
 import type { ActiveCluster, Actor } from "./actor.ts";
 import { AuthWorkload } from "./clients/auth-workload.ts";
@@ -35,8 +36,8 @@ import { JoinTokens } from "./recovery/join-tokens.ts";
 import { RaftCoverage } from "./search/raft-coverage.ts";
 
 /**
- * Creates the actors of a cluster. Also called for a restored or rescued cluster (`ledger.era` above 0), which already
- * has keys, leases and users.
+ * Creates the clients, fault injectors and checkers of a simulated cluster. Also called for a cluster that came from a
+ * disaster recovery (`ledger.era` above 0), which already has keys, leases and users.
  */
 export function createActors(cluster: Cluster, active: ActiveCluster): Actor[] {
   const equalState = new EqualState(cluster, cluster.ledger);
@@ -66,7 +67,8 @@ export function createActors(cluster: Cluster, active: ActiveCluster): Actor[] {
     new CorruptionAlarms(cluster),
     new LargeValueClient(cluster),
 
-    // Leases, locks and users. The lease oracles must see every grant, so a recovered cluster runs without them.
+    // Clients and checkers for leases, locks and users. The lease checkers must see every grant, so they are omitted
+    // after a disaster recovery (`era` above 0).
     ...(cluster.ledger.era === 0 ? leaseActorsOf(cluster, nemesis) : [new InheritedLeases(cluster)]),
     new AuthWorkload(cluster),
 

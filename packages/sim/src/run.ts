@@ -43,7 +43,10 @@ const SHRINK_SECONDS = 30;
 const TRACE_LINES = 150;
 /** One in this many seeds of a range is also simulated with observers. */
 const OBSERVED_EVERY = 4;
-/** One in this many seeds also gets a life-cycle run. With --theme lifecycle every seed does. */
+/**
+ * One in this many seeds also gets a life-cycle run (a simulation of restores, cloned VMs and similar incidents). With
+ * --theme lifecycle every seed does.
+ */
 const LIFECYCLE_EVERY = 2;
 /** For each command-line option, the modes in which the option is allowed. In other modes it would have no effect. */
 const ONLY_WITH: Readonly<Record<string, readonly string[]>> = {
@@ -153,8 +156,8 @@ async function followUp(failure: Outcome): Promise<void> {
 }
 
 /**
- * Appends the failing run to the regression seeds if --keep is set. The run is stored unshrunk, because step numbers
- * lose their meaning when the code changes.
+ * Appends the failing simulation run to the list of regression seeds if --keep is set. The full run is stored, not the
+ * minimized one. A minimized run refers to actions by number, and those numbers change when the code changes.
  */
 function keepIfAsked({ spec, violation }: Outcome): void {
   if (values.keep !== true) return;

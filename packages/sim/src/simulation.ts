@@ -40,8 +40,8 @@ const QUIESCES_WITHIN_MS = 60_000;
 /** The interval at which the actors are polled for pending conditions. */
 const POLL_EVERY_MS = 50;
 /**
- * The number of microtask rounds to run after a simulated event. This is more than the opening of a member needs to
- * reach its next wait for an event.
+ * The number of microtask rounds to run after a simulated event. Opening a member is asynchronous. This many rounds are
+ * more than enough for that code to reach the point where it waits for the next event.
  */
 const OPENING_MICROTASKS = 50;
 /** This many events within one simulated millisecond are reported as an infinite loop. */

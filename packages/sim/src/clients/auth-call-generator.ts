@@ -1,4 +1,7 @@
-/** Generates random calls for non-root users, each with the permissions that etcd requires for it. */
+/**
+ * Generates random API calls for non-root users. Each generated call lists the permissions that etcd requires for that
+ * call.
+ */
 import {
   AuthRoleAddRequest,
   AuthRoleGetRequest,
@@ -23,7 +26,8 @@ export type UserCall = AccessDemand & Omit<KvCall, "read">;
 export const USERS: readonly string[] = ["ann", "bob"];
 export const ROLES: readonly string[] = ["red", "blue"];
 /**
- * The key ranges that roles are granted. They overlap, adjoin and contain each other, and no two begin at the same key.
+ * The key ranges on which the simulated roles are granted permissions. The ranges overlap, adjoin and contain each
+ * other. No two ranges begin at the same key.
  */
 export const GRANTS: readonly Required<KeyRange>[] = [
   { key: "user/a", end: "" },
@@ -64,8 +68,8 @@ function operationOf(rng: Prng, isInTxn: boolean, hasLeases: boolean): KvOperati
 }
 
 /**
- * Returns a transaction with at most one operation per branch, so that a single missing permission often decides the
- * outcome.
+ * Returns a random transaction with at most one operation per branch. In such a small transaction, a single missing
+ * permission often decides whether it is allowed.
  */
 function txnOf(rng: Prng, hasLeases: boolean): Txn {
   const branch = (): KvOperation[] => [rng.oneIn(4) ? txnOf(rng, hasLeases) : operationOf(rng, true, hasLeases)];

@@ -1,7 +1,7 @@
 /**
- * The authentication and RBAC workload, active in some runs of every fault profile. An administrator enables
- * authentication under load, and keeps changing two non-root users and their roles. These users log in, and read, write
- * and watch the keys under `user/`. All other actors call as root.
+ * The simulated authentication and RBAC workload. It is active in some simulation runs, whatever their mix of faults.
+ * An administrator enables authentication under load, and keeps changing two non-root users and their roles. These
+ * users log in, and read, write and watch the keys under `user/`. All other simulated clients call as root.
  */
 import { ERRORS, PermissionType } from "@quorate/api";
 import {
@@ -47,11 +47,12 @@ export class AuthWorkload implements Actor {
     const isAboutUsers = config.profile === "leases" || config.profile === "everything";
     if (!prngs.parameter("auth", isAboutUsers ? [true, false] : [true, false, false, false, false, false])) return;
     new RootLogins(cluster);
-    // The permission model starts without users, so it cannot check a restored cluster.
+    // Skip a cluster that came from a disaster recovery (`era` above 0). It may already have users, while the checker's
+    // model of the permissions starts with none.
     if (cluster.ledger.era > 0) return;
     const permissions = new Permissions(cluster, new AppliedRequests(cluster));
     new Administrator(cluster, permissions);
-    // The non-root users use leases only under the fault profiles whose oracles wait for leases to expire.
+    // The non-root users use leases only in those simulation runs whose checkers wait for leases to expire.
     for (const name of USERS) new LimitedUser(name, cluster, permissions, isAboutUsers);
   }
 
@@ -81,8 +82,8 @@ function isTokenKnown(cluster: Cluster, token: string, at: SimNode): boolean {
 }
 
 /**
- * Logs in as root at every member that does not know root's token, such as after a restart or a snapshot. Until then
- * that member rejects calls.
+ * Keeps root logged in at every member. A member forgets root's token after a restart or a snapshot, for example, and
+ * rejects calls until this class has logged in again.
  */
 class RootLogins {
   readonly #cluster: Cluster;
@@ -119,8 +120,8 @@ class RootLogins {
 }
 
 /**
- * A simulated administrator that changes users and roles. It consults the permission oracle's model to choose changes
- * that usually succeed, and does not wait for one change before it sends the next.
+ * A simulated administrator that changes users and roles. It consults a reference model of the users and roles to
+ * choose changes that usually succeed. It sends each change without waiting for the previous one.
  */
 class Administrator {
   readonly #cluster: Cluster;
@@ -217,8 +218,8 @@ class LimitedUser {
   }
 
   /**
-   * Performs this user's next random action. Returns false, which stops the user, once the cluster has been restored
-   * from a backup, because the backup may have any earlier set of users.
+   * Performs this user's next random action. Returns false to stop the user once the cluster has been restored from a
+   * backup. The backup may contain any earlier set of users.
    */
   #step(rng: Prng): boolean {
     const served = this.#cluster.runningNodes();

@@ -1,6 +1,7 @@
 /**
- * A client that reads and writes keys with several calls in flight, and passes every outcome to the serializability
- * oracle. It abandons some calls early. For the other calls it checks that the member responds in time.
+ * A simulated client that reads and writes keys with several calls in flight. It passes every outcome to the
+ * serializability checker. It abandons some calls early, and checks that the member responds to all other calls in
+ * time.
  */
 import { type Bound, ERRORS, type ErrorKind, MAX_AGE, MIN_REVISION } from "@quorate/api";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -49,7 +50,10 @@ export class KvClient {
   inFlight = 0;
   readonly #cluster: Cluster;
   readonly #history: History;
-  /** Counts the calls without a staleness bound. Every third such call is sent with the require-leader header. */
+  /**
+   * The number of calls sent without a staleness bound (a limit on how old a read's data may be). Every third such call
+   * carries the require-leader header.
+   */
   #unboundedCount = 0;
 
   constructor(name: string, cluster: Cluster, history: History) {
@@ -113,13 +117,14 @@ export class KvClient {
   }
 
   /**
-   * Returns the oldest revision that a read with this staleness bound may return. Writes are applied before they are
-   * acknowledged, so this limit is at least as strict as the guarantee to clients.
+   * Returns the oldest revision that a bounded-staleness read may return, given its maximum age and minimum revision.
+   * This limit is at least as strict as the guarantee to clients, because writes are applied before they are
+   * acknowledged.
    */
   #floorOf(at: SimNode, { maxAgeMs, minRevision }: Bound): number {
     const { sim, ledger } = this.#cluster;
-    // Skip the maximum-age check if the member's wall clock was changed: a wall clock that was set back can hide a
-    // pause during which the monotonic clock stopped.
+    // Skip the maximum-age check if the member's wall clock was changed. If a pause stops the monotonic clock, only the
+    // wall clock reveals that pause, and setting the wall clock back can hide it.
     if (at.clock.wallAheadMs !== 0 || maxAgeMs === Number.POSITIVE_INFINITY) return minRevision;
     let revision = ledger.revision;
     while ((ledger.change(revision)?.atMs ?? Number.NEGATIVE_INFINITY) >= sim.time.nowMs - maxAgeMs) revision--;

@@ -19,8 +19,8 @@ export interface KeySpace {
   /** Values are padded to this length. */
   readonly valueBytes: number;
   /**
-   * On average, one write in `bulkOneIn` is a bulk write, which puts more keys than an index page holds. 0 disables
-   * bulk writes.
+   * How rare bulk writes are: on average one write in this many. A bulk write puts more keys than one page of the key
+   * index holds. 0 disables bulk writes.
    */
   readonly bulkOneIn: number;
 }

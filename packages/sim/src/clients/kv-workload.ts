@@ -17,7 +17,10 @@ import { WatchClient } from "./watch-client.ts";
 
 /** A linearizable read that loads no record, and therefore also works on a corrupt database. */
 const COUNT: Range = { kind: "range", key: KEY_PREFIX, end: "\0", countOnly: true };
-/** The keys of large-value-client.ts and faults/disk-corruption.ts, which the serializability oracle does not check. */
+/**
+ * The key ranges that the serializability checker ignores: those written by large-value-client.ts and
+ * faults/disk-corruption.ts.
+ */
 const UNCHECKED_KEYS = [{ key: Buffer.from("d/"), rangeEnd: Buffer.from("d0") }, { key: Buffer.from("rot") }];
 const PROBE_TIMEOUT_MS = 1000;
 const PROBES_IN_FLIGHT_MAX = 12;
@@ -27,8 +30,8 @@ export class KvWorkload implements Actor {
   readonly #history: History;
   readonly #space: KeySpace;
   /**
-   * The client that probes for stale reads: it reads from the members, and at the moments, most likely to give a stale
-   * response.
+   * The client that tries to provoke stale reads. It reads from the members that are most likely to be stale, at the
+   * moments when they are most likely to be stale.
    */
   readonly #prober: KvClient;
   readonly #clients: KvClient[];

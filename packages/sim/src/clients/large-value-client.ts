@@ -1,7 +1,11 @@
 /**
- * A client that writes large values. These cause multi-sector WAL writes that a power failure can tear, fill WAL
- * segments and database files, and are evicted from the cache, so that reads go to disk and hit injected corruption. In
- * some runs they also exhaust a tiny quota, or a tiny history limit, which in a few runs makes the leader compact.
+ * A simulated client that writes large values, which exercise several rare paths:
+ *
+ * - A WAL write spans several disk sectors, so a power failure can tear it.
+ * - WAL segments and database files fill up.
+ * - Values are evicted from the cache, so reads go to disk and hit injected corruption.
+ * - In some simulation runs, the values exceed a tiny quota or a tiny size limit for the revision history. In a few
+ *   runs, exceeding the history limit makes the leader compact.
  */
 import { AlarmType } from "@quorate/api";
 import { DeleteRangeRequest, PutRequest, PutResponse, RangeRequest, RangeResponse } from "@quorate/api/messages";

@@ -1,6 +1,6 @@
 /**
- * One client's calls to the Lease service. Each response is written to the trace and passed to the oracles before the
- * client sees it.
+ * One simulated client's calls to the Lease service. Each response is logged in the simulation's trace and passed to
+ * the lease checkers before the client sees it.
  */
 import { ERRORS } from "@quorate/api";
 import {

@@ -22,8 +22,8 @@ const LEASES_MAX = 4;
 /** All lease clients share these keys, so that keys move between leases. */
 const KEYS = ["a", "b", "c", "d"].map((name) => LEASED_PREFIX + name);
 /**
- * The number of keys in one batch of a bulk write. Three batches exceed the number of keys that a lease revocation
- * deletes in one event-loop turn. A transaction branch is limited to 128 operations.
+ * The number of keys in one batch of a bulk write. A batch must fit into a transaction branch, which is limited to 128
+ * operations. Three batches are more keys than a lease revocation deletes in one event-loop turn.
  */
 const BULK_KEYS = 90;
 /**

@@ -1,6 +1,6 @@
 /**
- * Creates the lease, lock and election clients and their oracles: many under the "leases" fault profile, and a few in
- * some other runs.
+ * Creates the simulated lease, lock and election clients, and the checkers for them. Simulation runs that focus on
+ * leases get many such clients, and some other runs get a few.
  */
 import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";

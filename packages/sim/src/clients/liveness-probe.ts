@@ -1,4 +1,7 @@
-/** Probe requests that test whether a member serves, or generate Raft traffic. They change no key. */
+/**
+ * Requests that change no key. The simulator sends them to test whether a member is serving, or to generate Raft
+ * traffic.
+ */
 import { DeleteRangeRequest, RangeRequest } from "@quorate/api/messages";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";

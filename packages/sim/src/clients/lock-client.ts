@@ -1,7 +1,7 @@
 /**
- * A client that acquires a lock or campaigns in an election, using the server's Lock and Election services and its own
- * lease. It sometimes stops waiting. While it holds the lock it makes fenced writes, even after a pause in which it
- * neither renewed its lease nor noticed losing the lock.
+ * A simulated client that acquires a lock or campaigns in an election, using the server's Lock and Election services
+ * and its own lease. It sometimes gives up waiting. While it believes it holds the lock, it makes writes that are
+ * guarded by its fencing token. It does so even after a pause, during which it may have lost the lock without noticing.
  *
  *   no lease ─▶ idle ── Lock, Campaign ──▶ waiting ──▶ holding ── Unlock, Resign ──▶ idle
  */

@@ -15,8 +15,8 @@ const TIMEOUT_MS = 4000;
 export class MaintenanceClient {
   readonly #cluster: Cluster;
   /**
-   * The first KV hash that any member returned, keyed by the number of disaster recoveries so far (the ledger era), the
-   * hashed revision and the compacted revision.
+   * The first KV hash that any member returned, against which later hashes are compared. The map key has three parts:
+   * the number of disaster recoveries so far, the hashed revision and the compacted revision.
    */
   readonly #hashes = new Map<string, { hash: number; name: string }>();
   /** The newest revision that deletes a key. A compaction at that revision must keep the tombstone. */

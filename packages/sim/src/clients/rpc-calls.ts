@@ -20,8 +20,8 @@ export type CallResult =
 export type Metadata = Readonly<Record<string, string>>;
 
 /**
- * Matches the RPCs that a member must complete even if the client never cancels them. To test this, half of the clients
- * that time out leave their call open, and oracles/resource-leaks.ts waits for the call to complete.
+ * Matches the RPCs that a member must finish by itself, even if the client never cancels them. To test this, half of
+ * the clients that time out leave their call open. oracles/resource-leaks.ts then waits for the call to finish.
  */
 export const SELF_TERMINATING: RegExp =
   /\.(Auth|KV|Maintenance)\/|\/(Lease(?!KeepAlive)|Unlock|Proclaim|Resign|Leader$)/;

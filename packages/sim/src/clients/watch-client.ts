@@ -151,7 +151,8 @@ export class WatchClient {
     if (at === null) return this.#connectLater();
     const { process } = at;
     const { calls, sim } = this.#cluster;
-    // A member closes a stream with a staleness bound when it lags too far, and the client then switches members.
+    // Some watch streams request a staleness bound (a maximum age of the data). A member that lags beyond the bound
+    // closes the stream, and the client then switches to another member.
     const metadata = sim.hasObservers && rng.oneIn(2) ? { [MAX_AGE]: `${sim.config.electionMs}ms` } : {};
     const call = calls.newCall(at, "/etcdserverpb.Watch/Watch", undefined, metadata);
     const connection: Connection = { at, process, call, stream: null, creating: [], created: new Map() };

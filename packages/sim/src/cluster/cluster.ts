@@ -1,6 +1,6 @@
 /**
- * One simulated cluster: its machines, the network between them, and the RPC layer for clients. Actors and oracles are
- * constructed with it, and receive its events through hooks.
+ * One simulated cluster: its machines, the network between them, and the RPC layer for clients. Simulated clients,
+ * fault injectors and checkers receive the cluster in their constructors, and get its events through hooks.
  */
 import type { Exit } from "@quorate/lifecycle";
 import { type Bootstrap, identityOf, type MemberResources, type ProcessPlatform } from "@quorate/member/testing";
@@ -23,7 +23,7 @@ import { SimHost } from "./supervisor-host.ts";
 export class Cluster implements ClusterView, SimNodeListener {
   readonly sim: SimRun;
   readonly nodes: SimNode[] = [];
-  /** All observer machines, including retired ones. */
+  /** The machines of all observers (read replicas outside the Raft membership), including decommissioned machines. */
   readonly observers: SimNode[] = [];
   readonly on: Listeners = noListeners();
   readonly network: SimNetwork;
@@ -83,7 +83,7 @@ export class Cluster implements ClusterView, SimNodeListener {
     return this.nodes.filter((node) => node.state === "up");
   }
 
-  /** Returns the observers whose machines are not retired. */
+  /** Returns the observers (read replicas outside the Raft membership) whose machines have not been decommissioned. */
   liveObservers(): SimNode[] {
     return this.observers.filter((node) => node.state !== "retired");
   }

@@ -14,8 +14,8 @@ import type { SimNetwork } from "./network.ts";
 import { peerUrlOf, type Repairs, type SimNode } from "./node.ts";
 
 /**
- * The response of a donor, the member that is asked for an intact database. Includes the database snapshot if one was
- * requested.
+ * The response of a member that was asked for a copy of its database, to repair a corrupt one. Includes the database
+ * snapshot if one was requested.
  */
 type DonorResponse = DatabaseOffer & { readonly snapshot?: { readonly bytes: Uint8Array; readonly index: number } };
 

@@ -1,7 +1,8 @@
 /**
- * Infers from a member's disk calls what its WAL and storage engine are doing. The inferred activities trigger faults,
- * and count as coverage for the coverage-guided search. Tests check the counters to confirm that runs reach rare cases
- * such as rewritten files and torn manifests.
+ * Infers from a member's disk calls what its WAL and storage engine are doing. The simulator uses each inferred
+ * activity to time faults, and counts it as coverage for the coverage-guided search. Tests check the counts to confirm
+ * that simulations reach rare cases, such as a rewritten file or a torn write to the manifest (the database's journal
+ * of commits).
  */
 import { SECTOR_BYTES, type SimDiskCall } from "@quorate/wal/testing";
 import type { Actor } from "../actor.ts";
@@ -18,7 +19,10 @@ export class DiskFaultTriggers implements Actor {
 
   opening(node: SimNode): void {
     const { sim } = this.#cluster;
-    /** The manifest's size before startup truncated it to its last complete edit, or 0 if no truncation is pending. */
+    /**
+     * The size of the manifest (the database's journal of commits) before startup truncated it to its last complete
+     * record. 0 if no truncation is pending.
+     */
     let uncutBytes = 0;
     node.diskCalls.watch((call, path, error) => {
       if (error !== null) return;

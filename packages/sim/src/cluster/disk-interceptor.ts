@@ -1,6 +1,6 @@
 /**
- * Intercepts a member's disk calls. Faults can fail the calls that modify the member directory, and watchers observe
- * those calls. Faults and watchers are removed when the process exits.
+ * Intercepts a simulated member's disk calls. An injected fault can fail the calls that modify the member's directory,
+ * and a registered callback can observe those calls. Faults and callbacks are removed when the process exits.
  */
 import { MEMBER_DIRECTORY, type SimulatedMachine } from "@quorate/member/testing";
 import type { SimDiskCall } from "@quorate/wal/testing";

@@ -22,7 +22,10 @@ export interface ClusterHooks {
    * no other member has received the entry yet.
    */
   applying?(node: SimNode, entry: Entry, isFirst: boolean): void;
-  /** Called at a point where a fault is likely to expose a bug; see {@link ClusterView.trigger}. */
+  /**
+   * Called at a moment when injecting a fault is likely to expose a bug, such as just after an election; see
+   * {@link ClusterView.trigger}.
+   */
   trigger?(node: SimNode, name: string): void;
   ended?(node: SimNode, process: SimProcess): void;
 }

@@ -1,6 +1,6 @@
 /**
- * Runs the production join service on a simulated member. Certificates are not simulated: every member has the secret
- * that verifies join tokens.
+ * Runs the production join service, which admits new machines to the cluster, on a simulated member. Certificates are
+ * not simulated: every member has the secret that verifies join tokens.
  */
 import { hostOf, JoinService, type JoinServiceOptions } from "@quorate/lifecycle/join/join-service";
 import { silentLog } from "@quorate/platform";
@@ -13,8 +13,8 @@ export const TOKEN_SECRET: Buffer = Buffer.from("the secret of the cluster's vot
 export const NOT_STARTED = { kind: "unreachable", message: "has not started", isOtherService: true } as const;
 
 /**
- * Creates a join service for one request; the service is stateless. If `client` is omitted, the service's probe of a
- * joining machine always gets the response "has not started".
+ * Creates a stateless join service (which admits new machines) for one request. The service probes the joining machine
+ * through `client`. If `client` is omitted, that probe always gets the response "has not started".
  */
 export function joinServiceAt(
   { member, process }: SimNode,

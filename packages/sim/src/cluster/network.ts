@@ -140,7 +140,8 @@ export class SimNetwork implements MessageCarrier {
 
   /**
    * Called when a member's process has exited. Each connected member notices the broken connection either immediately
-   * or not at all. Occasionally the members are falsely told that a different, still running member has disconnected.
+   * or never. Occasionally the members also get a false report that another member has disconnected, although that
+   * member is still running.
    */
   ended({ id, isObserver }: SimNode): void {
     if (isObserver) return;
@@ -190,7 +191,10 @@ export class SimNetwork implements MessageCarrier {
     this.#sim.time.after(conditions.delayMs * rng.between(0.5, 1.5) + lateMs, end);
   }
 
-  /** Draws the format of the next snapshot: etcd accepts only bbolt, while Quorate members request the native files. */
+  /**
+   * Randomly chooses the format of the next snapshot: etcd's bbolt format or Quorate's own database files. Both occur
+   * in production, because etcd accepts only bbolt, while Quorate members request the files.
+   */
   snapshotForm(): "bbolt" | "files" {
     const form = this.#rng.oneIn(2) ? "bbolt" : "files";
     this.#sim.count(form === "bbolt" ? "snapshotsAsBbolt" : "snapshotsAsFiles");

@@ -1,11 +1,12 @@
 /**
- * One member and its machine. The node outlives the exits and restarts of the member's process.
+ * One simulated member and its machine. This object outlives the exits and restarts of the member's process.
  *
  *   down ──start──▶ opening ──opened──▶ up ──stop──▶ stopping ──▶ down        any ──crash, kill, failure──▶ down
  *                      ▲                                 │                    any ──retire──▶ retired (final)
  *                      └──── closed by its supervisor ───┘
  *
- * The production supervisor decides what happens between a start and the exit (supervisor-host.ts).
+ * The supervisor is the production state machine that opens, repairs and closes the member within one process. It
+ * decides what happens between a start and the exit (supervisor-host.ts).
  */
 import type { Exit, Interruption } from "@quorate/lifecycle";
 import type { DatabaseOffer } from "@quorate/member";
@@ -33,10 +34,14 @@ export const CHECKPOINT_PATH: string = `${MEMBER_DIRECTORY}/index`;
 /** The time that the server gives a leader to transfer leadership before it stops. */
 const HAND_OVER_MS = 1000;
 
-/** Executes the supervisor's actions for one process (supervisor-host.ts). */
+/**
+ * Executes, for one simulated process, the actions of the supervisor (the state machine that opens, repairs and closes
+ * the member). Implemented in supervisor-host.ts.
+ */
 export interface NodeHost {
   /**
-   * True if an interruption of the member was reported to the supervisor, and the supervisor has not acted on it yet.
+   * True if the member has to stop serving, for example because it has failed, and the process's supervisor has been
+   * told so but has not acted yet.
    */
   readonly isInterrupted: boolean;
   run(): void;
@@ -103,16 +108,19 @@ export class SimNode {
    */
   discover: NonNullable<ProcessPlatform["discover"]> | null = null;
   /**
-   * Called with the new member ID when the supervisor has staged a data directory for joining a recovered cluster. If
-   * null, this same node continues as the new member.
+   * Called when this node has prepared a new data directory in order to join the cluster that a disaster recovery
+   * created. Receives the node's member ID in that cluster. If null, this same node continues as the new member.
    */
   follow: ((memberId: bigint) => void) | null = null;
   /**
-   * The history ID of the node's data, which changes with each restore, rescue or forced start. Null until the member
-   * is first opened.
+   * The ID of the data history that this node holds. A new history begins with each restore, each `cluster rescue`
+   * (recovery from quorum loss) and each --force-new-cluster start. Null until the member is first opened.
    */
   historyId: bigint | null = null;
-  /** The object that executes the supervisor's actions for the node's most recent start. */
+  /**
+   * Executes the actions of the supervisor (which opens, repairs and closes the member) for the node's most recent
+   * start.
+   */
   host: NodeHost;
   readonly #listener: SimNodeListener;
   readonly #identity: Bootstrap;
@@ -182,8 +190,8 @@ export class SimNode {
   }
 
   /**
-   * Recreates the snapshot directory if it is missing. A crash loses the directory if it was not fsynced, and
-   * quarantining the member's files moves the directory away.
+   * Recreates the snapshot directory if it is missing. A crash loses the directory if it was not fsynced. The directory
+   * also disappears when the member's files are moved aside (quarantined).
    */
   #makeSnapshotDirectory(): void {
     if (this.disk.exists(SNAPSHOT_DIRECTORY) || !this.disk.exists(MEMBER_DIRECTORY)) return;

@@ -172,8 +172,8 @@ export class SimEndpoint implements PeerNetwork {
         from.#deliver(() => from.#listener.removedFromCluster(this.memberId));
         return;
       }
-      // A peer request carries its sender's address, so a member can respond to a new member before it has applied the
-      // addition.
+      // Register an unknown sender as a peer. A real peer request carries the sender's address, so a member can respond
+      // to a new member even before it has applied the change that adds that member.
       if (!this.#peers.has(sender)) this.addRemote(sender, [peerUrlOf(from.node.name)]);
       this.#connectAll();
       if (this.#peers.get(sender) === null) this.#peers.set(sender, this.process.monotonicMs());

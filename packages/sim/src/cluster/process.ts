@@ -17,8 +17,8 @@ export interface MachineClock {
 }
 
 /**
- * Thrown to unwind the stack of a simulated process that crashed between two disk calls. Extends BrokenInvariant
- * because member code never catches that error class.
+ * Thrown to unwind the stack of a simulated process that crashed between two disk calls. Extends BrokenInvariant (the
+ * error of a failed assertion) because member code never catches that class.
  */
 export class ProcessEnded extends BrokenInvariant {
   constructor() {

@@ -1,7 +1,7 @@
 /**
- * Simulates the replication streams between observers and members, and the database transfers to observers. A stream
- * behaves like a TCP connection over the links of network.ts: lost or blocked data arrives late and in order, until the
- * connection breaks.
+ * Simulates the replication streams between observers (read replicas outside the Raft membership) and members, and the
+ * database transfers to observers. A stream behaves like a TCP connection over the links of network.ts: lost or blocked
+ * data arrives late and in order, until the connection breaks.
  *
  *   flush ─▶ send queue ─▶ delay; while the link is blocked, wait or break ─▶ the receiver's process
  *
@@ -44,13 +44,13 @@ interface Connection {
 }
 
 /**
- * Under the fault that passes only small packets, a replication stream is blocked if it has more than this many bytes
- * to send.
+ * The largest payload that counts as a small packet. One network fault passes only small packets. That fault blocks a
+ * replication stream that has more than this many bytes to send.
  */
 const SMALL_BYTES = 100;
 /**
- * The odds that a blocked connection breaks: it retries every half heartbeat, and breaks on one in N retries. Each run
- * picks one of these values for N.
+ * The possible values of N, where each retry of a blocked connection breaks the connection with probability 1/N. A
+ * blocked connection retries every half heartbeat. Each simulation run picks one value.
  */
 const BREAKS_ONE_IN = [20, 200, 2000];
 /** The timeout of a database transfer. The server's real timeout is minutes, which is longer than a run. */
@@ -58,7 +58,10 @@ const FETCH_MS = 15_000;
 const UNKNOWN_HOST: ReplicationStream = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
 
 export class SimReplicationStreams {
-  /** The peer URLs in each observer's flags: those of the members at the time of the observer's last start. */
+  /**
+   * For each observer (read replica), the peer URLs in its command-line flags. These are the members' URLs at the time
+   * the observer last started.
+   */
   readonly #seeds = new Map<SimNode, readonly string[]>();
   readonly #memberUrls: () => readonly string[];
   readonly #cluster: ClusterView;
@@ -78,7 +81,7 @@ export class SimReplicationStreams {
     cluster.listen(this);
   }
 
-  /** Creates the upstream link for the observer's current process. */
+  /** Creates the link through which the current process of an observer (read replica) connects to the members. */
   linkOf(node: SimNode): UpstreamLink {
     const observer = { node, process: node.process };
     const seeds = this.#memberUrls();

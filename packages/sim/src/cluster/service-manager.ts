@@ -12,8 +12,8 @@ export class ServiceManager implements Actor {
   readonly #cluster: ClusterView;
   readonly #allowedFailures = new WeakMap<SimProcess, (error: unknown) => boolean>();
   /**
-   * The errors that were already accepted as expected. A supervisor may exit with the same error after it has tried to
-   * recover.
+   * The errors that an injected fault was already found to explain. They are remembered because the process may first
+   * try to recover from an error, and later exit with that same error.
    */
   readonly #accepted = new Set<unknown>();
 

@@ -1,10 +1,9 @@
 /**
- * Executes the actions of the production Supervisor for one simulated process, from start to exit, as
- * server/src/process/supervised-server.ts does for a real process.
+ * Executes the actions of the production Supervisor (the state machine that opens, repairs and closes a member) for one
+ * simulated process, from start to exit. server/src/process/supervised-server.ts does the same for a real process.
  *
- * A SimProcess lasts for one opening of the member, so a host uses several SimProcess objects if its supervisor reopens
- * the member. Once a fault has terminated the current SimProcess, no action's promise settles, and the supervisor never
- * runs again.
+ * A SimProcess object lasts only until the member is closed, so each reopening of the member uses a new one. Once a
+ * fault has terminated the current SimProcess, no action's promise settles, and the supervisor never runs again.
  */
 import {
   type Action,
@@ -38,12 +37,15 @@ import { filesOn, makeDurably, writeFile } from "../recovery/file-operations.ts"
 import { type NodeHost, type Repairs, type SimNode, type SimNodeListener, SNAPSHOT_DIRECTORY } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
-/** The additional dependencies of a host in runs where machines change their identity (lifecycle/machine.ts). */
+/**
+ * The extra dependencies that a simulated process needs if its machine can become a different member or join a
+ * different cluster (lifecycle/machine.ts).
+ */
 export interface HostEnvironment {
   readonly admission: Admission;
   /**
-   * Writes a member's files into a directory, replacing the server's conversion of etcd's files. Null without
-   * --import-etcd.
+   * Writes a member's files into a directory. It stands in for the real server's conversion of etcd's data files. Null
+   * unless --import-etcd is set.
    */
   readonly buildFromEtcd: ((directory: string) => void) | null;
   /** Runs file operations. The process may crash before any of their disk calls, which then throw ProcessEnded. */
@@ -51,13 +53,13 @@ export interface HostEnvironment {
   /** The operations through which the machine obtains a join token. */
   readonly readmission: Omit<ReadmissionHost, "close" | "quarantine">;
   /**
-   * Consumes the operator's request to switch to another cluster. Returns null if the request is rejected. Otherwise
-   * returns a function to call once the member's files are quarantined.
+   * Takes the operator's pending request to switch this machine to another cluster. Returns null if the request is
+   * rejected. Otherwise returns a function to call once the member's old files have been moved aside.
    */
   switchCluster(): (() => void) | null;
   /**
-   * Notifies the other members of this member's divergence, and resolves with whether the cluster still lists this
-   * member.
+   * Tells the other members that this member's history has diverged from theirs. Resolves with whether the cluster
+   * still lists this member.
    */
   announce(isMerged: boolean): Promise<boolean>;
 }
@@ -264,8 +266,8 @@ export class SimHost implements Host, NodeHost {
     const node = this.#node;
     if (this.#hasFailed) this.#release();
     const process = this.#process;
-    // Write markers only while the member is open: an oracle may find corruption when it reads a closed member's
-    // database.
+    // Write marker files, such as the one that records corruption, only while the member is open. A checker may also
+    // find corruption while it reads a closed member's database, and that must write no marker.
     const whileOpen = (work: (platform: MarkerDeps) => void): void => void (process.isEnded || this.#onMarkers(work));
     await node.open({
       corruptionFound: (error) =>
@@ -322,8 +324,8 @@ export class SimHost implements Host, NodeHost {
   }
 
   /**
-   * Updates marker files without fault injection. Corruption may be detected inside an oracle's hook, where a process
-   * must not crash.
+   * Updates the member's marker files, such as the one that records corruption, with fault injection turned off. This
+   * may run inside a checker's callback, where the simulated process must not crash.
    */
   #onMarkers(work: (platform: MarkerDeps) => void): void {
     this.#node.diskCalls.unwatched(() => work({ disk: this.disk, log: silentLog }));

@@ -1,7 +1,7 @@
 /**
  * The source of all randomness in a simulation run. Each PRNG has a name, and is seeded only from the run's seed and
- * that name, so draws in one part of the simulation do not affect another part. That independence lets the shrinker
- * remove actions from a failing run without losing the failure.
+ * that name. Random draws in one part of the simulation therefore do not affect another part. This makes it possible to
+ * minimize a failing run: actions can be removed without losing the failure.
  */
 import type { Random } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";

@@ -1,7 +1,7 @@
 /**
- * The configuration that a seed determines before its run starts: a fault profile, the cluster size, member settings,
- * and the speed of machines and links. Limits are tiny, so that logs are truncated, files are sealed and flow control
- * windows fill up all the time.
+ * The configuration that a seed determines before its simulation run starts: a fault profile (the mix of faults), the
+ * cluster size, member settings, and the speed of machines and links. Size limits are deliberately tiny. As a result,
+ * logs are truncated, database files fill up and flow control windows are exhausted all the time.
  *
  * Clients and faults choose their own parameters, depending on the fault profile. A cluster in which everything fails
  * at once makes no progress, so each run has some faults often and others not at all.
@@ -11,7 +11,10 @@ import type { PrngRegistry } from "./prng.ts";
 
 /** The fault profiles from which a seed chooses. */
 const SEED_PROFILES = ["elections", "reads", "members", "storage", "leases", "recovery", "everything"] as const;
-/** All fault profiles. Every seed also has a "lifecycle" run, which tests member identity and data directories. */
+/**
+ * All fault profiles (the mixes of faults that a simulation can focus on). A seed never chooses "lifecycle". Instead,
+ * every seed has an additional "lifecycle" run, which tests member identity and data directories.
+ */
 export const FAULT_PROFILES: readonly FaultProfile[] = [...SEED_PROFILES, "lifecycle"];
 export type FaultProfile = (typeof SEED_PROFILES)[number] | "lifecycle";
 
@@ -51,8 +54,8 @@ export interface MachineTiming {
 export interface RunConfig {
   readonly profile: FaultProfile;
   /**
-   * True if the run uses extreme storage settings, with dedicated faults and an additional client. A third of the runs
-   * with the "storage" fault profile do.
+   * True if the simulation run uses extreme storage settings, with dedicated faults and an additional client. This is
+   * the case in a third of the runs that focus on storage faults.
    */
   readonly isExtreme: boolean;
   readonly memberCount: number;
@@ -61,13 +64,16 @@ export interface RunConfig {
   readonly settings: Partial<MachineSettings>;
   readonly raftLimits: Partial<RaftLimits>;
   readonly segmentBytes: number;
-  /** The size at which the storage engine seals a file. A record takes 30 to 100 bytes. */
+  /**
+   * The size at which the storage engine stops appending to a database file and starts the next one. A record takes 30
+   * to 100 bytes.
+   */
   readonly fileBytes: number;
   /** The work budget for applying Raft entries: how many entries and keys a member applies in one event-loop turn. */
   readonly applyBudget: number;
   /**
-   * How long a leader retains the entries that follow a snapshot. With the production value, a follower needs at most
-   * one snapshot per run.
+   * How long a leader keeps the log entries that follow a snapshot it has sent. With the production value, a follower
+   * would need at most one snapshot per simulation run.
    */
   readonly snapshotHoldMs: number;
   readonly watchLimits: WatchLimits;
@@ -163,9 +169,10 @@ export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig
 }
 
 /**
- * Returns the extreme variant of a configuration. Entries arrive in small batches, and the database commits each entry
- * faster than the WAL can write the previous entry's snapshot marker. Markers therefore queue up between WAL writes,
- * and the log is truncated in the middle of a batch.
+ * Returns a variant of the configuration with extreme storage settings. Entries arrive in small batches. Each database
+ * commit adds a snapshot marker to the WAL (a record of the index that the database has persisted). The database
+ * commits faster than the WAL can write these markers. Markers therefore queue up between WAL writes, and the log is
+ * truncated in the middle of a batch.
  */
 function extremeOf(usual: RunConfig): RunConfig {
   return {
@@ -181,9 +188,9 @@ function extremeOf(usual: RunConfig): RunConfig {
 }
 
 /**
- * Returns the life-cycle variant of a configuration. A third of these runs have slow links, with round trips of 0.5 or
- * 1.2 s and matching timeouts. As with TCP, links lose nothing unless they are cut, so that an oracle knows when two
- * machines can communicate.
+ * Returns the variant of the configuration for life-cycle runs (simulations of restores, cloned VMs and similar
+ * incidents). A third of these runs have slow links, with round trips of 0.5 or 1.2 s and matching timeouts. As with
+ * TCP, a link loses nothing unless it is cut. The checkers rely on that to know when two machines can communicate.
  */
 function lifecycleOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
   const delayMs = prngs.parameter("distance", [0.5, 5, 25, 25, 250, 600]);

@@ -22,7 +22,10 @@ export type StepNumbers = ReadonlyMap<string, readonly number[]>;
 export interface RunSpec {
   readonly seed: number;
   readonly hasObservers: boolean;
-  /** If true, the fault profile is "lifecycle", whatever profile the seed would choose. Such a run has no observers. */
+  /**
+   * True for a life-cycle run, which simulates restores, cloned VMs and similar incidents instead of the faults that
+   * the seed would choose. Such a run has no observers (read replicas).
+   */
   readonly isLifecycle: boolean;
   /** The duration of the fault phase, after which all faults heal. */
   readonly seconds: number;

@@ -19,8 +19,8 @@ import { SimTime } from "./simulated-time.ts";
 import { Trace, type TraceListener } from "./trace.ts";
 
 /**
- * Faults are injected only in the "faults" phase. Clients keep calling during "healing", and start no calls once
- * "stopped".
+ * The phase of a simulation run. Faults are injected only during "faults". Clients keep calling during "healing". Once
+ * the phase is "stopped", they start no new calls.
  */
 export type Phase = "faults" | "healing" | "stopped";
 
@@ -45,8 +45,9 @@ export class SimRun {
   readonly steps: Step[];
   phase: Phase = "faults";
   /**
-   * A substitute for the history ID that members and observers store. Only life-cycle runs execute the code that
-   * maintains the real one.
+   * A stand-in for the history ID, which members and observers store to tell the data histories before and after a
+   * disaster recovery apart. The production code that maintains the real ID runs only in the simulations under
+   * lifecycle/.
    */
   historyId = 1n;
   #load: "high" | "low" | "idle" = "high";
@@ -56,8 +57,8 @@ export class SimRun {
   readonly #spec: RunSpec;
 
   /**
-   * `before` is the run state of the cluster that this run's cluster replaces after a disaster; see
-   * {@link forNextCluster}.
+   * Creates the shared state of a simulation run. After a simulated disaster, `before` is the state that belonged to
+   * the destroyed cluster; see {@link forNextCluster}.
    */
   constructor(spec: RunSpec, listener: TraceListener | null, before: SimRun | null = null) {
     this.#spec = spec;

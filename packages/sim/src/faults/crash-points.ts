@@ -1,7 +1,7 @@
 /**
- * Crashes processes between two disk calls. The nemesis targets running members. {@link CrashPoints} targets operations
- * that are too short for a randomly timed fault: startups (including the first), long WAL writes, file rewrites,
- * repairs and snapshot installation.
+ * Crashes simulated processes between two disk calls. The random fault injector (nemesis.ts) uses these faults on
+ * running members. {@link CrashPoints} targets operations that are too short for a randomly timed fault to hit:
+ * startups (including the first), long WAL writes, file rewrites, repairs and snapshot installation.
  */
 import type { SimDiskCall } from "@quorate/wal/testing";
 import type { Actor } from "../actor.ts";
@@ -11,8 +11,8 @@ import type { Prng } from "../engine/prng.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
 /**
- * The point at which a process crashes: `later` disk calls after the next call whose {@link describeCall} text matches
- * `pattern`.
+ * The point at which a process crashes. The simulator waits for a disk call whose description ({@link describeCall})
+ * matches `pattern`, lets `later` more disk calls pass, and then crashes the process.
  */
 interface CrashPoint {
   readonly pattern: RegExp;
@@ -40,8 +40,8 @@ const PATTERNS: readonly RegExp[] = [
 ];
 
 /**
- * The short operations during which a crash may be injected, by trigger name. A crash is `rarity` times less likely
- * than during a startup, and happens within the next `calls` disk calls.
+ * The short operations during which a crash may be injected, keyed by the name of the event that starts each one. A
+ * crash there is `rarity` times less likely than a crash during startup. It happens within the next `calls` disk calls.
  */
 const BRIEF_TRIGGERS = new Map([
   ["long save begins", { rarity: 10, calls: 1 }],
@@ -84,8 +84,8 @@ export const CRASH_POINT_FAULTS: readonly Fault[] = [
 ];
 
 /**
- * Cuts the victim's power after its next start: during startup, or soon enough that no later fsync can hide an fsync
- * that the startup omitted.
+ * Cuts the power of the fault's target member after its next start. The power fails during startup or soon after. If
+ * the startup omitted an fsync, no later fsync then has time to hide the omission.
  */
 export function failPowerAfterNextStart({ cluster, victim, rng, lastsMs, undoLater }: FaultContext): void {
   const [when, pattern, later] = rng.pick<["opening" | "started", RegExp, number]>([

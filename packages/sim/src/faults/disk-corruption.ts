@@ -1,8 +1,8 @@
 /**
- * Corrupts bytes on the disk of a running or stopped member. A cluster must survive corruption on a minority, so the
- * victim is first counted as lost (Operator.writeOff). A corrupt database is repaired (cluster/database-repair.ts), and
- * a member with a corrupt WAL is replaced. This file also has the faults that alter a member's files for a single
- * start.
+ * Corrupts bytes on the disk of a running or stopped member. A cluster only has to survive corruption on a minority, so
+ * the simulated operator first counts that member as lost (Operator.writeOff). A corrupt database is repaired
+ * (cluster/database-repair.ts), and a member with a corrupt WAL is replaced. This file also has the faults that alter a
+ * member's files for a single start.
  */
 import { CompareResult, CompareTarget } from "@quorate/api";
 import { TxnRequest } from "@quorate/api/messages";
@@ -22,8 +22,8 @@ interface Flip {
 const REVISION_FILE = /^db[^/]*\/\w+\.rev$/;
 const MANIFEST = /^db[^/]*\/manifest$/;
 /**
- * The file offset of the first edit record in the storage manifest. The database cannot be opened without that record
- * (mvcc/src/storage/manifest.ts).
+ * The file offset of the first record in the manifest (the database's journal of commits). The database cannot be
+ * opened without that record (mvcc/src/storage/manifest.ts).
  */
 const FIRST_EDIT_AT = 4100;
 const TRAILER_BYTES = 12;
@@ -64,14 +64,14 @@ export const CORRUPTION_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // The index checkpoint is only a cache, so it may be corrupted on any member.
+    // Corrupts the saved copy of the key index. That file is only a cache, so it may be corrupted on any member.
     name: "rottenCheckpoint",
     profiles: ["storage"],
     inject: (context) => corruptFiles(context, /^index$/),
   },
   {
-    // Changes one WAL byte for the next start. Either that start must fail, or the WAL must have lost nothing, which
-    // oracles/durability.ts checks.
+    // Changes one WAL byte for the member's next start only. That start must either fail or find all of the WAL's data
+    // intact. oracles/durability.ts checks this.
     name: "misreadLog",
     profiles: ["storage"],
     inject(context) {
@@ -147,8 +147,8 @@ function corruptFiles(context: FaultContext, pattern: RegExp): boolean {
 }
 
 /**
- * Corrupts a member's database just before it applies an entry. Needs a leader, and a member whose older records are
- * not cached. The nemesis injects it in runs with few other faults.
+ * The fault that corrupts a member's database just before the member applies an entry. It needs a leader, and a member
+ * whose older records are not cached. It is injected in simulation runs with few other faults.
  */
 export const CORRUPTION_DURING_APPLY: Fault = {
   name: "rotUnderEntry",
@@ -261,8 +261,8 @@ function pathsOf({ disk }: SimNode, pattern: RegExp): string[] {
 }
 
 /**
- * Chooses a byte to corrupt. Files have holes and unused tails, so it picks a nonzero byte or the byte after one. Half
- * of the time it picks among the last bytes written, where corruption looks most like a torn write.
+ * Chooses a byte to corrupt. Files contain unwritten, zero-filled regions, so this picks a nonzero byte or the byte
+ * after one. Half of the time it picks among the last bytes written, where corruption looks most like a torn write.
  */
 function randomFlip({ victim, rng }: FaultContext, path: string | null): Flip | null {
   if (path === null) return null;
@@ -278,8 +278,8 @@ function randomFlip({ victim, rng }: FaultContext, path: string | null): Flip | 
 }
 
 /**
- * Returns the number of bytes written to a WAL segment: the leading sectors whose trailers carry the segment's sequence
- * number (wal/src/format.ts).
+ * Returns the number of bytes written to a WAL segment. A sector counts as written if its trailer carries the segment's
+ * sequence number (wal/src/format.ts). Counting stops at the first sector that does not.
  */
 function writtenBytesOf({ disk }: SimNode, path: string): number {
   const bytes = Buffer.from(disk.contents(path).buffer);

@@ -93,7 +93,8 @@ export const DISK_FAULTS: readonly Fault[] = [
       const { sim, serviceManager } = cluster;
       const { disk } = victim;
       if (Number.isFinite(disk.capacityBytes)) return false;
-      // A revision file begins with a 128 kB hole, which the simulated disk counts as used space.
+      // Choose how much free disk space remains. A new database file begins with a sparse region of 128 kB, which the
+      // simulated disk counts as used space.
       const leftBytes = rng.below(rng.pick([1, 2000, 200_000, 1_000_000]));
       sim.trace.line(victim.name, () => `DISK IS FULL except for ${leftBytes} bytes`);
       disk.capacityBytes = disk.usedBytes + leftBytes;
@@ -107,8 +108,8 @@ export const DISK_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // Fails one disk call with ENOSPC, on a file that matches COPIES. A member can work without those files, so this
-    // fault must not make the member exit.
+    // Fails one write with ENOSPC, on a file that is only a copy of existing data (matched by COPIES), such as an
+    // outgoing snapshot. A member can work without those files, so this fault must not make the member exit.
     name: "noRoomForCopy",
     profiles: ["storage"],
     inject({ cluster, victim, undoLater }) {

@@ -24,8 +24,9 @@ export interface Fault {
 export interface FaultContext {
   readonly cluster: Cluster;
   /**
-   * The fault's target, which is up or opening: the leader, the member at which a trigger fired, or a random member.
-   * For the faults of observer-faults.ts it is an observer.
+   * The node that the fault hits. It is running or starting up. It is the leader, a random member, or the member at
+   * which an awaited event (such as an election) happened. For the faults of observer-faults.ts it is an observer (a
+   * read replica).
    */
   readonly victim: SimNode;
   readonly rng: Prng;

@@ -1,7 +1,7 @@
 /**
- * In some runs, one machine has an unreliable disk and power supply. It gets one disk fault after another and usually
- * restarts quickly, while the other members keep serving. This tests far more failure points than the nemesis can,
- * because the nemesis must leave the cluster able to make progress.
+ * In some simulation runs, one machine has an unreliable disk and power supply. It gets one disk fault after another
+ * and usually restarts quickly, while the other members keep serving. This tests far more failure points than the
+ * cluster-wide fault injector (nemesis.ts) can, because that injector must leave the cluster able to make progress.
  */
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";

@@ -1,6 +1,6 @@
 /**
  * Faults that mislead the leader, which is the only member that tracks lease expiry. Pauses are measured in seconds
- * rather than election timeouts, because lease TTLs are.
+ * rather than in election timeouts, because lease TTLs are in seconds.
  */
 import { MoveLeaderRequest } from "@quorate/api/messages";
 import type { SimNode } from "../cluster/node.ts";

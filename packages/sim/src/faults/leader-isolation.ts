@@ -1,11 +1,14 @@
 /**
- * Isolates the leader from its followers, and exploits the time before it notices. Most Raft bugs need such a sequence
- * of several events in the right order. Each branch is chosen at random:
+ * A fault scenario that isolates the leader from its followers, and exploits the time before the leader notices. Most
+ * Raft bugs need such a sequence of several events in the right order. Each alternative is chosen at random:
  *
- *   a read is in flight ─▶ the leader is partitioned ─▶ it gets writes, and may be paused or get a slow disk ─▶ the others hold an election
- *     ─┬─ votes are lost a few times, and a majority liveness check excludes the last candidate
- *      ├─ the new leader is immediately isolated too
- *      └─ the new leader works for a while ─▶ the old leader gets a read and a write, and reconnects ─▶ possibly another isolation
+ *   1. A read is in flight, and the leader is partitioned.
+ *   2. The leader receives writes, and may be paused or get a slow disk.
+ *   3. The other members hold an election. Then one of these happens:
+ *      - Votes are lost a few times. The majority must then serve without the last candidate.
+ *      - The new leader is immediately isolated too.
+ *      - The new leader works for a while. The old leader receives a read and a write, and reconnects.
+ *        Another isolation may follow.
  */
 import { probe, probeRead } from "../clients/liveness-probe.ts";
 import type { SimNode } from "../cluster/node.ts";
@@ -34,8 +37,8 @@ function isolateLeader(context: FaultContext, leader: SimNode, left: number): vo
   const ending = rng.pick(["livenessCheck", "next", "return", "return"] as const);
   // Usually block new faults for a while, because they would disrupt this leader isolation scenario.
   if (!rng.oneIn(4)) context.blockNewFaults((ending === "livenessCheck" ? 8 : 4) * electionMs);
-  // If the scenario ends with a majority liveness check, the isolated leader must step down on its own, without seeing
-  // a later term. So send no read in that case.
+  // Send no read if this scenario ends by checking that the majority still serves. In that ending, the isolated leader
+  // must step down on its own, without seeing a later term.
   const hasRead = ending !== "livenessCheck" && rng.oneIn(2);
   const others = cluster.live().filter((node) => node !== leader);
   const links = new Undos(context);

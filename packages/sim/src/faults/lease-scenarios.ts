@@ -1,12 +1,14 @@
 /**
- * Fault scenarios that are timed against a lease that they grant themselves. Random faults seldom hit the few hundred
- * milliseconds in which a leader is wrong about a lease, and seldom leave that leader in place long enough to show that
- * it has forgotten one. All other faults are suspended during a scenario.
+ * Scripted fault scenarios for leases. Each scenario grants its own lease, and times its faults against that lease.
+ * Random faults seldom hit the few hundred milliseconds in which a leader is wrong about a lease. They also seldom keep
+ * a leader in place long enough to show that it has forgotten a lease. All other faults are suspended during a
+ * scenario.
  *
- *   lateFounder    an initial member is partitioned ─▶ the lease is due for a checkpoint ─▶ the others restart ─▶ the lease is renewed
- *   deafHandover   a client renews at the leader ─▶ the leader transfers leadership and receives nothing more ─▶ it may be paused
- *                    ─▶ the client keeps renewing there, and queries a lease that the new leader has granted
- *   lastFault      the lease expires during a failing leadership transfer ─▶ all faults heal, and the leader stays
+ *   lateFounder    An initial member is partitioned. The lease becomes due for a checkpoint. The other members
+ *                  restart. The lease is renewed.
+ *   deafHandover   A client renews at the leader. The leader transfers leadership, receives nothing more, and may be
+ *                  paused. The client keeps renewing at the old leader, and queries a lease that the new leader granted.
+ *   lastFault      The lease expires during a failing leadership transfer. All faults heal, and the leader stays.
  */
 import { MoveLeaderRequest } from "@quorate/api/messages";
 import { MessageType } from "@quorate/raft";
@@ -47,7 +49,10 @@ export class LeaseScenarios implements Actor {
   readonly #cluster: Cluster;
   readonly #nemesis: Nemesis;
   readonly #calls: LeaseCalls;
-  /** The PRNG of the "lastFault" scenario. Null if this run has no such scenario, or has already started it. */
+  /**
+   * The PRNG for the last fault of the simulation, in which a lease expires during a failing leadership transfer. Null
+   * if this simulation run has no such fault, or has already started it.
+   */
   #lastRng: Prng | null = null;
   #nextHandoverMs = 0;
 
@@ -74,8 +79,8 @@ export class LeaseScenarios implements Actor {
   }
 
   /**
-   * The simulation loop first calls this when the fault phase's planned time is over. That call starts the "lastFault"
-   * scenario, which postpones the healing phase by suspending faults.
+   * Returns true to postpone the healing of all faults. The simulation loop first calls this when the planned time for
+   * faults is over. That call starts one last scenario, in which a lease expires during a failing leadership transfer.
    */
   delaysHealing(): boolean {
     if (this.#lastRng === null) return false;
@@ -222,8 +227,8 @@ export class LeaseScenarios implements Actor {
 function dropRevocation(scenario: LeaseScenario): void {
   const { cluster, later, undoLater, leader, follower, leaseId, end } = scenario;
   const { electionMs, heartbeatMs } = cluster.sim.config;
-  // The leader started the lease's countdown at some point while its disk hung, so keep requesting the leadership
-  // transfer for that whole interval.
+  // Keep requesting the leadership transfer until the leader must have noticed the expiry. The exact time is unknown,
+  // because the leader started the lease's countdown at some point while its disk hung.
   const asksMs = electionMs / 2 + NOTICED_WITHIN_MS;
   const lastsMs = asksMs + 1.2 * electionMs;
   const ttlSeconds = follower.member.state.lessor.timeToLive(leaseId)?.grantedTtlSeconds ?? 0;

@@ -1,13 +1,15 @@
 /**
- * A fault that is also an oracle: a connected majority must elect a leader, serve, and keep that leader, whatever the
- * minority does.
+ * Injects a fault and checks a guarantee under it: a connected majority must elect a leader, serve, and keep that
+ * leader, whatever the minority does.
  *
- * The check begins in whatever state the other faults have left. It undoes them all, and instead partitions a minority,
- * fully or in a random pattern, or hangs the leader's disk. That lasts until the majority has accepted a write. Half of
- * the checks then continue:
+ * The check begins in whatever state the other faults have left, and undoes all of those faults. It then either hangs
+ * the leader's disk, or partitions a minority, fully or in a random pattern. This fault lasts until the majority has
+ * accepted a write. Half of the checks then continue:
  *
- *   a write succeeds ─▶ a partitioned leader has stepped down ─▶ the partition heals, and all follow one leader ─▶ a minority of
- *   followers is partitioned, and reconnects ─▶ the leader must not have changed
+ *   1. A partitioned leader must have stepped down.
+ *   2. The partition heals, and all members follow one leader.
+ *   3. A minority of followers is partitioned, and reconnects.
+ *   4. The leader must not have changed.
  *
  * If a process exits, the membership changes or leadership is transferred in the meantime, the check is abandoned.
  */
@@ -40,7 +42,7 @@ export const MAJORITY_LIVENESS: Fault = {
     if (voters === null) return false;
     const running = voters.filter((node) => node.state === "up");
     const majority = new Set<SimNode>();
-    // Order the members randomly, so that the fault's victim and the leader are the least likely to end up in the
+    // Shuffle the members, with a bias: the fault's target member and the leader are the least likely to end up in the
     // connected majority.
     const ranks = new Map(
       running.map((node) => [node, rng.below(100) + (node === victim ? 100 : node === cluster.leader() ? 40 : 0)]),
@@ -224,8 +226,8 @@ class MajorityLivenessCheck {
   }
 
   /**
-   * True if `timeouts` election timeouts have passed since the time by which all disk writes from before the check must
-   * have completed.
+   * True if `timeouts` election timeouts have passed. They count from the latest time at which a disk write that began
+   * before this liveness check may complete.
    */
   #passed(timeouts: number): boolean {
     const { time, config } = this.#cluster.sim;

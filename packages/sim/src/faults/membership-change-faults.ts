@@ -53,8 +53,8 @@ function changeInDoubt(context: FaultContext): boolean {
     operator.requests.remove(leader, rng.oneIn(2) ? leader.id : rng.pick(members).id);
     if (rng.oneIn(3)) return partition(context, leader);
   }
-  // Crash or partition the first member that learns that the membership change is committed (the leader), so that no
-  // other member may learn of the commit.
+  // Crash or partition the leader as soon as it learns that the membership change is committed. The leader is the first
+  // to know, so the other members may never learn of the commit.
   const stopListening = cluster.listen({
     trigger: (node, name) => {
       if (name !== `${isPromotion ? "promote" : "remove"} is committed`) return;

@@ -1,10 +1,10 @@
 /**
- * Scripted scenarios that start some runs of the "members" fault profile, before any other fault or client call. They
- * need states that random faults seldom produce: one or two voters that depend on each other, or connections old enough
- * for the strict reconfiguration check to count them.
+ * Scripted membership scenarios. They run at the start of some simulations that focus on membership, before any other
+ * fault or client call. They need states that random faults seldom produce: a cluster of only one or two voters, or
+ * connections that are old enough for etcd's strict reconfiguration check to count them.
  *
- * A scenario checks nothing itself. If the cluster gets stuck, the scenario is abandoned, and the oracles report the
- * problem after all faults heal.
+ * A scenario checks nothing itself. If the cluster gets stuck, the scenario is abandoned, and the simulator's checkers
+ * report the problem after all faults heal.
  */
 import { EntryType } from "@quorate/raft";
 import { probe } from "../clients/liveness-probe.ts";
@@ -27,8 +27,8 @@ const STEADY_AFTER_MS = 6200;
 const MISHAP_TIMEOUTS = 3;
 const MISHAP_MS_MIN = 1500;
 /**
- * The number of grow-and-shrink rounds that takes a cluster of one or two voters through every variant of adding and
- * removing a voter.
+ * The number of rounds in which the cluster grows to two voters and shrinks back to one. This many rounds cover every
+ * variant of adding and removing a voter.
  */
 const ROUNDS = 13;
 
@@ -124,8 +124,8 @@ function* smallest(context: FaultContext): MembershipScenario {
 function* grow({ cluster }: FaultContext, leader: SimNode, growth: (typeof GROWTHS)[number]): MembershipScenario {
   const { operator } = cluster;
   const { history, requests } = operator;
-  // A joining member queries its peers in URL order. These machine names make the newest member, whose state is the
-  // most stale, sort first.
+  // Give newer machines names that sort earlier. A joining member queries its peers in URL order, so it then first asks
+  // the newest member, whose state is the most stale.
   const newName = (): string => `l${100 - ++operator.nameCount}`;
   const isLeftEmpty = growth === "empty";
   const undos: (() => void)[] = [];

@@ -37,15 +37,15 @@ export const FAULTS: readonly Fault[] = [
   MAJORITY_LIVENESS,
 ];
 
-/** A pending fault injection that waits for a trigger. */
+/** A fault that waits to be injected until a trigger fires (a notable event, such as an election). */
 interface TriggeredFault {
   readonly rng: Prng;
   untilMs: number;
   /** How many more times this fault will be injected. */
   left: number;
   /**
-   * The trigger at which the fault first fired, and the earliest time at which it may fire again. Null before the first
-   * injection.
+   * The trigger (a notable event, such as an election) at which this fault was first injected, and the earliest time at
+   * which the fault may be injected again. Null before the first injection.
    */
   repeatsAt: { readonly name: string; readonly fromMs: number } | null;
 }
@@ -60,7 +60,7 @@ export class Nemesis implements Actor {
   #triggeredFaults: TriggeredFault[] = [];
   /**
    * True if random message loss, message delay and disk stalls also occur between faults. All of this background noise
-   * counts as a single step, so a run spec can turn it off.
+   * counts as one numbered action, so a replay of the simulation can omit it as a whole.
    */
   readonly #isNoisy: boolean;
   #areFaultsSuspended = false;
@@ -137,7 +137,8 @@ export class Nemesis implements Actor {
     this.#triggeredFaults = this.#triggeredFaults.filter(({ untilMs, left }) => left > 0 && untilMs > time.nowMs);
     const triggered = this.#triggeredFaults.find(({ rng, repeatsAt }) => {
       if (repeatsAt !== null) return repeatsAt.name === name && repeatsAt.fromMs < time.nowMs;
-      // Favor triggers that have not fired recently. Otherwise the frequent triggers would consume all pending faults.
+      // Favor triggers (notable events, such as an election) that have not fired recently. Otherwise the frequent
+      // triggers would use up all the faults that are waiting for one.
       return rng.between(0, 12 * electionMs) < Math.min(sinceMs, 8 * electionMs);
     });
     if (triggered === undefined) return;

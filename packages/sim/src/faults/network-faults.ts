@@ -30,8 +30,8 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // Silently drops all messages, or only those with entries, like a path that passes only small packets such as
-    // heartbeats and votes.
+    // Silently drops all messages, or only those that carry Raft entries. The second case models a network path that
+    // passes only small packets, such as heartbeats and votes.
     name: "blackHole",
     profiles: ["elections", "members"],
     inject(context) {

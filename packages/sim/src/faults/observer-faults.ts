@@ -1,6 +1,6 @@
 /**
- * Faults for observers: the member faults that do not depend on voting or membership, and three that are specific to
- * observers.
+ * Faults for observers (read replicas outside the Raft membership). These are the member faults that do not depend on
+ * voting or membership, plus three faults that are specific to observers.
  */
 import { probe } from "../clients/liveness-probe.ts";
 import { DISK_FAULTS } from "./disk-faults.ts";

@@ -1,7 +1,7 @@
 /**
- * Checks that an observer keeps serving despite one persistent fault. All other faults are undone, and the persistent
- * fault stays until the observer has served a write and a linearizable read. A check after all faults have healed would
- * miss an observer that keeps waiting for the one faulty member.
+ * Checks that an observer (a read replica outside the Raft membership) keeps serving despite one persistent fault. All
+ * other faults are undone. The persistent fault stays until the observer has served a write and a linearizable read. A
+ * check after all faults have healed would miss an observer that keeps waiting for the one faulty member.
  */
 import { systemError } from "@quorate/wal/testing";
 import { probe, probeRead } from "../clients/liveness-probe.ts";

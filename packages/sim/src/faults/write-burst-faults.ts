@@ -1,6 +1,7 @@
 /**
- * Faults for the runs with extreme storage settings (engine/run-config.ts). Each sends a burst of writes and hits a
- * member halfway through the burst. Otherwise the log's end, the commit index and the database are seldom far apart.
+ * Faults for the simulation runs with extreme storage settings (engine/run-config.ts). Each fault sends a burst of
+ * writes, and hits a member halfway through the burst. Without a burst, a member's last log index, commit index and
+ * database are seldom far apart.
  */
 import { probe } from "../clients/liveness-probe.ts";
 import type { SimNode } from "../cluster/node.ts";
@@ -11,8 +12,9 @@ const BURST_WRITES = 16;
 
 export const WRITE_BURST_FAULTS: readonly Fault[] = [
   {
-    // Corrupts a member's database during a burst of writes. Raft is paused during the repair, so the member receives a
-    // database whose applied index falls among the member's own uncommitted entries.
+    // Corrupts a member's database during a burst of writes. The member repairs it by copying another member's
+    // database, and its Raft node is paused meanwhile. The applied index of the copy then falls among entries that the
+    // member still considers uncommitted.
     name: "rotAmidWrites",
     profiles: ["storage"],
     inject(context) {

@@ -15,8 +15,8 @@ import type { Fault, FaultContext } from "./fault.ts";
 /** The minimum time for which a machine without its disk tries to start, before the operator replaces it. */
 const LOST_DISK_MS = 1500;
 /**
- * A time limit in election timeouts. It applies once to the wait before an old disk copy is restored, and once more to
- * the member detecting the rollback or catching up.
+ * A time limit, in election timeouts, for the fault that replaces a member's disk with an old copy. It limits the wait
+ * before the copy is put in place. It also limits how long the member may then take to detect the rollback or catch up.
  */
 const OLD_COPY_TIMEOUTS = 10;
 
@@ -80,11 +80,12 @@ export const WRONG_DATA_FAULTS: readonly Fault[] = [
 
 /**
  * Replaces a member's disk with an old copy. Nothing in the copy shows that it is old, so the member takes part in Raft
- * without its newer entries and votes, until it gets a heartbeat from a leader that knows of those entries. That is
- * safe only if all other voters have those entries and are past those terms, so the fault waits for that condition.
+ * without its newer entries and votes. It notices the rollback only when it gets a heartbeat from a leader that knows
+ * of those entries. This is safe only if all other voters have the lost entries and are past the lost terms. The fault
+ * waits for that condition.
  *
  *   down ── the others have caught up ──▶ runs with the copy ──┬─ detects the rollback, and exits ──▶ replaced
- *                                                              └─ a new leader brings it up to date ──▶ healthy again
+ *                                                              └─ a new leader updates the member ──▶ healthy again
  */
 class OldCopy {
   readonly #cluster: Cluster;
@@ -150,7 +151,8 @@ class OldCopy {
   }
 
   /**
-   * True if this member has applied the victim's whole former log, and an entry of the victim's term or a later term.
+   * True if `node` has applied every entry that the rolled-back member had before its rollback. `node` must also have
+   * applied an entry of that member's last term or a later term.
    */
   #isPast(node: SimNode): boolean {
     if (node.state !== "up") return false;
@@ -207,8 +209,8 @@ function startForeignMember({ cluster, victim, lastsMs, undoLater }: FaultContex
 function withOldFlags(cluster: Cluster, node: SimNode, rng: Prng): NonNullable<SimNode["discover"]> {
   const { sim, operator } = cluster;
   const initialMembers = operator.history.lists[0]!.members;
-  // Use an initial member's flags only if no disaster recovery has happened: the IDs of a rescued or restored cluster
-  // may not derive from those flags.
+  // Use an initial member's flags only if no disaster recovery has happened (`era` is 0). After a recovery, the member
+  // IDs may no longer derive from those flags.
   const isInitialMember = cluster.ledger.era === 0 && initialMembers.some(({ id }) => id === node.id) && rng.oneIn(2);
   return async (stored) => {
     const members = isInitialMember ? initialMembers : operator.history.latest.members;

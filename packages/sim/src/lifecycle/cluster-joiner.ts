@@ -1,7 +1,7 @@
 /**
- * The requests of a machine that has no running member: it discovers peers by the shared secret, obtains a join token,
- * and joins with it. The production discovery and join service make the decisions; this file only transports their
- * requests.
+ * Simulates how a machine without a running member joins a cluster. The machine discovers its peers through the shared
+ * secret (--join-secret), obtains a join token, and joins with that token. The production discovery and join service
+ * make the decisions; this file only transports their requests.
  */
 import { type Admission, readMarker, removeMarker, whenToRejoin } from "@quorate/lifecycle";
 import { type PeerStatus, statusOfMember } from "@quorate/lifecycle/bootstrap/peer-status";

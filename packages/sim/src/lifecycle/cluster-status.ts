@@ -19,8 +19,8 @@ export interface Copy extends CopyContents {
 }
 
 /**
- * A member directory on a machine that, according to `cluster status`, holds writes that were not merged into the
- * surviving cluster.
+ * A member's data directory that, according to `cluster status`, holds writes that the surviving cluster lacks.
+ * `cluster merge` has not copied those writes yet.
  */
 export interface UnmergedCopy extends Copy {
   readonly machine: Machine;
@@ -57,8 +57,8 @@ export function status(deployment: Deployment, asked: Member): readonly Finding[
 }
 
 /**
- * Reads the member directories on the machines that these `cluster status` findings name, either by member ID or by a
- * peer URL in the finding's title.
+ * Reads the member data directories on the machines that `cluster status` reports problems (findings) about. A finding
+ * names a machine either by member ID or by a peer URL in its title.
  */
 export async function unmergedCopiesOf(deployment: Deployment, findings: readonly Finding[]): Promise<UnmergedCopy[]> {
   const unmergedCopies: UnmergedCopy[] = [];
@@ -66,7 +66,8 @@ export async function unmergedCopiesOf(deployment: Deployment, findings: readonl
     const isNamed = ({ url, server }: Machine): boolean =>
       finding.title.includes(url) || (server !== null && finding.memberId === idText(server.memberId));
     for (const machine of deployment.all.filter(isNamed)) {
-      // Copy all directories at the same instant, because the machine may quarantine its member during a read.
+      // Copy all directories at the same instant, because the machine may move its member's directory aside during a
+      // read.
       const reads = machine.directory
         .memberDirectories()
         .map((path) => readCopy(deployment, machine, path).catch(unreadable));

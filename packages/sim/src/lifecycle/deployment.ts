@@ -1,4 +1,7 @@
-/** The machines of a life-cycle run: the initial ones, and the clones that are added later. */
+/**
+ * The set of machines in a life-cycle run (a simulation of restores, cloned VMs and similar incidents): the initial
+ * machines, and the clones that are added later.
+ */
 import { initialMembersOf } from "../cluster/cluster.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import { Machine } from "./machine.ts";

@@ -1,7 +1,7 @@
 /**
- * The incidents of a life-cycle run, such as restores, rescues and cloned VMs. Each begins when all machines are voters
- * of one cluster, and finishes with all machines powered on and connected. The operator then resolves the result
- * (operator.ts).
+ * The operational incidents that the simulator stages, such as a restore, a `cluster rescue` (recovery from quorum
+ * loss) or a cloned VM. Each incident begins when all machines are voters of one cluster. It finishes with all machines
+ * powered on and connected. The simulated operator then cleans up the result (operator.ts).
  */
 import { compareLogEnds } from "@quorate/health";
 import { isCorruption, writeMarker } from "@quorate/lifecycle";
@@ -57,8 +57,8 @@ export function chooseIncident(rng: Prng): Incident {
 }
 
 /**
- * Injects faults into a bootstrap by shared secret: the machines start at different times, and lose power and
- * connectivity during discovery.
+ * Injects faults while the machines form a new cluster by finding each other through a shared secret. The machines
+ * start at different times, and lose power and connectivity during discovery.
  */
 export async function faultyBootstrap(context: IncidentContext): Promise<void> {
   const { deployment, rng, machines, pause } = context;
@@ -72,7 +72,10 @@ export async function faultyBootstrap(context: IncidentContext): Promise<void> {
   }
 }
 
-/** Runs a rescue on the minority side of a partition, while clients write on both sides. */
+/**
+ * Runs `cluster rescue` (recovery from quorum loss) on the minority side of a partition, while clients write on both
+ * sides.
+ */
 async function rescueWhileMajorityRuns(context: IncidentContext): Promise<void> {
   const { deployment, writers, rng, pause } = context;
   const [minority, majority] = sidesOf(context);
@@ -90,7 +93,9 @@ async function rescueWhileMajorityRuns(context: IncidentContext): Promise<void> 
   for (const machine of off) machine.powerOn(rng.between(0, 2 * deployment.sim.config.electionMs));
 }
 
-/** Runs a rescue while the majority is powered off. The majority returns afterwards. */
+/**
+ * Runs `cluster rescue` (recovery from quorum loss) while the majority is powered off. The majority returns afterwards.
+ */
 async function rescueOfMinority(context: IncidentContext): Promise<void> {
   const [minority, majority] = sidesOf(context);
   for (const machine of majority) machine.powerOff();
@@ -289,8 +294,8 @@ async function revertedVmWithLoss(context: IncidentContext): Promise<void> {
   // committed, which it learns from a later entry.
   for (let count = 0; count < 3; count++) await writers.writeUntilAcknowledged(holders);
   await pause(2);
-  // Abandon the incident if the term has changed: the members that hold the lost writes cannot prove the loss if both
-  // Raft logs have the same terms.
+  // Abandon the incident if the term has changed. If both Raft logs end up with the same terms, the members that still
+  // hold the lost writes cannot prove that those writes were lost.
   if (victim.node.raft.term !== term) return heal();
   for (const machine of [...holders, victim]) machine.powerOff();
   // Wait for heartbeats in transit, which would reveal the rollback to the victim.
@@ -401,8 +406,8 @@ function sidesOf({ machines, rng }: IncidentContext): [Machine[], Machine[]] {
 }
 
 /**
- * Waits until the survivors have noticed the quorum loss, and runs `cluster rescue` on the survivor with the most
- * up-to-date WAL.
+ * Waits until the surviving members have noticed the quorum loss. Then runs `cluster rescue`, which builds a new
+ * cluster from one member's data, on the survivor with the most up-to-date WAL.
  */
 async function rescue({ deployment, operator, rng }: IncidentContext, survivors: readonly Machine[]): Promise<boolean> {
   await deployment.sleep(deployment.sim.config.electionMs);

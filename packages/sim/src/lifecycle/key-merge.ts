@@ -1,6 +1,7 @@
 /**
- * Runs the production merge planner on two stores of a life-cycle run, in which keys are never deleted or overwritten
- * with other values.
+ * Runs the production planner of `cluster merge` on two simulated stores. That command copies into the cluster the
+ * writes that only another data directory holds. In these simulations, keys are never deleted or overwritten with other
+ * values.
  */
 import type { UnmergedWrites } from "@quorate/health";
 import {
@@ -19,9 +20,9 @@ import type { KeyState } from "../oracles/revision-ledger.ts";
 import { keysOf } from "../recovery/snapshot-file.ts";
 
 /**
- * Returns the keys that `cluster merge` would copy from the store `copy` into the cluster. `record` describes the
- * unmerged writes, and is null for a diverged member. If the revision at which the two stores forked is unknown, the
- * operator passes --create-missing.
+ * Returns the keys that `cluster merge` would copy from the store `copy` into the cluster, which lacks them. `record`
+ * describes the writes that the cluster lacks. It is null if `copy` comes from a member whose history has diverged. If
+ * the revision at which the two stores forked is unknown, the simulated operator passes --create-missing.
  */
 export function keysToMerge(copy: Store, cluster: Store, record: UnmergedWrites | null): string[] {
   const isSameCluster = record === null || record.cause === "force";

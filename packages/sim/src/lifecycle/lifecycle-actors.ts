@@ -1,10 +1,13 @@
 /**
- * Creates the actors of a life-cycle run. Incidents happen one after another, and the operator resolves each before the
- * next begins.
+ * Creates the clients, operator and checkers of a life-cycle run (a simulation of restores, cloned VMs and similar
+ * incidents). Incidents happen one after another, and the operator resolves each before the next begins:
  *
- *   bootstrap ─▶ settled ─▶ incident ─▶ one cluster remains ─▶ checked ─▶ merged, and all rejoin ─▶ checked ─▶ the next incident
+ *   1. The cluster bootstraps and settles.
+ *   2. An incident happens. Once only one cluster remains, its data is checked.
+ *   3. The operator copies missing writes into that cluster (`cluster merge`), and all machines rejoin it.
+ *   4. The data is checked again, and the next incident begins.
  *
- * The first incident always runs to completion, so a run may last longer than its run spec says.
+ * The first incident always runs to completion, so a simulation may last longer than requested.
  */
 import type { Actor } from "../actor.ts";
 import type { Prng } from "../engine/prng.ts";

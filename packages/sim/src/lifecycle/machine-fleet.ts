@@ -1,7 +1,7 @@
 /**
- * The machines of a life-cycle run and the network between them. Unlike a Cluster, a Fleet does not track membership: a
- * machine has an address and a disk, its supervisor decides which member runs on it, and several clusters may run at
- * the same time.
+ * The machines of a life-cycle run (a simulation of restores, cloned VMs and similar incidents), and the network
+ * between them. Unlike a Cluster, a Fleet does not track membership. A machine only has an address and a disk, and the
+ * production code on it decides which member it runs. Several clusters may run at the same time.
  */
 import type { NodeId } from "@quorate/raft";
 import { Calls } from "../clients/rpc-calls.ts";
@@ -49,8 +49,8 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
   /** The time at which a partition last healed. */
   healedMs = 0;
   /**
-   * For each --force-new-cluster start that has not given way to the old cluster, the IDs of the members that the start
-   * removed. The oracles use these IDs to identify the forced cluster.
+   * One list of removed member IDs for each --force-new-cluster start. A start is left out once its member has returned
+   * to the old cluster. The checkers use these IDs to tell the forced cluster from the old one.
    */
   forcedOut: readonly (readonly NodeId[])[] = [];
 

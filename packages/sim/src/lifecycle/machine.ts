@@ -1,7 +1,7 @@
 /**
- * One machine of a life-cycle run: an address, a data directory, and a service manager that starts the production
- * supervisor. It also checks that a process exits only because its cluster continues without it, or because it is a
- * clone of another member.
+ * One machine in a simulation of restores, cloned VMs and similar incidents. It has an address, a data directory, and a
+ * service manager that starts the production code. The machine also checks why its process exits. Only two reasons are
+ * allowed: the cluster continues without this member, or this member is a clone of another.
  */
 import { type Admission, type Exit, type Files, type Inspection, inspect } from "@quorate/lifecycle";
 import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
@@ -17,7 +17,10 @@ import { DataDirectory } from "./data-directory.ts";
 import type { Fleet } from "./machine-fleet.ts";
 import { MemberServer } from "./member-server.ts";
 
-/** No fault in a life-cycle run corrupts a database, so any repair attempt is an error. */
+/**
+ * A database repair handler that always fails. These simulations never corrupt a database, so any repair attempt is an
+ * error.
+ */
 const NO_REPAIRS: Repairs = {
   offer: () => Promise.reject(new Error("a member asks for another database")),
   repair: () => Promise.reject(new Error("a member repairs its database")),
@@ -36,8 +39,8 @@ export class Machine implements SimNodeListener, HostEnvironment {
   server: MemberServer | null = null;
   buildFromEtcd: HostEnvironment["buildFromEtcd"] = null;
   /**
-   * Returns true for the member failures that an injected fault explains. The supervisor must recover from them without
-   * exiting.
+   * Returns true if an injected fault explains this member failure. The process must recover from such a failure
+   * without exiting.
    */
   isFailureAllowed: (error: unknown) => boolean = () => false;
   /** The number of crashes that may still be injected while the supervisor replaces the member's files. */

@@ -1,9 +1,13 @@
 /**
- * Simulates the server around one opened member (server/src/process/running-server.ts): it dials the member's peers,
- * serves the peer port, and opens to clients. It only transports requests; packages/lifecycle makes the decisions.
+ * Simulates the server around one opened member (server/src/process/running-server.ts). The server dials the member's
+ * peers, serves the peer port, and opens to clients. This file only transports requests; packages/lifecycle makes the
+ * decisions. After the member is opened:
  *
- *   opened ─▶ fences its old address, if it has moved ─▶ dials and accepts ─▶ ready ─▶ queries unconnected peers ─▶ open to clients
- *                                                           └── a successor cluster rejects the first dial ──▶ the supervisor is interrupted
+ *   1. If the member has moved, the server fences off the member's old address.
+ *   2. The server dials its peers and accepts their dials. If a newer cluster has replaced this one, that cluster
+ *      rejects the first dial, which interrupts the member.
+ *   3. Once the member is ready, the server queries the peers that are not connected.
+ *   4. The server opens to clients.
  */
 import type { SelfReport } from "@quorate/health";
 import {
@@ -166,8 +170,8 @@ export class MemberServer implements Routing, Caller {
   }
 
   /**
-   * A name that distinguishes clusters without relying on the history IDs under test. The cluster ID is not enough,
-   * because a forced start keeps it.
+   * A name for this member's cluster: the cluster ID, plus a count of --force-new-cluster starts, which keep the
+   * cluster ID. The name avoids the history ID that members store for this purpose, because that ID is under test.
    */
   get cluster(): string {
     const { membership } = this.member.state;
@@ -260,7 +264,10 @@ export class MemberServer implements Routing, Caller {
     this.#diverged.add(memberId);
   }
 
-  /** Returns the rejection for a sender whose cluster this cluster has replaced, or null for any other sender. */
+  /**
+   * Returns the rejection to send if the sender belongs to an old cluster that this cluster replaced in a disaster
+   * recovery. Returns null for any other sender.
+   */
   supersessionFor({ clusterId, memberId, peerUrl, position }: Sender): Supersession | null {
     const { directory } = this.#machine;
     const news = supersessionFor(this.member, clusterId, memberId);

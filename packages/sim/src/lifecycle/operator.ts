@@ -1,6 +1,7 @@
 /**
- * The operator of a life-cycle run. It simulates the commands `cluster rescue`, `restore`, `merge` and `resize`: it
- * sends the same requests to members, and builds, locks and stages data directories with the production code.
+ * The simulated operator who recovers from incidents such as quorum loss. It simulates the commands `cluster rescue`,
+ * `restore`, `merge` and `resize`. It sends the same requests to members as those commands do. It also uses the
+ * production code to build and lock new data directories, and to put them where a member will adopt them.
  */
 import { compareLogEnds, type SelfReport } from "@quorate/health";
 import { stage, stagedIn, takeRecoveryLocks, writeMarker } from "@quorate/lifecycle";
@@ -47,8 +48,9 @@ export class Operator {
   }
 
   /**
-   * Restores `backup` at a machine whose member runs, or rescues the cluster with that member's data if `backup` is null. Resolves with
-   * true once the member has adopted the new directory, and with false if the command was rejected.
+   * Recovers the cluster at a machine whose member is running. Restores `backup`, or, if `backup` is null, builds a new
+   * cluster from that member's own data (`cluster rescue`). Resolves with true once the member has switched to the new
+   * data directory, and with false if the command was rejected.
    */
   async recover(at: Machine, backup: Copy | null, rng: Prng): Promise<boolean> {
     const { sim } = this.#deployment;
@@ -61,7 +63,10 @@ export class Operator {
     return rejection === null;
   }
 
-  /** Restores a backup on a machine while all members are stopped, so no recovery lock can be acquired. */
+  /**
+   * Restores a backup on a machine while all members are stopped. The lock that prevents concurrent recoveries cannot
+   * be acquired in that state.
+   */
   async restoreStopped(at: Machine, backup: Copy, rng: Prng): Promise<void> {
     const old = at.directory.memberCache!;
     const own = old.members.find(({ id }) => id === old.memberId)!;
@@ -76,9 +81,9 @@ export class Operator {
   }
 
   /**
-   * Resolves an incident. Call when all machines are on and connected. Waits until one cluster remains, runs the data
-   * loss oracle, and follows the advice of `cluster status`. Then readmits all machines, after which every acknowledged
-   * write must be in the cluster's history.
+   * Cleans up after a simulated incident. Call when all machines are on and connected. Waits until only one cluster
+   * remains, checks for silently lost writes, and follows the advice of `cluster status`. Then lets all machines
+   * rejoin. After that, every acknowledged write must be in the cluster's history.
    */
   async settle(): Promise<void> {
     const deployment = this.#deployment;
@@ -86,7 +91,8 @@ export class Operator {
     const isFenced = ({ contents }: Machine): boolean => contents === "superseded" || contents === "diverged";
     const isSettled = (): boolean => isOneCluster(all.filter((each) => !isFenced(each)));
     await deployment.until("every member serves one cluster, or is fenced", isSettled);
-    // Wait for the fenced members' last requests, which are still in transit.
+    // Wait for the last requests of the old cluster's members. Those members no longer serve, but their requests may
+    // still be in transit.
     await deployment.sleep(sim.config.electionMs);
     await deployment.until("every member serves one cluster, or is fenced", isSettled);
     const survivors = all.filter((each) => !isFenced(each));
@@ -97,8 +103,8 @@ export class Operator {
       }
     }
     await deployment.until("all machines are voters of one cluster again", () => isOneCluster(all) && isComplete(all));
-    // Check again after a merge: a power failure may have undone a quarantine, so a member of the old cluster may have
-    // reconnected after its writes were merged.
+    // Check for lost writes again after `cluster merge` has copied an old member's writes into the cluster. A power
+    // failure may have undone the move of that member's files, so the old member may have reconnected since.
     const left = (await this.#mergeAll(all)) ? await this.#loss.validate(all) : [];
     if (left.length > 0)
       throw sim.verdict.violate("no-silent-loss", "a merge resolves its finding", left[0]!.finding.title);
@@ -163,8 +169,9 @@ export class Operator {
   }
 
   /**
-   * Runs the data loss oracle, and merges into the cluster each data directory that `cluster status` reports as holding
-   * unmerged writes. Resolves with true if any such directory was reported.
+   * Checks for silently lost writes. Then runs `cluster merge` for each data directory in which `cluster status`
+   * reports writes that the cluster lacks. The merge copies those writes into the cluster. Resolves with true if any
+   * such directory was reported.
    */
   async #mergeAll(survivors: readonly Machine[]): Promise<boolean> {
     const unmergedCopies = await this.#loss.validate(survivors);
@@ -178,9 +185,9 @@ export class Operator {
   }
 
   /**
-   * Simulates `cluster merge` as one `cluster status` finding advises: copies the unmerged writes from the data
-   * directory on the first machine that the finding names into the surviving cluster. `unmergedCopies` are the
-   * directories that this finding points to.
+   * Simulates `cluster merge`, which copies missing writes from an old data directory into the surviving cluster.
+   * `unmergedCopies` are the directories that one problem report of `cluster status` points to. As that report advises,
+   * the merge uses the directory on the first machine that the report names.
    */
   async #merge(survivors: readonly Machine[], unmergedCopies: readonly UnmergedCopy[]): Promise<void> {
     const { sim, all } = this.#deployment;
@@ -194,8 +201,8 @@ export class Operator {
     const isDiverged = finding.memberId !== undefined;
     const isMeant = (each: UnmergedCopy): boolean =>
       isDiverged ? finding.memberId === idText(each.roster!.memberId) : recordsOf(each).length > 0;
-    // Prefer the directories of recent members. A machine may also hold a quarantined directory of an earlier member of
-    // the same cluster, and that directory has the higher term if --force-new-cluster was used in between.
+    // Prefer the data directories of recent members. A machine may also have kept the directory of an earlier member of
+    // the same cluster. That older directory has the higher term if --force-new-cluster was used in between.
     const age = ({ roster }: UnmergedCopy): number => Number(this.#formerIds.has(roster!.memberId));
     const meant = unmergedCopies.filter((each) => each.machine === machine && isMeant(each));
     const copy = meant.sort((a, b) => age(a) - age(b) || compareLogEnds(b.lastEntry, a.lastEntry))[0]!;

@@ -1,7 +1,7 @@
 /**
- * The oracle that no acknowledged write is lost silently. Each write must be either in the surviving cluster's history,
- * or in a data directory on a machine that `cluster status` (packages/health) reports. An operator who restores a
- * backup accepts the loss of the writes that the backup lacks.
+ * Checks that no acknowledged write is lost silently. Each write must be in the surviving cluster's history, or else in
+ * a data directory on a machine that `cluster status` (packages/health) reports. The exception is a restore: the
+ * operator who restores a backup accepts the loss of the writes that the backup lacks.
  */
 import type { Finding } from "@quorate/health";
 import { keysOf } from "../recovery/snapshot-file.ts";
@@ -20,7 +20,8 @@ export class SilentLossOracle {
   constructor(deployment: Deployment, writers: Writers) {
     this.#deployment = deployment;
     this.#writers = writers;
-    // The replaced cluster may keep acknowledging writes until it is fenced. The restore discards those writes too.
+    // The cluster that a restore replaces may keep acknowledging writes until it learns of the restore and stops. The
+    // restore discards those writes too.
     writers.onAcknowledged.push((write) => {
       const isDiscarded = this.#restores.some(
         ({ clusterId, keys }) => clusterId === write.server.clusterId && !keys.has(write.key),
@@ -37,8 +38,8 @@ export class SilentLossOracle {
 
   /**
    * Checks that no acknowledged write was lost silently. Call when `survivors` serve one cluster and all other machines
-   * are fenced. Resolves with the data directories that `cluster status` reports as holding unmerged writes, or rejects
-   * with a Violation.
+   * have stopped serving. Resolves with the data directories in which `cluster status` reports writes that the cluster
+   * lacks. Rejects with a Violation if a write is lost.
    */
   async validate(survivors: readonly Machine[]): Promise<UnmergedCopy[]> {
     const deployment = this.#deployment;

@@ -1,15 +1,19 @@
 /**
- * The split-brain oracle: once their members can communicate, at most one cluster of a lineage (a cluster and its
- * recovered successors) accepts writes. It examines only acknowledged writes, and all clusters of a run belong to one
- * lineage.
+ * Checks for split brain. Among a cluster and the clusters that were recovered from it, at most one may accept writes
+ * once their members can communicate. All clusters of a simulation run are related in this way. Only acknowledged
+ * writes are examined.
  *
  * Two members can communicate once no partition separates them and the member of the newer cluster is serving. The
- * grace period covers one failed dial and one successful dial. A member of the older cluster that starts later gets no
- * grace period. Two recoveries of the same cluster do not dial each other, so they get the documented time for
- * discovering each other. A forced member fences other members only after its first write, so its grace period starts
- * no earlier than that write.
+ * older cluster then has a grace period in which to stop accepting writes:
  *
- * The oracle also checks that no two machines accept writes as the same member.
+ * - Normally the grace period covers one failed dial and one successful dial.
+ * - A member of the older cluster that starts later gets no grace period.
+ * - Two clusters that were recovered from the same cluster do not dial each other. They get the documented time for
+ *   discovering each other.
+ * - A member started with --force-new-cluster stops the other members only after its first write. The grace period
+ *   starts no earlier than that write.
+ *
+ * This file also checks that no two machines accept writes as the same member.
  */
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";

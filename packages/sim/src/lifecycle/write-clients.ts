@@ -1,6 +1,6 @@
 /**
- * The clients of a life-cycle run. Each write creates a unique key, so that any copy of the data shows which writes it
- * contains.
+ * The clients that write keys during simulated incidents such as restores and cloned VMs. Each write creates a unique
+ * key, so any copy of the data shows which writes it contains.
  */
 import { PutRequest } from "@quorate/api/messages";
 import type { Deployment } from "./deployment.ts";

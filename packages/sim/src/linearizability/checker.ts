@@ -37,9 +37,9 @@ export interface Model<Op extends Timed, State> {
    */
   isTooLate(state: State, op: Op): boolean;
   /**
-   * Returns false if neither the effect nor the response of `op` depends on the previous state, as for a blind write.
-   * Effect and response may still depend on facts that remain true when an operation with an unknown outcome is
-   * omitted.
+   * Returns false if neither the effect nor the response of `op` depends on the previous state, as for an unconditional
+   * write. They may still depend on facts that stay true even if an earlier operation with an unknown outcome never
+   * took effect.
    */
   observes(op: Op): boolean;
   /**
@@ -122,8 +122,8 @@ class Search<Op extends Timed, State> {
   readonly #twinBefore: readonly number[];
   readonly #budget: number;
   /**
-   * The search's cache of visited configurations: the sets of linearized unknown-outcome operations (`used`), keyed by
-   * the configuration's other fields.
+   * The search states that were already visited. Each value lists the sets of unknown-outcome operations (`used`) with
+   * which a state was reached. The key encodes the rest of the state.
    */
   readonly #visited: Map<string, bigint[]> = new Map();
   #steps = 0;

@@ -40,9 +40,9 @@ export function keyModel(operations: readonly Operation[]): Model<Operation, Key
   return {
     ...key,
     effect: ({ input }) => effect(input, observed),
-    // Rank operations in Raft log order where responses reveal that order: a read comes after the write whose revision
-    // it saw. Among writes with an unknown outcome, those whose values some client observed are tried last, to save
-    // them for the response that needs them.
+    // Try operations in Raft log order where the responses reveal that order: a read comes after the write whose
+    // revision it saw. Writes with an unknown outcome are tried last if some client read their value. That keeps them
+    // available to explain that read.
     rank: (op) =>
       op.output !== null
         ? op.output.revision * 2 + (changedStore(op) ? 0 : 1)

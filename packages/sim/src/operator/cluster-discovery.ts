@@ -20,8 +20,8 @@ export interface FirstFlags {
 }
 
 /**
- * Thrown to abort a member's start that may have succeeded only because no member with newer information responded.
- * Quorate guarantees nothing in that case.
+ * Thrown to abort a simulated member's start. The start may have succeeded only because none of the members with newer
+ * information responded, and Quorate guarantees nothing in that case.
  */
 export class StartAborted extends Error {}
 
@@ -60,8 +60,8 @@ export async function discover(
   const deps = discoveryDepsOf(cluster, node, (url) => witnesses.delete(url));
   const found = await (stored === null ? discoverCluster(config, deps) : discoverAgain(stored, config, deps));
   for (const [url, { witness, process }] of witnesses) {
-    // The peer that was expected to know this member may have exited, or applied this member's removal, before the
-    // request arrived.
+    // Skip this check if the peer that should know this member (`witness`) has exited or has applied this member's
+    // removal. Either may have happened before the request arrived.
     if (process.isEnded || !knows(witness)) continue;
     const rule = "a member does not start without its data while another that it can ask knows that it has run";
     throw cluster.sim.verdict.violate("membership", rule, `${node.name} starts, and ${url} knows`);

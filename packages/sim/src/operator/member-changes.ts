@@ -1,8 +1,8 @@
 /**
- * An operator that changes the membership under load, through any member and without waiting for responses. It adds
- * voters and learners, promotes learners (also too early), removes members down to one, changes peer URLs, names
- * nonexistent members, replaces members, and transfers leadership to any member. Some requests are concurrent, and some
- * wait for the next leader election.
+ * A simulated operator that changes the membership under load, through any member and without waiting for responses. It
+ * adds voters and learners, promotes learners (sometimes too early), and removes members until only one is left. It
+ * also changes peer URLs, sends requests for nonexistent members, replaces members, and transfers leadership to any
+ * member. Some requests are concurrent, and some wait for the next leader election.
  */
 import type { NodeId } from "@quorate/raft";
 import type { Actor } from "../actor.ts";

@@ -1,6 +1,7 @@
 /**
- * An operator that keeps one to four observers running. The first may start together with the cluster. The others, and
- * the replacements for wiped observers, start later, when the members' logs may already be compacted.
+ * A simulated operator that keeps one to four observers (read replicas outside the Raft membership) running. The first
+ * observer may start together with the cluster. The others start later, when the members' logs may already be
+ * compacted. So do the replacements for wiped observers.
  */
 import { BootstrapError } from "@quorate/member";
 import type { Bootstrap } from "@quorate/member/testing";
@@ -30,7 +31,10 @@ export class ObserverProvisioning implements Actor {
     if (this.#cluster.sim.phase === "stopped") for (const node of this.#cluster.liveObservers()) node.retire();
   }
 
-  /** Restarts, with updated flags, the observers whose known members were all replaced while they were disconnected. */
+  /**
+   * Restarts each observer (read replica) that no longer knows any current member, and gives it updated flags. This
+   * happens if all members that it knew were replaced while it was disconnected.
+   */
   pendingForService(): null {
     const { streams: lines, serviceManager, sim, observers } = this.#cluster;
     for (const node of observers.filter((each) => each.state === "up" && lines.isStranded(each))) {

@@ -1,7 +1,7 @@
 /**
- * The operator's interface for faults and other actors: it decides which members the cluster can afford to lose (writes
- * them off), and replaces them. Each step of a replacement comes from the planner of `quorate cluster replace`
- * (health/src/membership-plan.ts), using the members' own reports.
+ * The simulated operator, as seen by the fault injectors and other parts of the simulation. It decides which members
+ * the cluster can afford to lose, counts them as lost ("written off"), and replaces them. Each step of a replacement
+ * comes from the planner of `quorate cluster replace` (health/src/membership-plan.ts), using the members' own reports.
  *
  *   healthy ── writeOff ──▶ written off ── replace ──▶ machine retired ──▶ learner added, old member removed, learner promoted
  *     ▲                         │
@@ -138,7 +138,8 @@ export class Operator implements Actor {
     for (const { id, isLearner, peerUrls } of this.history.latest.members) {
       if (isLearner && !this.#toRemove.has(id)) this.#toAdd.add(peerUrls[0]!);
     }
-    // Skip a learner that was removed in the meantime and replaces no member: it must not be added again.
+    // Skip a learner that was removed in the meantime, unless it was meant to replace another member. It must not be
+    // added again.
     const owed = [...this.#toAdd].filter((url) => this.#nodeAt(url) === undefined || this.#isMemberAt(url));
     for (const url of this.#toAdd) if (!owed.includes(url)) this.#toAdd.delete(url);
     this.#isPlanning = this.#toAdd.size + this.#toRemove.size > 0;
@@ -163,7 +164,10 @@ export class Operator implements Actor {
     else if (step.kind === "hand-over" && leader !== null) requests.moveLeader(leader, idOf(step.to));
   }
 
-  /** Returns the planner's view of the cluster, based on this member's member list and the members' status reports. */
+  /**
+   * Returns the members' states as input for the planner of `cluster replace`. They are based on the member list of
+   * `asked` and on the members' status reports.
+   */
   #seatsAt(asked: SimNode): MemberState[] {
     const running = this.#cluster.runningMembers().filter((node) => !node.process.isSuspended);
     const members = asked.member.state.membership.members().map((member): ReportedMember => {

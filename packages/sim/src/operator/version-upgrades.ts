@@ -1,9 +1,9 @@
 /**
- * An operator that runs mixed versions, and the "versions" oracle. It performs rolling upgrades, validates, enables and
- * cancels downgrades, and rolls members back, both when their storage is ready and by mistake. Both versions are the
- * same code with different version numbers.
+ * A simulated operator that runs mixed server versions, and the checks on those versions. The operator performs rolling
+ * upgrades. It validates, enables and cancels downgrades. It rolls members back to the old version, sometimes by
+ * mistake before their storage is ready. Both versions are the same code with different version numbers.
  *
- *   all old ──▶ mixed ──▶ all new: the cluster version rises ──▶ downgrade enabled: it falls ──▶ mixed ──▶ all old: downgrade done
+ *   all old ──▶ mixed ──▶ all new: cluster version rises ──▶ downgrade enabled: cluster version falls ──▶ mixed ──▶ all old
  */
 import { DowngradeAction } from "@quorate/api";
 import { DowngradeRequest } from "@quorate/api/messages";
@@ -151,7 +151,8 @@ export class VersionUpgrades implements Actor {
   }
 
   #checkUntouched(node: SimNode, before: DiskImage): void {
-    // Ignore the files that every start deletes: partial snapshots for clients, and a partially rewritten manifest.
+    // Ignore the temporary files that every start deletes: partial snapshots for clients, and a partial rewrite of the
+    // manifest (the database's journal of commits).
     const kept = new Map([...before].filter(([path]) => !/\/outgoing-|\/manifest\.new$/.test(path)));
     const path = differenceOf(kept, imageOf(node.disk));
     this.#cluster.sim.count("tooOldLeftUntouched");

@@ -1,6 +1,7 @@
 /**
- * Notifies the lease and permission oracles of every request in the Raft log, when the first member has applied it and
- * before any client can see its result. equal-state.ts checks that all other members reach the same state.
+ * Notifies the lease and permission checkers of every request in the Raft log. They are notified when the first member
+ * has applied the request, before any client can see its result. equal-state.ts checks that all other members reach the
+ * same state.
  */
 import { type ErrorKind, type RaftOp, RaftRequestView } from "@quorate/api";
 import type { MessageType } from "@quorate/api/messages";

@@ -9,8 +9,8 @@ import type { Cluster } from "../cluster/cluster.ts";
 import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 
 /**
- * Matches the large temporary files that could be left over: snapshots in transit and a repair's directories. A second
- * database is checked separately.
+ * Matches the large temporary files that could be left over: snapshots in transit, and the directories of a database
+ * repair. A leftover second database is checked separately.
  */
 const TEMPORARY = /\/member\/(outgoing-|snap\/|mending\/|mended\/)/;
 /** The number of released segments that the WAL keeps for reuse. */
@@ -20,7 +20,7 @@ const DROPPED_SHARE = 1 / 7;
 
 /** What one process has written to its WAL. */
 interface Written {
-  /** The index of the newest snapshot marker when the process started. */
+  /** The Raft index of the newest snapshot recorded in the WAL when the process started. */
   readonly firstMark: number;
   /**
    * The highest Raft index that the WAL has ever contained. The WAL retains a segment for its entries even if those
@@ -37,8 +37,8 @@ export class DiskCleanup implements Actor {
   readonly #cluster: Cluster;
   readonly #written = new Map<SimNode, Written>();
   /**
-   * The flushed index of each database when this oracle first saw the database after the faults healed. Disk space is
-   * reclaimed only after a later commit.
+   * For each database, the last Raft index that it had persisted when this checker first saw it after the faults
+   * healed. Disk space is reclaimed only after a later commit.
    */
   readonly #healedAt = new WeakMap<Backend, number>();
 

@@ -1,7 +1,7 @@
 /**
- * The durability oracle for a single machine: whatever its WAL or database has reported as durable must survive any
- * crash. Nothing may be reported as durable after a failed write or fsync of its file. raft-invariants.ts queries this
- * oracle for what each member's disk holds.
+ * Checks durability on a single machine: whatever its WAL or database has reported as durable must survive any crash.
+ * After a write or fsync of a file has failed, nothing in that file may be reported as durable. raft-invariants.ts asks
+ * this checker what each member's disk holds.
  *
  *   WAL reports durable ──────▶ the machine's DurableLog ──┐
  *   database reports durable ─▶ its flushed index ─────────┴─▶ compared with what each restart finds
@@ -69,7 +69,7 @@ export class Durability {
       const { backend } = node.member.state;
       const { databases } = node.machine;
       const isInUse = `${path}/`.startsWith(`${databases.directoryOf(backend.storage)}/`);
-      // Ignore failures of a storage writer that is being closed: that writer fsyncs nothing that a commit relies on.
+      // Ignore a disk failure in a database writer that is being closed. No commit relies on that writer's fsyncs.
       if (isInUse && databases.workAt(path) !== null && !this.#failedAt.has(backend)) {
         this.#failedAt.set(backend, backend.flushedIndex);
       }
@@ -120,14 +120,15 @@ export class Durability {
     // Term 0 means that nothing was ever reported as durable, so the WAL has only what its creation wrote.
     const isOld = log.term === 0 || (hardState.term === log.term && hardState.vote === log.vote);
     const isNew = pending?.hardState?.term === hardState.term && pending.hardState.vote === hardState.vote;
-    // A repair with a database from a later term raises the WAL's term.
+    // A repair copies another member's database. If that database is from a later term, the repair raises the term in
+    // the WAL.
     const isRaised = isRepaired && hardState.term > log.term;
     if (!isOld && !isNew && !isRaised) {
       throw this.#lost(id, "the hard state survives a crash", `had term ${log.term}, has ${hardState.term}`);
     }
     if (pending?.firstIndex === 0) return;
-    // If the database from a repair conflicts with the member's old Raft log, the entries after the conflict can never
-    // commit, and the WAL may drop them.
+    // A repair copies another member's database, which may conflict with this member's old Raft log. The entries after
+    // the conflict can never commit, so the WAL may drop them.
     const base = index(logStorage.firstIndex() - 1);
     if (isRepaired && base > log.base && log.termAt(base) !== logStorage.term(base)) return;
     for (let at = Math.max(log.base + 1, logStorage.firstIndex()); at <= log.lastIndex; at++) {
@@ -141,8 +142,8 @@ export class Durability {
   #checkDatabase({ id, state }: MemberResources, promised: DurableState): void {
     const { flushedIndex, storage } = state.backend;
     const rule = "the database survives a crash";
-    // Skip databases with injected corruption. Corruption in a manifest's last commit looks like a torn write, so the
-    // database may lose that commit, whose entries the WAL still has.
+    // Skip databases with injected corruption. A corrupt last record in the manifest (the database's journal of
+    // commits) looks like a torn write, so the database may lose that commit. The WAL still has the commit's entries.
     if (this.#cluster.nodes.some((node) => node.id === id && hasCorruptDatabase(node))) return;
     if (flushedIndex < promised.flushedIndex && !promised.isRepaired) {
       throw this.#lost(id, rule, `had index ${promised.flushedIndex}, has ${flushedIndex}`);

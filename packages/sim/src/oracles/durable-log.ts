@@ -15,7 +15,7 @@ export class DurableLog {
   #terms: number[] = [];
   term = 0;
   vote = 0n;
-  /** The commit index of the last WAL write. A snapshot marker may have stored a higher one. */
+  /** The commit index in the last WAL write. The WAL may hold a higher commit index in its record of a snapshot. */
   commit = 0;
 
   get lastIndex(): number {

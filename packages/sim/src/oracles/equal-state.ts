@@ -1,14 +1,15 @@
 /**
- * The oracle that members which have applied the same entries have the same state. The first member to apply an entry
- * records its effect in the revision ledger. All other members are compared with that record, and so is the same member
- * when it reapplies the entry after a restart.
+ * Checks that members which have applied the same entries have the same state. The first member to apply an entry
+ * records the effect in the revision ledger (the simulator's reference history of all keys). All other members are
+ * compared with that record. So is the same member when it reapplies the entry after a restart.
  *
- *   each commit of a store ─────────────────▶ the same events, from the same entry
- *   each entry that is not a KV write ──────▶ the same leases, users, members, alarms and compacted revision
- *   each start, each snapshot, the end ─────▶ all of that, plus every key, its history and its lease, read back from the database
- *   each snapshot that a client saves ──────▶ the leases with their keys, users, members and alarms at its index
+ *   when                                  what is compared
+ *   each commit of a store                the events, and the entry that caused them
+ *   each entry that is not a KV write     leases, users, members, alarms and the compacted revision
+ *   each start, each snapshot, the end    all of the above, plus every key with its history and lease, read from the database
+ *   each snapshot that a client saves     the leases with their keys, users, members and alarms at the snapshot's index
  *
- * Only the third check reads the disk, so the oracle does not detect corruption before the member does.
+ * Only the third check reads the disk, so this checker does not detect corruption before the member does.
  */
 import { AlarmType, RaftOp, RaftRequestView } from "@quorate/api";
 import { KeyValue } from "@quorate/api/messages";
@@ -38,8 +39,8 @@ type Tables = Pick<AppliedState, "store" | "lessor" | "auth" | "membership" | "a
 /** The oracle's state for one process of a member. */
 interface Watched {
   /**
-   * The number of disaster recoveries before this process started (the ledger era). Processes from before the latest
-   * restore are not checked.
+   * The number of disaster recoveries before this process started. Processes from before the latest restore are not
+   * checked.
    */
   readonly era: number;
   /**

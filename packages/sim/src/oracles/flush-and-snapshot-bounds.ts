@@ -11,7 +11,8 @@ import type { SimNode } from "../cluster/node.ts";
 
 /**
  * The maximum number of garbage collection steps that a database commit may wait for. Normally a commit waits for at
- * most one step, but each rewrite of a corrupt manifest may repeat that step.
+ * most one step. That step may be repeated each time a corrupt manifest (the database's journal of commits) is
+ * rewritten.
  */
 const GC_STEPS_MAX = 4;
 /**
@@ -69,8 +70,8 @@ export class FlushAndSnapshotBounds implements Actor {
   }
 
   /**
-   * Wraps the snapshot, so that releasing it checks that the leader has retained the log entries that follow the
-   * snapshot.
+   * Returns a wrapper around an outgoing snapshot. When the snapshot is released, the wrapper checks that the leader
+   * still has the log entries that follow the snapshot.
    */
   #watched({ raft, machine, name }: SimNode, snapshot: OutgoingSnapshot): OutgoingSnapshot {
     const { logStorage } = machine.resources;

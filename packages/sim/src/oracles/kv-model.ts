@@ -1,7 +1,7 @@
 /**
- * A naive reference model of the KV service, on top of the revision ledger. It executes an operation at a given
- * revision, and yields either the response and events or the reasons to reject the operation. It shares no code with
- * the store.
+ * A naive reference model of the KV service. It reads keys from the revision ledger (the simulator's reference history
+ * of all keys). It executes an operation at a given revision, and returns either the response and events or the reasons
+ * to reject the operation. It shares no code with the store.
  */
 import { isSameKey, isSameList, type KeyEvent, type KeyState, type Ledger } from "./revision-ledger.ts";
 
@@ -85,7 +85,10 @@ export const EMPTY_RESPONSE: KvResponse = {
 
 export type ModelRejection = "Compacted" | "DuplicateKey" | "FutureRevision" | "KeyNotFound";
 
-/** The result of executing one operation on the keys of one revision. The ledger is not modified. */
+/**
+ * The result of executing one operation in the reference model, on the keys as of one revision. The reference history
+ * (`ledger`) is not modified.
+ */
 export class Execution {
   /**
    * If not empty, the operation must be rejected for one of these reasons, and `response` and `events` are meaningless.

@@ -1,13 +1,14 @@
 /**
- * The oracle that no lease expires late. For each lease it tracks the latest allowed expiry time, on the leader's
- * clock:
+ * Checks that no lease expires late. For each lease it tracks the latest allowed expiry time, on the leader's clock:
  *
- *   a grant or a renewal    the TTL from now, or from one election timeout after the leader was elected
- *   a new leader            one election timeout plus the TTL from now. With checkpoints, the TTL is replaced by what the previous
- *                           leader must have recorded: the remaining time, plus the checkpoint interval and 3 s
+ * - After a grant or renewal, that time is the TTL from now, or the TTL from one election timeout after the leader's
+ *   election.
+ * - Under a new leader, it is one election timeout plus the TTL from now. With lease checkpoints, the TTL is replaced
+ *   by the most that the previous leader may have recorded: the remaining time, plus the checkpoint interval, plus 3 s.
  *
- * No reported TTL may extend beyond that time. After it, the lease must be gone once the leader has been continuously
- * available for two request timeouts plus 2 s, because a lost revocation is proposed again after one request timeout.
+ * No reported TTL may extend beyond that time. After that time, the lease must be gone once the leader has been
+ * continuously available for two request timeouts plus 2 s. Two timeouts are allowed because a lost revocation is
+ * proposed again after one.
  */
 import { RaftOp } from "@quorate/api";
 import { LeaseCheckpointRequest } from "@quorate/api/messages";

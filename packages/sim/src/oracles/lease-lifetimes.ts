@@ -106,8 +106,8 @@ export class LeaseLifetimes implements Actor {
   }
 
   /**
-   * Returns the oldest revision that the response to a TTL query sent now may reflect. A deposed leader may not know of
-   * its successor yet.
+   * Returns the oldest revision that a response may reflect if a lease TTL query is sent now. It may be older than the
+   * current revision, because a deposed leader may not know of its successor yet.
    */
   oldestLedRevision(): number {
     const leaders = this.#cluster.runningMembers().filter(({ member }) => member.consensus.isLeader);
@@ -138,8 +138,9 @@ export class LeaseLifetimes implements Actor {
   }
 
   /**
-   * Checks the rate limit on lease expiries. If more leases expire than the leader may revoke in one periodic scan,
-   * revoking them must take two scans, both after the first of those leases is due.
+   * Checks the rate limit on lease expiries. The leader revokes a limited number of leases in each periodic scan. If
+   * more leases than that expire, revoking them must take two scans. Both scans must come after the first of those
+   * leases is due.
    */
   verify(): void {
     const { config, verdict } = this.#cluster.sim;

@@ -1,7 +1,7 @@
 /**
- * The mutual exclusion oracle for locks and elections. It derives the wait queues from the revision ledger: the oldest
- * key under a name belongs to the holder, and its create revision is the fencing token. It compares client responses
- * and fenced writes with those queues.
+ * Checks mutual exclusion for locks and elections. It derives the wait queues from the simulator's reference history of
+ * all keys. The oldest key under a lock's name belongs to the holder, and that key's create revision is the fencing
+ * token. Client responses, and writes guarded by a fencing token, are compared with those queues.
  *
  *   lock/7 (created 12) ◀─ holds      lock/9 (created 15) ◀─ waits      fenced/lock = "12" ◀─ written only while 12 holds
  */

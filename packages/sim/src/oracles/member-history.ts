@@ -1,6 +1,7 @@
 /**
- * A reference model of the membership at each log index. It applies the committed changes with its own logic, so that
- * membership.ts can compare the members' lists with it. The operator uses it in place of MemberList.
+ * A reference model of the membership at each log index. It applies the committed changes with its own logic, and
+ * membership.ts compares the members' lists with the result. The simulated operator reads this model instead of calling
+ * the MemberList RPC.
  */
 import { decodeChange, type MembershipChange, subjectOf } from "@quorate/membership";
 import { decodeConfChange, type Entry, EntryType, type NodeId } from "@quorate/raft";

@@ -15,8 +15,8 @@ export class MembershipRules implements Actor {
   readonly #cluster: Cluster;
   readonly #history: MemberHistory;
   /**
-   * For each member, the position in the membership history of the next member list that the member has yet to apply.
-   * The member is checked again once it has applied that list's Raft entry.
+   * For each member, the next membership change that it has yet to apply, as a position in the list of all changes. The
+   * member is checked again once it has applied that change.
    */
   readonly #dueIndexes = new Map<SimNode, number>();
   /**

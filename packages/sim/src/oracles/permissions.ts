@@ -18,8 +18,8 @@ export interface Login {
 }
 
 /**
- * A requirement of a call: access to a range or to all keys of a lease, or that the caller is a certain user (such as
- * root) or has a certain role.
+ * One requirement that the caller must meet for a call to be allowed. It is one of: access to a key range, access to
+ * all keys of a lease, being a certain user (such as root), or having a certain role.
  */
 export type Need =
   | { readonly access: Access; readonly range: KeyRange }
@@ -105,8 +105,8 @@ export class Permissions {
     if (error === null && !verdicts.includes(true)) {
       throw this.#violation("nothing is allowed that no state between call and response allows", detail);
     }
-    // Skip a member that is in the middle of applying a Raft entry. A role deletion takes effect in the entry's first
-    // time slice, but this oracle is notified only after the last time slice.
+    // Skip a member that is in the middle of applying a Raft entry. Applying a role deletion can take several
+    // event-loop turns. The deletion takes effect in the first turn, but this checker is notified only after the last.
     const isUpToDate = !at.member.consensus.isApplyBlocked;
     if (error === ERRORS.PermissionDenied.message && isUpToDate && !verdicts.includes(false)) {
       throw this.#violation("nothing is denied that every state between call and response allows", detail);
@@ -149,8 +149,8 @@ export class Permissions {
   }
 
   /**
-   * The keys attached to the call's lease may have changed while the call was in flight. Returns one revision for each
-   * set of keys that the permission check may have seen.
+   * Returns one revision for each set of keys that the call's lease may have had when its permissions were checked.
+   * There can be several, because the lease's keys may change while the call is in flight.
    */
   #revisionsOf({ needs, revision: first }: Attempt): number[] {
     const { ledger } = this.#cluster;

@@ -137,8 +137,8 @@ export class RaftInvariants implements Actor {
   }
 
   /**
-   * Checks that the state a message depends on is on the sender's disk. Otherwise a crash could make the sender vote
-   * twice in a term, or lose an entry that its acknowledgment committed.
+   * Checks that a Raft message depends only on state that is already on the sender's disk. Otherwise a crash could make
+   * the sender vote twice in a term, or lose an entry that was committed thanks to the sender's acknowledgment.
    */
   sent({ id: from }: SimNode, message: Message): void {
     const log = this.#durability.logOf(from)!;

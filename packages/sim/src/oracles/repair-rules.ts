@@ -24,8 +24,8 @@ export class RepairRules implements Actor {
     const { corruption: damage } = node.member.state;
     // Another hook may already have read the database and detected corruption.
     if (damage.text !== null) this.#expectCorruption(node, damage.text);
-    // If the disk fails while a corrupt manifest is being replaced, the member reports the corruption after the corrupt
-    // file is gone.
+    // The member may report a corrupt manifest (the database's journal of commits) after the corrupt file is gone. This
+    // happens if the disk fails while the manifest is being replaced.
     let hasRenewed = false;
     const found = damage.found.bind(damage);
     damage.found = (error) => {
@@ -40,8 +40,8 @@ export class RepairRules implements Actor {
     };
     const { databases } = node.machine;
     node.diskCalls.watch((call, path) => {
-      // Apart from the storage writer's own rewrites, the storage engine replaces its manifest only if the manifest is
-      // unreadable.
+      // Watch for a replacement of the manifest (the database's journal of commits). Apart from the database writer's
+      // routine rewrites, the manifest is replaced only if it is unreadable.
       if (call !== "rename" || path !== `${databases.directoryOf(node.machine.storage)}/manifest.new`) return;
       if (databases.workAt(path) !== null) return;
       this.#expectCorruption(node, "rewrites its manifest");

@@ -1,7 +1,7 @@
 /**
- * The reference history of a cluster's keys: every revision with its events, as the first member applied it. Compaction
- * removes nothing from it. equal-state.ts writes it and compares every member with it. The other oracles compare client
- * responses with it.
+ * The revision ledger: the reference history of a simulated cluster's keys. It holds every revision with its events, as
+ * applied by the first member to reach that revision. Compaction removes nothing from the ledger. equal-state.ts writes
+ * the ledger and compares every member with it. The other checkers compare client responses with it.
  *
  * Keys and values are strings with one character for each byte (latin1), so that they compare as the bytes do.
  */
@@ -114,8 +114,9 @@ export class Ledger {
   }
 
   /**
-   * Resets this ledger for a restored cluster, to the history of `source` up to the backup's revision. `source` may be
-   * this ledger. `raisedTo` is the restored cluster's first revision. Listeners stay registered, and are not notified.
+   * Resets this reference history for a restored cluster. It then holds the history of `source` up to the backup's
+   * revision. `source` may be this same object. `raisedTo` is the restored cluster's first revision. Listeners stay
+   * registered, and are not notified.
    */
   continueFrom(source: Ledger, backup: { revision: number; compactRevision: number; raisedTo?: number }): void {
     const kept = [...source.changes()].filter((change) => change.revision <= backup.revision);

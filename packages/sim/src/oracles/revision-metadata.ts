@@ -1,7 +1,7 @@
 /**
- * The oracle for revision metadata (request type, time, user and address). Every revision that a member retains must
- * have the metadata from its Raft entry, and after compaction no other revision may have any. A database is checked
- * when its member starts, after a snapshot replaces it, and at the end.
+ * Checks the metadata that members store for each revision (request type, time, user and address). Every revision that
+ * a member retains must have the metadata from its Raft entry. The metadata of compacted revisions must be gone. A
+ * database is checked when its member starts, after a snapshot replaces it, and at the end.
  *
  * A snapshot in etcd's format has no revision metadata. So each such snapshot allows one database to lack all metadata
  * up to some revision.

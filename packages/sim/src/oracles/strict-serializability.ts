@@ -32,8 +32,8 @@ export interface KvRequest {
   readonly client: string;
   readonly operation: KvOperation;
   /**
-   * The number of disaster recoveries before the call was sent (the ledger era). A restore truncates the history, so
-   * calls from before the latest restore are not checked.
+   * The number of disaster recoveries before the call was sent. A restore truncates the history, so calls from before
+   * the latest restore are not checked.
    */
   readonly era: number;
   /**
@@ -110,8 +110,9 @@ export class History {
   }
 
   /**
-   * Checks that each revision without a matching write response can be attributed to a distinct call with an unknown
-   * outcome. Identical deletes could explain each other's revisions, so this is a bipartite matching.
+   * Checks the revisions for which no client received a write response. Each must be explained by a different call
+   * whose outcome is unknown. Identical deletes could explain each other's revisions, so this is a bipartite matching
+   * of revisions to calls.
    */
   verify(): void {
     const explained = new Map<KvRequest, Change>();

@@ -1,6 +1,6 @@
 /**
- * The oracles' names, and the verdict in which they record violations. docs/concepts/how-it-is-tested.md describes what each oracle
- * guarantees.
+ * The names of the simulator's oracles (checkers of guarantees), and the object in which they record violations.
+ * docs/concepts/how-it-is-tested.md describes what each oracle guarantees.
  */
 
 export const ORACLES = [
@@ -49,7 +49,8 @@ export class Violation extends Error {
 }
 
 /**
- * Records the first violation of a run, because the code under test may catch a Violation that is thrown through it.
+ * Records the first violated guarantee of a simulation run. Throwing a Violation is not enough, because the code under
+ * test may catch the exception.
  */
 export class Verdict {
   violation: Violation | null = null;

@@ -1,7 +1,7 @@
 /**
- * The oracle for one watcher, across all streams on which it is resumed. The watcher must receive exactly the matching
- * events of the revision ledger: all of them, in order, once, and each revision in one response or in responses marked
- * as fragments.
+ * Checks the events of one watcher, across all streams on which the watcher is resumed. The watcher must receive
+ * exactly the matching events of the simulator's reference history, in order and once each. The events of one revision
+ * must arrive in one response, or in responses marked as fragments.
  */
 
 import { describeOptions, describeRange } from "./kv-formatting.ts";

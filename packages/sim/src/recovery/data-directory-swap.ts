@@ -1,10 +1,11 @@
 /**
- * Replaces a survivor's data directory with the rescued member's, using the production supervisor and staging steps
- * (staging.ts). Power failures and kills are injected between any two disk calls, and each restart must resume the
- * swap. In some runs the WAL has a separate directory, as with --wal-dir.
+ * Simulates the last step of `cluster rescue` (recovery from quorum loss): a surviving member's data directory is
+ * swapped for the newly built one. The swap runs the production code (the supervisor and staging.ts). Power failures
+ * and kills are injected between any two disk calls, and each restart must resume the swap. In some simulation runs the
+ * WAL has a separate directory, as with --wal-dir.
  *
- * The oracle: at the end the new member's files are in place and the survivor's files are quarantined, both byte for
- * byte.
+ * At the end, the new member's files must be in place and the survivor's old files must have been moved aside. Both are
+ * compared byte for byte.
  */
 
 import { adopt, type Files, type Host, type MemberPaths, Supervisor, stage } from "@quorate/lifecycle";
@@ -39,7 +40,7 @@ export async function swapDataDirectory(sim: SimRun, rng: Prng, survivor: SimDis
   const files = filesOn(disk);
   let isOffered = false;
   const proceed = async (): Promise<void> => {
-    // The operator reruns the rescue command until the command reports success.
+    // The operator reruns `cluster rescue` (recovery from quorum loss) until the command reports success.
     if (!isOffered && disk.exists(BUILT)) {
       stage(BUILT, DATA, "rescued", files);
       isOffered = true;

@@ -1,6 +1,7 @@
 /**
- * Destroys a cluster and replaces it with a new cluster that has its own actors. The recovery is a restore,
- * --force-new-cluster, or a rescue.
+ * Destroys a simulated cluster, and replaces it with a new cluster that has its own actors (clients, fault injectors
+ * and checkers). The recovery is a restore from a backup, --force-new-cluster, or `cluster rescue` (Quorate's recovery
+ * from quorum loss).
  *
  *   old cluster and actors ──disaster──▶ the operator recovers ──▶ new cluster and actors ──▶ … until healing, or the next disaster
  *
@@ -111,8 +112,8 @@ export class Disaster implements Actor {
     ]);
     if (method === "restore") return saved.length === 0 ? null : (recovery) => restore(recovery, saved);
     if (survivor === null) return null;
-    // The server rejects --force-new-cluster if the WAL contains the member's own removal, and advises a rescue
-    // instead.
+    // The server rejects --force-new-cluster if the WAL contains the member's own removal. It advises `cluster rescue`
+    // (recovery from quorum loss) instead.
     if (method === "force" && !cluster.operator.requests.mayBeRemoved(survivor.id))
       return (recovery) => forceNewCluster(recovery, survivor);
     const survivorsMax = Math.floor(survivor.member.state.membership.voters().length / 2);

@@ -1,10 +1,12 @@
 /**
- * Machines that join with join tokens, and the oracle that a token is valid only once and only until it expires. The
- * production JoinService handles the requests, on any member. Several machines share each token, as when an operator
- * pastes it twice. They keep retrying, even after a rejection and after the token has expired. Certificates are not
- * simulated: every member has the secret that verifies tokens.
+ * Simulates machines that join the cluster with join tokens. Checks that a token works only once, and only until it
+ * expires. The production JoinService handles the requests, on any member. Several machines share each token, as when
+ * an operator pastes it twice. They keep retrying, even after a rejection and after the token has expired. Certificates
+ * are not simulated: every member has the secret that verifies tokens.
  *
- *   token ─▶ "place" request to any member ─▶ a learner, started by operator/machine-provisioning.ts ─▶ "vote" request ─▶ a voter
+ * A machine first sends its token to any member in a "place" request, and is added as a learner.
+ * operator/machine-provisioning.ts starts that learner. The machine then sends a "vote" request, and is promoted to
+ * voter.
  */
 
 import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";

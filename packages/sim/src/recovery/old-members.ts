@@ -1,14 +1,16 @@
 /**
- * The members of a cluster that a rescue has replaced. The lost members restart, and may form a majority. Each dials
- * its peers, and a member of the new cluster rejects the dial with the production code (disaster-recovery/lineage.ts).
- * This file transports the requests, and the supervisor acts on the rejection.
+ * Simulates the members of an old cluster after `cluster rescue` (recovery from quorum loss) has replaced that cluster.
+ * The lost members restart, and may form a majority. Each dials its peers, and a member of the new cluster rejects the
+ * dial with the production code (disaster-recovery/lineage.ts). This file transports the requests, and the production
+ * supervisor acts on the rejection.
  *
- *   starts ─▶ ready ─▶ queries its peers ─▶ open to clients     rejected at any time ─┬─ listed in the new cluster ─▶ restarts in it
- *      └─ dials its peers                                                             └─ not listed ─▶ exits, and never opens again
+ * An old member dials its peers as soon as it starts. Once it is ready, it queries its peers and then opens to clients.
+ * It may be rejected at any of these points. If the new cluster lists the member, the member then restarts in the new
+ * cluster. Otherwise it exits, and never opens again.
  *
- * The oracle: a returning member accepts no write and exits, unless it does not know the address of the new cluster's
- * first member, or that member was down or too slow when queried. Quorate guarantees no more than that
- * (docs/internals/decisions/0011-recovery-makes-a-new-cluster.md).
+ * This file checks that a returning member accepts no write and exits. There are two exceptions: the member does not
+ * know the address of the new cluster's first member, or that first member was down or too slow when queried. Quorate
+ * guarantees no more than that (docs/internals/decisions/0011-recovery-makes-a-new-cluster.md).
  */
 import type { Superseded } from "@quorate/lifecycle";
 import { LineageInquiry, type Supersession, supersessionFor } from "@quorate/lifecycle/disaster-recovery/lineage";
@@ -24,7 +26,10 @@ import { copyDirectory, makeDurably } from "./file-operations.ts";
 interface Rescued {
   readonly old: Cluster;
   readonly next: Cluster;
-  /** The member of the new cluster that was built from the rescued data. */
+  /**
+   * The first member of the new cluster. `cluster rescue` (recovery from quorum loss) built it from a surviving
+   * member's data.
+   */
   readonly first: SimNode;
   readonly lost: readonly SimNode[];
 }
@@ -64,7 +69,10 @@ export class OldMembers implements Actor {
     next.sim.every("returns", 2 * next.sim.config.electionMs, (rng) => this.#restart(rng));
   }
 
-  /** Expects the restart of a superseded member to fail, after which the operator decommissions its machine. */
+  /**
+   * Allows the restart of an old member to fail if it already knows that a new cluster has replaced its own. The
+   * operator then decommissions its machine.
+   */
   opening(node: SimNode): void {
     if (!this.#superseded.has(node)) return;
     const { sim } = this.#next;
@@ -196,8 +204,8 @@ export class OldMembers implements Actor {
   }
 
   /**
-   * Moves an old member into the new cluster. In the new cluster the same machine is represented by a different
-   * SimNode, which receives the staged data directory and starts from it.
+   * Moves a member of the old cluster into the new cluster that replaced it. There, a different SimNode represents the
+   * same machine. That SimNode receives the data directory that the old member prepared, and starts from it.
    */
   #follow(node: SimNode, memberId: string): void {
     const { sim, nodes, operator } = this.#next;

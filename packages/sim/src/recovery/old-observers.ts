@@ -1,11 +1,11 @@
 /**
- * Observers that outlive their cluster and connect to a new cluster with the same ID. The new history may or may not
- * extend their logs. Either way they must not mix the two histories: each continues with exactly the new cluster's
- * keys, or fails with ObserverDiverged. Its supervisor then resyncs it, and it must still end up serving the new
- * cluster.
+ * Simulates observers (read replicas outside the Raft membership) that outlive their cluster and connect to a new
+ * cluster with the same ID. The new cluster's history may or may not extend an observer's log. Either way, the observer
+ * must not mix the two histories. It must continue with exactly the new cluster's keys, or fail with ObserverDiverged.
+ * After such a failure it discards its data and fetches a new copy, and must still end up serving the new cluster.
  *
- * Their logs may contain entries that the new cluster never had, so they run as detached nodes that no other oracle or
- * client sees.
+ * These observers' logs may contain entries that the new cluster never had. They therefore run as detached nodes, which
+ * no other checker or client sees.
  */
 import { ObserverDiverged } from "@quorate/member";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
@@ -86,8 +86,8 @@ export class OldObservers implements Actor {
         throw sim.verdict.violate("observers", "an observer of an earlier cluster does not exit", detail);
       },
       started: () => {
-        // A resynced observer may apply entries from before the new cluster's reference history begins, so it is
-        // checked only once it is ready.
+        // An observer that has fetched a new copy of the data may apply entries that are older than the simulator's
+        // reference history of the new cluster. So check such an observer only once it is ready.
         oldIndex = hasDiverged ? Number.POSITIVE_INFINITY : node.raft.lastIndex;
         checkedIndex = 0;
         this.#undecided.add(node);

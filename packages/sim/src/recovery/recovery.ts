@@ -36,7 +36,10 @@ export interface Source {
 
 const TIMEOUT_MS = 1000;
 
-/** The oracle for a cluster that was built from a snapshot, by a restore or a rescue. */
+/**
+ * Checks the initial state of a cluster that was built from a snapshot, by a restore or by `cluster rescue` (recovery
+ * from quorum loss).
+ */
 export class InitialStateOracle implements Actor {
   readonly #next: Cluster;
   readonly #source: Source;
@@ -48,8 +51,9 @@ export class InitialStateOracle implements Actor {
   readonly #unchecked: Set<SimNode>;
 
   /**
-   * The revision ledger of the new cluster `next` must already have the history up to the revision of `source`. Every
-   * machine of `next` that is not retired must have been built from `source`.
+   * Creates the checker for the new cluster `next`, which was built from the snapshot `source`. The reference history
+   * of `next` (its ledger) must already reach the snapshot's revision. Every machine of `next` that is still in use
+   * must have been built from that snapshot.
    */
   constructor({ old }: Recovery, next: Cluster, source: Source, bumpRevision: number) {
     const { revision } = source;

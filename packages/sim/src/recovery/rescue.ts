@@ -1,11 +1,10 @@
 /**
- * Simulates `quorate cluster rescue`, the recovery from quorum loss. The survivor with the most up-to-date log becomes
- * the first member of a new cluster, and the other survivors follow it there. The lost machines restart later
- * (old-members.ts).
+ * Simulates `quorate cluster rescue`, the recovery from quorum loss. Some machines are lost, and the survivors notice.
+ * The most up-to-date log among the survivors is applied, and the first member of a new cluster is built from the
+ * result. That member replaces the survivor whose log was used. The other survivors then join the new cluster. The lost
+ * machines restart later (old-members.ts).
  *
- *   machines are lost ─▶ the survivors notice ─▶ the best log is applied ─▶ a member is built ─▶ it replaces the survivor
- *
- * The real command queries members over sockets, so this file chooses the survivor and the first revision in its place.
+ * The real command queries members over sockets, so this file chooses the survivor and the first revision itself.
  */
 import { compareLogEnds } from "@quorate/health";
 import { newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
@@ -23,7 +22,10 @@ const RAISED_BY = 1_000_000_000;
 /** A leader without a quorum has stepped down after this many election timeouts. */
 const NOTICED_TIMEOUTS = 2.5;
 
-/** Runs a rescue. `survivors` must be running, and must not be empty. */
+/**
+ * Simulates `cluster rescue`, which builds a new cluster from the members that survived a quorum loss. `survivors` must
+ * be running, and must not be empty.
+ */
 export async function rescue(recovery: Recovery, survivors: readonly SimNode[]): Promise<Recovered> {
   const { old, sim, rng } = recovery;
   const lost = old.live().filter((node) => !survivors.includes(node));
@@ -83,9 +85,10 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
 }
 
 /**
- * Checks the rescued data, and starts the new cluster's revision ledger from that data. The data may extend beyond
- * `heldRevision`, through entries that were never committed or not yet applied. The effects of those entries become a
- * single change in the new ledger, whose history is compacted anyway.
+ * Checks the data that `cluster rescue` (recovery from quorum loss) took from a surviving member. Starts the new
+ * cluster's reference history (its ledger) from that data. The data may extend beyond `heldRevision`, through entries
+ * that were never committed or not yet applied. The effects of those entries are recorded as a single change, which is
+ * enough because the new cluster's history is compacted.
  */
 function continueLedger(old: Cluster, next: Cluster, file: Buffer, heldRevision: number, survivor: SimNode): Source {
   const { sim, ledger } = next;

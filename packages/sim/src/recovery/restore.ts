@@ -12,8 +12,8 @@ export async function restore(recovery: Recovery, backups: readonly Backup[]): P
   const { old, sim, rng } = recovery;
   for (const node of old.live()) lose(old, node);
   const backup = rng.oneIn(2) ? backups.at(-1)! : rng.pick(backups);
-  // The smallest revision bump that takes the backup past the old cluster's revision, which the operator knows. The
-  // bump is one higher than that, for the case of a store that was never written to.
+  // Compute the smallest revision bump that takes the backup past the old cluster's revision, which the operator knows.
+  // Add one more, for the case of a store that was never written to.
   const leastBump = old.ledger.revision - backup.revision + 2;
   const bumpRevision = rng.pick([0, 0, leastBump, leastBump + 1_000_000_000]);
   const bump = bumpRevision === 0 ? "" : `, with --bump-revision ${bumpRevision} --mark-compacted`;
@@ -27,8 +27,8 @@ export async function restore(recovery: Recovery, backups: readonly Backup[]): P
   const initialMembers = sim.hasObservers
     ? initialMembersOf(sim.config.memberCount)
     : initialMembersOf(rng.pick([1, 3, 3]), rng.pick(["etcd-cluster", "restored"]));
-  // After a restore with a revision bump, keep the history ID unchanged. Observers must then detect the restore from
-  // log positions alone, as observers without a history ID do.
+  // Change the history ID (which tells observers that the data was restored) only if there is no revision bump. After a
+  // bump, observers must then detect the restore from log positions alone, like observers that have no history ID.
   if (bumpRevision === 0) sim.historyId++;
   const next = new Cluster(sim, initialMembers);
   for (const { name, disk } of next.nodes) {

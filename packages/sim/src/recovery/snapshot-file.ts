@@ -1,4 +1,7 @@
-/** Reads a snapshot file, and compares its contents, or a member's, with the revision ledger. */
+/**
+ * Reads a snapshot file. Compares the contents of a snapshot or of a member with the simulator's reference history of
+ * all keys.
+ */
 import { KeyValue } from "@quorate/api/messages";
 import { AppliedState } from "@quorate/member";
 import { BboltStorage, type Storage, type Store } from "@quorate/mvcc";
@@ -66,8 +69,8 @@ export function differenceOfKeys(found: readonly KeyState[], expected: readonly 
 }
 
 /**
- * Describes how the store's keys at `revision`, or its history up to that revision, differ from the ledger. Returns
- * null if they match.
+ * Describes how the store differs from the simulator's reference history (`ledger`), in its keys at `revision` or in
+ * its history up to that revision. Returns null if they match.
  */
 export function differenceFromLedger(store: Store, ledger: Ledger, revision: number): string | null {
   const keys = differenceOfKeys(keysOf(store, revision), ledger.keysAt(revision));

@@ -1,7 +1,7 @@
 /**
- * Records the situations (coverage points) that one run has reached, and when it first reached each. A situation is
- * anything that the simulation finds worth distinguishing, such as a Raft state or a fault that hits an operation.
- * search.ts branches from situations that few runs reach.
+ * Records the situations (coverage points) that one simulation run has reached, and when it first reached each. A
+ * situation is anything worth distinguishing, such as a Raft state or a fault that hits an operation. search.ts replays
+ * a run up to a situation that few runs reach, and continues from there with a new seed.
  */
 import { hashOf } from "../engine/prng.ts";
 import type { SimTime } from "../engine/simulated-time.ts";

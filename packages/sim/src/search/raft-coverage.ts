@@ -1,7 +1,7 @@
 /**
- * Observes Raft on all members, for the search and for triggered faults. It records an abstract state of the Raft group
- * as coverage: the members' roles, and whose term and log are ahead or diverge. It also fires triggers for notable Raft
- * messages.
+ * Watches Raft on all simulated members, for two purposes. It records an abstract state of the Raft group for the
+ * coverage-guided search: the members' roles, and whose term and log are ahead or diverge. It also announces notable
+ * Raft messages, so that faults can be injected at those moments.
  */
 import { EntryType, index, type Message, MessageType, Role } from "@quorate/raft";
 import type { Actor } from "../actor.ts";

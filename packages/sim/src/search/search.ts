@@ -17,8 +17,8 @@ interface Situation {
   spec: RunSpec;
   atMs: number;
   /**
-   * The number of runs that reached this situation (coverage point), plus the number of reseeded runs that were
-   * branched from it.
+   * How often the search has visited this situation (coverage point). Counts the runs that reached it, plus the runs
+   * that were replayed up to it and continued with a new seed.
    */
   visits: number;
 }
@@ -29,8 +29,8 @@ interface Situation {
  */
 const NEW_RUN_TIMEOUTS = [12, 12, 15, 15, 20, 30, 60];
 /**
- * The duration of a life-cycle run's fault phase. One incident starts in this time, and runs to completion however long
- * it takes.
+ * The time during which faults start in a life-cycle run (a simulation of restores, cloned VMs and similar incidents).
+ * One incident starts in this time, and runs to completion however long it takes.
  */
 const LIFECYCLE_SECONDS = 1;
 const BRANCH_TIMEOUTS = [4, 8, 12];

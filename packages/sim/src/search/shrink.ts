@@ -1,6 +1,7 @@
 /**
- * Shrinks a failing run until its trace is short enough to read. It removes steps (first whole actors, then halves,
- * quarters and finally single steps) as long as the same rule is still violated. Each attempt is a full run.
+ * Minimizes a failing simulation run until its trace is short enough to read. It removes actions (client calls, faults
+ * and operator actions) for as long as the same rule is still violated. It first tries all actions of one client or
+ * fault injector, then halves, quarters and finally single actions. Each attempt is a full run.
  */
 
 import type { RunSpec } from "../engine/run-spec.ts";
@@ -48,7 +49,10 @@ export async function shrink(failure: Outcome, hasTime: () => boolean): Promise<
   return best.spec.only === null ? best : { ...best, spec: withOnly(best, best.steps) };
 }
 
-/** Returns the outcome's run spec, restricted to these steps and cut off shortly after the violation. */
+/**
+ * Returns the specification for replaying this simulation run with only these actions (`steps`), ending shortly after
+ * the violation.
+ */
 function withOnly({ spec, simulatedMs }: Outcome, steps: readonly Step[]): RunSpec {
   const only = new Map<string, number[]>();
   for (const { actor, number } of steps) only.set(actor, [...(only.get(actor) ?? []), number]);
