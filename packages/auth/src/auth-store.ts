@@ -64,18 +64,18 @@ interface UserEntry {
 /** The union of the permissions of all of a user's roles. */
 interface MergedPermissions extends Allowed {
   /**
-   * The last value of the store's change counter (`#generation`) at which these merged permissions were known to be
-   * current.
+   * The value of the auth store's change counter (`#generation`) when this cached union of the user's permissions was
+   * last known to be current.
    */
   generation: number;
-  /** The user's roles whose permissions were merged, excluding roles that do not exist. */
+  /** The roles whose permissions make up this union: all of the user's roles that exist. */
   readonly roles: readonly Role[];
   readonly isAdmin: boolean;
 }
 
 /**
- * The number of row bytes that count as one step of the work budget. A step is one or two microseconds of work: see
- * {@link AuthStore.takeSteps}.
+ * The number of bytes of a table row that count as one step of work. A step takes one or two microseconds. Steps are
+ * counted to limit the work per event-loop turn; see {@link AuthStore.takeSteps}.
  */
 const ROW_BYTES_PER_STEP = 2048;
 const ROLES_PER_STEP = 16;
@@ -98,11 +98,14 @@ export class AuthStore {
   readonly #hashKinds = new Map<string, number>();
   #isEnabled = false;
   #revision = 0;
-  /** Incremented on every change of users or roles. Merged permissions of an older generation must be revalidated. */
+  /**
+   * A counter that is incremented on every change of users or roles. A user's cached permissions must be revalidated if
+   * they were computed at a lower value.
+   */
   #generation = 0;
   /**
-   * Caches the merged permissions of the last user checked, because consecutive requests often come from the same
-   * client.
+   * The last user whose permissions were checked. That user's permissions are cached, because consecutive requests
+   * often come from the same client.
    */
   #lastUser = "";
   #lastPermissions: MergedPermissions | null = null;
@@ -129,8 +132,8 @@ export class AuthStore {
   }
 
   /**
-   * Writes the initial auth revision if there is none, as etcd does at its first start: an etcd member that received
-   * these tables without a revision would count from 0. Must be called as soon as the tables are writable.
+   * Writes the initial auth revision if there is none, as etcd does at its first start. Without it, an etcd member that
+   * received these tables in a snapshot would count from 0. Must be called as soon as the tables are writable.
    */
   begin(): void {
     if (this.#revision !== 0) return;
@@ -183,7 +186,10 @@ export class AuthStore {
     return permissions.isAdmin || intervals.coverAll(keys) ? null : "PermissionDenied";
   }
 
-  /** True if authorizing this caller is fast. Otherwise thousands of permissions may have to be merged first. */
+  /**
+   * True if authorizing this caller is fast. If false, the permissions of the caller's roles must first be combined,
+   * and there may be thousands.
+   */
   hasCachedPermissions(caller: Identity | null): boolean {
     if (!this.#isEnabled || caller === null) return true;
     const user = this.#users.get(caller.user);
@@ -281,8 +287,9 @@ export class AuthStore {
   }
 
   /**
-   * Returns and resets the amount of work spent on writing rows and merging permissions since the last call. The unit
-   * is work-budget steps of one or two microseconds.
+   * Returns the work done since the last call, and resets the count. The work consists of writing rows and combining
+   * the permissions of users' roles. It is measured in steps of one or two microseconds, the unit in which the work per
+   * event-loop turn is limited.
    */
   takeSteps(): number {
     const steps = this.#steps;
@@ -388,9 +395,10 @@ export class AuthStore {
   }
 
   /**
-   * Deletes a role and revokes it from all users. The role stops granting access as soon as the deletion starts. The
-   * users' records are updated within the work budget, over many event-loop turns if there are a hundred thousand
-   * users. Nothing else may change the auth store until the deletion finishes.
+   * Deletes a role and revokes it from all users. The role stops granting access as soon as the deletion starts. While
+   * it updates the users' records, the generator yields whenever `pace` (the work allowed per event-loop turn) is used
+   * up. With a hundred thousand users that takes many turns. Nothing else may change the auth store until the deletion
+   * finishes.
    */
   *deleteRole(name: string, pace: WorkBudget): SlicedWork<ErrorKind | null> {
     if (this.#isEnabled && name === ROOT) return "InvalidAuthManagement";
@@ -466,7 +474,7 @@ export class AuthStore {
     this.#tables.put("authRoles", Buffer.from(role.name), role.row);
   }
 
-  /** Returns the caller's merged permissions, or the error if the caller may not access any key. */
+  /** Returns the union of the permissions of the caller's roles, or an error if the caller may not access any key. */
   #permissionsFor(caller: Identity | null): MergedPermissions | ErrorKind {
     if (caller === null || caller.revision === 0) return "UserEmpty";
     if (caller.revision !== null && caller.revision < this.#revision) return "AuthOldRevision";
@@ -480,7 +488,10 @@ export class AuthStore {
     return permissions;
   }
 
-  /** Returns a user's merged permissions. They are rebuilt only if one of the user's own roles has changed. */
+  /**
+   * Returns the union of the permissions of a user's roles. The result is cached, and rebuilt only if one of that
+   * user's roles has changed.
+   */
   #permissionsOf(user: UserEntry): MergedPermissions {
     const { merged } = user;
     if (merged !== null && merged.generation === this.#generation) return merged;
@@ -509,7 +520,7 @@ function isAdministrator({ roles }: UserEntry): boolean {
   return roles.includes(ROOT);
 }
 
-/** Returns the cost of scanning and storing a user's roles, in work-budget steps. */
+/** Returns the cost of scanning and storing a user's roles, in steps of one or two microseconds of work. */
 function stepsOf({ roles }: UserEntry): number {
   return 1 + Math.floor(roles.length / ROLES_PER_STEP);
 }

@@ -28,7 +28,10 @@ interface Interval {
 export class Intervals {
   /** The merged intervals, in ascending order and with gaps between them. */
   readonly #merged: readonly Interval[];
-  /** The unmerged ranges, in the order of the user's roles and of each role's permissions. */
+  /**
+   * The key ranges as they were granted, before overlapping ones were joined. They are in the order of the user's roles
+   * and of each role's permissions.
+   */
   readonly #ranges: readonly KeyRange[];
   #tree: GrantTree | null = null;
 
@@ -166,20 +169,23 @@ interface Node extends Span {
 }
 
 /**
- * Decides, as etcd does, whether a user may access a range that contains no key because its end is not after its start.
+ * Decides, as etcd does, whether a user may access an empty or inverted range (one whose end is not after its start).
  * The Raft log may contain such a request, such as `delete b..a`, and all members must apply it with the same result.
  *
- * There is no correct answer. etcd walks its interval tree of grants with the range, so its result depends on the
- * tree's shape. This tree therefore has the same shape: a red-black tree, balanced bottom-up (CLRS, 3rd ed., 13.3),
- * whose nodes store the maximum end in their subtree. Grants are inserted role by role, in the order of each role's
- * permissions (etcd 3.7, pkg/adt).
+ * There is no correct answer. etcd searches its interval tree of grants for the range, so its result depends on the
+ * tree's shape. This tree therefore has the same shape: a red-black tree, balanced bottom-up (CLRS, 3rd ed., 13.3).
+ * Each node stores the maximum end in its subtree (`last`). Grants are inserted role by role, in the order of each
+ * role's permissions (etcd 3.7, pkg/adt).
  *
- *                  [c,e) last e                 The range [d,b) is right of all grants that end by d, and meets those
- *                 ╱            ╲                that contain d. It is left of none, because its own end is too early.
+ *                  [c,e) last e
+ *                 ╱            ╲
  *      [a,b) last b         [d,\0) last null
  *
- * For normal ranges {@link Intervals} gives the same results faster. It builds this tree lazily, which is rarely
- * needed.
+ * In this example, the inverted range [d,b) counts as right of every grant that ends at or before d. It counts as
+ * overlapping the grants that contain d. It is left of no grant, because its own end is too early.
+ *
+ * For normal ranges {@link Intervals} gives the same results faster. Intervals builds this tree only when it is needed,
+ * which is rare.
  */
 export class GrantTree {
   #root: Node | null = null;

@@ -35,9 +35,9 @@ export function sortAfterGrant(permissions: Keyed[]): void {
 }
 
 /**
- * Reproduces Go's pattern-defeating quicksort for fewer than 50 elements, omitting the steps that only apply to longer
- * lists (median of medians, shifting, reversing). After an unbalanced partition it swaps some elements pseudo-randomly,
- * seeded by the length, and after too many it falls back to heapsort.
+ * Reproduces Go's pattern-defeating quicksort for fewer than 50 elements. The steps that only apply to longer lists are
+ * omitted (median of medians, shifting, reversing). After an unbalanced partition, the algorithm swaps some elements
+ * pseudo-randomly, with the length as the seed. After too many unbalanced partitions, it falls back to heapsort.
  */
 class Quicksort {
   readonly #list: Keyed[];

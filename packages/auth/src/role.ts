@@ -1,9 +1,11 @@
 /**
  * A role with its permissions in etcd's order (permission-order.ts), and its encoded table row. Roles are immutable: a
- * grant or revoke creates a new Role. A role may have many thousands of permissions, so its row is spliced rather than
- * re-encoded:
+ * grant or revoke creates a new Role. A role may have many thousands of permissions, so a change is spliced into the
+ * encoded row instead of re-encoding the row:
  *
- *     row   name │ permission │ permission │ ▲ │ permission │ …       a new one goes after those with a smaller or equal key
+ *     row   name │ permission │ permission │ ▲ │ permission │ …
+ *
+ * A new permission (▲) is inserted after all permissions with a smaller or equal key.
  */
 
 import { PermissionType } from "@quorate/api";

@@ -26,8 +26,8 @@ const NONCE_LENGTH = 16;
 const TOKENS_MAX = 65_536;
 const TOKENS_PER_USER_MAX = 4096;
 /**
- * When a token limit is reached, one in this many tokens is evicted in a single batch, because finding the oldest
- * tokens requires a full scan.
+ * When a limit on the number of tokens is reached, one in this many tokens is evicted at once. Tokens are evicted in
+ * batches because finding the oldest ones requires a full scan.
  */
 const EVICTED_ONE_IN = 16;
 
@@ -48,7 +48,9 @@ interface StoredToken {
   readonly identity: Identity;
   /** True if the token was used since the last call of {@link SimpleTokens.expire}. */
   isInUse: boolean;
-  /** The monotonic time of the token's last use, to within one interval between calls of `expire`. */
+  /**
+   * The monotonic time of the token's last use. It is only as precise as the interval between two calls of `expire`.
+   */
   usedAtMs: number;
 }
 
@@ -236,11 +238,13 @@ interface Waiting {
 }
 
 /**
- * Holds calls whose token belongs to a login that this member has not applied yet: a client can reach a follower before
- * the login's Raft log entry does. Anyone can forge a token with a future index, so the number of waiting calls, the
- * waiting time and the index distance are all limited. When too many calls wait, the connection with the most waiting
- * calls has its oldest call rejected. A real login is applied within moments, so the rejected call hardly ever has a
- * real token.
+ * Holds back calls whose token comes from a login that this member has not applied yet. Such calls occur because a
+ * client can reach a follower before the login's Raft log entry does.
+ *
+ * Anyone can forge a token with a future Raft index. So there are limits on the number of waiting calls, on the waiting
+ * time, and on how far ahead the index may be. When too many calls wait, the oldest call of the connection with the
+ * most waiting calls is rejected. That call hardly ever has a real token, because a real login is applied within
+ * moments.
  */
 class WaitingTokens {
   readonly #clock: Pick<Clock, "monotonicMs">;

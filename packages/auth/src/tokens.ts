@@ -52,9 +52,9 @@ export interface Tokens {
    */
   known(token: string): Identity | undefined;
   /**
-   * Looks up the user of a token. The lookup may have to wait until this member has applied the login. `done` is called
-   * once. When too many lookups are waiting, one lookup is evicted from the `source` (such as a connection) that has
-   * the most waiting.
+   * Looks up the user of a token, and calls `done` once. The lookup may have to wait until this member has applied the
+   * login. `source` identifies the origin of the lookup, such as a connection. When too many lookups are waiting, the
+   * source with the most waiting lookups loses one.
    */
   resolve(token: string, done: (identity: Resolved) => void, source?: unknown): void;
   /** Called for every applied Raft entry, because token lookups may be waiting for that entry. */

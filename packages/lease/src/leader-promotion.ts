@@ -2,10 +2,11 @@
  * Starts the timers of a very large number of leases on a new leader, a few thousand at a time. Starting a million at
  * once would block heartbeats for over a second, and cost the leader its leadership.
  *
- * It also spreads out the expiries, so that no more leases expire per second than can be revoked. Leases with the same
- * TTL would all expire in the same second; the excess moves to the next second that has capacity:
+ * This file also spreads out the expiries, so that no more leases expire per second than can be revoked. Otherwise
+ * leases with the same TTL would all expire in the same second. When a second is full, further expiries move to the
+ * next second that has capacity. In this example, the next lease with a TTL of 60 s expires in second 62:
  *
- *     second   60 [750] ─▶ 61 [750] ─▶ 62 [312]    63 [0]         a lease of 60 s expires in second 62
+ *     second [expiries]   60 [750] ─▶ 61 [750] ─▶ 62 [312]    63 [0]
  */
 import type { Lease } from "./lease.ts";
 
@@ -17,8 +18,8 @@ export class Promotion {
   /** How many leases expire in each second. */
   readonly #counts = new Map<number, number>();
   /**
-   * Maps each second that has reached its limit of lease expiries to a later second to try next, which may also be at
-   * the limit.
+   * Only a limited number of leases may expire in each second. This maps each full second to a later second to try
+   * instead, which may be full too.
    */
   readonly #next = new Map<number, number>();
 
@@ -58,8 +59,8 @@ export class Promotion {
     const next = this.#next;
     let vacant = first;
     for (let second = next.get(vacant); second !== undefined; second = next.get(vacant)) vacant = second;
-    // Point each full second on the search path directly at the second that has capacity (path compression), to speed
-    // up the next search.
+    // Shorten the next search for a second in which another lease may expire (path compression). Each full second that
+    // this search passed now points directly to the second that it found.
     for (let second = first; second !== vacant; ) {
       const after = next.get(second)!;
       next.set(second, vacant);

@@ -111,8 +111,8 @@ export class Lease {
    */
   checkpoint: LeaseEntry | null = null;
   /**
-   * The sequence number of the last checkpoint that this leader proposed for the lease, applied or not; 0 once that
-   * checkpoint is known to be cleared.
+   * The sequence number of the last checkpoint (a record of the remaining TTL) that this leader proposed for the lease,
+   * whether or not it was applied. 0 once that checkpoint is known to be cleared.
    */
   ownCheckpoint = 0;
   waiters: RevokeWaiter[] | null = null;

@@ -104,8 +104,8 @@ export const Renewal = {
   /** The lease has expired and will be revoked. Use {@link Lessor.awaitRevoke} to wait for that. */
   Overdue: -2,
   /**
-   * The caller must clear the checkpoint ({@link Lessor.beginClearing}) and renew again; otherwise a new leader would
-   * expire the lease early.
+   * The lease has a checkpoint (a replicated record of its remaining TTL). The caller must clear it
+   * ({@link Lessor.beginClearing}) and renew again. Otherwise a new leader would expire the lease early.
    */
   CheckpointFirst: -3,
 } as const;
@@ -293,7 +293,7 @@ export class Lessor {
     return {
       id,
       grantedTtlSeconds: lease.ttlSeconds,
-      // Adding 0 normalizes the -0 of a lease that expired less than a second ago.
+      // Adding 0 turns -0 into 0. Math.trunc returns -0 for a lease that expired less than a second ago.
       remainingSeconds: this.#isPrimary ? Math.trunc(remainingMs / 1000) + 0 : null,
     };
   }
@@ -368,8 +368,9 @@ export class Lessor {
 
   /**
    * Restarts the lease's timer. Returns the granted TTL in seconds, or a {@link Renewal} code. The caller must first
-   * confirm that this member is still the leader, or a deposed leader could promise time that the new leader does not
-   * honor. Confirming before this call, not after it, also means that a lease revoked meanwhile is reported as missing.
+   * confirm that this member is still the leader. Otherwise a deposed leader could promise time that the new leader
+   * does not honor. The confirmation must come before this call, so that a lease revoked during the confirmation is
+   * reported as missing.
    *
    * Hot path: called for every keep-alive. It takes one lookup and two memory writes; deadline-heap.ts explains why the
    * heap is not updated.
@@ -380,11 +381,13 @@ export class Lessor {
     if (lease === undefined) return Renewal.NotFound;
     const nowMs = this.#clock.monotonicMs();
     if (lease.expiryMs <= nowMs) return Renewal.Overdue;
-    // The keep-alive response promises the full TTL, so extend the lease by the full TTL even if an earlier leader left
-    // a checkpoint; etcd only grants the checkpointed remainder then. Extend the lease before the checkpoint is
-    // cleared, because the clearing entry may be queued after an entry that takes longer to apply than the lease has
-    // left. Never shorten the extension that the lease got when this member became the leader: it covers renewals that
-    // the previous leader may still be acknowledging.
+    // Extend the lease by its full TTL, which the keep-alive response promises. Three details:
+    // - The full TTL applies even if an earlier leader left a checkpoint (a record of the remaining TTL). etcd grants
+    //   only the checkpointed remainder in that case.
+    // - The lease is extended before its checkpoint is cleared. The Raft entry that clears it may be queued behind a
+    //   slow entry, and the lease could expire meanwhile.
+    // - The expiry never moves earlier. The lease got extra time when this member became the leader, to cover renewals
+    //   that the previous leader may still be acknowledging.
     this.#expireAt(lease, Math.max(nowMs + lease.ttlSeconds * 1000, this.#expiryMsOf(lease)));
     if (this.#checkpointIntervalMs === null) return lease.ttlSeconds;
     if (lease.remainingTtlSeconds === 0 && lease.ownCheckpoint === 0) return lease.ttlSeconds;
@@ -392,9 +395,10 @@ export class Lessor {
   }
 
   /**
-   * Starts clearing a lease's checkpoint. Call this method when `renew` returned CheckpointFirst, and propose a
-   * checkpoint with a remaining TTL of 0. Call the returned function when that exact Raft entry is applied, and never
-   * if the entry is lost. The entry does not clear a checkpoint that is proposed later.
+   * Starts clearing a lease's checkpoint (the replicated record of its remaining TTL). Call this method when `renew`
+   * returned CheckpointFirst, and propose a checkpoint with a remaining TTL of 0. Call the returned function when that
+   * exact Raft entry is applied. Do not call it if the entry is lost. The entry does not clear a checkpoint that is
+   * proposed later.
    */
   beginClearing(id: bigint): () => void {
     const lease = this.#leases.get(id)!;

@@ -63,8 +63,9 @@ export function encodeChange(change: MembershipChange): WireChange {
 }
 
 /**
- * Decodes a ConfChange. Throws {@link MalformedMember} for a change that no member would propose: its context is not a
- * JSON member, has a different ID than the change, or contradicts the change's type about being a learner.
+ * Decodes a ConfChange. Throws {@link MalformedMember} for a change that no member would propose. That is the case if
+ * the context is not a member in JSON, if the context and the change have different member IDs, or if they disagree on
+ * whether the member is a learner.
  */
 export function decodeChange({ type, nodeId, context }: WireChange): MembershipChange {
   if (type === WireType.RemoveNode) return { kind: "remove", id: nodeId };
@@ -119,8 +120,8 @@ export function checkAdd(members: readonly MemberConnectivity[], isLearner: bool
   // Skip the connectivity check for a single voter. Otherwise a second voter could never be added, because a quorum of
   // two voters needs both to be connected.
   if (voters.length === 1) return null;
-  // Adding a learner does not raise the quorum, so the learner may catch up while the dead voter that it replaces is
-  // still a member. etcd, in contrast, counts the new learner as a voter here.
+  // Adding a learner does not raise the quorum. A learner can therefore be added, and catch up, while the dead voter
+  // that it will replace is still a member. etcd, in contrast, counts the new learner as a voter here.
   const needed = quorumOf(isLearner ? voters.length : voters.length + 1);
   return connectedAmong(voters) < needed ? "UnhealthyCluster" : null;
 }

@@ -1,13 +1,12 @@
 /**
- * The rules for the cluster version: the lowest major and minor version among the members. The leader decides it
- * ({@link decideClusterVersion}), and the Raft log replicates it. It determines which operations may be proposed,
- * because an older member could not apply newer ones.
+ * The rules for the cluster version, which is the lowest major and minor version among the members. The leader decides
+ * the cluster version ({@link decideClusterVersion}), and the Raft log replicates it. It determines which operations
+ * may be proposed, because an older member could not apply newer ones. It changes as follows:
  *
- *   undecided ──some server's version unknown──▶ 3.0.0 ──all known──▶ lowest ──all upgraded──▶ higher
- *       └─all known───────────────────────────────────────────────────▲ │  ▲
- *                                           downgrade to the next lower │  │ cancelled, or done and all upgraded again
- *                                                                       ▼  │
- *                                                                     target
+ * - It starts undecided. While some server's version is unknown, it is set to 3.0.0.
+ * - Once all versions are known, it becomes the lowest of them. It rises when all servers have been upgraded.
+ * - A downgrade lowers it to the target version. It rises again if the downgrade is cancelled, or if the downgrade is
+ *   done and all servers are upgraded again.
  *
  * Invariant: only a downgrade lowers the version, and only to the minor version just below both the cluster version and
  * the oldest server's version.

@@ -165,7 +165,8 @@ interface Node {
 
 /** Returns the encoded v2 store. Equal memberships give equal bytes. */
 export function encodeV2Store(membership: MembershipView): Uint8Array {
-  // The v2 store numbered its changes. Use the indexes that a new store would get if it were filled in this order.
+  // etcd's v2 store gave each change an index. Assign the indexes that an empty v2 store would assign if its nodes were
+  // created in this order.
   let lastIndex = 0;
   const file = (path: string, value: string): Node => {
     lastIndex++;

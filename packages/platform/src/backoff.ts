@@ -1,6 +1,6 @@
 /**
- * Exponential backoff. The caller counts the failures, so one policy can be shared, and can be used by a pure state
- * machine. A caller that measures time in ticks may treat all durations as ticks.
+ * Exponential backoff. The object is stateless, because the caller counts the failures. One policy can therefore be
+ * shared, and a pure state machine can use it. A caller that measures time in ticks may treat all durations as ticks.
  */
 import { assert } from "./errors.ts";
 

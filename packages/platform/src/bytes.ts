@@ -6,9 +6,9 @@ export const NO_BYTES: Buffer = Buffer.alloc(0);
 /** From this length on, a native copy is faster than a JavaScript loop. */
 const NATIVE_BYTES_MIN = 48;
 /**
- * Copies of at least this length use Buffer's fill(), with the source as the fill pattern. The alternatives, set() and,
- * in older Node versions, copy(), go byte by byte if either buffer is shared memory, as the store's record log is. That
- * takes ten times as long for 12 kB.
+ * Copies of at least this many bytes use Buffer's fill(), with the source as the fill pattern. The usual set() goes
+ * byte by byte if either buffer is shared memory, and so does copy() in older Node versions. That takes ten times as
+ * long for 12 kB. The store keeps its records in shared memory.
  */
 const LONG_BYTES_MIN = 512;
 

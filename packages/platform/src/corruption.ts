@@ -1,7 +1,7 @@
 /**
- * Helpers for the offline readers of corrupt files (wal, mvcc/src/salvage): a description of what they find, and two
- * ways to read past it, by correcting a flipped bit and by zero-filling unreadable pages. A running member uses none of
- * this, and rejects anything that fails its checksum.
+ * Helpers for the offline tools that read corrupt files (wal, mvcc/src/salvage). This file defines how those tools
+ * describe a corruption. It also offers two ways to read past one: correcting a flipped bit, and zero-filling
+ * unreadable pages. A running member uses none of this, and rejects anything that fails its checksum.
  */
 import type { DiskFile } from "./io-interfaces.ts";
 
@@ -19,8 +19,9 @@ export interface Corruption {
 }
 
 /**
- * The largest checksummed block in which a flipped bit is searched for. A multi-bit corruption is mistaken for a single
- * flip with probability bits / 2^32: 1 in 130,000 for a block of 4 KiB, and 1 in 32 at this size.
+ * The size of the largest checksummed block in which to search for a single flipped bit. The larger the block, the more
+ * likely a multi-bit corruption is mistaken for a single flip. That probability is bits / 2^32: 1 in 130,000 for a
+ * block of 4 KiB, and 1 in 32 at this size.
  */
 const CORRECTED_BYTES_MAX = 16 * 1024 * 1024;
 const CRC32_POLYNOMIAL = 0xedb8_8320;

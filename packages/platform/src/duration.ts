@@ -23,9 +23,9 @@ export const SPAN_UNIT_MS: Readonly<Record<string, number>> = {
 };
 
 /**
- * True if a duration is ambiguous: it has the unit "M", which other programs read as months, and no hours or seconds to
- * show that minutes are meant. Case-insensitive parsers check this first, and reject the text with
- * {@link MONTHS_OR_MINUTES}.
+ * True if a duration such as "5M" could mean months or minutes. That is the case if it has the unit "M", which other
+ * programs read as months, and no hours or seconds. Case-insensitive parsers check this first, and reject such a
+ * duration with {@link MONTHS_OR_MINUTES}.
  */
 export function mayMeanMonths(text: string): boolean {
   return /\d\s*M(?![A-Za-z])/.test(text) && !/\d\s*[hs]/i.test(text);

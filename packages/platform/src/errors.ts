@@ -12,8 +12,8 @@ export function assert(condition: boolean, claim: string): asserts condition {
 }
 
 /**
- * Rethrows a broken invariant. Call it first in any `catch` that handles arbitrary errors, such as disk errors, and
- * then continues.
+ * Rethrows the error if it is a failed assertion (BrokenInvariant). A `catch` that handles arbitrary errors, such as
+ * disk errors, and then continues must call this first.
  */
 export function throwIfBroken(error: unknown): void {
   if (error instanceof BrokenInvariant) throw error;

@@ -129,7 +129,10 @@ export type LogLevel = "debug" | "info" | "warn" | "error";
 /** Field names are kebab-case, as etcd's are. An Error is rendered as its message. bigint is rendered in decimal. */
 export type LogFields = Readonly<Record<string, unknown>>;
 
-/** Builds the fields lazily, only if the line is written. For lines so frequent that most are suppressed. */
+/**
+ * A function that builds a log line's fields, called only if the line is written. Use it for lines that are so frequent
+ * that most are suppressed.
+ */
 export type FieldsOf = () => LogFields;
 
 /** A logger that discards everything, for tests and for callers that want no log output. */

@@ -1,6 +1,6 @@
 /**
- * Normalizes a client's IP address, so that revision metadata, log output, metrics and certificate checks all use the
- * same form.
+ * Normalizes a client's IP address. The same form is then used in log output, metrics, certificate checks, and the
+ * record of which client wrote each revision.
  */
 
 /** Strips the prefix "::ffff:", which IPv4 addresses have on a dual-stack socket. */

@@ -1,6 +1,6 @@
 /**
- * A manually advanced clock and a seeded PRNG: the platform of tests, of the simulator, and of the in-memory members
- * that the JIT warm-up runs at startup.
+ * A manually advanced clock and a seeded PRNG. They are used by tests, by the simulator, and by the temporary in-memory
+ * members that the server runs at startup to warm up the JIT compiler.
  */
 import type { Clock, Random, Timer, Timers } from "./io-interfaces.ts";
 

@@ -1,7 +1,8 @@
 /**
- * A sorted set for millions of strings. They are keys and names with one character per byte, so they sort in byte
- * order. JavaScript's Set is unsorted, and grows by moving all its elements at once, which takes most of a second at
- * eight million. Here no change moves more than one leaf:
+ * A sorted set for millions of strings. The strings are keys and names with one character per byte, so they sort in
+ * byte order. JavaScript's Set is unsorted, and grows by moving all its elements at once, which takes most of a second
+ * at eight million. This set stores its strings in small sorted arrays (leaves), and no change moves more than one
+ * leaf:
  *
  *     leaves   [a c e …] [g h k …] [m …] …      ascending, none empty, at most LEAF_CAPACITY each
  *
@@ -10,8 +11,8 @@
  */
 
 /**
- * The maximum number of strings in a leaf, which limits what one insertion or deletion moves: 4 KB, in a few hundred
- * nanoseconds.
+ * The maximum number of strings in a leaf (one of the set's sorted arrays). It limits an insertion or deletion to
+ * moving 4 KB, which takes a few hundred nanoseconds.
  */
 export const LEAF_CAPACITY = 512;
 
@@ -24,8 +25,8 @@ export interface Ascending {
 interface Leaf {
   readonly texts: string[];
   /**
-   * The number of views (snapshots of the set) that were created before this leaf. A view created later may still read
-   * the leaf, so the leaf must then be copied before it is changed.
+   * The number of views (snapshots of the set) that existed when this leaf was created. If more views have been created
+   * since, one of them may still read the leaf. The leaf must then be copied before it is changed.
    */
   readonly views: number;
 }

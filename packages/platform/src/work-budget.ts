@@ -24,15 +24,20 @@ export class WorkBudget {
 }
 
 /**
- * A long operation, as a generator that yields whenever its work budget is spent. Any `next` call may throw the errors
- * that are documented on the function that created the generator.
+ * A long operation, written as a generator. It yields whenever it has spent its work budget (how much it may do in one
+ * event-loop turn). Any `next` call may throw the errors that are documented on the function that created the
+ * generator.
  */
 export type SlicedWork<Result> = Generator<undefined, Result, undefined>;
 
-/** Runs the work to completion synchronously. `budget` must be the one that the work was created with. */
+/**
+ * Runs a long operation to completion synchronously, instead of over several event-loop turns. `budget` must be the
+ * same object that the operation was created with.
+ */
 export function runToCompletion<Result>(work: SlicedWork<Result>, budget: WorkBudget): Result {
   for (;;) {
-    // Reset the work budget before each resumption of the generator, because the generator may overwrite the budget.
+    // Reset the budget (how much work the generator may do before it yields) before each resumption, because the
+    // generator may overwrite it.
     budget.left = Number.POSITIVE_INFINITY;
     const step = work.next();
     if (step.done === true) return step.value;
@@ -40,15 +45,16 @@ export function runToCompletion<Result>(work: SlicedWork<Result>, budget: WorkBu
 }
 
 /**
- * Returns an unlimited work budget, for work that runs synchronously: through {@link runToCompletion}, or in a single
- * `next` call.
+ * Returns a work budget (how much a generator may do before it yields) without a limit. Use it for work that runs
+ * synchronously: through {@link runToCompletion}, or in a single `next` call.
  */
 export function unlimitedBudget(): WorkBudget {
   return new WorkBudget(Number.POSITIVE_INFINITY);
 }
 
 /**
- * A task that runs one time slice per event-loop turn, from the turn after {@link begin} until no work is left:
+ * A background task that does a small part of its work (a time slice) in each event-loop turn. It starts in the turn
+ * after {@link begin}, and continues until no work is left:
  *
  *     begin ─▶ next turn: slice ─┬─ true: there is more ─▶ next turn: slice …
  *                                └─ false: idle until `begin` is called again
@@ -64,7 +70,7 @@ export class SlicedTask {
     this.#slice = slice;
   }
 
-  /** True if a time slice of this task is scheduled for the next event-loop turn. */
+  /** True if this task is scheduled to do more of its work in the next event-loop turn. */
   get isDue(): boolean {
     return this.#isDue;
   }

@@ -1,13 +1,14 @@
 /**
- * The PRNG for one case of a property test, with mutators that corrupt valid input as networks, disks and people do.
+ * The PRNG for one case of a property test. It also has methods that corrupt a valid input in the ways that networks,
+ * disks and people do.
  */
 import { SeededRandom } from "../simulated.ts";
 
 /** Boundary bytes for signs, varints, and the length encodings of DER and WebSocket. */
 const EDGE_BYTES: readonly number[] = [0, 1, 2, 0x7e, 0x7f, 0x80, 0x81, 0x84, 0xfe, 0xff];
 /**
- * Byte sequences for mutations: integer limits, and lengths that exceed any input but are small enough to allocate.
- * They appear in both byte orders and as varints.
+ * Encoded numbers to insert into fuzzed input. They are integer limits, and lengths that exceed any input but are small
+ * enough to allocate. They appear in both byte orders and as varints.
  */
 const EDGE_NUMBERS: readonly Buffer[] = [
   ...["0000", "ffff", "00000000", "ffffffff", "7fffffff", "ffffff7f", "10000000", "00000010", "03ffffff", "ffffff03"],
