@@ -19,7 +19,10 @@ export interface PendingCondition {
  * actor passes itself to `cluster.listen`.
  */
 export interface Actor extends ClusterHooks {
-  /** True if this actor has unfinished work that must extend the fault phase beyond its planned duration. */
+  /**
+   * True if this actor (a simulated client, operator or fault injector) has unfinished work. The period in which faults
+   * are injected then lasts longer than planned.
+   */
   delaysHealing?(): boolean;
   /** Called when the fault phase ends. The actor undoes all faults that it has injected. */
   heal?(): void;

@@ -41,7 +41,10 @@ const REGRESSION_SEEDS = new URL("../regression-seeds.txt", import.meta.url);
 const SHRINK_SECONDS = 30;
 /** The trace of a shrunk run is limited to this many final lines. */
 const TRACE_LINES = 150;
-/** One in this many seeds of a range is also simulated with observers. */
+/**
+ * One in this many seeds of a range is simulated a second time with observers (read replicas outside the Raft
+ * membership).
+ */
 const OBSERVED_EVERY = 4;
 /**
  * One in this many seeds also gets a life-cycle run (a simulation of restores, cloned VMs and similar incidents). With

@@ -88,7 +88,7 @@ export class Cluster implements ClusterView, SimNodeListener {
     return this.observers.filter((node) => node.state !== "retired");
   }
 
-  /** Returns the members and observers that are up and accept calls. Clients choose among these. */
+  /** Returns the members and observers (read replicas) that are up and accept calls. Clients choose among these. */
   runningNodes(): SimNode[] {
     return this.machines.filter((node) => node.state === "up");
   }

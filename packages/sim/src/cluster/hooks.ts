@@ -1,4 +1,7 @@
-/** The hooks through which a cluster's components, actors and oracles receive its events. */
+/**
+ * The callbacks through which the simulated clients, fault injectors, checkers and other components receive a cluster's
+ * events.
+ */
 import type { Entry, Message, NodeId } from "@quorate/raft";
 import type { SimRun } from "../engine/simulation-run.ts";
 import type { SimNode } from "./node.ts";
@@ -55,7 +58,7 @@ export interface ClusterView {
   readonly sim: SimRun;
   /** All member machines, including retired ones, in creation order. */
   readonly nodes: readonly SimNode[];
-  /** All member machines, followed by all observer machines. */
+  /** The machines of all members, followed by the machines of all observers (read replicas). */
   readonly machines: readonly SimNode[];
   readonly on: Listeners;
   readonly ledger: { readonly inheritedIndex: number };

@@ -94,8 +94,8 @@ export class SimReplicationStreams {
   }
 
   /**
-   * True if the running observer knows no address of any current member. Members never dial observers, so such an
-   * observer must be restarted with updated flags.
+   * True if the running observer (a read replica) knows no address of any current member. Members never dial observers,
+   * so such an observer must be restarted with updated flags.
    */
   isStranded(node: SimNode): boolean {
     const known = [...this.#seeds.get(node)!, ...node.member.upstream!.connections.flatMap(({ urls }) => urls)];

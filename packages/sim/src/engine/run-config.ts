@@ -9,7 +9,7 @@
 import type { MachineSettings, RaftLimits, ReplicationStreamLimits, WatchLimits } from "@quorate/member/testing";
 import type { PrngRegistry } from "./prng.ts";
 
-/** The fault profiles from which a seed chooses. */
+/** The fault profiles (mixes of faults) from which a simulation's seed chooses one. */
 const SEED_PROFILES = ["elections", "reads", "members", "storage", "leases", "recovery", "everything"] as const;
 /**
  * All fault profiles (the mixes of faults that a simulation can focus on). A seed never chooses "lifecycle". Instead,
@@ -77,7 +77,10 @@ export interface RunConfig {
    */
   readonly snapshotHoldMs: number;
   readonly watchLimits: WatchLimits;
-  /** The flow control limits of replication streams. Undefined selects the production limits. */
+  /**
+   * The flow control limits of the replication streams from members to observers (read replicas). Undefined selects the
+   * production limits.
+   */
   readonly streamLimits: ReplicationStreamLimits | undefined;
   readonly network: Readonly<NetworkConditions>;
   readonly machine: Readonly<MachineTiming>;
@@ -85,7 +88,10 @@ export interface RunConfig {
   readonly clockDrift: number;
 }
 
-/** Tiny flow control limits for replication streams: the flow control window holds only eight frames. */
+/**
+ * Tiny flow control limits for the replication streams to observers (read replicas). The flow control window holds only
+ * eight frames.
+ */
 const TINY_STREAMS: ReplicationStreamLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
 
 export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig {

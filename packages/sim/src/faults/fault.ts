@@ -13,9 +13,15 @@ export interface Fault {
    * so renaming a fault changes the run that each seed produces.
    */
   readonly name: string;
-  /** The fault profiles under which this fault is frequent. Under other profiles it is rare or absent. */
+  /**
+   * The fault profiles (the mixes of faults that a simulation can focus on) in which this fault is frequent. In other
+   * profiles it is rare or absent.
+   */
   readonly profiles: readonly FaultProfile[];
-  /** If set, the fault is enabled in every run whose fault profile is in `profiles`, instead of only in some. */
+  /**
+   * If set, the fault is enabled in every simulation run whose mix of faults is one of `profiles`. Otherwise it is
+   * enabled only in some of those runs.
+   */
   readonly isAlwaysEnabled?: true;
   /** Injects the fault. Returns false if the fault is not applicable in the current state. */
   inject(inject: FaultContext): unknown;
@@ -36,7 +42,7 @@ export interface FaultContext {
   undoLater(undo: () => void, afterMs?: number): void;
   /** Calls `run` after `afterMs`, unless all faults have been healed or suspended by then. */
   later(afterMs: number, run: () => void): void;
-  /** Keeps the nemesis from injecting new faults for this long. */
+  /** Keeps the random fault injector from injecting new faults for this long. */
   blockNewFaults(forMs: number): void;
   /**
    * Undoes all faults, and stops random message loss and disk stalls. Until the returned function is called, no fault

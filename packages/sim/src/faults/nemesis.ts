@@ -86,8 +86,8 @@ export class Nemesis implements Actor {
     cluster.listen(this);
     const everyMs =
       config.electionMs * prngs.parameter("faults every", config.profile === "storage" ? [1, 4, 8] : [0.5, 1, 2, 4]);
-    // The faults of write-burst-faults.ts need a working cluster, so other faults are rare in runs with extreme
-    // settings.
+    // Inject random faults less often in simulation runs with extreme storage settings. Those runs have their own
+    // faults (write-burst-faults.ts), which need a working cluster.
     sim.every("faults", config.isExtreme ? 8 * config.electionMs : everyMs, (rng) => this.#step(rng));
     if (sim.hasObservers) {
       const timeouts = prngs.parameter("observers fail every", [0.5, 1, 2, 4]);

@@ -10,16 +10,17 @@ import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
 /**
- * The time within which the observer must serve, in election timeouts. Time counts only while a member that the
- * observer can reach accepts writes. Detecting a silently broken stream takes ten timeouts, and the backoff between two
- * database fetches takes up to 30.
+ * The time within which an observer (a read replica) must serve despite a fault, in election timeouts. Time counts only
+ * while a member that the observer can reach accepts writes. Detecting a silently broken stream takes ten timeouts, and
+ * the backoff between two database fetches takes up to 30.
  */
 const SERVES_WITHIN_TIMEOUTS = 45;
 /** Extra time for a database request that never gets a response. */
 const SLACK_MS = 20_000;
 /**
- * The possible durations of the observer's initial partition, in election timeouts. After ten timeouts, the upstream
- * member stops retaining Raft entries for the observer, which may then need a full database transfer.
+ * The possible durations for which the observer (a read replica) is partitioned at first, in election timeouts. After
+ * ten timeouts, the member that feeds the observer stops retaining Raft entries for it. The observer may then need a
+ * full database transfer.
  */
 const PARTITIONED_TIMEOUTS = [0, 3, 14, 14];
 

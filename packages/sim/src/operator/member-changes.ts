@@ -11,7 +11,10 @@ import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { FaultProfile } from "../engine/run-config.ts";
 
-/** For each fault profile, the possible mean intervals between requests, in election timeouts. 0 means never. */
+/**
+ * The possible mean intervals between the operator's membership requests, in election timeouts, for each fault profile
+ * (mix of faults). 0 means never.
+ */
 const CHANGES_EVERY: Partial<Record<FaultProfile, number[]>> = {
   members: [0.3, 0.5, 1, 8],
   everything: [0, 0.5, 2, 8],

@@ -1,6 +1,6 @@
 /**
- * The oracle for the disk of a quiescent member: everything applied is flushed to the database, and the space left by
- * transfers, crashes and compactions is reclaimed.
+ * Checks the disk of an idle member. Everything applied must be flushed to the database. The space left over from
+ * transfers, crashes and compactions must be reclaimed.
  */
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";

@@ -36,7 +36,7 @@ import {
 
 type Tables = Pick<AppliedState, "store" | "lessor" | "auth" | "membership" | "alarms" | "confState">;
 
-/** The oracle's state for one process of a member. */
+/** What this checker remembers about one process of a member. */
 interface Watched {
   /**
    * The number of disaster recoveries before this process started. Processes from before the latest restore are not
@@ -44,12 +44,12 @@ interface Watched {
    */
   readonly era: number;
   /**
-   * The store whose keys this oracle last read back from the database. Installing a snapshot replaces the member's
+   * The store whose keys this checker last read back from the database. Installing a snapshot replaces the member's
    * store.
    */
   store: Store | null;
   /**
-   * True if the store was compacting when this oracle last read its keys. The oracle reads the keys again when the
+   * True if the store was compacting when this checker last read its keys. The checker reads the keys again when the
    * compaction finishes.
    */
   wasCompacting: boolean;

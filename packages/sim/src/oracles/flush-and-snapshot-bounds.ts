@@ -102,7 +102,7 @@ export class FlushAndSnapshotBounds implements Actor {
     };
     const open = outgoingSnapshots.open.bind(outgoingSnapshots);
     outgoingSnapshots.open = (message, done, form) => {
-      // Skip transfers to observers, which request each database themselves.
+      // Skip database transfers to observers (read replicas), because an observer requests each transfer itself.
       if (message.to === NO_NODE) return open(message, done, form);
       const requests = (unanswered.get(message.to) ?? new Set<Message>()).add(message);
       unanswered.set(message.to, requests);

@@ -1,7 +1,7 @@
 /**
- * Polls four times a second which member leads, and whether that leader is available. A cluster whose leader is paused,
- * partitioned or stuck cannot meet deadlines, so the oracles with deadlines count only the time during which the leader
- * was available.
+ * Polls four times a second which member leads, and whether that leader is available. A cluster cannot meet deadlines
+ * while its leader is paused, partitioned or stuck. The checks with deadlines therefore count only the time during
+ * which the leader was available.
  */
 import { AlarmType } from "@quorate/api";
 import { NO_NODE, Role } from "@quorate/raft";

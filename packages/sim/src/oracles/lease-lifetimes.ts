@@ -1,6 +1,6 @@
 /**
- * The oracle that no lease expires early. It reads each lease's grant and revocation from the Raft log, and compares
- * them with the responses to clients. A response to a grant or renewal guarantees the TTL from the time the request was
+ * Checks that no lease expires early. It reads each lease's grant and revocation from the Raft log, and compares them
+ * with the responses to clients. A response to a grant or renewal guarantees the TTL from the time the request was
  * sent, reduced by clock drift.
  *
  *   sent ────── response                        guaranteed until

@@ -1,7 +1,7 @@
 /**
- * The liveness oracle: after all faults heal, every voter must accept a write, and then all members must apply every
- * entry. At any time it also detects a leader and a follower that loop on rejected appends. faults/majority-liveness.ts
- * checks liveness while faults are active.
+ * Checks liveness: after all faults heal, every voter must accept a write, and then all members must apply every entry.
+ * This file also detects, at any time, a leader and a follower that loop on rejected appends.
+ * faults/majority-liveness.ts checks liveness while faults are active.
  */
 import { type Message, MessageType } from "@quorate/raft";
 import type { Actor, PendingCondition } from "../actor.ts";

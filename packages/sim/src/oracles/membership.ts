@@ -1,8 +1,9 @@
 /**
- * The part of the "membership" oracle that inspects members. Each member's state and Raft configuration must match the
- * committed changes at its applied index, also after a restart or a snapshot. Only a voter may lead, and leadership may
- * be transferred only to a member that has caught up. operator/membership-requests.ts checks the operator's responses,
- * and operator/machine-provisioning.ts checks that removed members exit.
+ * Checks the membership as each member sees it. A member's state and Raft configuration must match the committed
+ * changes at its applied index, also after a restart or a snapshot. Only a voter may lead, and leadership may be
+ * transferred only to a member that has caught up. Two other files have the remaining membership checks.
+ * operator/membership-requests.ts checks the responses to membership requests, and operator/machine-provisioning.ts
+ * checks that removed members exit.
  */
 import { type ConfState, type Message, MessageType, type NodeId, Role } from "@quorate/raft";
 import type { Actor } from "../actor.ts";

@@ -1,7 +1,7 @@
 /**
- * The oracle that members allow and deny requests according to the users and roles. It applies the Raft log to a
- * reference model (auth-model.ts), and keeps every state of that model. A response is correct if any state between the
- * call and the response would have produced it.
+ * Checks that members allow and deny requests according to the users and roles. It applies the Raft log to a reference
+ * model (auth-model.ts), and keeps every state of that model. A response is correct if any state between the call and
+ * the response would have produced it.
  */
 import { ERRORS, type ErrorKind, RaftOp } from "@quorate/api";
 import type { Cluster } from "../cluster/cluster.ts";

@@ -29,7 +29,7 @@ import type { Durability } from "./durability.ts";
 import type { DurableLog } from "./durable-log.ts";
 import type { Verdict } from "./verdict.ts";
 
-/** The oracle's state for one process of a member. */
+/** What this checker remembers about one process of a member. */
 interface Watched {
   readonly node: SimNode;
   readonly id: NodeId;

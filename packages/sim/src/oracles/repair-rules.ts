@@ -1,6 +1,6 @@
 /**
- * The oracle that members report corruption only where it was injected, and that a corrupt database is repaired after
- * the faults heal.
+ * Checks that members report corruption only where it was injected, and that a corrupt database is repaired after the
+ * faults heal.
  */
 import { isDatabaseCorruption, MemberHalted } from "@quorate/member";
 import { StorageCorruptError, StorageFailedError } from "@quorate/mvcc";

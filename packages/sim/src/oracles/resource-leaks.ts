@@ -1,6 +1,6 @@
 /**
- * The oracle that an idle member holds no resources for clients that are gone: no watcher, no revision that is
- * protected from compaction, and no pending call.
+ * Checks that an idle member holds no resources for clients that are gone: no watcher, no revision that is protected
+ * from compaction, and no pending call.
  */
 import type { Actor, PendingCondition } from "../actor.ts";
 import { SELF_TERMINATING } from "../clients/rpc-calls.ts";

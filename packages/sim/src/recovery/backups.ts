@@ -1,8 +1,8 @@
 /**
- * A client that saves snapshots, and the oracle that checks them. A download that completes without an error must be
- * intact: its digest matches, and it has the keys and history of one revision. As in etcd, a member serves a snapshot
- * from its local state. So that revision is at least the member's revision at the time of the request, and includes
- * every write acknowledged through that member.
+ * A simulated client that saves snapshots and checks them. A download that completes without an error must be intact:
+ * its digest matches, and it has the keys and history of one revision. As in etcd, a member serves a snapshot from its
+ * local state. The snapshot's revision is therefore at least the member's revision at the time of the request. It
+ * includes every write that was acknowledged through that member.
  */
 import { createHash } from "node:crypto";
 import { SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";

@@ -136,8 +136,8 @@ class ForcedCluster implements Actor {
 }
 
 /**
- * An operator that starts a member with --force-new-cluster while other members are running, and the oracle that this
- * start is rejected.
+ * A simulated operator that mistakenly starts a member with --force-new-cluster while other members are running. Checks
+ * that this start is rejected.
  */
 export class MistakenForce implements Actor {
   readonly #cluster: Cluster;

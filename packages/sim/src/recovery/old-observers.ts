@@ -17,8 +17,8 @@ import { differenceOfKeys, keysOf } from "./snapshot-file.ts";
 
 const COUNT_MAX = 3;
 /**
- * The possible delays before an old observer restarts, as upper limits in election timeouts. By then the new cluster's
- * Raft log may be shorter or longer than the observer's log.
+ * The possible delays before an observer (read replica) of the old cluster restarts, as upper limits in election
+ * timeouts. By then the new cluster's Raft log may be shorter or longer than the observer's log.
  */
 const RETURN_TIMEOUTS = [0, 2, 10];
 

@@ -1,4 +1,4 @@
-/** The types that all disaster recovery methods share, and the oracle for the new cluster's initial state. */
+/** The types that all simulated disaster recovery methods share, and the check of the new cluster's initial state. */
 import { RangeRequest } from "@quorate/api/messages";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -19,7 +19,7 @@ export interface Recovery {
 }
 
 export interface Recovered {
-  /** The new cluster. Its disks and revision ledger are prepared, and no member has been started. */
+  /** The new cluster. Its disks and its reference history of keys are prepared, and no member has been started. */
   readonly next: Cluster;
   /** Additional actors for the new cluster. */
   readonly actors: readonly Actor[];
