@@ -3,7 +3,8 @@
  * upgrades. It validates, enables and cancels downgrades. It rolls members back to the old version, sometimes by
  * mistake before their storage is ready. Both versions are the same code with different version numbers.
  *
- *   all old ──▶ mixed ──▶ all new: cluster version rises ──▶ downgrade enabled: cluster version falls ──▶ mixed ──▶ all old
+ *   upgrade     all members old ──▶ mixed ──▶ all members new: the cluster version rises
+ *   downgrade   enabled: the cluster version falls ──▶ mixed ──▶ all members old: the downgrade is done
  */
 import { DowngradeAction } from "@quorate/api";
 import { DowngradeRequest } from "@quorate/api/messages";

@@ -22,9 +22,9 @@ export async function restore(recovery: Recovery, backups: readonly Backup[]): P
   sim.coverage.reach(`a restore ${bumpRevision === 0 ? "without" : "with"} a bump`);
   if (backup.revision < backups.at(-1)!.revision) sim.count("restoresOfOlderBackups");
 
-  // Sometimes it matters that the new cluster keeps the old cluster ID, because only then does it admit the old
-  // observers (read replicas). It keeps the ID if the members use the old cluster token at the old addresses, which
-  // gives them their old member IDs.
+  // If there are observers (read replicas), keep the old cluster ID, because only then does the new cluster admit them.
+  // The ID stays the same if the members use the old cluster token at the old addresses, which gives them their old
+  // member IDs.
   const initialMembers = sim.hasObservers
     ? initialMembersOf(sim.config.memberCount)
     : initialMembersOf(rng.pick([1, 3, 3]), rng.pick(["etcd-cluster", "restored"]));
