@@ -19,8 +19,8 @@ export interface PeerHandlers {
   isMember?(request: IncomingMessage): boolean;
   /**
    * Returns the connection limiter that a long-lived request counts against instead of the peer port's limiter, or
-   * null. Observers' replication streams count as client connections, so that they can never use up the members'
-   * connection slots.
+   * null. The replication streams of observers (read replicas) count as client connections, so that they can never use
+   * up the connections reserved for members.
    */
   otherLimiter?(request: IncomingMessage): ConnectionLimiter | null;
 }
@@ -95,7 +95,7 @@ export class PeerHttpServer {
   }
 
   #serveAt(limiter: ConnectionLimiter, connection: Socket, request: IncomingMessage, response: ServerResponse): void {
-    // The slot in the other connection limiter is held for this request only, so the connection must not be reused.
+    // This connection counts against another port's connection limit for this request only, so it must not be reused.
     response.setHeader("connection", "close");
     if (connection.destroyed) return;
     if (!limiter.admit(connection) || !limiter.takeSlot(connection)) {

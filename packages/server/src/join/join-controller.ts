@@ -172,8 +172,8 @@ export class JoinController {
   }
 
   /**
-   * Creates the listener that admits joining members once this member is serving. Until then, the listener only tells
-   * machines in discovery handshakes that a cluster exists.
+   * Creates the listener through which new members join the cluster. It admits them only once this member is serving.
+   * Until then, it only tells machines that probe with --join-secret that a cluster exists.
    */
   createJoinListener(member: Member, client: PeerClient, splits: SplitDetector): JoinListener {
     const { clock, timers, log } = this.#deps;
@@ -289,8 +289,8 @@ export class JoinController {
     const { timers, log } = this.#deps;
     const { invitation: joinToken } = this.#ca;
     try {
-      // Wait for promotion only if the stored join token is for this member's ID. After a rescue or restore the IDs
-      // differ, and the member is already a voter.
+      // Wait for promotion only if the stored join token is for this member's ID. After a disaster recovery (`cluster
+      // rescue` or `cluster restore`) the IDs differ, and the member is already a voter.
       if (joinToken !== null && decodeJoinToken(joinToken).memberId === member.id) {
         await new JoiningMember(joinToken, this.#peerUrl, {
           ...this.#deps,

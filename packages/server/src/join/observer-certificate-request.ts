@@ -1,6 +1,6 @@
 /**
- * Parses an observer's certificate request, and signs and verifies renewal requests.
- * lifecycle/src/join/observer-admission.ts handles the request.
+ * Parses the certificate request of an observer (a read replica outside the Raft membership). Also signs and verifies
+ * requests to renew such a certificate. lifecycle/src/join/observer-admission.ts handles the requests.
  */
 import { type KeyObject, sign, verify, X509Certificate } from "node:crypto";
 import type { ObserverRequest } from "@quorate/lifecycle/join/join-service";
@@ -9,8 +9,9 @@ import { hostIn } from "../config/join-flags.ts";
 import { isObserverCertificate, validityOf } from "../pki/built-in-ca.ts";
 
 /**
- * Verifies a renewal request. Returns null unless the CA issued the certificate to an observer, and the certificate's
- * key signed `hosts`. Throws if the certificate is malformed.
+ * Verifies a request to renew the certificate of an observer (a read replica). Returns null unless both hold: our CA
+ * issued the current certificate to an observer, and `hosts` is signed with that certificate's key. Throws if the
+ * certificate is malformed.
  */
 export function verifyRenewal(
   { certificate, signature }: { readonly certificate: string; readonly signature: string },
@@ -33,7 +34,10 @@ function signedOf(hosts: readonly string[]): Buffer {
   return Buffer.from(JSON.stringify(["quorate observer renewal", ...hosts]));
 }
 
-/** Validates the JSON fields of an observer's request. Returns null if they are malformed. */
+/**
+ * Validates the JSON fields of a certificate request from an observer (a read replica). Returns null if they are
+ * malformed.
+ */
 export function observerRequestOf({ hosts, nowMs, proof }: Record<string, unknown>): ObserverRequest | null {
   const isHost = (each: unknown): each is string => typeof each === "string" && hostIn(each) === each;
   if (!Array.isArray(hosts) || !hosts.every(isHost) || typeof nowMs !== "number") return null;

@@ -1,7 +1,8 @@
 /**
- * Manages the certificate of an observer with --address or --join. An observer has no CA key, so it requests
- * certificates from a voter (observer-admission.ts). It authenticates with a join token the first time, and with its
- * current certificate for renewals, which are due after half of the lifetime.
+ * Manages the certificate of an observer (a read replica outside the Raft membership) that runs with --address or
+ * --join. An observer has no CA key, so it requests certificates from a voter (observer-admission.ts). It authenticates
+ * with a join token the first time, and with its current certificate for renewals, which are due after half of the
+ * lifetime.
  */
 import { createPublicKey, X509Certificate } from "node:crypto";
 import type { JoinClientDeps } from "@quorate/lifecycle/join/join-client";
@@ -13,8 +14,8 @@ import { joinClientOf } from "./join-http-client.ts";
 import { signatureOf } from "./observer-certificate-request.ts";
 
 /**
- * The backoff after a renewal that returns a certificate which is already due for renewal. That happens if the signing
- * voter runs an earlier release, or a clock is off by months. The backoff doubles with each such renewal.
+ * The backoff between renewals when the newly issued certificate is itself already due for renewal. That happens if the
+ * signing voter runs an earlier release, or a clock is off by months. The backoff doubles with each such renewal.
  */
 const BACKOFF = new Backoff({ minMs: 1000, maxMs: 10 * 60_000 });
 
@@ -34,8 +35,8 @@ export class ObserverCertificate {
   }
 
   /**
-   * The role of the certificate in the directory. Null if it is missing, unreadable, or not signed by the directory's
-   * CA.
+   * Whether the stored certificate was issued to a member or to an observer (a read replica). Null if it is missing,
+   * unreadable, or not signed by the stored CA.
    */
   get holder(): "observer" | "member" | null {
     if (this.#files.hasKey) return "member";

@@ -61,9 +61,9 @@ export class StatefulSet implements StatefulSetView {
   }
 
   /**
-   * Resolves with true if the StatefulSet or its namespace is being deleted, and with false if not or if unknown.
-   * Foreground deletion and namespace deletion (KEP-5080) wait for the pods first, so the StatefulSet keeps its replica
-   * count although no pod can return.
+   * Resolves with true if the StatefulSet or its namespace is being deleted, and with false if not or if unknown. The
+   * replica count does not show this. Foreground deletion and namespace deletion (KEP-5080) remove the pods first, and
+   * the count stays unchanged meanwhile.
    */
   async isBeingDeleted(): Promise<boolean> {
     const answers = await Promise.all([

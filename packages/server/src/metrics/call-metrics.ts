@@ -1,6 +1,6 @@
 /**
- * Per-method gRPC metrics: calls started and handled, latency, messages and bytes. Slow calls are logged. These hooks
- * also feed the per-client traffic accounting, so that both share one clock reading.
+ * Records per-method gRPC metrics: calls started and handled, latency, messages and bytes. Slow calls are logged. The
+ * same RPC hooks also update the per-client traffic statistics, so that one clock reading serves both purposes.
  */
 import { METHODS, StatusCode } from "@quorate/api";
 import { type Counter, Histogram, LATENCY_BOUNDS, type Traffic } from "@quorate/member";

@@ -1,6 +1,6 @@
 /**
- * Exposes the inputs of the cluster diagnosis that etcd has no metrics for, so that alerts can track them
- * (packaging/monitoring).
+ * Exposes metrics for the values that `quorate cluster status` uses to diagnose problems, where etcd has no such
+ * metric. Alerts (packaging/monitoring) can then track the same problems.
  */
 import type { Finding, SelfReport } from "@quorate/health";
 import type { MetricsRegistry } from "./exposition.ts";

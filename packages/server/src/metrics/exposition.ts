@@ -22,8 +22,8 @@ export interface Summary {
 
 interface OneSeries {
   /**
-   * The labels of the series. They are replaced by their formatted text only at the first scrape, because formatting
-   * hundreds of series would slow down startup.
+   * The labels of the series: an object until the first scrape, and then their formatted text. Formatting is deferred
+   * because doing it for hundreds of series would slow down startup.
    */
   labels: Labels | string;
   readonly series: Series;

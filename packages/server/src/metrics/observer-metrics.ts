@@ -1,4 +1,7 @@
-/** Metrics about observers: on a member, how many are connected; on an observer, its replication lag. */
+/**
+ * Metrics about observers (read replicas outside the Raft membership). A member reports how many are connected, and an
+ * observer reports its replication lag.
+ */
 import type { MemberView } from "@quorate/member";
 import { NO_NODE } from "@quorate/raft";
 import type { MetricsRegistry } from "./exposition.ts";

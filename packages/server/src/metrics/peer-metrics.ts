@@ -4,8 +4,8 @@
  *   of(member) ...................................... bytes sent to a member, its connection state, round-trip times
  *   receivedBytes, receiveFailures, snapshotsFrom ... traffic from any sender, member or not
  *
- * A sender can claim any ID, so a family has at most SERIES_MAX series per sender or receiver label. Further ones are
- * counted under "other".
+ * A sender can claim any ID, so each metric has at most SERIES_MAX values of its sender or receiver label. Further
+ * senders and receivers are counted under "other".
  */
 
 import type { Counter, Gauge } from "@quorate/member";
@@ -36,7 +36,10 @@ export interface PeerSeries {
   readonly snapshots: SnapshotSeries;
 }
 
-/** The sender label of a snapshot that was rejected before its Raft message, which names the sender, was read. */
+/**
+ * The value of the sender label for a snapshot whose sender is unknown. That happens if the snapshot is rejected before
+ * its Raft message has been read.
+ */
 export const UNKNOWN_SNAPSHOT_SENDER = "UNKNOWN_SNAPSHOT_SENDER";
 
 const SERIES_MAX = 256;

@@ -150,8 +150,8 @@ export function watchRuntime(registry: MetricsRegistry): void {
       "code simultaneously. Sourced from /sched/gomaxprocs:threads.",
     availableParallelism,
   );
-  // The closest equivalent of goroutines is Node's active resources: the sockets, timers and system requests that
-  // goroutines would wait for.
+  // Node has no goroutines, so report the number of its active resources instead: sockets, timers and pending system
+  // requests. In Go, a goroutine would wait for each of those.
   registry.sampled(
     "gauge",
     "go_goroutines",

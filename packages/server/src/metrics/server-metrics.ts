@@ -1,7 +1,7 @@
 /**
- * The metrics of a member, with etcd's names, types, labels and buckets, so that etcd's dashboards and alerts work.
- * Every series is really measured, except those that are always zero in etcd too ({@link ALWAYS_ZERO}): an alert on a
- * series stuck at zero would never fire.
+ * The metrics of a member, with etcd's names, types, labels and buckets, so that etcd's dashboards and alerts work. No
+ * series is a placeholder, because an alert on a series stuck at zero would never fire. The only exceptions are the
+ * series that are always zero in etcd too ({@link ALWAYS_ZERO}).
  *
  *   calls ─▶ call-metrics      counted per method when they start and end
  *   member ─▶ MemberCounters and each package's own counts ─▶ consensus-metrics, store-metrics, read at scrape time
@@ -259,8 +259,8 @@ const ALWAYS_ZERO = [
 ] as const;
 
 /**
- * Registers the series that are always zero, in etcd's server too: those of etcd's gRPC proxy, which is a separate
- * process, and of the v2 store. They exist for the dashboards and alerts that query them.
+ * Registers the metrics that are always zero, as they are in etcd's server. They belong to etcd's gRPC proxy (a
+ * separate process) and to the v2 store. They exist for the dashboards and alerts that query them.
  */
 function registerAlwaysZero(registry: MetricsRegistry): void {
   for (const [kind, name, help] of ALWAYS_ZERO) registry.sampled(kind, name, help, () => 0);

@@ -274,8 +274,8 @@ export function watchDatabase(registry: MetricsRegistry, member: ServedMember): 
     "Total size of the underlying database logically in use in bytes.",
     () => member.state.backend.sizeInUseBytes(),
   );
-  // Omit the quota metric on an observer. An observer has no quota, and alerts would compare its database size with the
-  // default quota.
+  // Omit the quota metric on an observer (a read replica). An observer has no quota, and alerts would compare its
+  // database size with the default quota.
   if (member.upstream === null) {
     registry.sampled(
       "gauge",

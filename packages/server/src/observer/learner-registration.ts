@@ -1,6 +1,6 @@
 /**
- * Adds and removes a learner through etcd's Cluster API, at the first voter client URL that responds with the right
- * cluster ID.
+ * A client for etcd's Cluster API, with which an observer (a read replica) adds or removes itself as a learner. It
+ * tries the voters' client URLs, and uses the first that responds with the right cluster ID.
  */
 import { connect } from "node:net";
 import {
@@ -37,8 +37,8 @@ type Call = <Request extends object, Response extends object>(
 const RESPONSE_TIMEOUT_MS = 10_000;
 
 /**
- * Creates the client for etcd's Cluster API. For TLS it uses the certificate and CAs of the observer's client port, or
- * else those of the observer's peer port. The client does not log in with a password.
+ * Creates the client with which an observer (a read replica) calls etcd's Cluster API. For TLS it uses the certificate
+ * and CAs of the observer's client port, or else those of its peer port. The client does not log in with a password.
  */
 export function membersApiOf(list: MemberList, config: TlsConfigs, deps: ApiDeps): MembersApi {
   return {

@@ -1,5 +1,6 @@
 /**
- * The process-level tasks that are specific to an observer. The replication logic is in member/src/observer.
+ * The process-level tasks that are specific to an observer (a read replica outside the Raft membership). The
+ * replication logic is in member/src/observer. The methods, in the order of startup:
  *
  *   begin   before ports are bound: obtains a certificate, by --join TOKEN or --join-secret (join/observer-certificate.ts)
  *   enter   without a WAL: finds the cluster, and picks an ID or joins as a learner (lifecycle/src/observer)
@@ -130,8 +131,8 @@ export class ObserverController {
     };
     if (step === "redeemToken" || step === "resyncByToken") {
       const keep = await obtain(joinToken!);
-      // Quarantine the old data before storing the new certificate. Otherwise a crash could leave the old data together
-      // with another cluster's certificate.
+      // Move the old data into quarantine before storing the new certificate. Otherwise a crash could leave the old
+      // data together with another cluster's certificate.
       if (step === "resyncByToken")
         await quarantineForResync(
           this.#config,
@@ -159,9 +160,9 @@ export class ObserverController {
   }
 
   /**
-   * Resolves with the identity of an observer that has no entries, waiting indefinitely for a reachable member.
-   * `bindPeerPort` is called if the observer has to join as a learner. Rejects with BootstrapError, or with the error
-   * of `bindPeerPort`.
+   * Resolves with the member and cluster IDs for an observer (a read replica) that has no Raft entries yet. Waits
+   * indefinitely for a reachable member. `bindPeerPort` is called if the observer has to join as a learner. Rejects
+   * with BootstrapError, or with the error of `bindPeerPort`.
    */
   async enter(stored: WalIdentity | null, client: PeerClient, bindPeerPort: () => Promise<Config>): Promise<Bootstrap> {
     const platform = discoveryDepsOf(this.#platform, client);
@@ -201,8 +202,9 @@ export class ObserverController {
   }
 
   /**
-   * Call after the data directory is opened, to update the observer state file. Throws BootstrapError if the directory
-   * is a voter's and --observer was given, and file system errors.
+   * Updates observer.json, which marks the data directory as that of an observer (a read replica). Call it after the
+   * directory is opened. Throws BootstrapError if the directory is a voter's and --observer was given, and file system
+   * errors.
    */
   adopt({ id, isObserver, state: { membership }, initialPeers: firstPeers }: MemberResources): void {
     const { dataDirectory, observes } = this.#config;
@@ -217,8 +219,8 @@ export class ObserverController {
   }
 
   /**
-   * Call when the member has started. `obsolete` is called, possibly more than once, if the observer's cluster has been
-   * replaced.
+   * Call when the member has started. `obsolete` is called, possibly more than once, if the cluster that this observer
+   * (a read replica) follows has been replaced by another cluster.
    */
   start(member: Member, client: PeerClient, intervals: Intervals, obsolete: (news: Resync) => void): void {
     intervals.every(RENEW_EVERY_MS, () => void this.#certificate?.renewIfDue(this.seeds));
@@ -236,8 +238,8 @@ export class ObserverController {
   #saveMembersOf({ id, state: { membership } }: Member): void {
     const members = membership.members();
     try {
-      // This observer ran as a learner and was promoted to voter. Remove the observer state file, because a voter's
-      // files must never be treated as disposable.
+      // This observer (a read replica) ran as a learner and was promoted to voter. Remove the file that marks its
+      // directory as an observer's, because an observer's data may be discarded and a voter's must not be.
       if (membership.member(id)?.isLearner === false) removeObserverState(this.#config.dataDirectory);
       else if (members.length > 0 && !this.#isCheckingReplacement) {
         this.#saveState({
@@ -252,8 +254,8 @@ export class ObserverController {
   }
 
   /**
-   * Resolves with a user-facing description of the cluster that has replaced the observer's cluster, or with null if
-   * none is known.
+   * Checks whether the cluster that this observer (a read replica) follows has been replaced by another one. Resolves
+   * with a user-facing description of the new cluster, or with null if none is known.
    */
   async #replacementOf({ id, state, upstream }: Member, client: PeerClient): Promise<string | null> {
     const { clusterId } = state.membership;
@@ -268,16 +270,16 @@ export class ObserverController {
         return answer.kind === "answered" ? answer.news : null;
       },
       isOtherCaFound: async () => {
-        // With --join TOKEN, do not look for a cluster with another CA. Resyncing from scratch would not help, because
-        // the observer would restart with the same certificate.
+        // With --join TOKEN, do not look for a replacement cluster that has another CA. Discarding the local data to
+        // follow that cluster would not help, because this process would restart with the same certificate.
         if (this.#config.builtInCa?.joinToken !== null) return false;
         const decision = await this.#askForJoinToken?.();
         return decision?.kind === "join" && !this.#certificate!.isBy(decision.token);
       },
     });
     if (found === null) return null;
-    // Store the replacement cluster's ID, because members of the old cluster may still respond at some of the seed
-    // URLs.
+    // Store the ID of the new cluster that has replaced ours, because members of the old cluster may still respond at
+    // some of the known peer URLs.
     if (found.clusterId !== null) this.#saveState({ clusterId: found.clusterId, peerUrls: seeds });
     return found.why;
   }

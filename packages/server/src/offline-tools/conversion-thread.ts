@@ -1,7 +1,7 @@
 /**
- * Runs the startup conversion of in-place-conversion.ts in a worker thread (conversion-worker.ts). Reading etcd's WAL,
- * building the key index and copying files between volumes are synchronous and take seconds, during which the event
- * loop must respond to probes and to systemd's watchdog.
+ * Converts an etcd data directory to Quorate's format at startup (in-place-conversion.ts), in a worker thread
+ * (conversion-worker.ts). Reading etcd's WAL, building the key index and copying files between volumes are synchronous
+ * and take seconds. Meanwhile the event loop must respond to probes and to systemd's watchdog.
  */
 import { getHeapStatistics } from "node:v8";
 import { Worker } from "node:worker_threads";

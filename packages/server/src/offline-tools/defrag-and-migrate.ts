@@ -209,8 +209,8 @@ function problemOf(current: Version, target: Version): string | null {
   if (current.major !== target.major) return "changing major storage version is not supported";
   const step = compareVersions(target, current) > 0 ? 1 : -1;
   for (let minor = current.minor; minor !== target.minor; minor += step) {
-    // etcd defines the schema changes between two adjacent minor versions under the higher version, so that version
-    // must be supported.
+    // etcd lists the schema changes between two adjacent minor versions (say 3.5 and 3.6) under the higher one. So the
+    // higher version must be supported, for upgrades and downgrades alike.
     const higher = step > 0 ? minor + 1 : minor;
     if (!KNOWN_MINORS.includes(higher)) return `version "${current.major}.${higher}.0" is not supported`;
   }

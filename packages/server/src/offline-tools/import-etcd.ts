@@ -148,8 +148,8 @@ export function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Source {
       `${path} has applied entry ${appliedIndex} of term ${appliedTerm}, but in the WAL that entry has term ${term}: they do not belong together`,
     );
   }
-  // If etcd has applied any entry, the imported Raft log must not start at entry 1. Otherwise startup could mistake a
-  // missing database for an empty database that only has to catch up from the Raft log.
+  // If etcd has applied any entry, drop at least entry 1 from the imported Raft log. If the log began at entry 1 and
+  // the database were lost, startup could take the member for a new one that only has to replay its log.
   const ourStart = Math.max(start.index, Math.min(1, appliedIndex), lastUnknownIndex(entries, appliedIndex));
   return {
     databasePath: path,

@@ -243,8 +243,8 @@ async function convert<Summary>(
 }
 
 /**
- * Throws ENOSPC if there is not enough space to finish the conversion and start the member. Files that move between
- * volumes are copied after the commit point.
+ * Throws ENOSPC if there is not enough space to finish the conversion and start the member. Finishing needs space
+ * because files that move between volumes are copied, after the conversion can no longer be rolled back.
  */
 function checkSpaceToFinish({ dataDirectory, walDirectory }: MemberPaths, built: string, { disk }: Files): void {
   const [data, member] = [disk.spaceOf(dataDirectory), disk.spaceOf(built)];
@@ -262,8 +262,8 @@ function checkSpaceToFinish({ dataDirectory, walDirectory }: MemberPaths, built:
 }
 
 /**
- * Creates the out-of-space error. It has no `cause`, which would trigger the unrelated advice for a member whose volume
- * is full.
+ * Creates the error for a conversion that has run out of disk space. The error has no `cause`: with ENOSPC as its
+ * cause, the message would get the advice for a running member's full volume, which does not apply here.
  */
 function noSpaceError({ dataDirectory, walDirectory }: MemberPaths, { disk }: Files, error: unknown): RefusedError {
   const directories = [dataDirectory, `${dataDirectory}/member`, walDirectory].filter((each) => existsSync(each));

@@ -72,8 +72,8 @@ export class InspectedDirectory {
   }
 
   /**
-   * The latest revision, and the numbers of database records, manifest commits and WAL entries that were read and
-   * passed verification.
+   * The latest revision, and how many of each of these were read and passed verification: database records, commits in
+   * the manifest (the database's journal of committed blocks), and WAL entries.
    */
   get totals(): {
     readonly revision: number;
@@ -96,8 +96,8 @@ export class InspectedDirectory {
   }
 
   /**
-   * Visits the keys that `cluster rescue` would recover, in ascending order, and returns the salvage result. Writes
-   * temporary files to the system's temporary directory.
+   * Visits the keys that `cluster rescue` would recover from this possibly corrupt directory, in ascending order.
+   * Returns the result of that trial recovery. Writes temporary files to the system's temporary directory.
    */
   dumpKeys(visit: (row: DumpRow) => void): SalvagedCopy {
     const directory = mkdtempSync(`${tmpdir()}/quorate-dump-`);
@@ -142,8 +142,8 @@ export class InspectedDirectory {
   }
 
   /**
-   * Visits each readable key-value record in the database's revision files: first the records that the manifest
-   * references, then the records found without the manifest.
+   * Visits each readable key-value record in the database's data files. It first visits the records listed in the
+   * manifest (the database's journal of committed blocks), and then those found without the manifest.
    */
   dumpRecords(visit: (row: DumpRow) => void): void {
     const { database } = this.#files;
@@ -157,7 +157,8 @@ export class InspectedDirectory {
   }
 
   /**
-   * Visits each readable commit of the manifest. Only table names are shown, because some rows hold password hashes.
+   * Visits each readable commit in the manifest (the database's journal of committed blocks). For changes to tables,
+   * only the table names are shown, because some rows hold password hashes.
    */
   dumpManifest(visit: (row: DumpRow) => void): void {
     const nameOf = (id: number): string => `${id.toString(16).padStart(16, "0")}.rev`;

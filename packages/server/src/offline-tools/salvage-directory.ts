@@ -1,6 +1,6 @@
 /**
- * Salvages a corrupt data directory on the local disk (member/src/salvage), and returns the result as a recovery
- * source. The directory is never modified.
+ * Salvages a corrupt data directory: extracts the data that is still readable (member/src/salvage). The result is a
+ * copy of the data from which disaster recovery can bootstrap a new cluster. The directory is never modified.
  */
 import { randomBytes } from "node:crypto";
 import { mkdirSync, rmSync } from "node:fs";
@@ -28,10 +28,10 @@ export interface SalvagedCopy extends Copy, Omit<Salvage, "lastEntry"> {
   readonly corruptions: readonly Corruption[];
   /** True if the WAL is intact, so that fetching a database from another member would repair the directory. */
   readonly isLogIntact: boolean;
-  /** The newly generated password of the root user, or null if the salvage did not reset it. */
+  /** The root user's new password, if recovering the corrupt data directory had to reset it. Otherwise null. */
   readonly rootPassword: string | null;
   /**
-   * The TTL of the leases that the salvage granted again because their records were lost
+   * The TTL of the leases that had to be granted again, because their records in the corrupt data directory were lost
    * ({@link Loss.recreatedLeases}).
    */
   readonly recreatedTtlSeconds: number;
@@ -49,8 +49,8 @@ export interface SalvageSources {
 const BCRYPT_COST = 10;
 
 /**
- * Salvages the directory into a snapshot in `scratch`, which must not exist yet and which the caller must remove.
- * Throws SnapshotCorruptError for a corrupt backup, and file system errors.
+ * Extracts the readable data of a corrupt data directory into a snapshot in `scratch`. `scratch` must not exist yet,
+ * and the caller must remove it. Throws SnapshotCorruptError for a corrupt backup, and file system errors.
  */
 export function salvageCopy(
   paths: MemberPaths,

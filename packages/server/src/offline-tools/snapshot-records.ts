@@ -1,6 +1,6 @@
 /**
- * Reads the key versions in a snapshot file, for `quorate undelete` and `cluster merge`. Memory use does not depend on
- * the file size.
+ * Reads all versions of all keys in a snapshot file, for the commands `quorate undelete` and `quorate cluster merge`.
+ * Memory use does not depend on the file size.
  */
 import { KeyValue } from "@quorate/api/messages";
 import { AuthStore } from "@quorate/auth";

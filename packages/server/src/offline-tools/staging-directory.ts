@@ -50,9 +50,9 @@ interface Move {
 }
 
 export class StagingDirectory {
-  /** The staged data directory, which contains an empty `member` directory. */
+  /** The new data directory, under its temporary name. It contains an empty `member` directory. */
   readonly directory: string;
-  /** The staged WAL directory, which exists and is empty. */
+  /** The new WAL directory, under its temporary name. It exists and is empty. */
   readonly walDirectory: string;
   readonly #options: StagingDirectoryOptions;
   readonly #target: string;
@@ -132,7 +132,10 @@ export class StagingDirectory {
     this.#removeTempDirectories();
   }
 
-  /** Removes all staged directories, including those that were already renamed to their final names. */
+  /**
+   * Removes all directories that this object has created, including those that were already renamed to their final
+   * names.
+   */
   discard(): void {
     for (const path of this.#placed) rmSync(path, { recursive: true, force: true });
     this.#removeTempDirectories();

@@ -1,6 +1,6 @@
 /**
- * Downloads another member's database and key index checkpoint, for a repair or for an observer. database-transfer.ts
- * describes the protocol.
+ * Downloads another member's database, and the saved copy of its in-memory key index. Used to repair a corrupt
+ * database, and by observers (read replicas). database-transfer.ts describes the protocol.
  */
 import type { IncomingMessage, OutgoingHttpHeaders } from "node:http";
 import { headerOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
@@ -25,7 +25,10 @@ export interface DatabaseRequest {
 /** The metadata that the donor (the sending member) reports about its database file. */
 export interface SavedDatabase {
   readonly index: number;
-  /** Null if the donor runs a release without observers. */
+  /**
+   * The Raft snapshot metadata of the database. Null if the sending member runs an earlier release, which does not
+   * support observers (read replicas).
+   */
   readonly metadata: SnapshotMetadata | null;
 }
 
@@ -75,8 +78,8 @@ export async function fetchDatabase(http: HttpClient, request: DatabaseRequest):
 }
 
 /**
- * Downloads the key index checkpoint of the member at `url`. Resolves with null if the member has none, the transfer
- * stalls, or `signal` aborts it.
+ * Downloads the key index checkpoint (a saved copy of the in-memory key index) of the member at `url`. Resolves with
+ * null if the member has none, the transfer stalls, or `signal` aborts it.
  */
 export function fetchCheckpoint(
   http: HttpClient,

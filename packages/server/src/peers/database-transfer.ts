@@ -1,18 +1,20 @@
 /**
- * Serves this member's database to others. A member with a corrupt database downloads an intact one from any other
- * member, the donor (recovery/database-repair.ts). So does an observer that lags too far to catch up from the Raft log
- * (observer-streams.ts); observers use the member ID 0.
+ * Serves this member's database to two kinds of callers:
+ * - a member whose own database is corrupt (recovery/database-repair.ts);
+ * - an observer (a read replica, with member ID 0) that lags too far to catch up from the Raft log
+ *   (observer-streams.ts).
  *
  *   GET  /members/database   is a database available?   200: yes; 409: not yet; anything else: no, with the reason in the body
  *   POST /members/database   the same, and a 200 is followed by the file, with the trailer X-Quorate-Crc32
  *
  * Both requests carry the same headers as Raft requests and pass the same checks. X-Quorate-Least-Index is the minimum
- * applied index of the database. The file is in bbolt format, unless X-Quorate-Format names the donor's native storage
- * format. The response header X-Quorate-Snapshot holds the Raft snapshot metadata, in base64.
+ * applied index of the database. The file is in bbolt format, unless X-Quorate-Format names this member's native
+ * storage format. The response header X-Quorate-Snapshot holds the Raft snapshot metadata, in base64.
  *
- * A new observer also downloads the member's key index checkpoint (member/src/state-machine/index-checkpoint.ts), so that it
- * has to read only the newer records, as the member would at startup. A checkpoint is a cache with its own checksums,
- * and its reader validates it against the database, so a failure of this request only slows down the start.
+ * A new observer also downloads the member's key index checkpoint, a saved copy of the in-memory key index
+ * (member/src/state-machine/index-checkpoint.ts). With it, the observer has to index only the newer records. A
+ * checkpoint is a cache with its own checksums, and its reader validates it against the database. So a failure of this
+ * request only slows down the start.
  *
  *   GET  /members/key-index  200 with the unmodified file; anything else: no checkpoint is available
  */
@@ -44,7 +46,9 @@ export class DatabaseDonor {
   #observerCount = 0;
   #checkpointCount = 0;
 
-  /** `checkpointPath` is the member's key index checkpoint file, or null if the member writes no checkpoints. */
+  /**
+   * `checkpointPath` is the file in which the member saves a copy of its in-memory key index, or null if it saves none.
+   */
   constructor(deps: TransportDeps, requests: PeerRequests, checkpointPath: string | null) {
     this.#checkpointPath = checkpointPath;
     this.#deps = deps;
@@ -115,7 +119,8 @@ export class DatabaseDonor {
   async handleCheckpoint({ response, respond }: PeerCall): Promise<void> {
     if (this.#checkpointPath === null || this.#checkpointCount >= OUTGOING_SNAPSHOTS) return respond(NO_CHECKPOINT);
     this.#checkpointCount++;
-    // A newer key index checkpoint replaces this file by a rename, so the file never changes while it is open here.
+    // The member updates its saved key index by renaming a new file over this one, so the file never changes while it
+    // is open here.
     const handle = await open(this.#checkpointPath).catch(() => null);
     try {
       const sizeBytes = (await handle?.stat())?.size ?? 0;

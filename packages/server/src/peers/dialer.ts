@@ -36,9 +36,10 @@ export class Dialer {
   readonly #isObserver: boolean;
 
   /**
-   * If `tls` is a {@link ServerCheck}, connections present no client certificate. `followed` is notified of every
-   * request. `localAddress` is the source address of the connections; with null the operating system chooses it. With
-   * `isObserver`, connections carry {@link OBSERVER_MARK}.
+   * - If `tls` is a {@link ServerCheck}, connections present no client certificate.
+   * - `followed` is notified of every request.
+   * - `localAddress` is the source address of the connections. With null, the operating system chooses it.
+   * - `isObserver` marks the connections as coming from an observer (a read replica), with {@link OBSERVER_MARK}.
    */
   constructor(
     tls: Credentials | ServerCheck,

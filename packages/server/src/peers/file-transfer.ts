@@ -1,7 +1,7 @@
 /**
- * Transfers a file between members as the body of a request or response: the leader's snapshot, or the database or
- * checkpoint that a member or observer downloads. The trailer X-Quorate-Crc32 holds the CRC-32 of the entire body, as
- * eight hex digits. etcd neither sends nor reads this trailer, and a body with a Content-Length has no trailers.
+ * Transfers a file between members as the body of a request or response. The file is the leader's snapshot, another
+ * member's database, or a saved copy of its key index. The trailer X-Quorate-Crc32 holds the CRC-32 of the entire body,
+ * as eight hex digits. etcd neither sends nor reads this trailer, and a body with a Content-Length has no trailers.
  *
  * Invariants:
  * - the sender holds one chunk in memory. The receiver holds two buffers: one is being written while the other fills;

@@ -1,10 +1,10 @@
 /**
  * Forwards lease renewals to the leader in batches. etcd's `POST /leases` renews one lease, so a member 50 ms away from
- * the leader could renew only 20 leases per second and connection. Additional lease IDs are sent in a field that etcd
- * and earlier releases ignore, and the leader responds for as many as it can renew without waiting (`renewInOrder`).
+ * the leader could renew only 20 leases per second on each connection. Additional lease IDs are sent in a field that
+ * etcd and earlier releases ignore. The leader renews as many of them as it can without waiting (`renewInOrder`).
  *
- *   renewals ─▶ one queue per leader ─▶ at most 16 requests ─▶ in the response: the caller's callback runs
- *                        ▲───────────────────────────────────── not in the response: back to the front of the queue
+ *   renewals ─▶ one queue per leader ─▶ at most 16 requests ─▶ lease is in the response: its caller's callback runs
+ *                        ▲───────────────────────────────────── lease is not in it: back to the front of the queue
  */
 import { type KeepAliveOutcome, RENEWALS_PER_REQUEST_MAX } from "@quorate/member";
 import type { Timer, Timers } from "@quorate/platform";
@@ -60,8 +60,8 @@ interface Queue {
 }
 
 /**
- * A lease renewal request carries at most this multiple of the number of leases that the previous response renewed. So
- * if the leader renews only one lease per request, few renewals are sent in vain.
+ * Limits the size of a batch of lease renewals: at most this factor times the number of leases that the previous
+ * response renewed. Batches thus stay small if the leader renews only one lease per request, as etcd does.
  */
 const GROWTH = 4;
 

@@ -20,7 +20,10 @@ export function linkHeartbeatMs({ readMs }: LinkTimeouts): number {
 
 /** The minimum interval between two connection attempts for a peer's Raft message stream. */
 export const DIAL_INTERVAL_MS = 100;
-/** The dial interval for a peer that reports this member as removed while the other peers do not. */
+/**
+ * The interval between connection attempts to a peer that claims this member was removed from the cluster, while the
+ * other peers do not claim that.
+ */
 export const REMOVED_INTERVAL_MS = 5_000;
 /** The connect timeout is the election timeout plus this value. */
 export const DIAL_EXTRA_MS = 1_000;
@@ -102,8 +105,9 @@ export const SNAPSHOT_PIECE_BYTES: number = 1024 * 1024;
  */
 export const SNAPSHOT_PIECE_CHUNKS = 1024;
 /**
- * The maximum size of a key index checkpoint, which an observer holds in memory and parses in one event-loop turn.
- * Enough for about four million short keys.
+ * The maximum size of a downloaded key index checkpoint (a saved copy of a member's in-memory key index). The receiver
+ * holds it in memory and parses it without yielding to the event loop. The limit is enough for about four million short
+ * keys.
  */
 export const CHECKPOINT_BYTES: number = 256 * 1024 * 1024;
 export const CHECKPOINT_IDLE_TIMEOUT_MS = 5_000;

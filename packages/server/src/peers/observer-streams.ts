@@ -1,6 +1,7 @@
 /**
- * Carries the replication streams between observers and members (member/src/observer/replication-stream.ts) over the
- * peer port. A stream is one long-lived request and its response, with the same headers and checks as Raft requests:
+ * Carries the replication streams from members to observers (read replicas outside the Raft membership) over the peer
+ * port. member/src/observer/replication-stream.ts defines the contents. A stream is one long-lived request and its
+ * response, with the same headers and checks as Raft requests:
  *
  *   POST /members/observe   ──▶  u64be length | frame, repeated
  *   200                     ◀──  the same                          404: the member is etcd or an earlier release
@@ -28,8 +29,8 @@ const REJECTION_TIMEOUT_MS = 5_000;
 const NULL_STREAM: ReplicationStream = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
 
 /**
- * Hands an observer's request to the member as a replication stream. The caller has checked the cluster ID, the version
- * and the observer limit.
+ * Accepts the HTTP request of an observer (a read replica), and hands it to the member as a replication stream. The
+ * caller has checked the cluster ID, the version and the limit on the number of observers.
  */
 export function acceptObserverStream(
   request: IncomingMessage,
@@ -43,9 +44,12 @@ export function acceptObserverStream(
 }
 
 export interface UpstreamLinkOptions {
-  /** The local identity, in which `memberId` is the observer's own ID. */
+  /** The identity of this observer (a read replica). Its `memberId` is the observer's own ID. */
   readonly local: LocalIdentity;
-  /** Returns the current seed URLs ({@link UpstreamLink.seeds}), which may change with DNS. */
+  /**
+   * Returns the peer URLs to contact while no member is known to be reachable ({@link UpstreamLink.seeds}). They may
+   * change with DNS.
+   */
   readonly seeds: () => readonly string[];
   readonly http: HttpClient;
   /** The directory into which databases are downloaded. */
@@ -84,10 +88,10 @@ export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: Upstre
     fetchDatabase: (urls, leastIndex, done) => {
       const path = `${snapshotDirectory}/tmp${process.pid}-${fetchCount++}`;
       const cancel = new AbortController();
-      // Members recognize an observer's request by the member ID 0.
+      // Send the member ID 0, by which members recognize a request from an observer (a read replica).
       const requester = { ...local, memberId: 0n };
-      // Only an observer without data fetches the key index checkpoint. Parsing a checkpoint blocks the event loop, and
-      // an observer with data may be serving clients.
+      // Download the member's saved key index only if this observer (a read replica) has no data yet. Parsing the index
+      // blocks the event loop, and an observer with data may be serving clients.
       const url = leastIndex === 1 ? urlsOf(urls)?.[0] : undefined;
       const checkpoint = url === undefined ? null : fetchCheckpoint(http, url, requester, cancel.signal);
       const failed = (error: Error): void => {

@@ -36,7 +36,10 @@ import { HttpClient, type RequestSpec, textOf } from "./http-client.ts";
 import type { RequestTracker } from "./request-hooks.ts";
 import { ROUTES } from "./routes.ts";
 
-/** Parses a {@link Supersession} from JSON. Returns null if `text` is malformed. */
+/**
+ * Parses a {@link Supersession} (a notice that a disaster recovery has replaced the cluster) from JSON. Returns null if
+ * `text` is malformed.
+ */
 export function supersessionIn(text: string): Supersession | null {
   try {
     const news = JSON.parse(text) as Supersession;
@@ -82,7 +85,10 @@ export interface PeerClientOptions {
    * choose.
    */
   readonly localAddress?: string | null;
-  /** If true, outgoing connections are marked as an observer's; see {@link Dialer}. Default: false. */
+  /**
+   * If true, outgoing connections are marked as coming from an observer (a read replica); see {@link Dialer}. Default:
+   * false.
+   */
   readonly isObserver?: boolean;
 }
 
@@ -127,8 +133,8 @@ export class PeerClient {
   }
 
   /**
-   * Checks whether a member supports observers. If so, it rejects a GET on the observer route with 405; etcd and
-   * earlier releases respond with 404.
+   * Checks whether a member can replicate to observers (read replicas). The check is a GET on the route for observers,
+   * which accepts only POST. A member that has the route responds with 405; etcd and earlier releases respond with 404.
    */
   feedsObservers(
     urls: readonly string[],
@@ -184,8 +190,8 @@ export class PeerClient {
   }
 
   /**
-   * Asks whether the cluster `clusterId` has been replaced by a rescue or restore. Only a member of the replacing
-   * cluster responds with details.
+   * Asks a peer whether a disaster recovery (`cluster rescue` or `cluster restore`) has replaced the cluster
+   * `clusterId` with a new one. Only a member of the new cluster responds with details.
    */
   supersession(
     urls: readonly string[],
@@ -210,8 +216,8 @@ export class PeerClient {
   }
 
   /**
-   * Exchanges cluster summaries with the process at `own.claimedUrl`, for split-brain detection. "unsupported" means
-   * that the process is etcd or an earlier release.
+   * Detects a split brain: sends a short description of our cluster to the process at `own.claimedUrl`, and receives
+   * one of its cluster. "unsupported" means that the process is etcd or an earlier release.
    */
   summary(
     own: CallerSummary,
@@ -219,8 +225,8 @@ export class PeerClient {
   ): Promise<
     { readonly kind: "answered"; readonly summary: Summary } | { readonly kind: "unsupported" } | Unreachable
   > {
-    // If the receiver's cluster has replaced the caller's cluster in a rescue or restore, this header lets the receiver
-    // reject the request, so that neither side reports a split brain.
+    // Send our cluster ID. If a disaster recovery has replaced our cluster with the receiver's, the receiver recognizes
+    // the ID and rejects the request. Neither side then reports a split brain.
     const headers = { "X-Etcd-Cluster-ID": own.clusterId };
     const spec: RequestSpec = {
       method: "POST",
@@ -238,8 +244,7 @@ export class PeerClient {
   }
 
   /**
-   * Sends an identity request to the process at `url`. Implements `Inquire` of
-   * lifecycle/src/identity/identity-protocol.ts.
+   * Asks the process at `url` to identify itself. Implements `Inquire` of lifecycle/src/identity/identity-protocol.ts.
    */
   async inquire(url: string, question: IdentityRequest, timeoutMs: number): Promise<InquiryOutcome> {
     const limits = { timeoutMs, limitBytes: INQUIRY_BYTES_MAX };
@@ -284,7 +289,7 @@ export class PeerClient {
 
   /**
    * Notifies a member that the member `memberId` holds Raft entries which the cluster has lost. With `isMerged`, it
-   * reports instead that those entries have been merged (recovery/diverged-member-route.ts).
+   * reports instead that an operator has copied those writes back into the cluster (recovery/diverged-member-route.ts).
    */
   async announceDivergence(
     urls: readonly string[],

@@ -37,8 +37,9 @@ export interface PeerPort {
   /** Called when a request to this route is rejected because of its credential, method or headers. */
   readonly rejected: (name: RouteName) => void;
   /**
-   * Returns the rejection for a fenced caller, which is a member of a cluster that a rescue or restore has replaced. It
-   * applies to every route. Returns null for any other caller. Default: no caller is fenced.
+   * Returns the response that rejects a caller from an old cluster, which a disaster recovery (`cluster rescue` or
+   * `cluster restore`) has replaced with this one. It applies to every route. Returns null for any other caller.
+   * Default: no caller is rejected.
    */
   readonly fence?: (call: PeerCall) => HttpResponse | null;
   /**

@@ -74,8 +74,8 @@ export const ROUTES: Readonly<Record<RouteName, Route>> = {
   checkpoint: route("GET HEAD", "/members/key-index", "peer certificate", RAFT),
   observe: route("POST", "/members/observe", "peer certificate", RAFT),
   stopState: route("GET", "/members/stop-state", "peer certificate"),
-  // This route has no handler. Only members of a cluster that a rescue or restore has replaced get a response, which
-  // comes from PeerPort.fence.
+  // Members call this route to ask whether a disaster recovery has replaced their cluster. It needs no handler, because
+  // PeerPort.fence responds to every request from a replaced cluster.
   lineage: route("GET", "/members/lineage", "peer certificate"),
   identity: route("POST", "/members/identity", "member certificate"),
   leave: route("POST", "/members/leave", "member certificate"),

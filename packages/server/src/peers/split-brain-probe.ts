@@ -23,7 +23,10 @@ import { ROUTES } from "./routes.ts";
 const SUMMARY_BYTES = 2048;
 const IDLE_TIMEOUT_MS = 5000;
 
-/** Handles the `summary` route. The caller needs no certificate. */
+/**
+ * Handles the `summary` route, on which two processes exchange descriptions of their clusters to detect a split brain.
+ * The caller needs no certificate.
+ */
 export function handleSummary(detector: SplitDetector, { request, respond }: PeerCall): void {
   readSmallBody(request, { idleTimeoutMs: IDLE_TIMEOUT_MS, sizeBytes: SUMMARY_BYTES }, (body) => {
     const caller = body === null ? null : callerSummaryIn(body.toString("utf8"));
@@ -33,8 +36,9 @@ export function handleSummary(detector: SplitDetector, { request, respond }: Pee
 }
 
 /**
- * Exchanges cluster summaries with the process at `own.claimedUrl`. Resolves with null if no cluster responds there.
- * `timeoutMs` applies to each round trip. Never rejects.
+ * Detects a split brain: sends a short description of our cluster to the process at `own.claimedUrl`, and resolves with
+ * the description of its cluster. Resolves with null if no cluster responds there. `timeoutMs` applies to each round
+ * trip. Never rejects.
  */
 export async function exchangeSummary(
   client: PeerClient,
@@ -52,8 +56,8 @@ export async function exchangeSummary(
 }
 
 /**
- * Retries the exchange without a client certificate. Only members that use a built-in CA accept such callers, so
- * nothing is sent to any other server.
+ * Retries the split-brain probe without a client certificate. Only members that use a built-in CA accept such callers,
+ * so the request is not sent to any other server.
  */
 async function exchangeWithoutCertificates(
   own: CallerSummary,

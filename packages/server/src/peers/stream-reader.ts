@@ -85,7 +85,10 @@ export class StreamReader {
     request.destroy();
   }
 
-  /** True if a stream has been open since the peer's process was last reported as gone. */
+  /**
+   * True if a stream from this peer has been open at some time since we last reported that the peer's process had
+   * exited.
+   */
   #wasRead = false;
 
   #dial(): void {

@@ -98,8 +98,9 @@ export class StreamWriter {
   offer(message: Message): boolean {
     const size = this.#encoder.maxBytes(message, messageSizeBytes(message));
     const count = this.#messages.length - this.#head;
-    // The byte limit excludes the first queued message and the new one. A single entry may exceed the limit, and if the
-    // queue then rejected the following messages, Raft would consider the peer unreachable and resend everything.
+    // The queue's byte limit counts neither the first queued message nor the new one, because a single entry may be
+    // larger than the limit. If such an entry made the queue reject the following messages, Raft would consider the
+    // peer unreachable and resend everything.
     const behindFirst = count > 0 ? this.#queuedBytes - this.#boundedBytes(this.#head) : 0;
     if (count >= STREAM_QUEUE_MESSAGES || behindFirst > STREAM_QUEUE_BYTES) return false;
     this.#messages.push(message);

@@ -29,8 +29,9 @@ export interface TransportDeps {
    */
   readonly gate?: PeerGate | undefined;
   /**
-   * Returns how far this member's data has advanced. That position is sent to peers in case a disaster recovery has
-   * replaced this cluster (unmerged-writes.ts). Default: no position is sent.
+   * Returns how far this member's data has advanced, as text to send to peers. If a disaster recovery has replaced this
+   * cluster, the new cluster can tell from it whether this member holds writes that were lost (unmerged-writes.ts).
+   * Default: nothing is sent.
    */
   readonly position?: (() => string) | undefined;
 }
@@ -61,8 +62,8 @@ export interface PeerEvents {
     done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void,
   ): void;
   /**
-   * The peer `by` rejected our Raft stream with status 410. `supersession` is the response header that identifies the
-   * cluster which has replaced ours in a rescue or restore, or "" if there is none.
+   * The peer `by` rejected our Raft stream with status 410 (Gone). If a disaster recovery has replaced our cluster,
+   * `supersession` is the response header that identifies the new cluster. Otherwise it is "".
    */
   streamRejected(by: NodeId, supersession: string): void;
   /** The peer `by` reported that this member was removed from the cluster. */

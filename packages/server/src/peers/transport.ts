@@ -63,7 +63,10 @@ export interface PeerTransportOptions extends LocalIdentity {
   readonly tls: Credentials;
   /** The directory for incoming snapshots. It must exist by the time the first one arrives. */
   readonly snapshotDirectory: string;
-  /** The key index checkpoint file, which new observers download. Default: none. */
+  /**
+   * The file with the saved copy of the in-memory key index, which new observers (read replicas) download. Default:
+   * none.
+   */
   readonly checkpointPath?: string;
   /** The tracker that is notified of every peer request. Default: requests are not tracked. */
   readonly followed?: RequestTracker;
@@ -329,8 +332,9 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
   }
 
   /**
-   * Returns why a message from a sender outside the member list is rejected, or null to accept it. A member that was
-   * added while this one was down may be the leader or a candidate, so unknown senders may send those message types.
+   * Returns why a message from a sender outside the member list is rejected, or null to accept it. Unknown senders may
+   * send the message types of a leader or candidate. Such a sender may be a member that was added while this one was
+   * down.
    */
   #unknownSenderProblem({ type, from }: Message): string | null {
     if (this.#peers.has(from)) return null;

@@ -21,9 +21,10 @@ const INSTALLED = "/var/lib/quorate/data";
 
 /**
  * Finds the data directory of a local member that uses the built-in CA, or returns null. If `given` is set, only that
- * directory is considered. Otherwise it prefers a directory in `workingDirectory` whose member has an address of this
- * machine, then that of the installed service, and then the only directory in `workingDirectory` whose member is
- * running.
+ * directory is considered. Otherwise the order of preference is:
+ * 1. a directory in `workingDirectory` whose member has an address of this machine;
+ * 2. the directory of the installed service;
+ * 3. the only directory in `workingDirectory` whose member is running.
  */
 export function directoryWithCa(given: string | undefined, workingDirectory: string): string | null {
   if (given !== undefined) return hasCa(given) ? given : null;
@@ -32,12 +33,12 @@ export function directoryWithCa(given: string | undefined, workingDirectory: str
     .filter(hasCa);
   const found = here.filter(isOfThisMachine);
   if (hasCa(INSTALLED)) found.push(INSTALLED);
-  // Behind NAT, a member's certificate has no local address, so look for the directory whose lock is held. A copy of
-  // another member's directory is never locked.
+  // Behind NAT, a member's certificate lists none of this machine's addresses. So look for the directory that a running
+  // member has locked. A mere copy of another member's directory is never locked.
   const running =
     found.length > 0 ? [] : here.filter((directory) => lockedFiles([`${directory}/member/lock`])?.length === 1);
   if (running.length === 1) return running[0]!;
-  // Prefer a member to an observer, because only a member can sign certificates.
+  // Prefer a member's directory to that of an observer (a read replica), because only a member can sign certificates.
   return found.find((directory) => !hasObserverState(directory)) ?? found[0] ?? null;
 }
 
@@ -104,8 +105,8 @@ export function unreadableDirectory(given: string | undefined, workingDirectory:
 }
 
 /**
- * Lists the directory, or returns nothing if permission is denied: `sudo -u quorate` keeps the invoking user's working
- * directory.
+ * Lists the directory, or returns an empty list if permission is denied. That happens under `sudo -u quorate`, which
+ * keeps the invoking user's working directory.
  */
 function namesIn(workingDirectory: string): string[] {
   try {

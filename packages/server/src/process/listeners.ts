@@ -224,7 +224,7 @@ interface RequestHandlers {
   readonly web: HttpRouter;
   /** Handles a request from another member. */
   readonly peers: (request: IncomingMessage, response: ServerResponse) => void;
-  /** The limiter that observers' replication streams count against. */
+  /** The connection limiter that the replication streams of observers (read replicas) count against. */
   readonly observersLimiter: ConnectionLimiter;
 }
 
@@ -290,9 +290,9 @@ type Handle = (request: IncomingMessage, response: ServerResponse) => void;
 /**
  * Queues the requests that reach the peer port during a member's first start, before it knows its ID.
  *
- * Members that start together request each other's member list to find out whether the cluster is already running. This
- * member has no list yet and responds with 503 immediately, or each peer would wait for its one-second timeout. All
- * other requests are queued until the member has started.
+ * Requests for the member list are the exception. Members that start together send those to each other, to find out
+ * whether the cluster is already running. This member has no list yet, and responds with 503 immediately. Otherwise
+ * each peer would wait for its one-second timeout.
  */
 export class EarlyRequests {
   #waiting: { readonly request: IncomingMessage; readonly response: ServerResponse }[] = [];

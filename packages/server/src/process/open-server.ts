@@ -100,8 +100,8 @@ export interface OpenedServer {
   /** Manages joins and certificates. Null unless this is a member of a cluster with a built-in CA. */
   readonly joinController: JoinController | null;
   /**
-   * Manages the tasks that are specific to an observer. Null unless this is an observer; an observer has no
-   * `joinController`.
+   * Manages the tasks that are specific to an observer (a read replica). Null unless this process is an observer, in
+   * which case it has no `joinController`.
    */
   readonly observerController: ObserverController | null;
   readonly client: PeerClient;
@@ -116,14 +116,14 @@ export interface OpenedServer {
 export interface OpenedServerListener {
   ready(): void;
   failed(error: Error): void;
-  /** Called when an observer's database is corrupt. */
+  /** Called when this process is an observer (a read replica) and its database is corrupt. */
   corrupted(text: string): void;
   removed(): void;
   /** Called when the member must stop taking part in the cluster; see IdentityMonitorOptions.interrupt. */
   fenced(interruption: Interruption): void;
   /**
-   * Called when the peer `by` has rejected a Raft stream because a rescue or restore has replaced this member's
-   * cluster.
+   * Called when the peer `by` has rejected a Raft stream because a disaster recovery (`cluster rescue` or `cluster
+   * restore`) has replaced this member's cluster.
    */
   streamRejected(by: bigint, supersession: string): void;
 }
@@ -166,7 +166,7 @@ export async function openServer(
       await listeners.listen({ withPeers });
       return withBoundPorts(wanted, (url) => listeners.portOf(url));
     };
-    // An observer needs no peer port, unless it turns out that it must run as a learner.
+    // An observer (a read replica) needs no peer port, unless it turns out that it must run as a learner.
     let config = await bind(!observes);
     const tokens = await tokensOf(config, { ...platform, log: log.for("auth/tokens") });
 
@@ -292,7 +292,8 @@ export async function openServer(
     );
 
     restoreCorruptionState(member, config, log);
-    // An observer never takes backups, and must not delete backups based on its own view of the cluster.
+    // An observer (a read replica) never takes backups, and must not delete backups based on its own view of the
+    // cluster.
     const backups: BackupController | null = isObserver
       ? null
       : await backupSchedulerOf(config, member, client, log.for("backups"));
@@ -338,7 +339,8 @@ export async function openServer(
       });
     let router: RequestListener | null = null;
     const peers: RequestListener = (request, response) => {
-      // Only an observer has no Raft transport, and an observer has no peer port on which a request could arrive.
+      // The transport is null only on an observer (a read replica). An observer has no peer port, so no peer request
+      // can reach this code.
       assert(transport !== null, "a member has its transport before its peer port opens");
       router ??= routerOf(transport.port);
       router(request, response);

@@ -114,7 +114,7 @@ export class RunningServer {
     this.#recovery.repairs.backOff(delayMs);
   }
 
-  /** The advertised peer URLs. Empty for an observer, unless it runs as a learner. */
+  /** The advertised peer URLs. Empty for an observer (a read replica), unless it runs as a learner. */
   get peerUrls(): readonly string[] {
     const { member, config } = this.#opened;
     return member.upstream === null ? config.advertisePeerUrls : [];
@@ -127,8 +127,8 @@ export class RunningServer {
   }
 
   /**
-   * True if this member's own Raft log records its removal. It may be false even after the member was interrupted as
-   * "removed", if only peers reported the removal.
+   * True if this member's own Raft log contains the entry that removes it from the cluster. It may be false for a
+   * member that was stopped as "removed", if only its peers reported the removal.
    */
   get isRemoved(): boolean {
     const { id, state } = this.#opened.member;
@@ -281,8 +281,8 @@ export class RunningServer {
   }
 
   /**
-   * Runs the initial corruption check. Rejects if this member's keys differ from its peers' keys. An observer whose
-   * keys differ resyncs from scratch instead.
+   * Runs the initial corruption check. Rejects if this member's keys differ from its peers' keys. An observer (a read
+   * replica) whose keys differ downloads the cluster's data again instead.
    */
   #checkBeforeServing(): Promise<void> {
     const { member, askHash, log } = this.#opened;
@@ -296,9 +296,10 @@ export class RunningServer {
   }
 
   /**
-   * Runs the JIT warm-up while the member waits for a leader. A single member or an observer has no such wait, so the
-   * warm-up would only delay its start. The warm-up is also skipped without fsync, which indicates a test that wants a
-   * fast start and sends little load.
+   * Warms up the JIT compiler while the member waits for a leader. This is skipped in two cases:
+   * - in a single-member cluster or on an observer (a read replica), where there is no such wait and it would only
+   *   delay the start;
+   * - without fsync, which indicates a test that wants a fast start and sends little load.
    */
   async #warmUp(): Promise<void> {
     const { config, log, platform, rpc, member } = this.#opened;
@@ -331,13 +332,18 @@ export class RunningServer {
     this.#callbacks?.onFailure(error);
   }
 
-  /** Interrupts an observer whose data differs from its cluster's, and disconnects its clients immediately. */
+  /**
+   * Stops an observer (a read replica) whose data differs from its cluster's, and disconnects its clients immediately.
+   */
   #obsolete(cause: ResyncCause, why: string): void {
     this.#opened.listeners.abandon();
     this.#interrupt({ kind: "obsolete", cause, why });
   }
 
-  /** Interrupts a fenced member and disconnects its clients, because the cluster continues without it. */
+  /**
+   * Stops a member that must no longer take part in the cluster, and disconnects its clients, because the cluster
+   * continues without it.
+   */
   #fenced(interruption: Interruption): void {
     if (this.#isStopping) return;
     this.#opened.listeners.abandon();
@@ -345,8 +351,8 @@ export class RunningServer {
   }
 
   async #removed(): Promise<void> {
-    // Peers also respond "removed" if a rescue or restore has replaced this member's cluster, and the new cluster may
-    // expect this member under another ID. So ask the peers first, unless the member's own Raft log records the
+    // Peers also respond "removed" if a disaster recovery has replaced this member's cluster. The new cluster may then
+    // expect this member under another ID. So ask the peers first, unless the member's own Raft log contains its
     // removal.
     if (!this.isRemoved) await Promise.all([this.#recovery.askOthers(), this.#opened.identityMonitor.settled()]);
     if (!this.#isStopping && this.isRemoved) this.#opened.joinController?.removed();

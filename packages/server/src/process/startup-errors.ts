@@ -1,6 +1,7 @@
 /**
- * Logs why a member cannot start: a line "cannot start: …" with the cause and what the operator can do about it. That line is the last,
- * unless bootstrapping from etcd's flags failed. etcd's "discovery failed" follows then, because tools wait for it.
+ * Logs why a member cannot start: a line "cannot start: …" with the cause and what the operator can do about it.
+ * Normally that is the last log line. If bootstrapping from etcd's flags failed, etcd's line "discovery failed"
+ * follows, because tools wait for it.
  */
 import { networkInterfaces } from "node:os";
 import { UNREACHABLE_JOINER } from "@quorate/lifecycle/bootstrap/operator-advice";

@@ -20,7 +20,10 @@ export interface StartedMember {
   readonly consensus: Pick<Consensus, "leader">;
   readonly state: { readonly membership: Pick<Membership, "voters"> };
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
-  /** The connections to members. Null or absent unless the member is an observer. */
+  /**
+   * The connections over which an observer (a read replica) replicates from members. Null or absent unless this process
+   * is an observer.
+   */
   readonly upstream?: { readonly connections: readonly UpstreamConnection[]; readonly isFetching: boolean } | null;
 }
 

@@ -177,8 +177,8 @@ export class SupervisedServer implements Host {
     let hasServed = false;
     return new Promise((resolve, reject) => {
       const callbacks: ServeCallbacks = {
-        // A failure during startup rejects the promise with the same error that serve() rejects with. Only a failure
-        // after the member has served goes to the listener.
+        // An error during startup rejects this promise, just as it rejects serve(). The listener is notified only of
+        // errors that occur after the member has started serving.
         onFailure: (error) => (hasServed ? this.#listener.failed(error) : reject(error)),
         onWaiting: (text) => this.#hooks.waiting?.(text),
         onInterrupted: (interruption) => resolve({ kind: "interrupted", interruption, hasServed }),

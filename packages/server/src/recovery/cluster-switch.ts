@@ -1,6 +1,6 @@
 /**
- * Resolves a split brain by moving this member to the other cluster (lifecycle/src/join/cluster-switch.ts). This runs
- * in the member's process, which exchanges the request and its outcome with `quorate cluster rejoin` through files:
+ * Resolves a split brain by moving this member to the other cluster (lifecycle/src/join/cluster-switch.ts). The command
+ * `quorate cluster rejoin` requests the move, and the member's process performs it. They communicate through two files:
  *
  *   <data-dir>/member/rejoin     the request. The member deletes it before starting, so each request is tried only once
  *   <data-dir>/rejoin.json       the outcome
@@ -206,8 +206,8 @@ async function admissionByFlags(
     );
   }
   return async () => {
-    // Stage a WAL with the member's identity in the new cluster. A stored identity overrides the flags, which would
-    // otherwise bootstrap another empty cluster.
+    // Prepare a new member directory whose WAL holds the member's identity in the new cluster. A stored identity
+    // overrides the flags, which would otherwise bootstrap another empty cluster.
     stage(buildFollower(config.dataDirectory, identity, platform), config.dataDirectory, "following", platform);
     await adoptStaged(config, platform);
     return config;
@@ -227,8 +227,8 @@ async function leaveCluster(
   const quarantineDirectory = resolve(quarantineDirectoryOf(config.dataDirectory));
   const names = (): string[] => (existsSync(quarantineDirectory) ? readdirSync(quarantineDirectory) : []);
   const before = names();
-  // Record the unmerged writes before quarantining the member's files, so that a crash cannot leave quarantined writes
-  // that `cluster status` does not report.
+  // This member may hold writes that the other cluster lacks. Record that before moving its files into quarantine.
+  // Otherwise a crash could leave such writes in quarantine without `cluster status` reporting them.
   if (record !== null) unmerged.replace(record);
   const admitted = await leave();
   const path = resolve(quarantineDirectory, names().find((name) => !before.includes(name)) ?? "");

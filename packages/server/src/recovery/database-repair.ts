@@ -16,10 +16,12 @@ import { DirectoryLock } from "../system/directory-lock.ts";
 import { clientOf } from "./member-rejoin.ts";
 
 /**
- * Repairs the member's corrupt database from another member. Resolves with true if the data directory should be
- * reopened, because it was repaired or a staged directory is waiting to replace it. With false the directory is
- * unchanged, and the reason is logged. A member that `canRun` despite the corruption gives up quickly. Any other member
- * keeps waiting while no peer is reachable, just as it would wait for an election.
+ * Repairs the member's corrupt database by downloading one from another member. Resolves with true if the data
+ * directory should be reopened: either it was repaired, or a replacement for it has been prepared meanwhile. With false
+ * the directory is unchanged, and the reason is logged.
+ *
+ * A member that `canRun` despite the corruption gives up quickly. Any other member keeps waiting while no peer is
+ * reachable, just as it would wait for an election.
  */
 export async function repairDatabase(
   config: Config,

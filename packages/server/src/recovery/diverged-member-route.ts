@@ -1,8 +1,11 @@
 /**
- * The route by which a diverged member announces itself (lifecycle/src/disaster-recovery/diverged-peers.ts).
+ * The route by which a member announces that it has diverged: it holds committed entries that the cluster has lost
+ * (lifecycle/src/disaster-recovery/diverged-peers.ts).
  *
- *   POST   /members/diverged   the sender holds entries that the cluster has lost   204; 410 if the sender was removed
- *   DELETE /members/diverged   an operator has merged those entries                 the same
+ *   POST   /members/diverged   the sender holds such entries
+ *   DELETE /members/diverged   an operator has copied those writes back into the cluster
+ *
+ * Both respond with 204, or with 410 if the sender was removed from the cluster.
  */
 import type { DivergedPeers } from "@quorate/lifecycle";
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";

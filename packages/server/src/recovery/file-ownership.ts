@@ -26,8 +26,8 @@ export function ownerFor(dataDirectory: string): Owner {
 }
 
 /**
- * Returns why a member that runs as `owner` could not move into place a directory that root has staged for it, or null
- * if the member could.
+ * Checks whether a member that runs as `owner` could rename into place a new member directory that root has prepared
+ * for it. Returns the reason if it could not, or null.
  */
 export function ownerProblem({ uid, directory }: Owner): string | null {
   const status = statSync(directory, { throwIfNoEntry: false });

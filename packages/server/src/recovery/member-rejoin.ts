@@ -1,6 +1,6 @@
 /**
- * Rejoins a member whose data has become unusable as a new member (lifecycle/src/repair/readmission.ts), using real
- * files and sockets.
+ * Lets a member whose data has become unusable rejoin its cluster as a new member. This file runs
+ * lifecycle/src/repair/readmission.ts with real files and sockets.
  */
 
 import { type RejoinCause, whenToRejoin } from "@quorate/lifecycle";
@@ -23,10 +23,12 @@ const RESPONSE_TIMEOUT_MS = 2000;
 const JOIN_TOKEN_TTL_MS = 7 * 24 * 60 * 60 * 1000;
 
 /**
- * Quarantines the member's files if the cluster readmits it, and resolves with the configuration to open the emptied
- * directory with. Otherwise nothing changes: it resolves with "leaderless" if the member can rejoin once its peers have
- * a leader, and with null if an operator must intervene. `free` is awaited before the files are moved, so that a
- * running member can close them. Rejects with DirectoryLockError or a file system error.
+ * Asks the cluster to readmit this member as a new one. If it does, the member's files are moved into quarantine, and
+ * the promise resolves with the configuration for opening the emptied directory. `free` is awaited before the move, so
+ * that a running member can close the files.
+ *
+ * Otherwise nothing changes. The promise resolves with "leaderless" if the member can rejoin once its peers have a
+ * leader, and with null if an operator must intervene. Rejects with DirectoryLockError or a file system error.
  */
 export async function rejoin(
   config: Config,
@@ -58,8 +60,8 @@ export async function rejoin(
 }
 
 /**
- * Notifies the other members that this member has diverged. Resolves with false if the cluster has removed the member,
- * or was replaced.
+ * Notifies the other members that this member holds committed entries which the cluster has lost. Resolves with false
+ * if the cluster has removed this member, or if another cluster has replaced it.
  */
 export async function announceDivergence(config: Config, isMerged: boolean, platform: Platform): Promise<boolean> {
   const cached = readCachedMemberList(config.dataDirectory);
@@ -117,8 +119,8 @@ function hasUnusedToken({ builtInCa: ca }: Config, cached: CachedMemberList | nu
 }
 
 /**
- * Uses this machine's own copy of the CA key to issue a join token for itself, and resolves with when it can rejoin. If
- * the result is "now", the token is stored in the data directory.
+ * Issues a join token for this machine with its own copy of the CA key. The result says when the machine can rejoin its
+ * cluster. If it is "now", the token has been stored in the data directory.
  */
 async function issueOwnJoinToken(
   config: Config,

@@ -1,6 +1,7 @@
 /**
- * Probes the members of the old cluster before the directory that `quorate cluster rescue` has staged replaces the
- * member's files (lifecycle/src/disaster-recovery/staged-rescue.ts).
+ * Checks whether a pending `quorate cluster rescue` (recovery from quorum loss) is still needed, by probing the members
+ * of the old cluster. The check runs before the directory that the command has prepared replaces the member's files
+ * (lifecycle/src/disaster-recovery/staged-rescue.ts).
  */
 import { isRescueObsolete } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import { probeAll } from "@quorate/lifecycle/disaster-recovery/surviving-members";
@@ -11,7 +12,10 @@ import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { withdraw } from "../data-directory/staging-and-quarantine.ts";
 import { clientOf } from "./member-rejoin.ts";
 
-/** Discards the directory that `quorate cluster rescue` has staged, if the old cluster has regained its quorum. */
+/**
+ * Cancels a pending `quorate cluster rescue` (recovery from quorum loss) if the old cluster has regained its quorum.
+ * The replacement directory that the command has prepared is discarded.
+ */
 export async function cancelRescueIfObsolete(config: Config, platform: Platform): Promise<void> {
   const cached = readCachedMemberList(config.dataDirectory);
   if (cached === null) return;

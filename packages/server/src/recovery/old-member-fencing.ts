@@ -1,6 +1,6 @@
 /**
- * Fences the members of a cluster that a rescue or restore has replaced, by rejecting their peer requests. lineage.ts
- * defines the response contents.
+ * Rejects the peer requests of members of an old cluster, which a disaster recovery (`cluster rescue` or `cluster
+ * restore`) has replaced with this one. lineage.ts defines the response contents.
  */
 
 import { lineageOf, supersessionFor } from "@quorate/lifecycle/disaster-recovery/lineage";
@@ -13,7 +13,10 @@ import type { PeerCall } from "../peers/router.ts";
 import { ROUTES } from "../peers/routes.ts";
 import type { UnmergedWritesFile } from "./unmerged-writes-file.ts";
 
-/** Returns the fencing response for any request from a member of a replaced cluster, or null for other callers. */
+/**
+ * Returns the response that rejects a request from a member of an old cluster, which a disaster recovery has replaced
+ * with this one. Returns null for other callers.
+ */
 export function supersededResponse(
   member: Pick<MemberView, "isStopping" | "state">,
   unmerged: UnmergedWritesFile,

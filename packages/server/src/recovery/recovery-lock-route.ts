@@ -1,4 +1,7 @@
-/** Serves a member's recovery lock (lifecycle/src/disaster-recovery/recovery-lock.ts) on the peer port. */
+/**
+ * The peer port route through which a disaster recovery command locks this member against other such commands
+ * (lifecycle/src/disaster-recovery/recovery-lock.ts).
+ */
 import { RecoveryLock } from "@quorate/lifecycle";
 import { isForming } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";

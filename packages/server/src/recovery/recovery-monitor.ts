@@ -1,8 +1,9 @@
 /**
- * Monitors a running member for recovery events. Twice per second it updates the cached member list, and checks for a
- * directory staged by a rescue or restore. It also learns from rejected streams that the cluster was replaced
- * (lineage.ts). If the database is corrupt, it asks the peers whether one can supply an intact database
- * (database-repair.ts).
+ * Watches a running member for events that require a recovery:
+ * - twice per second it updates the cached member list, and checks whether a disaster recovery command (`cluster
+ *   rescue` or `cluster restore`) has prepared a replacement for the member's files;
+ * - when a peer rejects a Raft stream, it checks whether such a command has replaced the cluster (lineage.ts);
+ * - if the database is corrupt, it asks the peers whether one can supply an intact database (database-repair.ts).
  */
 
 import { existsSync } from "node:fs";
@@ -56,23 +57,23 @@ export class RecoveryMonitor {
   }
 
   /**
-   * Handles a peer's rejection of a Raft stream, which may mean that a rescue or restore has replaced this cluster. See
-   * {@link LineageInquiry.rejectedBy}.
+   * Handles a peer's rejection of a Raft stream, which may mean that a disaster recovery has replaced this cluster with
+   * a new one. See {@link LineageInquiry.rejectedBy}.
    */
   streamRejected(by: bigint, supersession: string): void {
     this.#inquiry.rejectedBy(by, supersessionIn(supersession));
   }
 
   /**
-   * Resolves when the cluster that has replaced this one has received this member's final Raft log position, or the
-   * request has failed. See {@link LineageInquiry.reported}.
+   * After a disaster recovery has replaced this cluster, the member sends its final Raft log position to the new
+   * cluster. Resolves when that request has succeeded or failed. See {@link LineageInquiry.reported}.
    */
   reported(): Promise<void> {
     return this.#inquiry.reported();
   }
 
   /**
-   * Asks each disconnected peer whether a rescue or restore has replaced this cluster. See
+   * Asks each disconnected peer whether a disaster recovery has replaced this cluster with a new one. See
    * {@link LineageInquiry.askOthers}.
    */
   askOthers(): Promise<void> {
@@ -92,14 +93,18 @@ export class RecoveryMonitor {
     }
   }
 
-  /** Interrupts the member if a rescue or restore has staged a directory to replace its files. */
+  /**
+   * Interrupts the member if a disaster recovery command (`cluster rescue` or `cluster restore`) has prepared a
+   * directory to replace its files.
+   */
   checkForStagedDirectory(): void {
     const { member, dataDirectory, log, replaced } = this.#options;
     if (existsSync(markerPath(dataDirectory, "switchRequested"))) return replaced({ kind: "staged" });
     const kind = stagedIn(dataDirectory);
     if (kind === null) return;
     if (kind !== "rescued" || !hasLiveLeader(member)) return replaced({ kind: "staged" });
-    // Cancel the rescue: the cluster has a leader again, and may have acknowledged writes that the rescued data lacks.
+    // Cancel the pending `cluster rescue` (recovery from quorum loss). The cluster has a leader again, and may have
+    // acknowledged writes that are missing from the data which the command prepared.
     if (withdraw(dataDirectory, kind)) log.warn("the rescue is called off, because the cluster has a leader again");
   }
 }

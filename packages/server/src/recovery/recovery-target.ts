@@ -1,11 +1,13 @@
 /**
- * The data directory in which `quorate cluster rescue` and `restore` bootstrap a new cluster. Its member may keep
- * running, because none of the member's own files are modified here. The member detects the staged directory
- * (staging-and-quarantine.ts) and restarts from it. The other retained members learn of the new cluster when they
- * contact it (lineage.ts).
+ * The data directory in which a disaster recovery command bootstraps a new cluster: `quorate cluster rescue` (from a
+ * surviving member's data) or `quorate cluster restore` (from a backup).
  *
- *   read copies ─▶ probe the members ─▶ build ─▶ stage ─▶ wait until the new cluster serves
- *   └─────────── nothing has changed ───────────┘
+ * The directory's member may keep running, because its files are not modified here. The command builds a replacement
+ * directory and stages it, that is, puts it where the member looks for one (staging-and-quarantine.ts). The member then
+ * restarts from it. The other members that the new cluster keeps learn of it when they contact it (lineage.ts).
+ *
+ *   read copies of the data ─▶ probe the members ─▶ build ─▶ stage ─▶ wait until the new cluster serves
+ *   └──────────────── nothing has changed ──────────────┘
  *
  * lifecycle/src/disaster-recovery/new-cluster.ts states the invariants of the new cluster.
  */
@@ -80,7 +82,7 @@ export interface RecoveryTargetOptions {
 export interface CorruptDirectory {
   readonly path: string;
   readonly files: MemberFiles;
-  /** Salvages the directory. Throws like `salvageCopy`. */
+  /** Extracts the data that is still readable from the corrupt directory. Throws like `salvageCopy`. */
   readonly salvage: (sources: SalvageSources) => SalvagedCopy;
 }
 
@@ -99,8 +101,8 @@ export interface NewClusterPlan extends NewClusterOptions {
 }
 
 /**
- * How long to wait for a running member to switch to a staged directory. The member checks for such a directory twice
- * per second, and then gives its open calls one second to finish.
+ * How long to wait for a running member to switch to the replacement directory that this command has prepared. The
+ * member checks for such a directory twice per second, and then gives its open calls one second to finish.
  */
 const ADOPTION_TIMEOUT_MS = 20_000;
 const RESPONSE_TIMEOUT_MS = 2000;
@@ -116,7 +118,10 @@ export class RecoveryTarget {
   readonly #isNew: boolean;
   #lock: DirectoryLock | null = null;
   #copyCount = 0;
-  /** The kind of staged directory that the running member has not switched to yet, or null if there is none. */
+  /**
+   * Which command ("rescued" or "restored") prepared the replacement directory that the running member has not switched
+   * to yet. Null if there is no such directory.
+   */
   #offered: "rescued" | "restored" | null = null;
 
   /**
@@ -226,8 +231,8 @@ export class RecoveryTarget {
 
   /**
    * Reads the files of a data directory that has a database but no WAL, such as that of a member with --wal-dir.
-   * Resolves with null for any other path. No cluster can be bootstrapped from these files, but a salvage can use their
-   * records. Throws like `filesOf`.
+   * Resolves with null for any other path. No cluster can be bootstrapped from these files, but their records can fill
+   * the gaps in a corrupt directory. Throws like `filesOf`.
    */
   async filesWithoutWal(path: string): Promise<MemberFiles | null> {
     if (!statSync(path).isDirectory() || existsSync(`${path}/member/wal`) || !hasDatabase(`${path}/member`))
@@ -244,8 +249,9 @@ export class RecoveryTarget {
   }
 
   /**
-   * Resolves with the peer URL of a cluster that has continued without the local member: after a rescue or restore, or
-   * under the old cluster ID, as after --force-new-cluster. Resolves with null if there is none.
+   * Looks for a cluster that has continued without the local member, and resolves with one of its peer URLs, or with
+   * null. Such a cluster results from a disaster recovery (`cluster rescue` or `cluster restore`), or has the old
+   * cluster ID, as after --force-new-cluster.
    */
   async replacementClusterOf({ members, clusterId, memberId }: CachedMemberList): Promise<string | null> {
     const client = this.#client;
@@ -266,8 +272,8 @@ export class RecoveryTarget {
   }
 
   /**
-   * Acquires the recovery locks of the new cluster's running members. Resolves with null, or with the reason why the
-   * command must abort.
+   * Locks the running members that the new cluster will keep, so that no other disaster recovery command uses them
+   * concurrently. Resolves with null, or with the reason why this command must abort.
    */
   async lockMembers({ old, own, along }: NewClusterPlan, isRunning: boolean): Promise<string | null> {
     if (old === null) return null;
@@ -278,8 +284,8 @@ export class RecoveryTarget {
   }
 
   /**
-   * True if the new cluster gets a new CA, which no client trusts yet. That is not needed if a retained voter can
-   * supply the old CA key.
+   * True if the new cluster gets a new CA, which no client trusts yet. No new CA is needed if a voter that the new
+   * cluster keeps can supply the old CA key.
    */
   createsCa(plan: NewClusterPlan): boolean {
     const ca = this.#keylessCa();
@@ -299,26 +305,30 @@ export class RecoveryTarget {
     return existsSync(markerPath(this.config.dataDirectory, "diverged"));
   }
 
-  /** True if the local member has learned that a rescue or restore replaced its cluster. */
+  /** True if the local member has learned that a disaster recovery has replaced its cluster with a new one. */
   get isSuperseded(): boolean {
     return existsSync(markerPath(this.config.dataDirectory, "superseded"));
   }
 
-  /** Listens on the peer URL of a stopped member, to detect members that joined while it was down. See `callerAt`. */
+  /**
+   * Listens on the peer URL of a stopped member, and resolves with the address of a peer that dials it, or with null.
+   * This detects members that joined while the member was down. See `callerAt`.
+   */
   callerAt(peerUrl: string): Promise<string | null> {
     return callerAt(parseUrl(peerUrl), this.#platform.timers);
   }
 
   /**
-   * Builds the data directory of the new cluster's first member, and resolves with a function that stages that
-   * directory. Nothing changes until the function is called. If the local member `isRunning`, the function waits until
-   * the member has switched to the staged directory, and rejects with RefusedError if the member does not.
+   * Builds the data directory of the new cluster's first member. Resolves with a function that hands this directory to
+   * the local member as the replacement for its files. Nothing changes until that function is called. If the member
+   * `isRunning`, the function waits until it has switched to the new directory, and rejects with RefusedError if it
+   * does not.
    */
   async build(plan: NewClusterPlan): Promise<(isRunning: boolean) => Promise<Bootstrap>> {
     const { by, old, along } = plan;
     const platform = this.#platform;
-    // A snapshot file has no identity file, so the snapshot is assumed to share the history of the local data
-    // directory.
+    // A snapshot file does not say which cluster history it belongs to. Assume that it is the same as that of the local
+    // data directory.
     const [source, ids] =
       plan.copy.roster === null ? [this.config.dataDirectory, old] : [plan.copy.path, plan.copy.roster];
     const forced = ids === null ? undefined : storedFork(source, ids, platform);
@@ -336,8 +346,8 @@ export class RecoveryTarget {
       );
       const followers = new Map<string, string>();
       try {
-        // Do everything that needs disk space before staging the first directory, so that a full volume changes
-        // nothing.
+        // Do everything that needs disk space before any member is handed its replacement directory. If the volume is
+        // full, the recovery then fails without having changed anything.
         for (const { member, there } of stopped) {
           makeDurably(there, platform);
           followers.set(there, buildFollower(there, { clusterId, memberId: successors.get(member)! }, platform));
@@ -385,8 +395,8 @@ export class RecoveryTarget {
   }
 
   /**
-   * Removes the scratch directory, and any staged directory that a running member has not adopted. Safe to call
-   * repeatedly.
+   * Removes the scratch directory, and any replacement directory that a running member has not switched to. Safe to
+   * call repeatedly.
    */
   close(): void {
     if (this.#lock === null) return;
@@ -438,7 +448,8 @@ function hasMemberData({ dataDirectory, walDirectory }: MemberPaths): boolean {
 }
 
 /**
- * Writes the marker file that allows a diverged member to quarantine its files and rejoin. Throws file system errors.
+ * Writes a marker file for a member that holds entries which its cluster has lost. The marker says that an operator has
+ * dealt with those entries, so the member may move its files into quarantine and rejoin. Throws file system errors.
  */
 export function markMerged(dataDirectory: string): void {
   writePrivateFile(markerPath(dataDirectory, "merged"), "");

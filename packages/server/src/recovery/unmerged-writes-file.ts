@@ -1,7 +1,10 @@
 /**
- * `<data-dir>/unmerged.json` lists the old members that hold writes which this cluster lacks, and `dismissed.json`
- * lists those whose writes were merged or discarded. lifecycle/src/disaster-recovery/unmerged-ledger.ts determines the
- * contents. The files are outside of `member/`, so they survive when the member rejoins or follows another rescue.
+ * Tracks the writes that a disaster recovery has left behind on members of the old cluster, in two files:
+ * - `<data-dir>/unmerged.json` lists the old members that hold writes which this cluster lacks;
+ * - `<data-dir>/dismissed.json` lists those whose writes an operator has copied into this cluster or discarded.
+ *
+ * lifecycle/src/disaster-recovery/unmerged-ledger.ts determines the contents. The files are outside of `member/`, so
+ * they survive when a rejoin or another recovery replaces that directory.
  */
 import { existsSync, readFileSync } from "node:fs";
 import type { ClusterReport, UnmergedWrites } from "@quorate/health";
@@ -24,12 +27,15 @@ export class UnmergedWritesFile {
   readonly #log: Log;
   #ledger: Ledger;
   /**
-   * The contents of unmerged.json and dismissed.json on disk. After a failed write this differs from `#ledger`, and the
-   * next update writes the files again.
+   * The contents of unmerged.json and dismissed.json as they are on disk. After a failed write this differs from the
+   * in-memory state (`#ledger`), and the next update writes the files again.
    */
   #stored: Ledger;
 
-  /** Read and write errors are only logged as warnings, because fencing and serving must not depend on these files. */
+  /**
+   * Errors in reading or writing the files are only logged as warnings. Serving clients, and rejecting the members of a
+   * replaced cluster, must not depend on these files.
+   */
   constructor(dataDirectory: string, log: Log) {
     this.#dataDirectory = dataDirectory;
     this.#log = log;
@@ -46,22 +52,24 @@ export class UnmergedWritesFile {
   }
 
   /**
-   * Durably records a member of the replaced cluster that has contacted this member. The file is written only for new
-   * information, which happens a few times after a rescue.
+   * Durably records that a member of the old cluster, which a disaster recovery has replaced, has contacted this
+   * member. That member may hold writes which this cluster lacks. The file is written only if the information is new,
+   * which happens a few times after a recovery.
    */
   recordCaller(lineage: Lineage, caller: OldCaller): void {
     for (const record of withCaller([], lineage, caller)) this.add(record);
   }
 
   /**
-   * Durably records the unmerged writes of a member whose cluster has a competing history. Compare
+   * Durably records that a member with a conflicting history holds writes which this cluster lacks. Compare
    * {@link recordCaller}.
    */
   readonly add = (record: UnmergedWrites): void => this.#save(withOpen(this.#ledger, record));
 
   /**
-   * Durably records the unmerged writes that remain after a split brain. Unlike {@link add}, it replaces any record for
-   * the same cluster that names no quarantine directory, which an interrupted quarantine leaves behind.
+   * Durably records that the abandoned side of a split brain holds writes which this cluster lacks. Unlike {@link add},
+   * it replaces an incomplete record about the same cluster, one that names no quarantine directory. Such a record
+   * remains if moving the files into quarantine was interrupted.
    */
   replace(record: UnmergedWrites): void {
     const others = this.records.filter(
@@ -70,7 +78,10 @@ export class UnmergedWritesFile {
     this.#save({ ...this.#ledger, open: [...others, record] });
   }
 
-  /** Copies the records of unmerged writes from the other members' status reports, skipping malformed records. */
+  /**
+   * Copies from the other members' status reports their records of lost writes (writes that a former member holds and
+   * this cluster lacks). Skips malformed records.
+   */
   copyFrom({ members }: ClusterReport): void {
     const others = members.map(({ report }) => ({
       open: recordsAmong(report?.unmerged),

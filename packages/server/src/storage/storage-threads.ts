@@ -25,8 +25,8 @@ import { storageDisk } from "./storage-disk.ts";
 import type { StorageWorkerData } from "./storage-worker.ts";
 
 /**
- * The number of files that the database may always keep open. They fit within the file descriptors that every member
- * reserves (http/connection-limiter.ts).
+ * The lower bound on the number of files that the database may keep open. This many fit within the file descriptors
+ * that every member reserves (http/connection-limiter.ts).
  */
 const OPEN_FILES_MIN = 16;
 

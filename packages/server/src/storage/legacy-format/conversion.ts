@@ -1,6 +1,6 @@
 /**
  * Converts a member's database directories in place from the legacy LMDB format (format 1). It is synchronous, and runs
- * in a worker thread (conversion-thread.ts).
+ * in a worker thread (conversion-thread.ts). A format 1 directory contains:
  *
  *     version              "quorate-storage 1"
  *     db                   LMDB, with one named tree for each etcd bucket; may be missing after a crash
@@ -8,12 +8,15 @@
  *
  * Each step is completed for all directories before the next starts:
  *
- *     copy      manifest and revision files are written next to `db`, and fsynced   │ after a crash, the earlier release still
- *     compare   they are read back, and must match what was read from `db`          │ opens the directory; the conversion restarts
- *     switch    `version` is replaced atomically                                    ┼
- *     clear     the format 1 files are removed                                      │ it rejects the directory; the conversion resumes
+ *     copy      the files of the new format are written next to `db`, and fsynced
+ *     compare   the new files are read back, and must match what was read from `db`
+ *     switch    `version` is replaced atomically
+ *     clear     the format 1 files are removed
  *
- * The WAL and the key index checkpoint refer to entries and revisions instead of file offsets, so they stay unchanged.
+ * After a crash before the switch, the earlier release can still open the directory, and the conversion restarts. After
+ * the switch, the earlier release rejects the directory, and the conversion resumes.
+ *
+ * The WAL and the saved key index refer to entries and revisions instead of file offsets, so they stay unchanged.
  */
 import { crc32 } from "node:zlib";
 import {
@@ -80,8 +83,8 @@ export function convertDirectories(
   if (filled.length > 0) copyAll(machine, filled, report);
   for (const directory of old) writeFormat(disk, directory);
   for (const directory of directories) {
-    // Fsync first: a previous process may have died between the switch and its fsync, and a power failure must not
-    // revert to format 1 after `db` is removed.
+    // Fsync the directory first. A previous process may have updated the `version` file and died before its fsync. A
+    // power failure must not bring back the old version after the old database file (`db`) is removed.
     disk.syncDirectory(directory);
     removeFiles(disk, directory, isOfFormat1);
     disk.syncDirectory(directory);
