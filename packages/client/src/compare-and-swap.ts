@@ -20,8 +20,9 @@ interface ReadableKey<Value> extends TypedKey<Value> {
 }
 
 /**
- * Implements `key.update`. A write with an unknown outcome is not retried and throws UnknownOutcomeError: the value
- * does not show who wrote it, so a retry might apply `change` twice.
+ * Implements `key.update`: reads the key, applies `change`, and writes the result by compare-and-swap. If the write's
+ * response is lost, this throws UnknownOutcomeError instead of retrying. The stored value does not show who wrote it,
+ * so a retry might apply `change` twice.
  */
 export async function updateKey<Value>(
   core: ClientCore,
@@ -32,7 +33,8 @@ export async function updateKey<Value>(
   const { initial, previous } = options;
   const deadline = new Deadline(core.cluster, options);
   const begin = new Txn(core.cluster, key.space);
-  // Pass a timeout only if the caller set one, so that the call fails fast if no member was ever reached.
+  // Pass a timeout only if the caller set one. A call without an explicit timeout fails early if no member was ever
+  // reached.
   let current = await key.get({ signal: options.signal, timeout: options.timeout, serializable: false });
   for (let losses = 1; ; losses++) {
     const isNew = current.revision === 0;
@@ -59,15 +61,16 @@ export async function updateKey<Value>(
 }
 
 /**
- * The number of compare-and-swap attempts between backoffs. With fewer attempts, clients that back off are starved by
- * clients that do not.
+ * The number of compare-and-swap attempts that a client makes in a row before it backs off. With a smaller number,
+ * competing clients that never back off would starve this client.
  */
 const ATTEMPTS = 4;
 const BACKOFF = new Backoff({ minMs: 2, maxMs: 100 });
 
 /**
- * Returns the backoff in milliseconds after `losses` consecutive conflicts. With 0, retry with the value that the
- * failed attempt returned. After a backoff that value is stale, so the key must be read again.
+ * Returns how long to back off after `losses` consecutive compare-and-swap conflicts, in milliseconds. If the result is
+ * 0, the caller retries at once with the value that the failed attempt returned. Otherwise the caller must read the key
+ * again after the backoff, because that value is then stale.
  */
 export function pauseAfter(losses: number, random: Random): number {
   return losses % ATTEMPTS === 0 ? random.below(BACKOFF.delayMs(losses) + 1) : 0;

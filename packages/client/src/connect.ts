@@ -27,13 +27,14 @@ export interface ConnectOptions {
   /** Discover further endpoints from the cluster's member list. Default: true. */
   readonly discover?: boolean | undefined;
   /**
-   * Use the available member or observer with the lowest latency, and measure again periodically. Reads then never see
-   * a revision older than one this client has read or written. Default: false, which uses any member until it fails.
+   * If true, the client uses the available member or observer (read replica) with the lowest latency, and measures
+   * again periodically. Reads then never see a revision older than one this client has read or written. Default: false,
+   * which uses any member until it fails.
    */
   readonly near?: boolean | undefined;
   /**
-   * The default staleness bound of reads, watches and replicas. Transactions, `update` and the reads of recipes ignore
-   * it. Default: none.
+   * The default limit on how stale the data of reads, watches and replicas may be. Transactions, `update` and recipes
+   * (locks, queues and so on) ignore this limit. Default: none.
    */
   readonly maxAge?: Duration | undefined;
   /** The default minimum store revision, for the same calls as `maxAge`. Default: none. */
@@ -58,13 +59,15 @@ const OPTIONS: Readonly<Record<keyof ConnectOptions, true>> = {
 
 const TIMEOUT = "10s";
 /**
- * How long to retry refused connections before the first contact. A restarting member listens again within this time.
+ * How long to retry refused connections if the client has never reached a member. This is enough time for a restarting
+ * member to listen again.
  */
 const REFUSED_MS = 2_000;
 
 /**
- * Creates a client from a client file: `file`, or else the file in the environment variable QUORATE_CLIENT_FILE. The
- * first call opens the connection. Throws TypeError if the file is unusable or its certificate has expired.
+ * Creates a client from a client file (a bundle of endpoints and certificates). Uses the option `file`, or else the
+ * file named by the environment variable QUORATE_CLIENT_FILE. The first call opens the connection. Throws TypeError if
+ * the file is unusable or its certificate has expired.
  *
  * @example
  * const store = connect({ file: "app.pem" });

@@ -1,6 +1,6 @@
 /**
- * The client's internals on which other APIs are built, such as the etcd3-compatible one. Calls and streams are in
- * `cluster`.
+ * The client internals that other APIs build on, such as the etcd3-compatible API. The low-level calls and streams are
+ * exported from the `cluster` directory instead.
  */
 export { type ClientCore, coreOn } from "./core.ts";
 export * from "./errors.ts";

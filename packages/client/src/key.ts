@@ -26,8 +26,8 @@ import { Watch, type WatchOptions } from "./watch/watch.ts";
 
 export interface WriteOptions extends CallOptions, PutOptions {
   /**
-   * Write only if this is the key's modification revision; 0: only if the key does not exist. Otherwise the call
-   * rejects with ConflictError. Default: write unconditionally.
+   * Makes the write conditional: the key's modification revision must equal this number. 0 means that the key must not
+   * exist. If the condition fails, the call rejects with ConflictError. Default: write unconditionally.
    */
   readonly ifRevision?: number | undefined;
 }
@@ -132,7 +132,10 @@ export class Key<Value = string> implements TypedKey<Value> {
     return new Watch(this.#core, this.space, { key: this.space.nameBytes(this.stored) }, this.codec, options);
   }
 
-  /** A condition that holds if `revision` is the key's modification revision; 0: if the key does not exist. */
+  /**
+   * Returns a transaction condition that holds if the key's modification revision equals `revision`. With 0, it holds
+   * if the key does not exist.
+   */
   unchangedSince(revision: number): Condition {
     return unchangedSince(this, revision);
   }

@@ -44,18 +44,21 @@ export class Store {
     this.#space = space;
   }
 
-  /** The state that all namespaces of this client share, exposed for the recipes. @internal */
+  /**
+   * The state that all namespaces of this client share. It is exposed for the recipes (locks, queues and so on).
+   * @internal
+   */
   get core(): ClientCore {
     return this.#core;
   }
 
-  /** This store's namespace, exposed for the recipes. @internal */
+  /** This store's namespace. It is exposed for the recipes (locks, queues and so on). @internal */
   get space(): KeySpace {
     return this.#space;
   }
 
-  // The single-key methods below return a rejected promise for an invalid key, as for any other error. Declaring them
-  // `async` would do the same, but cost an extra promise per call.
+  // The single-key methods below report an invalid key by returning a rejected promise, not by throwing. Declaring the
+  // methods `async` would have the same effect, but would cost an extra promise per call.
 
   /** Writes a string, or a value encoded with `codec`. */
   put<Value>(

@@ -3,9 +3,9 @@ import { Backoff, type Random, type Timer, type Timers } from "@quorate/platform
 import { TimeoutError } from "../errors.ts";
 
 /**
- * A call, watch or wait that reacts to an AbortSignal. A program may pass one signal to ten thousand of them. Adding a
- * listener scans all existing ones, and Node 20 warns of a leak above ten, so this module registers a single listener
- * per signal.
+ * A call, watch or wait that reacts to an AbortSignal. A program may pass the same signal to ten thousand calls. Adding
+ * a listener to a signal scans all its existing listeners, and Node 20 warns of a leak above ten listeners. So this
+ * module registers only one listener per signal.
  */
 export interface Abortable {
   aborted(reason: unknown): void;
@@ -71,7 +71,7 @@ export class Wait implements Abortable {
   #resolve!: () => void;
   #reject!: (reason: unknown) => void;
 
-  /** `late` returns the message of the TimeoutError. */
+  /** Starts the wait. `late` is a function that returns the message of the TimeoutError if the wait times out. */
   constructor(timers: Timers, { signal, timeoutMs = Number.POSITIVE_INFINITY }: WaitLimits, late: () => string) {
     this.promise = new Promise((resolve, reject) => {
       this.#resolve = resolve;

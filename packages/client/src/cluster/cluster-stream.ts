@@ -11,17 +11,21 @@ import type { Method } from "./rpc-methods.ts";
 import { StalenessChecks, type StreamAge, withMaxAge } from "./staleness-bounds.ts";
 
 export interface StreamHandler {
-  /** Called with each message. The buffer is borrowed until the call returns. */
+  /** Called with each message that the member sends. The handler must not keep `buffer` after this callback returns. */
   message(buffer: Uint8Array, start: number, end: number): void;
   /** Called when the stream has closed; `error` is null for a graceful close. Not called after `cancel`. */
   ended(error: StoreError | null): void;
 }
 
 export interface StreamOptions {
-  /** For a watch: close the stream and fail over when the member may be staler than this. Default: unbounded. */
+  /**
+   * The staleness bound of a watch stream. If the member's data may be older than the bound, the stream closes and the
+   * client fails over. Default: unbounded.
+   */
   readonly age?: StreamAge | undefined;
   /**
-   * Close the stream without an error when latency-aware routing moves the client to another member. Default: false.
+   * If true, the stream closes without an error when the client switches to a member with lower latency. Default:
+   * false.
    */
   readonly follows?: boolean | undefined;
 }
@@ -30,7 +34,10 @@ export interface StreamOptions {
 const PINGED_MS = 10_000;
 
 export class ClusterStream<Request extends object> implements Waiter, ClientStreamHandler {
-  /** A stream never fails fast: it waits for a member until it is canceled. */
+  /**
+   * The time at which to give up if no endpoint accepts connections. For a stream it is Infinity: a stream waits for a
+   * member until the stream is canceled.
+   */
   readonly failFastAtMs: number = Number.POSITIVE_INFINITY;
   readonly #members: Members;
   readonly #credentials: Credentials;
@@ -132,8 +139,8 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     if (this.#isEnded) return;
     this.#member = member;
     const { age, follows } = this.#options;
-    // A stream with a staleness bound does not require a leader: the bound already limits how long its member may be
-    // without one.
+    // A stream with a staleness bound (a maximum age of the member's data) omits the header that requires a leader. The
+    // bound already limits how long the member may serve the stream without a leader.
     this.#metadata =
       this.#method.isLocal || age !== undefined ? this.#credentials.withoutLeader : this.#credentials.withLeader;
     member.liveness.streamCount++;

@@ -72,8 +72,8 @@ export class Cluster {
   }
 
   /**
-   * The highest store revision that this client has seen; reads never return older data. Always 0 without latency-aware
-   * routing.
+   * The highest store revision that this client has seen. Reads never return older data. It is always 0 unless
+   * latency-aware routing (using the member with the lowest latency) is enabled.
    */
   get seenRevision(): number {
     return this.#members.seenRevision;
@@ -85,8 +85,9 @@ export class Cluster {
   }
 
   /**
-   * Aborts with a ClosedError when the cluster is closed, to interrupt waits between calls. Created lazily, because
-   * most commands finish in less time than Node needs to load AbortController.
+   * A signal that aborts with a ClosedError when this client's connection to the cluster is closed. It interrupts waits
+   * between calls. It is created lazily, because loading AbortController takes Node longer than most commands need to
+   * finish.
    */
   get closing(): AbortSignal {
     this.#closing ??= new AbortController();

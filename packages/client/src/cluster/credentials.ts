@@ -21,7 +21,9 @@ export interface IssuedToken {
 }
 
 export class Credentials {
-  /** The metadata of most calls: the token, if any, and the header that requires a leader. */
+  /**
+   * The gRPC metadata for most calls: the auth token, if any, and the header that requires the member to have a leader.
+   */
   withLeader: Metadata = HAS_LEADER;
   /** The metadata of calls that a member without a leader may serve. */
   withoutLeader: Metadata = [];
@@ -59,8 +61,8 @@ export class Credentials {
         const deadlineMs = this.#platform.clock.monotonicMs() + READINESS_TIMEOUT_MS;
         return await member.ask(method, request, { metadata: withLeader, deadlineMs });
       } catch (error) {
-        // A rejected token may only need renewing: members forget simple tokens on restart, and expire tokens that they
-        // have not seen in use.
+        // If the member rejected the auth token, a new token may fix the call. Members forget simple tokens when they
+        // restart, and expire tokens that they have not seen in use.
         const rejection = error as RpcError;
         if (!isFirst || !retryDecisionFor(rejection).needsToken || !this.canRetryWithNewToken(rejection, withLeader))
           throw rejection;
@@ -100,7 +102,8 @@ export class Credentials {
 
   #setToken(token: string): void {
     this.#isStale = false;
-    // Always create new arrays: `refused` identifies a call's token by object identity.
+    // Always create new metadata arrays. The method `refused` compares the arrays by identity to tell which token a
+    // call used.
     this.withoutLeader = token === "" ? [] : [["token", token]];
     this.withLeader = [...HAS_LEADER, ...this.withoutLeader];
   }

@@ -1,8 +1,8 @@
 /**
  * The client's known endpoints, and the member expected at each endpoint. Some endpoints are configured; the others are
  * discovered from the member list. From the client's network, a discovered address may lead to an unrelated server. So
- * a discovered server gets no calls unless it has the expected cluster and member IDs and knows this client's
- * {@link MarkerLease}.
+ * the client calls a discovered server only if two checks pass. The server must have the expected cluster and member
+ * IDs. It must also know the {@link MarkerLease}, a lease that this client created to recognize its own store.
  */
 import type { Clock, Random } from "@quorate/platform";
 import type { ClientPlatform } from "./client-platform.ts";
@@ -29,8 +29,8 @@ export class EndpointDirectory {
   /** The discovered endpoints, by URL. */
   #learned: ReadonlyMap<string, Learned> = new Map();
   /**
-   * The configured endpoints that are known to belong to this cluster, because a member responded at the endpoint or
-   * advertises it.
+   * The configured endpoints that are known to belong to this cluster. An endpoint is added when a member responds at
+   * that endpoint, or advertises it as a client URL.
    */
   readonly #own: Set<string> = new Set();
   #clusterId = 0n;
@@ -49,7 +49,10 @@ export class EndpointDirectory {
     return [...all.filter(({ url }) => url !== left?.url), ...all.filter(({ url }) => url === left?.url)];
   }
 
-  /** True if there are discovered endpoints, which must be verified with the {@link MarkerLease}. */
+  /**
+   * True if any endpoints were discovered from the member list. Before using such an endpoint, the client checks it
+   * with the {@link MarkerLease} (a lease that identifies the client's store).
+   */
   get hasLearned(): boolean {
     return this.#learned.size > 0;
   }
@@ -59,9 +62,10 @@ export class EndpointDirectory {
   }
 
   /**
-   * Throws if the server at `endpoint` is not the expected member, or belongs to an unexpected cluster. A cluster that
-   * was recreated at the same endpoints has a new ID. A new cluster ID is accepted only if all other endpoints have
-   * failed (`isLastCandidate`), because it could also mean that a single member has moved to another cluster.
+   * Throws if the server at `endpoint` is not the expected member, or belongs to an unexpected cluster. An unexpected
+   * cluster ID has two possible causes: the whole cluster was recreated at the same endpoints, or this one member has
+   * moved to another cluster. So a new cluster ID is accepted only if all other endpoints have failed
+   * (`isLastCandidate`).
    */
   check({ endpoint, clusterId, memberId }: Identity, isLastCandidate: boolean): void {
     const isSameCluster = this.#clusterId === 0n || clusterId === this.#clusterId;
@@ -127,21 +131,23 @@ function shuffled<T>(items: readonly T[], random: Random): T[] {
 }
 
 /**
- * The TTL of the marker lease. After a missed renewal, a partitioned client has about a minute to reach its store
- * again.
+ * The TTL of the marker lease (a lease that the client creates to recognize its store at other endpoints). If a
+ * partitioned client misses a renewal, it has about a minute to reconnect before the lease expires.
  */
 const TTL_SECONDS = 120;
 const RENEWAL_MS = 55_000;
 /**
- * The marker lease is replaced with a new lease after this time. Restoring a backup revives the leases in the backup,
- * so if the marker lease never changed, the client would mistake a restored store for its own.
+ * How long the client uses one marker lease (a lease that identifies its store) before replacing it with a new lease.
+ * Restoring a backup revives the leases in the backup. If the marker lease never changed, the client would mistake a
+ * restored copy for its own store.
  */
 const AGE_MS = 600_000;
 
 /**
- * A lease with a random ID by which the client recognizes its store at a discovered endpoint. Cluster and member IDs do
- * not suffice: they derive from URLs and the cluster token, so two stores started with the same flags have the same
- * IDs. A discovered member must know the lease before it receives any call.
+ * A lease with a random ID that the client creates in order to recognize its store. A member at an endpoint discovered
+ * from the member list receives no calls until it shows that it knows this lease. Cluster and member IDs are not enough
+ * to recognize a store: they derive from URLs and the cluster token, so two stores started with the same flags have the
+ * same IDs.
  */
 export class MarkerLease {
   readonly #clock: Clock;
@@ -158,7 +164,10 @@ export class MarkerLease {
     this.#credentials = credentials;
   }
 
-  /** Grants the marker lease through `member`, or renews it if that is due. Rejects with RpcError. */
+  /**
+   * Creates the marker lease (which identifies the client's store) through `member`, or renews the lease if a renewal
+   * is due. Rejects with RpcError.
+   */
   async keep(member: Member): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#renewedMs < RENEWAL_MS) return;
@@ -171,18 +180,22 @@ export class MarkerLease {
     const isThere = this.#lease !== 0n && (await credentials.ask(member, leaseKeepAlive, { ID: this.#lease })).TTL > 0;
     if (isThere && this.#clock.monotonicMs() - this.#grantedMs < AGE_MS) return;
     const lease = randomId(this.#random);
-    // If the previous marker lease is gone, remember the new ID before the grant, whose response may be lost with the
-    // connection. Otherwise the previous lease remains the marker until the grant succeeds.
+    // If the previous lease is gone, store the new lease ID before sending the grant, because the grant's response may
+    // be lost. If the previous lease still exists, keep using it until the grant succeeds.
     if (!isThere) this.#lease = lease;
     await credentials.ask(member, leaseGrant, { ID: lease, TTL: TTL_SECONDS });
     this.#lease = lease;
     this.#grantedMs = this.#clock.monotonicMs();
   }
 
-  /** Rejects unless `member` knows the marker lease. The check may require a login. */
+  /**
+   * Checks that `member` belongs to the client's store, by looking up the lease that the client created there. Rejects
+   * if the member does not know the lease. The check may require a login.
+   */
   async mustBeKnownTo(member: Member): Promise<void> {
     const isKnown = await this.#isKnownTo(member).catch((cause: Error) => {
-      // Wrap the error: a login failure in an unrelated store must not fail the waiting calls.
+      // Wrap the error so that it is not treated as a login failure. This endpoint may lead to an unrelated store, and
+      // a failed login there must not fail the calls that are waiting for a member.
       throw new Error(`${UNPROVEN}: ${cause.message}`, { cause });
     });
     if (!isKnown) throw new Error(UNPROVEN);

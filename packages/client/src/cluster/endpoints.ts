@@ -1,7 +1,7 @@
 /**
- * Parses endpoints in the forms that people write: "https://a,b,c:2379", an array, one per line, or as in
- * ETCDCTL_ENDPOINTS. An endpoint without a scheme inherits the previous one's, and one without a port takes the next
- * port in the list.
+ * Parses endpoint lists in the forms that people write: "https://a,b,c:2379", an array, one endpoint per line, or as in
+ * ETCDCTL_ENDPOINTS. An endpoint without a scheme uses the scheme of the previous endpoint. An endpoint without a port
+ * uses the next port that appears in the list.
  */
 
 /** Where a member listens for clients. */
@@ -68,8 +68,8 @@ export function readEndpoints(
 }
 
 /**
- * True if the address is local to whichever host uses it: loopback, a Unix socket, or 0.0.0.0, which members advertise
- * by mistake.
+ * True if the address always refers to the local host: a loopback address, a Unix socket, or 0.0.0.0. (Members
+ * sometimes advertise 0.0.0.0 by mistake.)
  */
 export function isOfThisMachine({ host, path }: Endpoint): boolean {
   if (path !== null) return true;
@@ -111,7 +111,7 @@ function readAddress(text: string, schemeBefore: string): Written {
     /^(?:\[([^\]]+)\]|([^:[\]]+|[0-9a-f:.]*:[0-9a-f:.]*:[0-9a-f:.]*?))(?::(\d+))?$/i.exec(authority) ?? [];
   const host = inBrackets ?? bare;
   if (host === undefined) throw new InvalidEndpoint(text, "it is not HOST or HOST:PORT");
-  // The resolver would treat a bare number as an IPv4 address.
+  // Reject a host that is only a number, because the system's resolver would treat it as an IPv4 address.
   if (port === undefined && /^\d+$/.test(host))
     throw new InvalidEndpoint(text, `a host is missing; write "${scheme}://localhost:${host}"`);
   if (port !== undefined && (Number(port) < 1 || Number(port) > 65_535)) {

@@ -60,7 +60,7 @@ export function isNoLeaderOrLearner(error: RpcError): boolean {
   return kind === "NoLeader" || kind === "NotSupportedForLearner";
 }
 
-/** True if a member rejected a call, or closed a stream, because it is staler than the requested bound. */
+/** True if a member rejected a call, or closed a stream, because the member's data is older than the caller allows. */
 export function isBehind(error: unknown): boolean {
   return error instanceof RpcError && error.message.startsWith(BEHIND);
 }
@@ -77,8 +77,9 @@ const RETRY_LATER: Kinds = new Set(["TooManyRequests", "ProposalDropped", "Leade
 /** Errors about the auth token: it has expired, the auth revision has changed since it was issued, or it is missing. */
 const BAD_TOKEN: Kinds = new Set(["InvalidAuthToken", "AuthOldRevision", "UserEmpty"]);
 /**
- * Errors after which a write may be in the Raft log, and may still be applied. All other etcd errors are raised before
- * the proposal, or by the state machine instead of applying the write.
+ * The etcd errors that leave the outcome of a write unknown: the write may be in the Raft log, and may still be
+ * applied. Every other etcd error means that the write was rejected, either before it was proposed or by the state
+ * machine.
  */
 const OUTCOME_UNKNOWN: Kinds = new Set([
   "Timeout",
@@ -126,8 +127,8 @@ export function retryDecisionFor(error: RpcError): RetryDecision {
   const mayRetrySameMember = RETRY_LATER.has(kind);
   const isLost = error.code === StatusCode.Unavailable && !mayRetrySameMember && kind !== "UnhealthyCluster";
   return {
-    // The Lock service reports errors of its internal calls as UNKNOWN, possibly after earlier internal calls have
-    // succeeded.
+    // An UNKNOWN status does not prove that nothing was applied. The Lock service makes several internal calls, and
+    // returns UNKNOWN if one fails, even if earlier ones succeeded.
     isNotApplied:
       error.isUnseen || (isRejection(error, kind) && (kind === undefined || ERRORS[kind].code === error.code)),
     leaves: isHereOnly || isLost,
@@ -143,12 +144,16 @@ function isRejection(error: RpcError, kind: ErrorKind | undefined): boolean {
   return !OUTCOME_UNKNOWN_CODES.has(error.code) || error.message.startsWith(TOO_LARGE);
 }
 
-/** Converts an RPC error to the caller's error. `isWrite`: the call changes the store and is not safe to retry. */
+/**
+ * Converts an RPC error to the StoreError that the caller sees. `isWrite` is true if the call changes the store and is
+ * not safe to retry.
+ */
 export function toStoreError(error: RpcError, endpoint: string, isWrite: boolean): StoreError {
   const kind = kindOf(error);
   const code = STATUS_NAMES[error.code] ?? "UNKNOWN";
   const message = code === "DEADLINE_EXCEEDED" ? "the member did not respond in time" : error.message;
-  // etcd applies the write that fills the database, and still returns NoSpace. That case becomes NoSpaceError.
+  // Report a write that may have been applied as having an unknown outcome. The exception is NoSpace, which always
+  // becomes NoSpaceError, although etcd does apply the write that fills its database.
   if (isWrite && !error.isUnseen && !isRejection(error, kind) && kind !== "NoSpace") {
     const text = `${message}; the write may have been carried out, or may still be`;
     return new UnknownOutcomeError(text, { code, endpoint, cause: error });
@@ -237,7 +242,7 @@ export function connectionProblem(endpoint: Endpoint, socketError: Error | null,
   return new ConnectionProblem(`the server has closed the connection without an answer${advice}`, error, false);
 }
 
-/** `reason` is OpenSSL's message, without the source location. */
+/** A socket or TLS error from Node. `reason` is OpenSSL's message, without the source location. */
 type SystemError = Error & { readonly code?: string; readonly reason?: string };
 
 /** Extracts the code and the reason from a socket error. */

@@ -1,13 +1,14 @@
 /**
- * Latency-aware routing. Measures the round-trip time (RTT) to the current member and to all other endpoints, and moves
- * the client if one is clearly faster and passes the readiness probe promptly. The probe goes through the Raft log, so
- * such a member is not lagging.
+ * Latency-aware routing: moves the client to the member with the lowest latency. It measures the round-trip time (RTT)
+ * to the current member and to all other endpoints. The client moves if another member is clearly faster and promptly
+ * passes the readiness probe. That probe is a request that goes through the Raft log, so a lagging member cannot pass
+ * it.
  *
  *   a member was found ─▶ measure ─▶ clearly faster? ─▶ ready in time? ─▶ the client moves
  *                            ▲────────── backoff, which doubles up to a minute ───┘
  *
- * A member that failed is measured again like the others, so the client returns to it. If it fails repeatedly, the
- * first backoff grows.
+ * A member that failed is measured again like the others, so the client can return to that member. After repeated
+ * failovers, the client waits longer before the first measurement.
  */
 
 import { Backoff, NO_BYTES, type Timer } from "@quorate/platform";
@@ -27,8 +28,8 @@ const TRIPS = 4;
 const MARGIN_MS = 2;
 const MARGIN = 0.25;
 /**
- * The minimum timeout of a latency measurement, and the timeout of the readiness probe. One second suffices, because
- * members reject requests that they cannot confirm within a second.
+ * The timeout of the readiness probe (a test request through the Raft log), and the minimum timeout of a latency
+ * measurement. One second is enough, because members reject requests that they cannot confirm within a second.
  */
 const PROMPT_MS = 1_000;
 /** The RTT of an unreachable member. It is finite, so that subtracting two of them while sorting gives 0. */

@@ -1,6 +1,7 @@
 /**
- * One connection to a member. A member is used only after it passes a {@link ReadinessProbe}, whose response identifies
- * its cluster and shows that it can commit, so that writes are not sent to a member that would lose them.
+ * One connection to a member. The client uses a member only after the member passes a {@link ReadinessProbe}, a test
+ * request. The response identifies the member's cluster and shows that the member can commit. This avoids sending
+ * writes to a member that would lose them.
  */
 import { Duplex } from "node:stream";
 import type { Init, ResponseHeader } from "@quorate/api/messages";
@@ -18,15 +19,19 @@ const SILENCE_MS = 5_500;
  * sent data.
  */
 const PING_ANSWER_MS = 2_500;
-/** etcd limits the size of requests, but a response contains all requested keys. */
+/**
+ * The default maximum size of a response. It is large because etcd limits only requests: a response contains all
+ * requested keys.
+ */
 const ANSWER_BYTES_MAX = 1024 * 1024 * 1024;
 
 export class Member {
   readonly endpoint: Endpoint;
   readonly rpc: RpcClient;
   /**
-   * The member's cluster ID. It is 0n until the readiness probe succeeds. It stays 0n for etcd before 3.5, and if the
-   * member rejects the probe for lack of an auth token.
+   * The member's cluster ID, taken from its response to the readiness probe (the first request on a connection). It is
+   * 0n until that response arrives. It stays 0n for etcd before 3.5, and if the member rejects the probe for lack of an
+   * auth token.
    */
   clusterId = 0n;
   memberId = 0n;
@@ -35,8 +40,8 @@ export class Member {
   /** The highest revision that this member has reported. */
   revision = 0;
   /**
-   * True if the member ignores staleness bounds, as etcd and earlier Quorate releases do: it responded without the
-   * header that confirms the bound (staleness-bounds.ts).
+   * True if the member ignores staleness bounds (limits on how old the data of a read may be), as etcd and earlier
+   * Quorate releases do. It is set when a response lacks the header that confirms the bound (staleness-bounds.ts).
    */
   ignoresBounds = false;
   readonly liveness: LivenessMonitor;
@@ -150,9 +155,10 @@ const ASK_AGAIN_MS = 500;
 const REFUSED_MS = 100;
 
 /**
- * Sends `AuthStatus` to a member until it succeeds. That call needs no permission and goes through the Raft log, so it
- * fails on a partitioned member, one without a leader, and a learner. With `takesAny`, the probe is `Status`, which a
- * member serves locally.
+ * Checks that a member is ready to serve, by sending `AuthStatus` until that call succeeds. `AuthStatus` needs no
+ * permission and goes through the Raft log. It therefore fails on a partitioned member, on a member without a leader,
+ * and on a learner. If those members are acceptable too (`takesAny`), the probe sends `Status` instead, which a member
+ * serves locally.
  */
 class ReadinessProbe {
   /** The probe's response. Rejects with RpcError, after {@link READINESS_TIMEOUT_MS} at the latest. */
@@ -222,8 +228,8 @@ class ReadinessProbe {
 const CHECK_INTERVAL_MS = 1_000;
 const HEALTH_MS = 2_000;
 /**
- * A grace period for pending writes: a write's response may still arrive this long after a probe that was sent later
- * has succeeded.
+ * How long to keep waiting for pending writes after a later probe request has succeeded. The writes' responses may
+ * arrive slightly after the probe's response.
  */
 const LATE_MS = 500;
 export const HEALTH: string = "/grpc.health.v1.Health/Check";
@@ -244,8 +250,8 @@ class LivenessMonitor {
   /** The number of open streams. A stream may be idle for hours, so the code that opened it checks its liveness. */
   streamCount = 0;
   /**
-   * The number of streams whose staleness bound is so tight that a paused member must be detected as quickly as for a
-   * call.
+   * The number of streams that tolerate only very little staleness. For these streams, a paused member must be detected
+   * as quickly as for a unary call.
    */
   urgentCount = 0;
   /** The number of pending writes that get a response as soon as they are applied (`Method.isPrompt`). */
@@ -258,7 +264,7 @@ class LivenessMonitor {
   #lateTimer: Timer | null = null;
   #isAskingLog = false;
 
-  /** `stopped` is called at most once, when the pending calls are known to be lost. */
+  /** `stopped` is called at most once, when it is certain that the pending calls will get no response. */
   constructor(platform: ClientPlatform, rpc: RpcClient, stopped: (problem: string) => void) {
     this.#platform = platform;
     this.#rpc = rpc;

@@ -28,7 +28,10 @@ import { MemberSearch, type MemberSearchCallbacks } from "./member-search.ts";
 import { memberList } from "./rpc-methods.ts";
 import type { Seen } from "./staleness-bounds.ts";
 
-/** The refresh interval of the member list. `quorate cluster resize` keeps the last old member for longer than this. */
+/**
+ * The interval at which the client refreshes the member list. When `quorate cluster resize` replaces members, it keeps
+ * the last old member running for longer than this interval, so that clients discover the new members.
+ */
 const LIST_AGE_MS = 5_000;
 /** The backoff after a failed refresh of the member list. */
 const LIST_BACKOFF = new Backoff({ minMs: 1_000, maxMs: 60_000 });
@@ -40,7 +43,10 @@ const FLAPPING_MS = 1_000;
 /** How often to check whether a previous member's connection is idle and can be closed. */
 const RETIRED_CHECK_MS = 1_000;
 
-/** A call or stream that waits for a member. It is notified once, unless it is withdrawn. */
+/**
+ * A call or stream that is waiting for an available member. It gets exactly one callback, unless it stops waiting
+ * first.
+ */
 export interface Waiter {
   /**
    * If no member was ever found and no endpoint accepts connections, the waiting call fails at this time. Infinity
@@ -61,13 +67,15 @@ export interface MembersOptions {
   /** How long a call may wait for an available member. Default: the call's timeout. */
   readonly waitMs?: number | undefined;
   /**
-   * Fail a call without an explicit timeout after this time, if no member was ever found and no endpoint accepts
-   * connections. It is checked at the next attempt, up to a second later. Default: never.
+   * Fails a call early, after this many milliseconds, if the cluster seems to be absent: no member was ever found, and
+   * no endpoint accepts connections. Calls with an explicit timeout are exempt. The condition is checked at the next
+   * connection attempt, up to a second later. Default: never.
    */
   readonly refusedMs?: number | undefined;
   /**
-   * Also use learners and members without a leader, for the calls that they can serve locally; other calls fail over.
-   * If every endpoint is a learner, those other calls fail with the learner's error. Default: false.
+   * If true, the client also connects to learners and to members without a leader. Such a member serves the calls that
+   * it can handle locally; other calls fail over. If every endpoint is a learner, those other calls fail with the
+   * learner's error. Default: false.
    */
   readonly takesAny?: boolean | undefined;
   /** Larger requests fail without being sent. Default: no client-side limit. */
@@ -90,13 +98,19 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   current: Member | null = null;
   isClosed = false;
   seenRevision = 0;
-  /** The streams that are notified when the current member changes, with latency-aware routing. */
+  /**
+   * The streams to notify when the client switches to another member. Used only when the client routes to the member
+   * with the lowest latency.
+   */
   readonly followers: Set<{ memberChanged(member: Member): void }> = new Set();
   readonly #latencyRouter: LatencyRouter | null;
   readonly #directory: EndpointDirectory;
   readonly #discovers: boolean;
   readonly #credentials: Credentials;
-  /** Verifies that discovered members belong to the store behind the last configured endpoint that was used. */
+  /**
+   * A lease that the client creates in order to recognize its store. A member discovered from the member list must know
+   * this lease. That proves that the member belongs to the same store as the configured endpoint that was last used.
+   */
   #markerLease: MarkerLease;
   readonly #waiters: Set<Waiter> = new Set();
   #search: MemberSearch | null = null;
@@ -177,8 +191,8 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
       if (rejection !== undefined && (isBehind(rejection) || isNoLeaderOrLearner(rejection))) this.#fallback = member;
       else this.#retire(member);
     }
-    // Reconnect even when idle: otherwise the marker lease expires and the member list goes stale, leaving only the
-    // configured endpoints.
+    // Reconnect even if no call is waiting. Without a connection, the member list goes stale, and the lease that
+    // verifies discovered endpoints (`MarkerLease`) expires. The client could then use only the configured endpoints.
     if (this.isNeeded || this.#directory.hasLearned || (this.#discovers && this.addressCount > 1)) this.#startSearch();
   }
 
@@ -359,8 +373,8 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
       this.#directory.learn(learned, random);
       if (learned.length > 0) await markerLease.keep(member);
     } catch {
-      // The refresh of the member list failed: retry after a backoff, and keep the endpoints discovered so far. There
-      // are none if a member was just found at a configured endpoint.
+      // Refreshing the member list failed. Retry after a backoff, and keep any endpoints discovered so far. (Connecting
+      // to a configured endpoint clears the discovered endpoints, so there may be none.)
       [nextFailures, pauseMs] = [failures + 1, LIST_BACKOFF.delayMs(failures + 1)];
     }
     if (!this.#isServing(member)) return;

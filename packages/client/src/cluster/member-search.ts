@@ -19,8 +19,8 @@ export interface MemberSearchCallbacks {
   /** True if learners and members without a leader are acceptable. */
   readonly takesAny: boolean;
   /**
-   * Verifies a connected member and authenticates. Rejects if the member cannot be used. `isLastCandidate`: every other
-   * endpoint has failed during this search.
+   * Verifies a connected member and authenticates. Rejects if the member cannot be used. `isLastCandidate` is true if
+   * every other endpoint has failed during this search.
    */
   prepare(member: Member, isLastCandidate: boolean): Promise<void>;
   /** Called when a member's connection is lost, during or after the search. */
@@ -28,8 +28,8 @@ export interface MemberSearchCallbacks {
   /** Called with the winning member, when the search is over. */
   found(member: Member): void;
   /**
-   * Called when an attempt has failed; it will be retried. `isHopeless`: every endpoint has a permanent configuration
-   * problem.
+   * Called when a connection attempt has failed; it will be retried. `isHopeless` is true if every endpoint has a
+   * permanent configuration problem.
    */
   attemptFailed(endpoint: Endpoint, reason: Error, isHopeless: boolean): void;
 }

@@ -12,15 +12,17 @@ export interface Method<Request extends object, Response extends object> {
   /** True if the call changes state, so that it is retried only when it was certainly not applied. */
   readonly isWrite: boolean;
   /**
-   * True if a member responds as soon as the write is applied. If such a write is still pending after a later write was
-   * applied, the client knows that its response will never come.
+   * True if a member responds as soon as it has applied the write. The client uses this to detect lost writes: if a
+   * later write succeeds while this write is still pending, this write will never get a response.
    */
   readonly isPrompt: boolean;
   /** True if a member serves the call locally, so that it needs no leader and may be a learner. */
   readonly isLocal?: boolean;
 }
 
-/** A method by the names of its messages: `Rpc<"Put">` takes a PutRequest and returns a PutResponse. */
+/**
+ * The type of an RPC method, derived from its message names: `Rpc<"Put">` takes a PutRequest and returns a PutResponse.
+ */
 type Rpc<Asked extends string, Answered extends string = Asked> = Method<
   MessageOf<`${Asked}Request`>,
   MessageOf<`${Answered}Response`>

@@ -1,7 +1,8 @@
 /**
- * Bounded staleness for reads and streams: a maximum age and a minimum revision (api/src/staleness-bounds.ts). Quorate's members
- * enforce the bound and confirm that in a response header. etcd and earlier releases ignore it, so the client falls
- * back to a linearizable read, which satisfies any bound.
+ * Bounded staleness for reads and streams. A bound consists of a maximum age and a minimum revision of the data
+ * (api/src/staleness-bounds.ts). Quorate members enforce the bound, and confirm that in a response header. etcd and
+ * earlier Quorate releases ignore the bound. With those servers the client falls back to a linearizable read, which
+ * satisfies any bound.
  */
 import { AGE, type Bound, ERRORS, MAX_AGE, MIN_REVISION } from "@quorate/api";
 import { type Init, RangeRequest, type RangeResponse } from "@quorate/api/messages";
@@ -25,7 +26,7 @@ export class BoundedRead {
   readonly #request: Init<RangeRequest>;
   readonly #bound: Bound;
   readonly #seen: Seen;
-  /** The client's `seenRevision` when the read started. */
+  /** The highest revision that the client had seen when this read started. */
   readonly #seenRevision: number;
   /** The revision that a member must have to serve the read locally. */
   readonly #leastRevision: number;
@@ -53,8 +54,8 @@ export class BoundedRead {
   }
 
   /**
-   * Adds the headers of the staleness bound to `metadata`. The minimum revision is omitted if the member is known to
-   * have reached that revision, so that most calls share the same headers.
+   * Returns `metadata` plus the headers that tell the member how stale its data may be. The minimum-revision header is
+   * omitted if the member is known to have reached that revision. Most calls can then share the same headers.
    */
   metadataFor(member: Member, metadata: Metadata): Metadata {
     if (!this.#isSerializable) return metadata;
@@ -80,8 +81,8 @@ export class BoundedRead {
   }
 
   /**
-   * Switches to linearizable after a FutureRevision error, which a lagging member may return wrongly. Returns true if
-   * it switched.
+   * Returns true if a serializable read failed with FutureRevision, and switches the read to linearizable for the
+   * retry. The revision may exist although a lagging member has not reached it.
    */
   shouldRetryLinearizable(error: RpcError): boolean {
     if (!this.#isSerializable || kindOf(error) !== "FutureRevision") return false;
@@ -100,8 +101,8 @@ export function futureRevision(asked: number, newest: number): RpcError {
 }
 
 /**
- * A process-wide cache of call metadata with the maximum-age header added. A connection encodes headers once per
- * metadata object, so the same maximum age must yield the same object.
+ * A process-wide cache that maps call metadata to a copy with the maximum-age (staleness) header added. A connection
+ * encodes the headers only once per metadata object, so calls with the same maximum age must reuse the same object.
  */
 const AGED: WeakMap<Metadata, { readonly maxAgeMs: number; readonly metadata: Metadata }> = new WeakMap();
 /** The cap on the maximum age that is sent to members, because Go's durations overflow at 292 years. */
@@ -124,14 +125,17 @@ export interface StreamAge {
   readonly key: Uint8Array;
 }
 
-/** The minimum staleness bound of a stream, as on members with the default election timeout. */
+/**
+ * The smallest staleness bound that a stream may have. Members with the default election timeout use the same minimum.
+ */
 const STREAM_AGE_MS_MIN = 1_000;
 /** The largest staleness bound of a stream, because a timer cannot wait for longer than 24 days. */
 const STREAM_AGE_MS_MAX = 24 * 3_600_000;
 
 /**
- * Enforces a stream's staleness bound on a member that ignores it. Sends a linearizable read every quarter of the
- * bound, and calls `behind` if a read takes longer than the other three quarters.
+ * Detects from the client side that a stream's member is too stale, for servers that ignore the staleness bound (the
+ * maximum age of the data). It sends a linearizable read at intervals of a quarter of the bound. If a read takes longer
+ * than three quarters of the bound, it calls `behind`.
  */
 export class StalenessChecks {
   readonly #platform: ClientPlatform;

@@ -29,8 +29,8 @@ export interface CallLimits extends WaitLimits {
   /** The staleness bound of a Range. Default: none beyond the request's `serializable` flag. */
   readonly bound?: Bound | undefined;
   /**
-   * Only with the option `takesAny`: if no member has a leader, send the call anyway, since the member's response is
-   * more informative than a "no leader" error.
+   * If true, the call is sent even when no member has a leader, because the member's response is more informative than
+   * a "no leader" error. This works only if the client accepts leaderless members (the option `takesAny`).
    */
   readonly mayLackLeader?: boolean | undefined;
 }
@@ -50,7 +50,10 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
   readonly #resolve: (response: Response) => void;
   readonly #reject: (reason: unknown) => void;
   failFastAtMs = 0;
-  /** Set before `begin` for a Range with a staleness bound. */
+  /**
+   * The state of the staleness check if this call is a Range with a staleness bound; otherwise null. Set it before
+   * calling `begin`.
+   */
   read: BoundedRead | null = null;
   #deadlineMs = 0;
   #attempt: ClientCall | null = null;
@@ -162,7 +165,8 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
       return;
     }
     if (this.read?.shouldRetryLinearizable(error) === true) return this.#next();
-    // The call timed out while a member was catching up. The earlier rejection for lag is the more informative error.
+    // The call timed out while it waited for a member to catch up. Report the earlier "member is lagging" error, which
+    // is more informative than the timeout.
     if (error.code === StatusCode.DeadlineExceeded && isBehind(this.#lastError)) return this.#late();
     const decision = retryDecisionFor(error);
     if (this.#members.takesAny && isNoLeaderOrLearner(error)) {

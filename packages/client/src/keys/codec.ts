@@ -4,7 +4,10 @@ import { CodecError } from "../errors.ts";
 /** Converts values to and from bytes. Programs may implement their own. */
 export interface Codec<Value> {
   encode(value: Value): Uint8Array;
-  /** May throw: code that reads the value then gets a CodecError with that cause. The codec may retain `bytes`. */
+  /**
+   * Converts stored bytes to a value. If this method throws, the code that reads the value gets a CodecError with that
+   * exception as its cause. The codec may retain `bytes`.
+   */
   decode(bytes: Uint8Array): Value;
 }
 
@@ -29,9 +32,9 @@ export const bytes: Codec<Uint8Array> = {
 };
 
 /**
- * JSON, as JSON.stringify writes it: a Date is read back as a string, and undefined fields are dropped. `check`
- * validates the parsed value and returns it typed, or throws; a schema's `parse` fits. Without `check`, the type is not
- * verified.
+ * Returns a codec that stores values as JSON, using JSON.stringify. A Date is read back as a string, and undefined
+ * fields are dropped. The optional `check` validates the parsed value and returns it typed, or throws; a schema's
+ * `parse` method works. Without `check`, the type is not verified.
  *
  * @example
  * const config = store.key("config", json<Config>());
@@ -53,7 +56,10 @@ export function json<Value>(check?: (stored: unknown) => Value): Codec<Value> {
   };
 }
 
-/** JSON.parse without its error messages, which quote the input: the value may be a secret, and errors get logged. */
+/**
+ * Like JSON.parse, but with an error message that does not quote the input. The input may be a secret, and errors get
+ * logged.
+ */
 function parseJson(written: string): unknown {
   try {
     return JSON.parse(written);
@@ -62,7 +68,7 @@ function parseJson(written: string): unknown {
   }
 }
 
-/** Drops a byte order mark, which some editors write before JSON. */
+/** A UTF-8 decoder that drops a leading byte order mark, which some editors write before JSON. */
 const utf8 = new TextDecoder("utf-8", { fatal: true });
 const exactUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 

@@ -6,10 +6,7 @@ import type { KeyValue } from "@quorate/api/messages";
 import { type Codec, decodeValue } from "./codec.ts";
 import type { KeySpace } from "./key-space.ts";
 
-/**
- * A key-value pair as it was read. The default value type, string or undefined (no such key), fits every entry that was
- * read without a codec.
- */
+/** A key-value pair as it was read. Without a codec, the value is a string, or undefined if the key does not exist. */
 export class Entry<Value = string | undefined> {
   /** The key, without the client's namespace. */
   readonly key: string;

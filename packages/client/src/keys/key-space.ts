@@ -1,6 +1,7 @@
 /**
- * A namespace: a key prefix that is added to requests and removed from results. No selection can reach outside it. Like
- * the store, a namespace has no key with an empty name: the key that equals the prefix is visible only from outside.
+ * A namespace: a key prefix that is added to requests and removed from results. No request can reach keys outside the
+ * namespace. As in the store itself, an empty key name is not allowed. So the key that equals the prefix is visible
+ * only from outside the namespace.
  */
 import { keyAfter, prefixEnd } from "@quorate/api";
 import { StoreError } from "../errors.ts";
@@ -20,7 +21,10 @@ export type KeyRange =
 /** A prefix, such as "services/" ("" for all keys), or a {@link KeyRange}. */
 export type KeySelection = string | KeyRange;
 
-/** A range in etcd's encoding: `rangeEnd` is exclusive; empty means a single key, and a zero byte means unbounded. */
+/**
+ * A key range in etcd's encoding. `rangeEnd` is exclusive. An empty `rangeEnd` selects a single key, and a single zero
+ * byte means no upper bound.
+ */
 export interface ByteRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
@@ -108,7 +112,10 @@ export function prefixRange(prefix: Uint8Array): ByteRange {
   return { key: prefix.length === 0 ? ZERO : prefix, rangeEnd: prefixEnd(prefix) };
 }
 
-/** Throws StoreError for a lone surrogate: UTF-8 cannot encode it, so different names would map to the same key. */
+/**
+ * Encodes a key name as bytes. Throws StoreError if the name contains a lone surrogate: UTF-8 cannot encode one, so
+ * different names would map to the same key.
+ */
 function encodeName(name: KeyName): Buffer {
   if (name instanceof Uint8Array) return asBuffer(name);
   if (typeof name !== "string") throw invalid(`a key is a string or a Uint8Array, not ${typeof name}`);

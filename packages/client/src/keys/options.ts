@@ -32,8 +32,9 @@ export function boundOf({ maxAge, minReadRevision }: BoundOptions, defaults?: Bo
 
 export interface ReadOptions extends CallOptions {
   /**
-   * Bounded staleness: the read sees every write that was acknowledged at least this long before the call. A staler
-   * member catches up first, or the client fails over. Infinity: unbounded. Default: the client's `maxAge`, if any.
+   * The maximum staleness of the read: it sees every write that was acknowledged at least this long before the call. If
+   * the member's data is older, the member catches up first, or the client fails over. Infinity means no limit.
+   * Default: the client's `maxAge`, if any.
    */
   readonly maxAge?: Duration | undefined;
   /**
@@ -59,8 +60,8 @@ export function limitsOf({ signal, timeout, serializable }: ReadOptions): CallLi
 }
 
 /**
- * Like {@link limitsOf}, for a Range. The caller copies `isSerializable` into the request. `defaults` is the client's
- * staleness bound.
+ * Converts read options to the limits of a Range call: those of {@link limitsOf}, plus the staleness bound. `defaults`
+ * is the client's default staleness bound. The caller must copy `isSerializable` from the result into the request.
  */
 export function readLimitsOf(options: ReadOptions, defaults: Bound | undefined): CallLimits {
   const limits = limitsOf(options);
@@ -152,8 +153,9 @@ export function oneOf<Value>(table: Readonly<Record<string, Value>>, name: strin
 }
 
 /**
- * Replaces the stack of a StoreError with that of the code that awaits the call; errors created in socket or timer
- * callbacks have no useful stack. An abort reason belongs to the signal's owner and is left unchanged.
+ * Replaces the stack trace of a StoreError with the stack of the code that awaits the call, and returns the error. An
+ * error created in a socket or timer callback has no useful stack of its own. If the error is the abort reason of one
+ * of `signals`, it is left unchanged, because it belongs to the signal's owner.
  */
 export function atCaller(error: unknown, signals: readonly (AbortSignal | undefined)[]): unknown {
   const isReason = signals.some((signal) => signal?.reason === error);

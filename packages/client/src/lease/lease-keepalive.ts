@@ -26,8 +26,9 @@ export interface RenewableLease {
 /** The backoff before the stream is reopened. It doubles until a response arrives. */
 const REOPEN_BACKOFF = new Backoff({ minMs: 50, maxMs: 1_000 });
 /**
- * The maximum number of renewals in flight. A member handles them sequentially, and the client counts a TTL from the
- * time of the request, so thousands of leases queued at a busy member would use up their TTL.
+ * The maximum number of lease renewals in flight. A member handles renewals sequentially, and the client counts each
+ * TTL from the time it sent the request. Without a limit, thousands of renewals could queue at a busy member and use up
+ * their TTLs while waiting.
  */
 const IN_FLIGHT_MAX = 64;
 
@@ -132,8 +133,8 @@ export class LeaseKeepAlive {
     const stream = this.#stream;
     this.#stream = null;
     if (this.#leases.size === 0) return;
-    // Set the reopen timer before calling `refused` below. That call frees an in-flight slot, and without the timer the
-    // next renewal would open a stream immediately.
+    // Set the reopen timer before calling `refused` below. `refused` lets the next queued renewal start. If the timer
+    // were not set yet, that renewal would open a stream immediately, skipping the backoff.
     this.#reopening = this.#cluster.platform.timers.after(REOPEN_BACKOFF.delayMs(++this.#failureCount), () => {
       this.#reopening = null;
       this.#askAgain();

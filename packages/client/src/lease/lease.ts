@@ -1,13 +1,13 @@
 /**
- * A lease: keys attached to it are deleted when it expires. The client renews it until it is closed.
+ * A lease: keys attached to it are deleted when it expires. The client renews the lease until it is closed. Its states:
  *
  *             not renewed for half of its TTL              TTL elapsed, or the store reports it gone
  *     safe ─────────────────────────────────▶ jeopardy ─────────────────────────────────────────▶ lost
  *       │  ◀───────────────────────────────── renewed │                                           ▲
- *       └─────────────────────────────────────────────┴── this program closes it or its store ────┘
+ *       └─────────────────────────────────────────────┴── the program closes the lease or store ──┘
  *
- * The client counts the TTL from before it sent the request, and the store from later. So the client never considers a
- * lease alive that the store has expired.
+ * The client starts counting the TTL before it sends the request, and the store starts later. So the client never
+ * treats a lease as alive after the store has expired it.
  */
 import type { Timer } from "@quorate/platform";
 import { leaseGrant, leaseRevoke } from "../cluster/rpc-methods.ts";
@@ -18,12 +18,15 @@ import { atCaller, type CallOptions, type Duration, durationMs, limitsOf } from 
 import type { RenewableLease } from "./lease-keepalive.ts";
 
 /**
- * "safe": renewed on schedule. "jeopardy": a renewal is overdue but may still succeed; start nothing irreversible.
- * "lost": the lease's keys are deleted, or will be. A lease is also "lost" after this program closes it or its store;
- * `signal.reason` is then a ClosedError.
+ * The state of a lease:
  *
- * The state is never "closed": a second final state would keep `while (lock.state !== "lost")` running without the
- * lock. The value is in the type only so that programs that compare with it compile.
+ * - "safe": the lease is renewed on schedule.
+ * - "jeopardy": a renewal is overdue but may still succeed. Start nothing irreversible.
+ * - "lost": the lease's keys are deleted, or will be. A lease is also "lost" after this program closes the lease or its
+ *   store; `signal.reason` is then a ClosedError.
+ *
+ * The state is never "closed". If it could be, a loop like `while (lock.state !== "lost")` would keep running without
+ * the lock. "closed" is in the type only so that programs that compare with it still compile.
  */
 export type LeaseState = "safe" | "jeopardy" | "lost" | "closed";
 
@@ -36,7 +39,10 @@ export interface LeaseOptions extends CallOptions {
   readonly onState?: ((state: LeaseState) => void) | undefined;
   /** Called after each renewal, with the granted TTL in seconds. @internal */
   readonly onRenewed?: ((ttlSeconds: number) => void) | undefined;
-  /** How much longer the store keeps the lease than the client considers it valid. For `lockDelay`. @internal */
+  /**
+   * How much longer the store keeps the lease than the client considers it valid. It implements `lockDelay`, the extra
+   * wait before a lost lock passes to the next waiter. @internal
+   */
   readonly delayMs?: number | undefined;
 }
 
@@ -47,8 +53,8 @@ const RENEWAL_TIMEOUT_MIN_MS = 500;
 export class Lease implements RenewableLease {
   readonly id: bigint;
   /**
-   * The keys that this lease owns in the wait queues of locks, elections and semaphores, with their namespace prefix
-   * and decoded as Latin-1. @internal
+   * The keys that this lease owns in the wait queues of locks, elections and semaphores. Each key includes its
+   * namespace prefix and is decoded as Latin-1. @internal
    */
   readonly waitQueueKeys: Set<string> = new Set();
   readonly #core: ClientCore;
@@ -259,10 +265,11 @@ async function grantOnce(core: ClientCore, requestedMs: number, ttlMs: number, o
 }
 
 /**
- * Makes `signal` call `check`, which may abort it, whenever its state is read. Returns the signal.
+ * Wraps `signal` so that reading its state first calls `check`, which may abort the signal. Returns the signal.
  *
- * After a pause longer than the lease's TTL, Node runs socket callbacks before timers. The timer that aborts the signal
- * would therefore be too late for a callback that tests `signal.aborted`.
+ * This matters after the process was paused for longer than the lease's TTL. Node then runs socket callbacks before
+ * timers. Without `check`, such a callback would see `signal.aborted` as false, because the expiry timer has not fired
+ * yet.
  */
 export function checkOnRead(signal: AbortSignal, check: () => void): AbortSignal {
   return Object.defineProperties(signal, {

@@ -1,7 +1,8 @@
 /**
- * Reads a key range at one revision, in key order and in chunks of moderate size. The first chunk is a unary Range,
- * which suffices for most ranges and fixes the revision. The rest is streamed, because etcd recounts the whole range
- * for every unary Range. etcd before 3.7 and proxies cannot stream, and are paginated with unary calls.
+ * Reads a key range at one revision, in key order and in chunks of moderate size. The first chunk comes from a unary
+ * Range call, which is enough for most ranges and determines the revision. The remaining chunks are streamed, because
+ * etcd recounts the whole range for every unary Range. Proxies and etcd before 3.7 cannot stream, so with them the
+ * reader paginates with unary calls.
  */
 import { type Bound, keyAfter } from "@quorate/api";
 import {
@@ -45,7 +46,10 @@ export class RangeReader {
   #stream: RangeStream | null = null;
   #canStream: boolean;
   #isBegun = false;
-  /** The header of the last response, used to detect a replaced store. */
+  /**
+   * The header of the last response. The next header is compared with it to detect that the store was restored or
+   * recreated.
+   */
   #store: ResponseHeader | null = null;
   /** The revision of all chunks; 0 before the first chunk. */
   revision: number;
@@ -82,7 +86,8 @@ export class RangeReader {
   }
 
   async #read(deadline: Deadline): Promise<readonly KeyValue[]> {
-    // The first call has a timeout only if the caller set one, so that it fails fast if no member was ever reached.
+    // Give the first call a timeout only if the caller set one. A call without an explicit timeout fails early if no
+    // member was ever reached.
     const first = this.#limits;
     // Later chunks read the first chunk's revision, so the member's staleness does not matter.
     const limits = this.#isBegun
@@ -108,9 +113,13 @@ export class RangeReader {
     return this.#passed(kvs, header !== undefined);
   }
 
-  /** Throws if the store was replaced since the last response: the same revision would then have different keys. */
+  /**
+   * Throws if `header` shows that the store was restored or recreated since the last response. The revision being read
+   * would then have different keys.
+   */
   #answeredBy(header: ResponseHeader): void {
-    // A serializable read may be served by a lagging member, whose term may be lower.
+    // A lower Raft term than before means that the store was restored or recreated. That does not hold for a
+    // serializable read, which a lagging member with a lower term may serve.
     const isReplaced = !this.#limits.isSerializable && isBefore(header, this.#store);
     if (isReplaced || isOtherCluster(header, this.#store)) {
       throw new CompactedError("the store was replaced", { code: "OUT_OF_RANGE" });
@@ -140,7 +149,7 @@ export class RangeReader {
     this.close();
     if (error instanceof CompactedError) throw this.#compacted(error);
     if (!(error instanceof StoreError)) throw error;
-    // `Cluster` retries unary calls, but not streams.
+    // Retry a broken stream here: `Cluster` retries unary calls itself, but not streams.
     const isBroken = wasStreaming && error.retryable && error.code !== "DEADLINE_EXCEEDED";
     // A serializable read may be served by a member that lags behind the one that served the first chunk.
     const isBehind = this.#isBegun && error.code === "OUT_OF_RANGE";

@@ -18,7 +18,10 @@ import { readEndpoints } from "../cluster/endpoints.ts";
 import { realWallMs } from "./real-timers.ts";
 import type { TlsOptions } from "./tls.ts";
 
-/** The environment variable with the path of the client file, used if no option or flag names one. */
+/**
+ * The environment variable with the path of the client file (a bundle of endpoints and certificates). It is used if no
+ * option or flag names a file.
+ */
 export const CLIENT_FILE_VARIABLE = "QUORATE_CLIENT_FILE";
 
 /** Returns the value of QUORATE_CLIENT_FILE. An empty value counts as unset. */
@@ -58,7 +61,10 @@ export function hasEndpoints(contents: string | Uint8Array): boolean {
   return textOf(contents).match(ENDPOINTS) !== null;
 }
 
-/** Parses a client file. Throws an Error whose message refers to the file as "it". */
+/**
+ * Parses a client file (a bundle of endpoints and certificates). Throws an Error if the file is invalid. The error
+ * message calls the file "it", so the caller must add the file's name.
+ */
 export function decodeClientFile(contents: string | Uint8Array): ClientFile {
   const { createPrivateKey, X509Certificate } = process.getBuiltinModule("node:crypto");
   const text = textOf(contents);
@@ -116,12 +122,15 @@ function dayOf({ certificate }: ClientFile): string {
 }
 
 /**
- * The longest path that an error message quotes. It is longer than any realistic path, and shorter than the contents of
- * any client file.
+ * The longest path that an error message quotes. The limit keeps private keys out of error messages when the file's
+ * contents are mistaken for a path. Any realistic path is shorter than this, and any client file is longer.
  */
 const PATH_SHOWN_MAX = 500;
 
-/** A client file that is reread for each connection, so that it can be renewed while the program runs. */
+/**
+ * A client file (a bundle of endpoints and certificates) that is reread for each connection. Its certificate can
+ * therefore be renewed while the program runs.
+ */
 export class ClientFileSource {
   /** The path of the client file; null if the contents were given instead of a path. */
   readonly path: string | null;
@@ -135,7 +144,8 @@ export class ClientFileSource {
       this.#file = decodeClientFile(this.path === null ? given : readFileSync(this.path));
     } catch (error) {
       const { message, code } = error as NodeJS.ErrnoException;
-      // The system's error message would quote `given`, which may be an encoded private key.
+      // A very long `given` may be an encoded private key rather than a path. Do not use the system's error message
+      // then, because it would quote the key.
       if (code !== undefined && given.length > PATH_SHOWN_MAX) {
         throw new UnusableClientFile("the client file cannot be used: it is neither a path nor PEM");
       }
@@ -149,8 +159,9 @@ export class ClientFileSource {
   }
 
   /**
-   * Rereads the file and returns the TLS options for a new connection; `given` takes precedence. Throws
-   * {@link UnusableClientFile} if the file's certificate is needed and has expired, unless `allowsExpired` is set.
+   * Rereads the file and returns the TLS options for a new connection. Options in `given` override those from the file.
+   * Throws {@link UnusableClientFile} if the file's certificate is needed and has expired, unless `allowsExpired` is
+   * set.
    */
   tls(given: TlsOptions = {}, allowsExpired = false): TlsOptions {
     try {

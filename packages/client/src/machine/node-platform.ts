@@ -11,7 +11,10 @@ import { TlsDialer, type TlsOptions, type TlsSource } from "./tls.ts";
 
 export { TlsDialer, type TlsOptions, type TlsSource } from "./tls.ts";
 
-/** Creates the real platform. `program` is the name that `quorate top` shows. Throws TypeError if `tls` is unusable. */
+/**
+ * Creates the client's clock, timers, random numbers and sockets from Node's own. `program` is the name under which
+ * `quorate top` shows this client. Throws TypeError if `tls` is unusable.
+ */
 export function nodePlatform(tls?: TlsSource, program: string = scriptNameOf(process.argv[1])): ClientPlatform {
   const secure = new TlsDialer(tls ?? {});
   // Report invalid TLS options now, rather than later as an unreachable member.

@@ -22,8 +22,8 @@ import { realWallMs } from "./real-timers.ts";
  */
 export interface TlsOptions {
   /**
-   * The CA certificates to trust; members' own certificates are also accepted. Default: the system's CAs (see
-   * SSL_CERT_FILE and SSL_CERT_DIR), or Node's if the system has none.
+   * The CA certificates to trust. A member's own certificate may be given instead of its CA. Default: the system's CAs
+   * (see SSL_CERT_FILE and SSL_CERT_DIR), or Node's if the system has none.
    */
   readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined;
   /** The client certificate, optionally followed by intermediate certificates. */
@@ -38,7 +38,9 @@ export interface TlsOptions {
   readonly insecureSkipVerify?: boolean | undefined;
 }
 
-/** Options, or a function that returns them before each connection and may throw TypeError. */
+/**
+ * TLS options, or a function that is called before each connection to return them. The function may throw TypeError.
+ */
 export type TlsSource = TlsOptions | (() => TlsOptions);
 
 /** Opens TLS connections with the same options. */

@@ -1,13 +1,14 @@
 /**
  * A distributed counter that counts each addition exactly once.
  *
- * Each write is a compare-and-swap on the revision. The value is compared too, because a store restored from a backup
- * reuses revisions. After a conflict, the writer retries from the current value. Pending additions of one process are
- * batched into its next write, so only processes contend, not calls.
+ * Each write is a compare-and-swap on the key's revision. It also compares the value, because a store restored from a
+ * backup reuses revisions. After a conflict, the writer retries from the current value. A process batches all its
+ * pending additions into its next write, so calls within one process do not contend.
  *
- * Each write also puts its ID into a second key. After a lost response, the same write is resent: it can succeed only
- * if the first attempt did not. If it fails, the history of the second key shows which write won. Writers may use
- * different second keys, as earlier releases do, since each checks only for its own write.
+ * Each write also stores a unique write ID in a second key. If a response is lost, the writer resends the same write,
+ * which can succeed only if the first attempt did not. If the resent write fails, the writer reads the history of the
+ * second key to learn whether its first attempt succeeded. Each writer looks only for its own ID, so writers need not
+ * agree on the second key (earlier releases use a different one).
  */
 
 import { pauseAfter } from "../compare-and-swap.ts";
@@ -42,7 +43,10 @@ export class Counter {
    * lock of the same name.
    */
   #last: Key<string>;
-  /** The key used instead of `#last` if the user has write permission only for keys under `NAME`. */
+  /**
+   * The fallback key for the ID of the last write. It replaces `#last` if the user may write only keys under the
+   * counter's name.
+   */
   readonly #lastBelow: Key<string>;
   readonly #writer: string;
   #writeCount = 0;

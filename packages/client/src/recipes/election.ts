@@ -14,7 +14,7 @@ import { Hold, type HoldOptions, prefixOf, takeTurn } from "./lock-holder.ts";
 import { isTransient, type SharedLeaseOptions, withRetries } from "./timeouts-and-retries.ts";
 import type { Ahead, QueuePosition } from "./wait-queue.ts";
 
-/** `lease` and `ttl` are the defaults for `campaign`. */
+/** The options of an election. Its `lease` and `ttl` are the defaults for `campaign`. */
 export interface ElectionOptions<Value> extends SharedLeaseOptions {
   /** The codec of candidates' values. All participants must use the same one. Default: text. */
   readonly codec?: Codec<Value> | undefined;
@@ -164,7 +164,10 @@ export interface LeaderTaskOptions<Value = string> {
   readonly codec?: Codec<Value> | undefined;
   /** The lease TTL: how long other candidates wait for an unreachable leader. Default: "10s". */
   readonly ttl?: Duration | undefined;
-  /** An extra wait after `ttl`, so that a lost leader's in-flight requests can finish. Default: 0. */
+  /**
+   * An extra wait after `ttl` before the next candidate takes over, so that the previous leader's in-flight requests
+   * can finish. Default: 0.
+   */
   readonly lockDelay?: Duration | undefined;
   /** Called with the new `state` of the leadership on each change. */
   readonly onState?: ((state: LeaseState) => void) | undefined;

@@ -82,16 +82,18 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   }
 
   /**
-   * The range of revisions in which the flags had their current values, such as `7-52`; `0-0` until they are loaded.
-   * Send it with a request, so that the next process can read the same values with {@link at}.
+   * The range of store revisions during which the flags had their current values, such as `7-52`. It is `0-0` until the
+   * flags are loaded. Send this string to another process, which can pass it to {@link at} to read the same flag
+   * values.
    */
   get revisions(): string {
     return `${this.#unchangedSince}-${this.revision}`;
   }
 
   /**
-   * The revision since which the flags are known to be unchanged: that of the last flag change, or of the last full
-   * read of the flags if that is later. Deletions before a full read are unknown.
+   * The revision since which the flags are known to be unchanged. It is the later of two revisions: that of the last
+   * flag change, and that of the last full read of the flags. The full read counts because a flag may have been deleted
+   * unnoticed before it.
    */
   get #unchangedSince(): number {
     return this.#replica === null ? 0 : Math.max(this.#replica.changedRevision, this.#replica.listedRevision);
@@ -103,10 +105,10 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   }
 
   /**
-   * Returns the flags that another process had when its `flags.revisions` was `revisions`. If they have changed since,
-   * or this process started later, the old values are read from the store; if this process lags, the call waits.
-   * Otherwise no request is needed. If the revisions were compacted, returns the current flags. Rejects like
-   * {@link reach}, and with RangeError for an invalid string.
+   * Returns the flag values that another process saw. `revisions` is the string from that process's `flags.revisions`.
+   * If the flags have changed since, or this process started later, the old values are read from the store. If this
+   * process lags, the call waits. Otherwise no request is needed. If the revisions were compacted, returns the current
+   * flags. Rejects like {@link reach}, and with RangeError for an invalid string.
    *
    * @example
    * const { revisions } = flags;                // in one process, at the time of flags.get(…)
@@ -202,7 +204,10 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     this.close();
   }
 
-  /** Opens a replica, retrying until it succeeds. Meanwhile the previous replica serves reads. */
+  /**
+   * Opens a new in-memory replica of the flag keys, retrying until it succeeds. Meanwhile the previous replica serves
+   * reads.
+   */
   async #open(): Promise<Replica<unknown>> {
     const { signal } = this.#closing;
     for (;;) {

@@ -21,15 +21,16 @@ import { type Ahead, BlockerMonitor, joinWaitQueue, type QueuePosition } from ".
  */
 export interface HoldOptions extends WaitOptions, SharedLeaseOptions {
   /**
-   * An extra wait after `ttl` when a holder is lost, so that its in-flight requests can finish. It does not apply after
-   * a normal release. Cannot be combined with `lease`. Default: 0.
+   * An extra wait after a holder's lease `ttl` runs out, before the next waiter takes over. It lets the old holder's
+   * in-flight requests finish. It does not apply after a normal release. Cannot be combined with `lease`. Default: 0.
    */
   readonly lockDelay?: Duration | undefined;
   /** Called with the new `state` on each change. Not used with `lease`, which has its own callback. */
   readonly onState?: ((state: LeaseState) => void) | undefined;
   /**
-   * Called after a short wait with the key that blocks the caller, and again when that key changes. A key without a
-   * lease, which never expires, is reported first. `tryLock` calls it when it fails.
+   * Reports who blocks the caller. It is called with the blocking key after a short wait, and again whenever that key
+   * changes. If any blocking key has no lease, and so never expires, that key is reported first. `tryLock` calls this
+   * callback when it fails to get the lock.
    *
    * @example
    * await lock(store, "deployment", { onWait: ({ text }) => console.log("waiting:", text) });
@@ -167,8 +168,9 @@ async function enter<Holder extends Hold>(
   ) => Promise<boolean> | boolean,
 ): Promise<Holder | undefined> {
   const { lease: shared, lockDelay = 0, onState, onWait, ttl = TTL } = options;
-  // If the caller set no timeout, pass none, so that requests fail fast when no member is listening. Otherwise pass an
-  // infinite timeout, so that only the caller's deadline aborts the requests.
+  // Choose the timeout of the individual requests. If the caller set no timeout, pass none: requests then fail early
+  // when no member is listening. If the caller set one, pass Infinity, so that only the caller's overall deadline
+  // aborts the requests.
   const timeout = options.timeout === undefined ? undefined : Number.POSITIVE_INFINITY;
   const delayMs = durationMs(lockDelay, "lockDelay");
   if (shared !== undefined && delayMs > 0) throw new RangeError("lockDelay needs a lease of its own: omit `lease`");

@@ -1,16 +1,17 @@
 /**
  * Runs a job once per period, even if several programs start it at about the same time, as the cron jobs of many
- * machines do. The job runs under the lock NAME. Its record is outside the lock's prefix, where it would block waiters:
+ * machines do. The job runs under the lock NAME. The last run is recorded in a key outside the lock's prefix, because
+ * any key under that prefix would block the lock's waiters:
  *
  *     NAME/3c01          the lock holder, which runs the job
  *     __NAME/last-run    {"period":"2026-12-24T02:00:00.000Z","started":…,"ended":…,"by":"db-1"}
  *
  * Periods are counted from the first run. Starts are never exactly one period apart, so a slightly early start counts
- * for the next period:
+ * for the next period. A late start does not shift the periods. For example, the start times of a daily job:
  *
  *     02:00:05                 02:00:02                 10:00                    01:59:58
  *     ├──────── 1d ────────────┼──────── 1d ────────────┼──────── 1d ────────────┼─────
- *     done                     done                     done late: the periods do not shift
+ *     first run                slightly early           late                     slightly early
  */
 
 import { ClosedError, LeaseLostError, StoreError } from "../errors.ts";
@@ -22,13 +23,13 @@ import { put } from "../txn/operation.ts";
 import { type Lock, type LockOptions, lock } from "./lock.ts";
 import { withinTimeout, withRetries } from "./timeouts-and-retries.ts";
 
-/** The last completed run. Times are strings such as "2026-12-24T02:00:00.000Z". */
+/** The last completed run of a periodic job. Times are strings such as "2026-12-24T02:00:00.000Z". */
 export interface LastRun {
-  /** The start of the run's period. */
+  /** The start of the period in which the job ran. */
   readonly period: string;
   readonly started: string;
   readonly ended: string;
-  /** The lock's `value` in the program that ran the job. */
+  /** Identifies the program that ran the job: the `value` that it stored in the job's lock, such as its host name. */
   readonly by: string;
   /** The key of this record. Delete it to make the job due again. */
   readonly key: string;
@@ -85,7 +86,10 @@ const CLOSE_MS = 3000;
 /** Matches "1M", which other programs read as a month, but which would be parsed as a minute. */
 const MONTHS = /\dM(?!s)/;
 
-/** The stored record of the last run, as seen by a call that started at `askedMs`. */
+/**
+ * Reads and writes the key that records when the job last ran. Each instance serves one `oncePer` call, which started
+ * at `askedMs`.
+ */
 class RunRecord {
   readonly #store: Store;
   readonly #name: string;
@@ -113,8 +117,8 @@ class RunRecord {
     const lastMs = msOf(value.period);
     if (lastMs > this.nowMs + this.#periodMs) throw clockError(last);
     const startedMs = msOf(value.started);
-    // A run that started after this call began also counts for this call. Otherwise waiting callers would pile up
-    // behind a job that takes longer than a period.
+    // If another program started the job after this call began, treat the job as done. Otherwise, when the job takes
+    // longer than a period, waiting callers would pile up behind it.
     if (startedMs >= this.#askedMs) return last;
     return periodAt(this.#askedMs, { periodMs: lastMs, startedMs }, this.#periodMs) ?? last;
   }
@@ -138,12 +142,16 @@ class RunRecord {
 }
 
 const PERIOD_MIN_MS = 1000;
-/** The fraction of a period by which a start may be early. For a day, this covers the hour of daylight saving time. */
+/**
+ * How early a job may start and still count for the next period, as a fraction of the period. For a daily job, this
+ * covers the one-hour shift of daylight saving time.
+ */
 const EARLY = 0.1;
 /**
- * Like EARLY, but larger, for a start that is a whole number of periods after the previous start, as scheduled starts
- * are. The periods may be offset from the schedule, for example after a manual first run. The tolerance is limited, so
- * a caller that polls constantly gains at most part of one period.
+ * How early a scheduled job may start and still count for the next period, as a fraction of the period. A start counts
+ * as scheduled if it is a whole number of periods after the previous start. This tolerance is larger than EARLY because
+ * the periods may be offset from the schedule, for example after a manual first run. It is still limited, so a caller
+ * that polls constantly can run the job early by only part of one period.
  */
 const EARLY_ON_SCHEDULE = 0.25;
 

@@ -18,11 +18,11 @@ const PAGE_SIZE = 100;
 const ITEMS = { from: "0", to: ":" } as const;
 
 /**
- * An in-memory cache of the first entries of a queue, updated by a watch, so that taking an item needs no range scan.
- * In etcd and Quorate, a scan visits all keys deleted since the last compaction, which in a busy queue far outnumber
- * the live keys.
+ * An in-memory cache of the first entries of a queue, updated by a watch. It lets a consumer take an item without a
+ * range scan. Such scans are slow in etcd and Quorate: they visit all keys deleted since the last compaction, and in a
+ * busy queue those far outnumber the live keys.
  *
- * At most one page is cached. The next page is read when this one is empty.
+ * At most one page of entries is cached. The next page is read when the cache is empty.
  */
 export class QueueHeadCache {
   readonly #store: Store;
@@ -151,9 +151,12 @@ export class QueueHeadCache {
   }
 }
 
-/** The key prefix for the values of taken items. */
+/** The prefix of the keys that store the values of items that consumers have taken from the queue but not finished. */
 export const TAKEN = "taken/";
-/** The key prefix for the markers of taken items, which are attached to their consumers' leases. */
+/**
+ * The prefix of the keys that mark an item as being processed. Each such key is attached to its consumer's lease, so it
+ * disappears if the consumer dies.
+ */
 export const HELD = "held/";
 
 const PAUSE_MAX_MS = 500;
@@ -200,8 +203,9 @@ export class QueueRequeuer {
     for await (const batch of ends.batches()) {
       const keys = new Set(batch.map(({ key }) => key));
       for (const key of keys) {
-        // Finishing an item deletes its `taken` and `held` keys in one transaction. If only the `held` key was deleted,
-        // the consumer's lease has expired, so requeue the item.
+        // Each item in progress has a `taken` key with its value, and a `held` key attached to the consumer's lease.
+        // Finishing the item deletes both in one transaction. If only the `held` key was deleted, the lease has
+        // expired, so requeue the item.
         const name = key.slice(HELD.length);
         if (key.startsWith(HELD) && !keys.has(TAKEN + name)) void this.#requeue(name);
       }

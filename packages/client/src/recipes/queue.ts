@@ -1,14 +1,16 @@
 /**
- * Work queues with the key layout of etcd's Go package `recipes`, so Go programs can produce and consume too. Taking an
- * item moves it, which hides it from other consumers, and finishing it deletes it:
+ * Work queues with the key layout of etcd's Go package `recipes`, so Go programs can produce and consume too. When a
+ * consumer takes an item, the item moves to the `taken` key, where other consumers do not see it. When the consumer
+ * finishes, the item is deleted:
  *
- *     NAME/1766527200123456789            the item
- *              │ take, at one revision              ▲ the consumer releases it, or its lease expires
- *              ▼                                    │
- *     __NAME/taken/1766527200123456789    its value
- *     __NAME/held/1766527200123456789     attached to the consumer's lease
+ *     NAME/1766527200123456789            the queued item
+ *              │ a consumer takes the item          ▲ the consumer releases the item, or its lease expires
+ *              ▼ (in one transaction)               │
+ *     __NAME/taken/1766527200123456789    the item's value
+ *     __NAME/held/1766527200123456789     a marker attached to the consumer's lease
  *
- * The revision of the `taken` key is the consumer's token, so only the last consumer to take an item can finish it.
+ * The revision of the `taken` key is the consumer's fencing token. Only the last consumer to take an item can finish
+ * it.
  */
 import { ClosedError, LeaseLostError, NotFoundError, UnknownOutcomeError } from "../errors.ts";
 import { bytes, type Codec, decodeValue, encodeValue, text } from "../keys/codec.ts";
@@ -104,7 +106,9 @@ export class Queue<Value> {
   #front: QueueHeadCache | null = null;
   #requeuer: QueueRequeuer | null = null;
   #lease: Lease | null = null;
-  /** Settles with the last call to `take`; calls are served sequentially. */
+  /**
+   * The promise of the latest `take` call. The next `take` waits for this promise, so calls are served one at a time.
+   */
   #taking: Promise<unknown> = Promise.resolve();
   #lastMicros = 0;
 
@@ -125,7 +129,8 @@ export class Queue<Value> {
     const level = this.#level(options.priority);
     for (;;) {
       const key = this.#items.key(this.#newName(level), bytes);
-      // Go producers use this key to detect concurrent additions.
+      // For a priority queue, also write one key per priority level. Producers written with etcd's Go package use that
+      // key to detect concurrent additions.
       const mark = level === null ? [] : [put(this.#taken.key(level), "")];
       const { succeeded } = await this.#store
         .txn()
@@ -242,7 +247,10 @@ export class Queue<Value> {
     }
   }
 
-  /** Resolves when there is an item, and either this consumer is first in the wait queue or the item is overdue. */
+  /**
+   * Resolves when this consumer should try to take an item. That is when the queue has an item and this consumer is the
+   * first idle consumer, or when an item has stayed untaken for too long.
+   */
   async #arrival(front: QueueHeadCache, turn: Promise<void>, signal: AbortSignal): Promise<void> {
     while (front.isEmpty) await front.changed(signal);
     await withWaitLimits(this.#store, {}, [signal], (given) =>
@@ -288,8 +296,9 @@ export class Queue<Value> {
   }
 
   /**
-   * Returns a key name in the format of Go's producers: the time in nanoseconds, or the priority and a 16-digit number.
-   * One producer's names are increasing.
+   * Returns the key name for a new item, in the format of etcd's Go queue recipe. In a FIFO queue it is the time in
+   * nanoseconds; in a priority queue, the priority and a 16-digit number. Each name from one producer sorts after the
+   * previous one of the same priority.
    */
   #newName(level: string | null): string {
     const { clock, random } = this.#store.core.cluster.platform;
@@ -298,7 +307,10 @@ export class Queue<Value> {
   }
 }
 
-/** The keys of one item: queued, taken, and the marker attached to the consumer's lease. */
+/**
+ * The three keys of one queue item: its key while queued, its key while a consumer processes it, and a marker attached
+ * to that consumer's lease.
+ */
 interface ItemKeys {
   readonly item: TypedKey<Uint8Array>;
   readonly taken: TypedKey<Uint8Array>;
@@ -384,8 +396,8 @@ export class QueueItem<Value> {
   }
 
   /**
-   * Deletes the `taken` and `held` keys and runs `more` in the same transaction. Returns false if the item was already
-   * requeued.
+   * Deletes the two keys that mark the item as in progress (`taken` and `held`), and runs the operations `more` in the
+   * same transaction. Returns false if the item was already requeued.
    */
   async #end(signal: AbortSignal, more: readonly Operation<unknown>[]): Promise<boolean> {
     const { taken, held } = this.#keys;
@@ -402,8 +414,8 @@ export class QueueItem<Value> {
         throw error;
       }
     });
-    // If an earlier attempt's response was lost and the lease is still alive, that attempt must have succeeded, because
-    // no other client may delete the item's `taken` and `held` keys.
+    // Also report success if an earlier attempt's response was lost and the lease is still alive. In that case the
+    // earlier attempt must have deleted the item's keys, because no other client may delete them while the lease lives.
     return succeeded || (isUnsure && !this.#lease.signal.aborted);
   }
 }

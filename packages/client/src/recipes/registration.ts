@@ -69,8 +69,9 @@ export class Registration<Value> {
   }
 
   /**
-   * "safe" while registered; "jeopardy" if a lease renewal is overdue; "lost" until the process has automatically
-   * registered again, and permanently after the registration or its store is closed.
+   * The state of the registration. It is "safe" while the process is registered, and "jeopardy" if a lease renewal is
+   * overdue. It is "lost" after the lease is lost, until the process has automatically registered again. It stays
+   * "lost" after the registration or its store is closed.
    */
   get state(): LeaseState {
     return this.#lease === null || this.#closing.signal.aborted ? "lost" : this.#lease.state;

@@ -1,4 +1,4 @@
-/** Timeouts, cancellation, retries and lease ownership, shared by the recipes. */
+/** Timeouts, cancellation, retries and lease ownership, shared by the recipes (locks, elections, queues and so on). */
 import { listen, pause as pauseWith, stopListening } from "../cluster/abortable-wait.ts";
 import { ClosedError, CompactedError, StoreError, TimeoutError, UnknownOutcomeError } from "../errors.ts";
 import type { KeySelection } from "../keys/key-space.ts";
@@ -50,7 +50,8 @@ export async function withWaitLimits<Result>(
     });
     return await Promise.race([wait(own.signal), aborted]);
   } catch (error) {
-    // Abort reasons are shared between calls, so `atCaller` must not rewrite their stacks.
+    // Point the error's stack trace at the caller. Passing the signals (`sources`) exempts their abort reasons, which
+    // other calls share.
     throw atCaller(error, sources);
   } finally {
     // Cancel any operations that the `wait` callback has left running.
@@ -126,8 +127,8 @@ export async function withRetries<Result>(
 }
 
 /**
- * Resolves with true at the first event from revision `from` on (of type `only`, if given). Resolves with false if that
- * revision was compacted; the caller must then read again.
+ * Watches the keys from revision `from`, and resolves with true at the first event. If `only` is given, only events of
+ * that type count. Resolves with false if that revision was compacted; the caller must then read the keys again.
  */
 export async function untilChanged(
   store: Store,
@@ -151,9 +152,15 @@ export function isTransient(error: unknown): boolean {
 }
 
 export interface SharedLeaseOptions {
-  /** A lease to use, which several recipes may share. Default: the recipe grants its own. */
+  /**
+   * An existing lease to attach the keys to. Several locks, elections or queues may share one lease. Default: a new
+   * lease is granted.
+   */
   readonly lease?: Lease | undefined;
-  /** The TTL of the recipe's own lease: how long it survives a pause or a partition. Default: "10s". */
+  /**
+   * The TTL of the lease that is granted if no `lease` is given. It is how long the lease survives a process pause or a
+   * partition. Default: "10s".
+   */
   readonly ttl?: Duration | undefined;
 }
 

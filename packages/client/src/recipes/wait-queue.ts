@@ -25,8 +25,8 @@ import { pause, untilChanged, withRetries, withWaitLimits } from "./timeouts-and
 
 export interface WaitQueueOptions extends CallOptions {
   /**
-   * The prefix of the keys that block this waiter if they were created before its own key. Default: the prefix of the
-   * queue.
+   * The prefix of the keys that this waiter must wait for. Only keys created before the waiter's own key count.
+   * Default: the prefix of the queue.
    */
   readonly behind?: string | undefined;
   /** The number of concurrent holders. Default: 1. */
@@ -61,8 +61,8 @@ export async function joinWaitQueue(
 interface QueueSnapshot {
   readonly revision: number;
   /**
-   * The keys ahead of this waiter, newest first. Only the nearest ones are read, as many as decide whether the waiter
-   * must wait.
+   * The keys ahead of this waiter, newest first. The list is limited to the nearest few keys, which are enough to
+   * decide whether the waiter must wait.
    */
   readonly before: readonly KeyValue[];
 }
@@ -72,7 +72,10 @@ interface QueueSnapshot {
  */
 const REPEATABLE: typeof txn = repeatable(txn);
 
-/** How long a member may delay a request and still apply it. */
+/**
+ * How long to watch for a delayed request that creates the waiter's key after the waiter has left. A member is assumed
+ * to apply a request within this time or never.
+ */
 const SWEEP_MS = 60_000;
 
 export class QueuePosition {
@@ -190,8 +193,8 @@ export class QueuePosition {
       if (!isWatched) void this.#blockerMonitor?.watch(before, this.revision, signal);
       isWatched = true;
       look = null;
-      // The first waiter of a semaphore watches all holders. Later waiters watch their predecessor, which rewrites its
-      // key when it acquires a permit.
+      // In a semaphore, the first waiter watches all holders. Each later waiter watches only the waiter ahead of it.
+      // That is enough, because a waiter rewrites its own key when it acquires a permit.
       const isNext = this.#width > 1 && before.length === this.#width;
       const keys = isNext ? this.#behind : { key: this.#store.space.nameBytes(before[0]!.key) };
       const awaited = isNext || this.#width === 1 ? "delete" : undefined;
@@ -323,8 +326,8 @@ export class QueuePosition {
       sortTarget: SortTarget.CREATE,
       maxCreateRevision: revision,
       keysOnly: true,
-      // Read two keys more than the number of holders (`width`): one to tell the first waiter from later waiters, and
-      // one because the result may include this waiter's own new key.
+      // Read two more keys than the number of holders (`width`). One extra key shows whether this is the first waiter
+      // or a later one. The other is needed because the result may include this waiter's own new key.
       limit: this.#width + 2,
     };
   }
@@ -364,7 +367,10 @@ export class QueuePosition {
   }
 }
 
-/** Returns a comparison that the key has exactly this revision; 0: the key does not exist. */
+/**
+ * Returns a transaction comparison that holds if the key has exactly this revision. With 0, it holds if the key does
+ * not exist.
+ */
 function compare(
   key: Uint8Array,
   target: number,
@@ -373,7 +379,10 @@ function compare(
   return { key, target, result: CompareResult.EQUAL, ...revision };
 }
 
-/** Reserves `name`, or `name-2` and so on if the lease already uses that key in a wait queue, in any namespace. */
+/**
+ * Reserves and returns a key name for a waiter. The name is `name`, unless the same lease already uses that key in a
+ * wait queue, in any namespace. It is then `name-2`, `name-3` and so on.
+ */
 function takeName({ space }: Store, { waitQueueKeys }: Lease, name: string): string {
   let free = name;
   for (let i = 2; waitQueueKeys.has(characters(space.key(free))); i++) free = `${name}-${i}`;
@@ -390,7 +399,10 @@ function characters(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
 }
 
-/** The key that blocks a waiter: a holder, or ordinary data under the same prefix. */
+/**
+ * The key that blocks a waiter for a lock or election. It is either a holder's key, or unrelated data stored under the
+ * lock's prefix.
+ */
 export interface Ahead {
   /** The blocking key. */
   readonly key: string;
@@ -413,9 +425,9 @@ const KEYS_MAX = 100;
 const VALUE_SHOWN = 200;
 
 /**
- * Reports which key blocks a waiter. As in etcd's Go package, every key under the prefix is part of the queue,
- * including ordinary data. A key with ordinary data has no lease and blocks the queue until it is deleted, so such a
- * key is reported first.
+ * Reports which key blocks a waiter for a lock or election. As in etcd's Go package, every key under the lock's prefix
+ * is part of the wait queue, even unrelated data. A key with unrelated data has no lease, so it blocks the queue until
+ * someone deletes it. Such keys are therefore reported first.
  */
 export class BlockerMonitor {
   readonly #store: Store;
@@ -438,8 +450,8 @@ export class BlockerMonitor {
   }
 
   /**
-   * Periodically looks up the keys created before `revision`, until `signal` aborts. `known`: the last seen keys,
-   * newest first.
+   * Periodically looks up the keys created before `revision`, which are ahead of the waiter, until `signal` aborts.
+   * `known` has the keys last seen ahead of the waiter, newest first.
    */
   async watch(known: readonly KeyValue[], revision: number, signal: AbortSignal): Promise<void> {
     const { key, createRevision } = known.at(-1)!;
@@ -480,8 +492,8 @@ export class BlockerMonitor {
     const lasting = new Set(withLeases.filter(({ lease }) => lease === 0n).map(({ key }) => key));
     const found = first.find(({ key }) => lasting.has(key)) ?? first[0]!;
     const hasLease = !lasting.has(found.key);
-    // Read the value only if the key has a lease. A key without a lease is ordinary data, whose value must not be
-    // exposed.
+    // Read the value only if the key has a lease, as lock keys do. A key without a lease is unrelated data under the
+    // lock's prefix, and its value must not be exposed.
     const value = hasLease ? (await this.#store.key(found.key, bytes).get(upToDate({ signal }))).bytes : NO_BYTES;
     return aheadOf(found, hasLease, Buffer.from(value).toString("utf8").slice(0, VALUE_SHOWN));
   }

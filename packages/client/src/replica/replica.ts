@@ -2,9 +2,10 @@
  * An in-memory replica of a key range, updated by a watch. It applies all changes of a revision atomically, so it is
  * always consistent at one revision.
  *
- * Staleness is measured with linearizable reads: each returns a revision that covers all writes acknowledged before the
- * read began, and the replica is that fresh once the watch passes the revision. A member's own report would not
- * suffice, since a member may lag without knowing it.
+ * The replica measures its staleness with periodic linearizable reads. Each read returns a revision that covers all
+ * writes acknowledged before the read began. Once the watch reaches that revision, the replica is known to be current
+ * as of the start of the read. Asking the member how stale it is would not work, since a member may lag without knowing
+ * it.
  */
 import type { Event as EventMessage } from "@quorate/api/messages";
 import type { Timer } from "@quorate/platform";
@@ -51,8 +52,8 @@ const CHECK_EVERY_MS_MIN = 250;
 /** A revision that the replica has to reach. */
 interface Goal {
   /**
-   * The revision to reach; Infinity while the replica still holds the data of a store that has since been restored or
-   * recreated.
+   * The revision that the replica must reach. It is Infinity if the store was restored or recreated and the replica has
+   * not reloaded its keys yet.
    */
   revision: number;
   /** Called with null when the revision is reached, or with an error. */
@@ -305,8 +306,8 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
   }
 
   /**
-   * Reads the revision to reach again after the replica has reloaded its keys, because the store may have been restored
-   * or recreated.
+   * Updates `goal` (a revision that the replica must reach) with the store's current revision. This is needed after the
+   * replica reloads its keys, because the store may have been restored or recreated with different revisions.
    */
   async #renew(goal: Goal): Promise<void> {
     this.#goals.delete(goal);
@@ -346,8 +347,8 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
   }
 
   /**
-   * Returns the store's revision by a linearizable read, or Infinity if the replica still holds the data of a replaced
-   * store.
+   * Returns the store's current revision, using a linearizable read. Returns Infinity if the store was restored or
+   * recreated and the replica has not reloaded its keys yet.
    */
   async #readRevision(limits: CallLimits): Promise<number> {
     for (;;) {
@@ -396,8 +397,8 @@ export async function openReplica<Value>(
 }
 
 /**
- * Copies the event's value into its own buffer. Small Buffers share 8 KiB pool slabs, and one retained value would pin
- * its whole slab.
+ * Returns the event with its value copied into a separate buffer. Node allocates small Buffers from shared 8 KiB
+ * blocks. Without the copy, keeping one value would keep its whole block in memory.
  */
 function withOwnValue(event: EventMessage): EventMessage {
   const kv = event.kv!;
@@ -417,8 +418,8 @@ interface Pending<Value> {
 }
 
 /**
- * The latest change of each key since a consumer's last iteration. For an idle consumer, memory is bounded by the keys
- * that it has seen plus the keys that exist.
+ * The changes that a consumer of `changes()` has not read yet, with only the latest change of each key. Even if the
+ * consumer stops reading, this holds at most one entry for each key that exists or that the consumer has seen.
  */
 class PendingChanges<Value> {
   #changes: Map<string, Pending<Value>> = new Map();

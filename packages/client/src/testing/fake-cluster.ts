@@ -321,8 +321,8 @@ function isWithin(key: Uint8Array, from: Uint8Array, end: Buffer | null): boolea
 }
 
 /**
- * Applies a wait-queue transaction to a fake cluster. Supports only revision equality, string values, and ranges sorted
- * by creation.
+ * Applies a transaction to a fake cluster. It supports only what the wait queues of locks need: equality comparisons of
+ * revisions, string values, and ranges sorted by create revision.
  */
 export function carryOut(cluster: FakeCluster, request: Init<TxnRequest>): Init<TxnResponse> {
   const before = cluster.state();

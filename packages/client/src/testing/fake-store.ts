@@ -11,7 +11,9 @@ import { Store } from "../store.ts";
 import { WatchStreams } from "../watch/watch-streams.ts";
 import { FakeCluster, type Faults } from "./fake-cluster.ts";
 
-/** A store on a {@link FakeCluster}. It supports only the transactions of wait queues, and no leases. */
+/**
+ * A store on a {@link FakeCluster}. It supports no leases, and only the transactions that the wait queues of locks use.
+ */
 export class FakeStore {
   readonly platform: ManualPlatform = new ManualPlatform();
   readonly cluster: FakeCluster;
@@ -127,7 +129,10 @@ export class FakeWaitQueue extends FakeStore {
     Object.assign(this.cluster, { call: faulty });
   }
 
-  /** Returns a lease whose renewals get no response until the test adds its ID to `ended`. */
+  /**
+   * Returns a fake lease. Its renewals get no response until the test marks the lease as expired, by adding its ID to
+   * `ended`.
+   */
   lease(id: bigint, ttlSeconds = 1_000): Lease {
     const leases = { add() {}, remove() {}, renew: (lease: Lease) => this.ended.has(lease.id) && lease.renewed(0, 0) };
     return new Lease({ cluster: this.cluster, leases } as never, id, ttlSeconds, this.platform.nowMs, { ttl: 0 });
@@ -139,8 +144,8 @@ export class FakeWaitQueue extends FakeStore {
   }
 
   /**
-   * Starts waiting at each queue position. Resolves with a function that reports one letter per position: "T" for a
-   * holder, "." for a waiter, "x" for a failure.
+   * Makes each of the waiters in `places` wait for the lock. Resolves with a function that returns their states, one
+   * character per waiter: "T" if it holds the lock, "." if it is waiting, "x" if it failed.
    */
   async turns(places: readonly QueuePosition[]): Promise<() => Promise<string>> {
     const letters = places.map(() => ".");

@@ -11,7 +11,10 @@ export type Compared = KeyName | TypedKey<unknown> | KeyRange;
 
 export type Relation = "=" | "!=" | "<" | ">";
 
-/** Holds if `revision` is the key's modification revision; 0: if the key does not exist. */
+/**
+ * Returns a transaction condition that holds if the key's modification revision equals `revision`. With 0, it holds if
+ * the key does not exist.
+ */
 export function unchangedSince(key: KeyName | TypedKey<unknown>, revision: number): Condition {
   return compare(key, "revision", "=", revision);
 }

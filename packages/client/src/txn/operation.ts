@@ -155,8 +155,8 @@ export function putRequest(
 }
 
 /**
- * Returns the lease ID. Throws TypeError for anything else, such as an unawaited promise: if that were ignored, the key
- * would never expire.
+ * Returns the ID of a lease, given as an object or as an ID. Throws TypeError for any other value, such as an unawaited
+ * promise. Ignoring such a value would write a key that never expires.
  */
 export function leaseId(lease: { readonly id: bigint } | bigint): bigint {
   const id = typeof lease === "object" ? lease?.id : lease;
@@ -309,7 +309,8 @@ export function listCodec(options: {
 const NO_VALUE: Codec<unknown> = { encode: () => new Uint8Array(), decode: () => undefined };
 
 /**
- * True for a key handle. A value that is neither a handle nor a range is treated as a name, which KeySpace validates.
+ * True if `key` is a typed key handle from `store.key`. Callers treat any other value that is not a range as a key
+ * name, and KeySpace validates it.
  */
 export function isTyped(key: KeyName | TypedKey<unknown> | KeyRange): key is TypedKey<unknown> {
   return key instanceof Object && "stored" in key;

@@ -15,10 +15,14 @@ export type ResultsOf<Steps extends Operations> = {
   -readonly [I in keyof Steps]: Steps[I] extends Operation<infer Result> ? Result : never;
 };
 
-/** `results` has one result for each operation of the branch that was taken. Without an `if`, that is always `then`. */
+/**
+ * The result of a transaction. `results` has one result for each operation of the branch that ran. In a transaction
+ * without conditions, the `then` branch always runs.
+ */
 export type TxnResult<Then extends Operations, Else extends Operations> =
   | { readonly succeeded: true; readonly revision: number; readonly results: ResultsOf<Then> }
-  // Without `if`, `Else` is `never`, which removes this case from the union.
+  // The result type for a failed condition. If the transaction has no conditions, the type `Else` is `never`, which
+  // removes this case from the union.
   | (Else extends Operations
       ? { readonly succeeded: false; readonly revision: number; readonly results: ResultsOf<Else> }
       : never);
@@ -64,7 +68,8 @@ export class Txn<Then extends Operations = [], Else extends Operations = never>
   /** Sets the operations that run if all conditions hold. */
   // biome-ignore lint/suspicious/noThenProperty: etcd's own words are if, then and else; awaiting a transaction is told from it.
   then<Steps extends Operations>(...operations: Steps): Txn<Steps, Else> {
-    // `await` treats any object with `then` as a promise, and passes it callbacks.
+    // A function argument means that the program awaited the transaction without calling `commit()`: `await` treats any
+    // object with a `then` method as a promise, and passes it callbacks.
     if (typeof operations[0] === "function") {
       const reject = operations[1] as unknown as (error: Error) => void;
       const problem = "a transaction does nothing until commit() is called: write `await store.txn()….commit()`";
