@@ -49,7 +49,7 @@ function Shell() {
             </Notice>
           </div>
         )}
-        {/* A different user remounts the page. The same user logging in again keeps the page's state. */}
+        {/* The page is remounted when a different user logs in. If the same user logs in again, the page keeps its state. */}
         <page.View key={lastUser} place={page.name === name ? place : ""} moment={moment} />
         {isLoading && (
           <p class="loading" role="status">

@@ -14,7 +14,7 @@ import { PageState } from "./member/page-state.ts";
 
 export class Page {
   readonly member: Member = new Member();
-  /** The number of components still waiting for their first response. */
+  /** The number of components that are still waiting for their first response. */
   readonly firstLoads: PageState<number> = new PageState(0);
   readonly drafts: Drafts = new Drafts();
   /**
@@ -59,7 +59,10 @@ export interface Live<Value> {
 
 type Load<Value> = (member: Member, signal: AbortSignal) => Promise<Value>;
 
-/** Like {@link useLiveInFrame}, but shows the page's loading indicator until the first response. */
+/**
+ * A hook that polls `load`, like {@link useLiveInFrame}. It also shows the page's loading indicator until the first
+ * response.
+ */
 export function useLive<Value>(load: Load<Value>, everyMs: number, inputs: readonly unknown[] = []): Live<Value> {
   const { firstLoads } = usePage();
   const [hasAnswer, setHasAnswer] = useState(false);
@@ -104,9 +107,10 @@ const RETRY_MS = 3000;
 const REFUSED_MS = 30_000;
 
 /**
- * Keeps keys up to date with a watch. `load` reads the keys and returns the ranges to watch. The first change in those
- * ranges cancels the watch and reloads the keys, and the next watch starts after the revision that was read. A thousand
- * changes per second therefore cost no more than one change, and no change is missed after an interruption.
+ * A hook that keeps keys up to date with a watch. `load` reads the keys and returns the ranges to watch. At the first
+ * change in those ranges, the hook cancels the watch and reloads the keys, at most once per second. A thousand changes
+ * per second therefore cost no more than one. Each watch starts just after the revision that was read, so no change is
+ * missed, even after an interruption.
  *
  *     read ──▶ watch from the next revision on ──▶ first change ──▶ a second has passed ──▶ read …
  */
@@ -132,8 +136,8 @@ export function useFollowed<Value>(load: Load<Followed<Value>>, inputs: readonly
 }
 
 /**
- * Calls `load` in a loop while the page is visible. The `next` in the result of `load` resolves when the next call is
- * due; `retryMs` gives the delay after a failure.
+ * A hook that calls `load` repeatedly while the page is visible. `load` returns a promise `next`, which resolves when
+ * the next call is due. After a failure, `retryMs` returns the delay before the next call.
  */
 function useRounds<Value>(
   load: Load<{ readonly value: Value; readonly next: (signal: AbortSignal) => Promise<void> }>,

@@ -1,7 +1,7 @@
 /**
- * Hash-based routing: `#/keys//registry/pods` is the page "keys" at "/registry/pods". The route is in the URL fragment,
- * so browsers do not send it to the server, and back and forward work. `#/keys@17//registry/pods` is the same route at
- * a past point in time.
+ * Hash-based routing. For example, `#/keys//registry/pods` opens the page "keys" with the key "/registry/pods", and
+ * `#/keys@17//registry/pods` shows the same key at revision 17. The route is in the URL fragment, so browsers do not
+ * send it to the server. The back and forward buttons still work.
  */
 import { useEffect, useState } from "preact/hooks";
 

@@ -33,7 +33,7 @@ export class Namespace extends KeyView {
     this.watchClient = new WatchClient(pool);
   }
 
-  /** Returns a lock whose `acquire` fails instead of waiting. */
+  /** Returns a lock on `key`. Its `acquire` method fails instead of waiting if the lock is held. */
   lock(key: string | Buffer): Lock {
     return new Lock(this, key);
   }

@@ -1,6 +1,6 @@
 /**
- * The errors of this API. The class is chosen by etcd's error text, or else by the gRPC status. Each error's `cause` is
- * the underlying client's error, which names the member.
+ * The errors of the etcd3-compatible API. The error class is chosen by etcd's error text, or else by the gRPC status.
+ * Each error's `cause` is the original error from Quorate's client, which names the member.
  */
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import { ClosedError, type StatusName, StoreError, UnknownOutcomeError } from "@quorate/client/internal-api";

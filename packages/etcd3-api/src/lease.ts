@@ -30,7 +30,7 @@ export class Lease extends EventEmitter {
   /** The lease ID, or the error of the grant. */
   readonly #granted: Promise<string | Error>;
   #state: LeaseState = LeaseState.Pending;
-  /** The underlying client's self-renewing lease. Null without automatic keepalive. */
+  /** The lease object of Quorate's client, which renews itself. Null if automatic keepalive is off. */
   #kept: RenewingLease | null = null;
 
   /** @internal */
@@ -166,7 +166,8 @@ export class Lease extends EventEmitter {
   }
 
   #renewed(ttlSeconds: number): void {
-    // The grant itself is reported as a renewal, before `#kept` is set. Emit no keepalive events for it.
+    // Quorate's client calls this renewal callback for the initial grant too, before `#kept` is set. Emit no keepalive
+    // events for the grant.
     if (this.#kept === null) return;
     this.#emit("keepaliveFired");
     this.#emit("keepaliveSucceeded", { header: null, ID: String(this.#kept.id), TTL: String(ttlSeconds) });
@@ -194,7 +195,7 @@ export class Lease extends EventEmitter {
     }
   }
 
-  /** Returns KV calls that mark the lease as lost when a put fails with "lease not found". */
+  /** Returns the KV calls for `lease.put`. If a put fails with "lease not found", they also mark this lease as lost. */
   #calls(): KeyCalls {
     const kv = new KVClient(this.#pool);
     return {

@@ -84,8 +84,9 @@ export class Lock {
 const ATTEMPTS = 5;
 
 /**
- * Creates `key` with the lease if it does not exist. Resolves with its create revision, or null if another lease owns
- * it. A write with an unknown outcome is safe to retry, because the key's lease identifies its owner.
+ * Creates `key`, attached to the lease, if the key does not exist. Resolves with the key's create revision, or with
+ * null if the key is attached to another lease. The write is safe to retry after a lost response, because the key's
+ * lease shows who created it.
  */
 export async function claim(
   view: KeyView,

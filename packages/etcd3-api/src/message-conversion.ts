@@ -1,4 +1,7 @@
-/** Converts between this API's messages and the protobuf codec's, using the field tables of @quorate/api. */
+/**
+ * Converts messages between the format of the etcd3-compatible API and the format of the protobuf codec. It uses the
+ * field definitions in @quorate/api.
+ */
 import type { EnumNames, Field, MessageType } from "@quorate/api/messages";
 import { ClientRuntimeError } from "./errors.ts";
 

@@ -30,7 +30,7 @@ const METHODS: Readonly<Record<string, AnyMethod>> = methods as unknown as Recor
 export class Pool implements ICallable {
   readonly platform: ClientPlatform;
   readonly core: ClientCore;
-  /** The reference count by which pending calls, watches and leases keep the process alive. */
+  /** Counts the pending calls, watches and leases. The process stays alive while the count is above zero. */
   readonly eventLoopRefs: EventLoopRefs;
   readonly #cluster: Cluster;
   readonly #options: IOptions;
@@ -165,8 +165,8 @@ class MessageStream<T, R> extends EventEmitter implements IDuplexStream<T, R> {
 }
 
 /**
- * Emits an event. A listener's exception, or an unhandled "error" event, is rethrown later as an uncaught exception, so
- * that it does not break the stream.
+ * Emits an event without throwing. If a listener throws, or an "error" event has no listener, the exception is rethrown
+ * later as an uncaught exception. This keeps the exception from breaking the stream that emits the event.
  */
 export function emitSafely(
   platform: ClientPlatform,

@@ -82,7 +82,10 @@ export class ByteSpace extends KeySpace {
   }
 }
 
-/** Executes KV requests: the cluster, or a software transaction that buffers writes until its commit. */
+/**
+ * The KV methods that request builders call. They are implemented by the cluster client, and by software transactions
+ * (STM), which buffer writes until the commit.
+ */
 export type KeyCalls = Pick<KVClient, "range" | "put" | "deleteRange" | "txn">;
 
 /** A builder that can be an operation of a transaction. */

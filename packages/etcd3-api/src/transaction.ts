@@ -66,7 +66,8 @@ export class ComparatorBuilder {
   /** Sets the operations that run if all conditions hold. */
   // biome-ignore lint/suspicious/noThenProperty: etcd's own words are if, then and else; awaiting a transaction is told from it.
   then(...clauses: Clause[]): this {
-    // `await` treats any object with `then` as a promise, and passes it callbacks.
+    // A function argument means that the program awaited the transaction without calling `commit()`: `await` treats any
+    // object with a `then` method as a promise, and passes it callbacks.
     if (typeof clauses[0] === "function") {
       const reject = clauses[1] as unknown as (error: Error) => void;
       reject(new ClientRuntimeError("a transaction does nothing until commit() is called"));

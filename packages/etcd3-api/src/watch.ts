@@ -18,7 +18,9 @@ import {
   type IWatchResponse,
 } from "./services/watch.ts";
 
-/** Changes are held back until the program listens for one of these events. */
+/**
+ * The event names that deliver changes. The watcher buffers changes until the program listens for one of these events.
+ */
 const CHANGE_EVENTS: ReadonlySet<string | symbol> = new Set(["data", "put", "delete"]);
 
 export class Watcher extends EventEmitter {

@@ -1,6 +1,6 @@
 /**
- * The exports of the package "quorate". Their types must not refer to `@quorate/*`, because the declarations are
- * published without the rest of the repository.
+ * The exports of the npm package "quorate". The exported types must not refer to the internal `@quorate/*` packages,
+ * because the type declarations are published without those packages.
  */
 import { VERSIONS } from "@quorate/membership/versions";
 

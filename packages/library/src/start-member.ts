@@ -8,8 +8,9 @@ import type { MemberFlags } from "./member-flags.ts";
 
 export interface MemberOptions extends MemberFlags {
   /**
-   * Store the data in a temporary directory, without fsync. It is removed when the member is closed or the process
-   * exits, unless the process is killed. Default: true without `dataDir`, `address` and `join`.
+   * If true, the member stores its data in a temporary directory, without fsync. The directory is removed when the
+   * member is closed or the process exits, unless the process is killed. Default: true if none of `dataDir`, `address`
+   * and `join` is set.
    */
   readonly temporary?: boolean | undefined;
   /**
@@ -37,8 +38,9 @@ export interface Member extends AsyncDisposable {
    */
   readonly clientUrls: readonly string[];
   /**
-   * The client URL for this program to use: a local URL that needs no client certificate, or else the first of
-   * `clientUrls`. With the `address` option, the URLs in `clientUrls` require a certificate.
+   * The client URL that the embedding program should use. It is a local URL that needs no client certificate, if the
+   * member has one; otherwise it is the first of `clientUrls`. (With the `address` option, the URLs in `clientUrls`
+   * require a certificate.)
    */
   readonly localUrl: string;
   /** The member's peer URLs: `initialAdvertisePeerUrls`, with port 0 replaced by the real port. */
@@ -62,8 +64,9 @@ export interface Member extends AsyncDisposable {
 }
 
 /**
- * Starts a member in a worker thread of this process. Resolves when it serves clients. In a multi-member cluster that
- * requires a quorum, so start the members concurrently. With `join`, it resolves when the member is a voter.
+ * Starts a member in a worker thread of this process. Resolves when the member serves clients. A member of a
+ * multi-member cluster serves clients only once there is a quorum, so start the members concurrently. With `join`, the
+ * call resolves when the member is a voter.
  *
  * Rejects with a one-sentence Error if an option is invalid, a port is in use, the data directory is unusable, or the
  * system is Windows. Its `cause` is the system error, if any. Nothing is left open then.
@@ -76,7 +79,7 @@ export interface Member extends AsyncDisposable {
  */
 export async function startMember(options: MemberOptions = {}): Promise<Member> {
   const callSite = new Error();
-  // Errors get the caller's stack, which is more useful than one inside this package.
+  // Capture the caller's stack trace for any startup error. It is more useful than a stack trace inside this package.
   Error.captureStackTrace(callSite, startMember);
   if (process.platform === "win32") throw errorAt(callSite, NOT_ON_WINDOWS);
   const { settings, isTemporary, log, signal } = checked(options, callSite);

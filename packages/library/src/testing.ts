@@ -48,8 +48,8 @@ export interface TestClusterOptions {
 export class TestCluster implements AsyncDisposable {
   readonly members: readonly TestMember[];
   /**
-   * The observers, named `"o1"`, `"o2"` and so on. They can be paused, killed and partitioned like members, and are not
-   * in {@link endpoints}.
+   * The observers (non-voting read replicas), named `"o1"`, `"o2"` and so on. They can be paused, killed and
+   * partitioned like members, and are not in {@link endpoints}.
    */
   readonly observers: readonly TestMember[];
   readonly #supervisor: SupervisorClient;
@@ -142,7 +142,10 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
-/** Throws for a misspelled option, which JavaScript callers have no compiler to catch. */
+/**
+ * Throws if `options` has an unknown field. This catches misspelled options in JavaScript, where no compiler checks
+ * them.
+ */
 function rejectUnknownOptions(options: TestClusterOptions): void {
   const known: Readonly<Record<keyof TestClusterOptions, true>> = {
     members: true,

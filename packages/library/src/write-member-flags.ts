@@ -1,7 +1,7 @@
 /**
- * Generates member-flags.ts, the flags of `quorate serve` as typed options, from the server's flag table: `npm run
- * docs:flags`. It is generated because the published declarations cannot refer to that table. A test fails while it is
- * out of date.
+ * Generates member-flags.ts, which declares the flags of `quorate serve` as typed options. Run it with `npm run
+ * docs:flags`. The source is the server's flag table. The file must be generated because the published type
+ * declarations cannot refer to that table. A test fails if the file is out of date.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

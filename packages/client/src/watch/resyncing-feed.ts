@@ -1,7 +1,7 @@
 /**
- * An endless feed of the changes to a key range. If the history that it needs is compacted, it fails; or, with resync,
- * it lists the keys again and delivers the difference as changes. For that it remembers each key with its modification
- * revision.
+ * An endless feed of the changes to a key range. By default, the feed fails if the history that it needs is compacted.
+ * With the `resync` option it recovers instead: it lists the keys again, and delivers the differences as changes. To
+ * compute those differences, it remembers each key with its modification revision.
  *
  *     initial listing ──▶ watching ──▶ compacted ──▶ listing again ──▶ watching
  */
@@ -21,16 +21,16 @@ import { isBefore, isOtherCluster, type Receiver, Subscription } from "./subscri
 export interface Changes {
   readonly events: readonly Event[];
   /**
-   * If these events are differences found by listing the keys, the revision of that listing; 0 for ordinary watch
-   * events.
+   * The revision at which the keys were listed, if these events were computed by comparing a fresh key listing with the
+   * known keys. 0 for ordinary watch events.
    */
   readonly listedAt: number;
   /**
-   * True if this listing delivers every existing key, not only the differences, because the receiver's previous keys
-   * are unknown. Set on the listing's last batch of events.
+   * True if the events cover every existing key, not only the changed keys. The feed sends all keys when it does not
+   * know which keys the receiver already has. The flag is set only on the last batch of such a key listing.
    */
   readonly isWhole: boolean;
-  /** True if these events complete their last revision, or the listing. */
+  /** True if no more events follow for the last revision in this batch, or for the current listing of all keys. */
   readonly endsRevision: boolean;
   readonly sizeBytes: number;
 }
@@ -51,11 +51,14 @@ export interface FeedOptions {
   readonly from: number;
   readonly prevKv?: boolean | undefined;
   readonly only?: "put" | "delete" | undefined;
-  /** Whether to list the keys again after a compaction. "from nothing" also starts by delivering all keys. */
+  /**
+   * If true, the feed recovers from a compaction by listing the keys again and delivering the differences. "from
+   * nothing" does the same, and also begins by delivering all existing keys.
+   */
   readonly resync?: boolean | "from nothing" | undefined;
   /**
-   * The staleness bound of the watch: how stale the member may be, and, if `from` is 0, the minimum start revision.
-   * Listing the keys always uses linearizable reads.
+   * Limits how stale the watch's member may be. If `from` is 0, it also sets the minimum start revision. It does not
+   * apply to listing the keys, which always uses linearizable reads.
    */
   readonly bound?: Bound | undefined;
 }
@@ -78,7 +81,10 @@ export class Feed implements Receiver {
   readonly #options: FeedOptions;
   readonly #receiver: FeedReceiver;
   readonly #subscription: Subscription;
-  /** The modification revision of each existing key, by the key in Latin-1. Null without resync. */
+  /**
+   * The modification revision of each existing key, indexed by the key decoded as Latin-1. It is used to find what
+   * changed after a compaction. Null if the `resync` option is off.
+   */
   readonly #known: Map<string, number> | null;
   /**
    * True if the feed does not know which keys the receiver has, so that the receiver needs a list of all keys to detect
@@ -99,7 +105,8 @@ export class Feed implements Receiver {
     this.#receiver = receiver;
     this.#known = resync === false ? null : new Map();
     this.#needsFullListing = resync === "from nothing";
-    // A resyncing feed needs all events to track which keys exist, so it filters on the client.
+    // With `resync`, the feed needs both puts and deletions to track which keys exist. So it asks the member for all
+    // events, and filters them on the client.
     const filters = resync !== false || only === undefined ? [] : [only === "put" ? DELETE : PUT];
     this.#subscription = new Subscription(
       core.watches.within(bound.maxAgeMs),
@@ -178,7 +185,9 @@ export class Feed implements Receiver {
     return this.#options.resync === "from nothing" && this.#subscription.next === 0;
   }
 
-  /** Retries the listing `read` until it succeeds, and then watches from the position that it returns. */
+  /**
+   * Calls `read`, which lists the keys, until it succeeds. Then starts watching from the revision that `read` returned.
+   */
   async #list(read: () => Promise<Position>): Promise<void> {
     this.#isListing = true;
     let attempt = read;

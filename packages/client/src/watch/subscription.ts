@@ -1,17 +1,17 @@
 /**
- * Delivers the events of a key range exactly once and in order, across member failures. It tracks the position up to
- * which events were delivered, and starts each new watcher there.
+ * Delivers the events of a key range exactly once and in order, across member failures. The subscription tracks its
+ * position: the next revision to deliver. After a failure, it creates a new watcher that starts at this position.
  *
- * The events of one transaction may span several messages. If the stream is lost between them, the next watcher
- * restarts at that revision, and the events already delivered are skipped.
+ * The events of one transaction may span several messages. If the stream is lost between those messages, the next
+ * watcher restarts at the same revision, and the events already delivered are skipped.
  *
- * A member whose revision is below the position is either lagging, or its store was restored from a backup or
- * recreated. A linearizable read distinguishes the two: in the second case the position is meaningless, and a watcher
- * would wait forever.
+ * A member may report a revision below the position. Either the member is lagging, or the store was restored from a
+ * backup or recreated. A linearizable read tells which. In a restored or recreated store the position is meaningless,
+ * and a watcher would wait forever.
  *
- * `awaitsStart` allows a position in the future. The watcher then starts at the next change, and events before the
- * position are skipped, because a watcher with a future start revision would block progress notifications for its whole
- * stream.
+ * The option `awaitsStart` allows a position that the store has not reached yet. A watcher with a future start revision
+ * would block progress notifications for its whole stream. So the watcher starts at the next change instead, and the
+ * subscription skips the events before the position.
  */
 import { watchCancelReasons } from "@quorate/api";
 import type { Event, Init, ResponseHeader, WatchCreateRequest, WatchResponse } from "@quorate/api/messages";
@@ -23,8 +23,8 @@ import type { Subscriber, Watcher, WatchStreams } from "./watch-streams.ts";
 
 export interface Receiver {
   /**
-   * Delivers events. `endsRevision` is true if they complete their last revision; `events` may be empty in order to
-   * report just that.
+   * Delivers events. `endsRevision` is true if no more events follow for the last revision delivered. `events` may be
+   * empty if the call only signals the end of a revision.
    */
   received(events: readonly Event[], endsRevision: boolean, sizeBytes: number): void;
   /** Called when all events up to `revision` have been delivered. */
@@ -73,8 +73,8 @@ export class Subscription implements Subscriber {
   /** The number of events of revision `#next` that the current watcher has received. */
   #told = 0;
   /**
-   * The response header (cluster ID and term) of the store that the resume revision `#next` refers to; null if the
-   * caller chose that revision.
+   * The response header (cluster ID and Raft term) that identifies the store from which the resume revision `#next`
+   * came. It is used to detect a restored or recreated store. Null if the caller chose that revision.
    */
   #store: ResponseHeader | null = null;
   /** True if the next watcher starts one revision early, and skips that revision's events. */
@@ -82,15 +82,15 @@ export class Subscription implements Subscriber {
   #tokensRefused = 0;
   #isRunning = false;
   /**
-   * True until the first events arrive. Those events determine the real start revision, because the watcher may have
-   * seen changes before its "created" response was sent.
+   * True until the first events arrive. The first events determine the real start revision. The revision in the
+   * member's "created" response may be too high, because the watcher can see changes before that response is sent.
    */
   #isBeginning = false;
   /** True while the start revision may still be in the future. */
   #awaitsStart: boolean;
   /**
-   * True if the store has not reached the start revision yet, so that the next watcher is created without one and
-   * starts at the next change.
+   * True if the store has not reached the requested start revision yet. The next watcher is then created without a
+   * start revision, so it starts at the next change.
    */
   #isEarly = false;
   readonly #minRevision: number;
@@ -170,8 +170,8 @@ export class Subscription implements Subscriber {
     this.#tokensRefused = 0;
     this.#told = 0;
     const isEarly = this.#awaitsStart && header.revision < this.#next - 1;
-    // If the store has reached the requested start revision meanwhile, a watcher that starts at the next change may
-    // have missed events.
+    // Check whether this watcher may have missed events. That can happen if it was created without a start revision,
+    // and the store has reached the requested start revision in the meantime.
     if (isEarly ? !this.#isEarly : this.#isEarly && header.revision >= this.#next) {
       this.#isEarly = isEarly;
       this.#replace();

@@ -1,7 +1,7 @@
 /**
- * Manages all watchers of a client. Watchers with the same staleness bound share one stream, which is open while it has
- * at least one watcher. If the stream or its member fails, the watchers resume on a new stream, with backoff after
- * repeated failures.
+ * Manages all watchers of a client. Watchers with the same staleness bound (the maximum age of the member's data) share
+ * one gRPC stream. A stream stays open while it has at least one watcher. If the stream or its member fails, the
+ * watchers resume on a new stream, with backoff after repeated failures.
  */
 
 import {
@@ -35,7 +35,10 @@ export class WatchStreams {
     this.maxAgeMs = maxAgeMs;
   }
 
-  /** Returns the streams for watchers with this staleness bound. A member applies one bound to a whole stream. */
+  /**
+   * Returns the stream manager for watchers that tolerate data up to `maxAgeMs` old. Each such limit needs its own
+   * stream, because a member applies one limit to a whole stream.
+   */
   within(maxAgeMs: number): WatchStreams {
     if (maxAgeMs === this.maxAgeMs) return this;
     const streams = this.#byAge.get(maxAgeMs) ?? new WatchStreams(this.cluster, maxAgeMs);
@@ -81,7 +84,10 @@ export class WatchStreams {
     this.#stream.add(watcher);
   }
 
-  /** Delays new watchers by a backoff, which is zero for the first failure after a response. */
+  /**
+   * Delays new watchers by a backoff after a stream has failed. The backoff is zero for the first failure since a
+   * member last responded.
+   */
   #rest(): void {
     const { timers, random } = this.cluster.platform;
     const failures = this.#failures++;
@@ -96,7 +102,8 @@ export class WatchStreams {
 }
 
 /**
- * The maximum number of distinct staleness bounds with a shared stream. Beyond it, each watcher gets its own stream.
+ * The maximum number of shared watch streams. There is one for each distinct staleness bound (`maxAge`). Beyond this
+ * number, a watcher with a new bound gets its own stream.
  */
 const SHARED_AGES_MAX = 64;
 
@@ -120,17 +127,19 @@ const NO_ID = -1n;
 const NOTHING: readonly number[] = [0, 1];
 
 /**
- * One stream that multiplexes a client's watchers. Each stream costs the member resources, and proxies allow few.
+ * One gRPC stream that multiplexes a client's watchers. Watchers share a stream because each stream costs the member
+ * resources, and proxies allow few streams. The states of a watcher:
  *
  *     waiting ──▶ requested ──▶ created ──▶ canceled
  *
- * Responses arrive in request order. A rejected watcher has no ID, so only that order identifies it. A proxy may assign
- * its own IDs and respond out of order; watchers are then created one at a time.
+ * Responses to create requests arrive in request order. A rejection has no watch ID, so only that order shows which
+ * watcher was rejected. A proxy may assign its own IDs and respond out of order. Behind such a proxy, watchers are
+ * created one at a time.
  *
- * The client sends progress requests periodically. A response shows that the stream is alive and that no events up to
- * its revision are in flight, which keeps idle watchers ahead of compaction. Members do not respond while any watcher
- * of the stream lags. So before a silent stream is abandoned, it is probed with a create request, which always gets a
- * response.
+ * The client sends progress requests periodically. A progress response shows that the stream is alive, and that all
+ * events up to its revision have arrived. Idle watchers can then resume from that revision, rather than from an old one
+ * that may be compacted. However, members send no progress response while any watcher of the stream lags. So before the
+ * client abandons a silent stream, it probes the stream with a create request, which always gets a response.
  */
 class SharedStream implements StreamHandler {
   readonly #streams: WatchStreams;
@@ -138,7 +147,10 @@ class SharedStream implements StreamHandler {
   readonly #order: ProgressOrder;
   /** The watchers whose create request has not been sent yet. */
   readonly #waiting: Set<Watcher> = new Set();
-  /** The watchers that await their "created" response, in order. Null stands for a liveness probe. */
+  /**
+   * The watchers that await their "created" response, in request order. A null entry is a create request that was sent
+   * only to check that the stream is alive.
+   */
   #asked: (Watcher | null)[] = [];
   readonly #created: Map<bigint, Watcher> = new Map();
   /** The number of watchers that have a subscriber. */
@@ -151,8 +163,8 @@ class SharedStream implements StreamHandler {
   #isProbed = false;
   #isProgressOwed = false;
   /**
-   * The number of outstanding progress requests: `#owed` since the last liveness check, and `#owedBefore` from the
-   * interval before.
+   * The number of unanswered progress requests. `#owed` counts those sent since the last periodic liveness check.
+   * `#owedBefore` counts those sent in the interval before that check.
    */
   #owed = 0;
   #owedBefore = 0;
@@ -297,9 +309,10 @@ class SharedStream implements StreamHandler {
   }
 
   /**
-   * Handles a progress response. Create responses can overtake a progress response, so the progress response may be
-   * older than the newest watchers and not apply to them. It applies to a watcher if the revision has advanced since
-   * that watcher was created, or if all progress responses that were outstanding at its creation have arrived.
+   * Handles a progress response, and passes its revision to the watchers that it applies to. The response may predate
+   * the newest watchers, because their "created" responses can overtake it. So it applies to a watcher only in two
+   * cases: the revision has advanced since the watcher was created, or all progress requests that were pending at that
+   * time have been answered.
    */
   #progressed({ revision, memberId }: ResponseHeader): void {
     this.#isProgressOwed = false;
@@ -315,8 +328,8 @@ class SharedStream implements StreamHandler {
   }
 
   /**
-   * Members send no progress responses while any watcher has a future start revision. This recreates such watchers to
-   * start at the store's current revision.
+   * Recreates every watcher whose start revision is in the future, so that it starts at the store's current revision.
+   * Members send no progress responses on a stream while it has such a watcher.
    */
   #unblockProgress(): void {
     for (const watcher of [...this.#created.values()]) {
@@ -331,7 +344,8 @@ class SharedStream implements StreamHandler {
   #checkLiveness(): void {
     if (this.#hasHeard) {
       this.#isProbed = false;
-      // Assume that progress requests older than one interval will never get a response on a live stream.
+      // Forget the progress requests that have been unanswered for more than one check interval. The stream is alive,
+      // so assume that the member will never answer them.
       this.#owedBefore = this.#owed;
       this.#owed = 0;
     } else if (this.#isProbed || this.#asked.length > 0) {
@@ -397,7 +411,7 @@ export class Watcher {
   id = 0n;
   /** The store revision at which the member created the watcher. */
   createdRevision = 0;
-  /** The number of progress responses that may still arrive from before this watcher was created. */
+  /** The number of progress requests that were sent before this watcher was created and may still get a response. */
   staleAnswers = 0;
   /** The requested start revision; 0 for the next revision. */
   readonly startRevision: number;
@@ -433,8 +447,8 @@ class ProgressOrder {
   }
 
   /**
-   * Requests the member's version, unless such a request is in flight or has already shown an old version. Calls `kept`
-   * if that version sends progress responses in order with events.
+   * Finds out whether the member sends progress responses in order with events, by requesting its version. Calls `kept`
+   * if it does. Does nothing if such a request is in flight, or if an earlier one showed a version that does not.
    */
   find(memberId: bigint, kept: () => void): void {
     if (this.#isAsking) return;

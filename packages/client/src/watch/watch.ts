@@ -17,8 +17,9 @@ import { type Changes, Feed } from "./resyncing-feed.ts";
 
 export interface WatchOptions {
   /**
-   * The first revision to deliver; after a read, use `readRevision + 1`. Default: the next revision. If the store has
-   * not reached `from - 1`, it was restored from a backup since the read, and the loop throws `CompactedError`.
+   * The first revision to deliver. To continue after a read, use `readRevision + 1`. Default: the next revision. If the
+   * store's revision is below `from - 1`, the store is assumed to have been restored from a backup, and iterating the
+   * watch throws `CompactedError`.
    */
   readonly from?: number | undefined;
   /**
@@ -26,8 +27,8 @@ export interface WatchOptions {
    */
   readonly maxAge?: Duration | undefined;
   /**
-   * Without `from`: start after this revision or a later one, or fail with OUT_OF_RANGE. Default: the client's
-   * `minReadRevision`, if any.
+   * If `from` is not set, the watch starts only once the member has reached this revision. It fails with OUT_OF_RANGE
+   * if the store has not reached it. Default: the client's `minReadRevision`, if any.
    */
   readonly minReadRevision?: number | undefined;
   /** Cancels the watch; the loop throws the signal's reason. */
@@ -55,11 +56,15 @@ export interface WatchOptions {
 export interface Batch<Value = string> extends ReadonlyArray<WatchEvent<Value>> {
   /** The revision of these changes. To resume, watch from the next revision. */
   readonly revision: number;
-  /** True if these are the differences found by a resync. See {@link WatchOptions.resync}. */
+  /**
+   * True if the watch lost its history, for example to a compaction, and computed these changes by listing the keys
+   * again. See {@link WatchOptions.resync}.
+   */
   readonly isResync: boolean;
   /**
-   * True if the batch contains all existing keys, possibly none. The watch's start revision was already compacted, so
-   * deletions since then are unknown: discard every key that is not in this batch.
+   * True if the batch lists all existing keys (there may be none) instead of changes. This happens if the watch's start
+   * revision was already compacted, so the watch cannot tell which keys were deleted since. The consumer must discard
+   * every key that is not in this batch.
    */
   readonly isWhole: boolean;
 }
@@ -286,7 +291,10 @@ const EVENT_OVERHEAD_BYTES = 500;
 
 interface Revision {
   readonly revision: number;
-  /** True if the events come from a listing. `isWhole`: they include all keys. */
+  /**
+   * True if the events were computed by listing the keys, rather than received from a watch. `isWhole` is true if they
+   * include all existing keys.
+   */
   readonly isListed: boolean;
   readonly isWhole: boolean;
   readonly events: readonly EventMessage[];
@@ -328,15 +336,19 @@ export class Backlog {
     return undefined;
   }
 
-  /** Returns all events of the next revision, or undefined until it is complete. A full listing may have no events. */
+  /**
+   * Removes and returns all events of the next revision. Returns undefined if some of them have not arrived yet. The
+   * result has no events if it represents a listing of all keys that found none.
+   */
   takeRevision(): Revision | undefined {
     for (let changes = this.#reading; changes !== undefined; changes = this.#reading) {
       const { events, listedAt, isWhole, endsRevision } = changes;
       for (; this.#event < events.length; this.#event++) {
         const event = events[this.#event]!;
         const revision = listedAt === 0 ? event.kv!.modRevision : listedAt;
-        // If a full listing of the keys follows an incomplete revision, the two are delivered together, because only
-        // together do they form a consistent state.
+        // Events of a new revision complete the revision collected so far. The exception is events computed by listing
+        // the keys: they are delivered together with the incomplete revision, because only the combination is a
+        // consistent state.
         if (this.#open.length > 0 && revision !== this.#openAt && listedAt === 0)
           return this.#closeRevision(false, false);
         this.#openAt = revision;
@@ -363,7 +375,8 @@ export class Backlog {
     this.sizeBytes -= costOf(changes);
     this.#event = 0;
     this.#first++;
-    // Compact the array only when half of it is consumed, since each shift would move all elements.
+    // Remove consumed entries only once they make up half of the array. Removing each entry immediately would move all
+    // remaining elements every time.
     if (this.#first * 2 < this.#changes.length) return;
     this.#changes.splice(0, this.#first);
     this.#first = 0;
@@ -387,8 +400,8 @@ interface Waiting<Item> {
 }
 
 /**
- * An async iterator that pulls from a source. It buffers nothing itself, so the source decides what a slow consumer
- * costs.
+ * An async iterator that pulls items from a source. It buffers nothing itself, so the source controls how much is
+ * buffered for a slow consumer.
  */
 export class Reader<Item> implements AsyncIterableIterator<Item> {
   readonly #source: Source<Item>;

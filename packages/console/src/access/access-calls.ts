@@ -110,7 +110,8 @@ export function refusedText(error: Error): Error {
 export async function logIn(member: Member, user: string, password: string): Promise<void> {
   const authenticate = (path: string): Promise<{ token: string }> => member.call(path, { name: user, password });
   const { token } = await authenticate("/v3/auth/authenticate").catch((error: Error) => {
-    // Allow login at a learner, whose console shows the cluster status and links to the other members.
+    // A learner rejects the normal login call, so log in through the console's own route. A learner's console is still
+    // useful: it shows the cluster status and links to the other members.
     if (isFromLearner(error)) return authenticate("/ui/log-in");
     throw error;
   });

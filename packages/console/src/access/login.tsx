@@ -35,7 +35,7 @@ export function Account() {
   );
 }
 
-/** Renders nothing, and polls until it is known whether authentication is enabled. */
+/** An invisible component that polls the member until it learns whether authentication is enabled. */
 function FindOut() {
   useLiveInFrame(isAuthenticationOn, EVERY_MS);
   return null;

@@ -50,8 +50,8 @@ export function rangeOf(kind: RangeKind, text: string, endText = ""): KeyRange |
 }
 
 /**
- * Merges the permissions of several roles: one entry per range with the union of their access, omitting ranges covered
- * by a larger range with at least the same access.
+ * Merges the permissions of several roles. The result has one entry per key range, with the union of the roles' access.
+ * A range is omitted if a larger range covers it with at least the same access.
  */
 export function combined(permissions: readonly Permission[]): readonly Permission[] {
   const byRange = new Map<string, Permission>();

@@ -14,7 +14,10 @@ import { PermissionList } from "./permission-list.tsx";
 import { combined } from "./permissions.ts";
 
 const EVERY_MS = 10_000;
-/** Permissions rarely change, and each role that is read adds an entry to the Raft log. */
+/**
+ * The polling interval for a user's permissions. It is long because permissions rarely change, and reading a role adds
+ * an entry to the Raft log.
+ */
 const ACCESS_EVERY_MS = 30_000;
 /** The maximum number of roles read per user, far above realistic use. */
 const ROLES_MAX = 100;

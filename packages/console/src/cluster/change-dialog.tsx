@@ -1,5 +1,6 @@
 /**
- * The dialog that promotes a learner or removes a member. Uses the same plan, quorum checks and rejections as the CLI.
+ * The dialog that promotes a learner or removes a member. It shares the CLI's code for planning the membership change,
+ * so it applies the same quorum checks and rejects the same changes.
  */
 import { type ClusterReport, memberStatesOf, nameOf, planOf, quorumText, type ReportedMember } from "@quorate/health";
 import { Button } from "../components/controls.tsx";
@@ -11,7 +12,10 @@ import { decimalOf, MemberSpecificAction } from "./member-specific-action.tsx";
 interface ChangeDialogProps {
   readonly kind: "promote" | "remove";
   readonly member: ReportedMember;
-  /** The latest cluster report. The plan is recomputed from it while the dialog is open. */
+  /**
+   * The latest cluster status report. While the dialog is open, the planned membership change is recomputed from each
+   * new report.
+   */
   readonly report: ClusterReport;
   readonly earlier: ClusterReport;
   /** Starts the leadership transfer that must precede the leader's removal. */

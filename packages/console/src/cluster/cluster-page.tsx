@@ -1,4 +1,4 @@
-/** The "Cluster" page: overall health, advice for each finding, and the status of each member. */
+/** The "Cluster" page: overall health, advice for each detected health problem, and the status of each member. */
 import { Button } from "../components/controls.tsx";
 import "./cluster.css";
 import {
@@ -27,7 +27,10 @@ import { type Action, ActionDialog } from "./action-dialog.tsx";
 import { MemberCard } from "./member-card.tsx";
 import { ObserverList } from "./observer-list.tsx";
 
-/** The polling interval. Together with the member's own timeouts, a failure appears within two seconds. */
+/**
+ * The interval for polling the cluster status. It is short enough that the page shows a failure within two seconds,
+ * including the time that the member needs to detect the failure.
+ */
 const EVERY_MS = 400;
 /** The number of recent cluster status reports to keep, which covers two seconds. */
 const SEEN_MAX = 5;
@@ -179,8 +182,8 @@ function FindingCard({ findings, members, user, onAction }: FindingCardProps) {
     ({ id }) => !alarms.some(({ type, memberId }) => type === "CORRUPT" && memberId === id),
   );
   const lines = commands.map((each) => ctl(others, each, user));
-  // Show `member remove` and the commands after it as one block to copy. Removing a member clears its alarm, which
-  // hides this advice before the user could copy the remaining commands.
+  // Show `member remove` and all following commands as one block, so that the user copies them together. Removing the
+  // member clears its alarm. This advice then disappears, and the user could no longer copy the remaining commands.
   const removal = commands.findIndex((each) => each.startsWith("member remove"));
   const blocks = removal < 0 ? lines : [...lines.slice(0, removal), lines.slice(removal).join(" &&\n")];
   return (

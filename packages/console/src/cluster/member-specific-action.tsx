@@ -24,8 +24,9 @@ interface MemberSpecificActionProps {
 }
 
 /**
- * The page can call only the member that serves it. If the action needs another member, links to that member's console
- * and shows the equivalent command.
+ * The confirmation dialog for an action that must run on a specific member. The page can call only the member that
+ * serves it. If the action needs another member, the dialog links to that member's console and shows the equivalent
+ * command.
  */
 export function MemberSpecificAction({
   title,

@@ -1,4 +1,7 @@
-/** The table of the cluster's observers, with each observer's upstream member and replication lag. */
+/**
+ * The table of the cluster's observers (non-voting read replicas). It shows each observer's replication lag and the
+ * member that it replicates from.
+ */
 import {
   type ClusterReport,
   conditionText,
@@ -12,8 +15,8 @@ import { Card } from "../components/lists.tsx";
 import { countText } from "../components/number-format.ts";
 
 /**
- * The maximum number of observers listed. Unhealthy observers sort first, and observers beyond the limit are only
- * counted.
+ * The maximum number of observers (read replicas) in the table. Unhealthy observers are listed first, and observers
+ * beyond the limit are only counted.
  */
 const ROWS_MAX = 20;
 

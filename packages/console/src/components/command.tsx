@@ -1,13 +1,13 @@
 /**
- * Builds shell commands that connect to members as this page does: with a CA if they use TLS, and with a user if
- * authentication is enabled. Words in capitals are placeholders for the operator.
+ * Builds shell commands for the operator to copy. The commands get a CA flag if the members use TLS, and a user flag if
+ * authentication is enabled. Words in capitals are placeholders that the operator must fill in.
  */
 import { hasOwnCa, type ReportedMember } from "@quorate/health";
 import type { LoginState } from "../member/api-client.ts";
 
 /**
- * Builds a `quorate ctl` command. Uses one address of each of `members`, except learners, which reject commands.
- * `words` are the arguments, such as "compact 42". `user` comes from {@link userOfCommands}.
+ * Builds a `quorate ctl` command. Its endpoints are one address for each of `members`. Learners are left out, because
+ * they reject commands. `words` are the arguments, such as "compact 42". `user` comes from {@link userOfCommands}.
  */
 export function ctl(members: readonly ReportedMember[], words: string, user: string | null): string {
   return `quorate ctl ${accessFlags(members, user)} ${words}`;
@@ -20,16 +20,17 @@ export function ownCommand(members: readonly ReportedMember[], words: string, us
 
 function accessFlags(members: readonly ReportedMember[], user: string | null): string {
   const urls = members.flatMap(({ clientUrls, isLearner }) => (isLearner ? [] : clientUrls.slice(0, 1)));
-  // Omit --cacert if the cluster uses the built-in CA: on a member's machine the command finds the certificates itself,
-  // and --cacert without a client certificate would be rejected.
+  // Omit --cacert if the cluster uses Quorate's built-in CA. On a member's machine, the command then finds both the CA
+  // and a client certificate automatically. With --cacert alone it would have no client certificate, and be rejected.
   const caFlag = urls.some(isSecure) && !hasOwnCa(members) ? " --cacert=CA-FILE" : "";
   const caller = user === null ? "" : ` --user=${quoted(user)}`;
   return `--endpoints=${urls.map(quoted).join(",")}${caFlag}${caller}`;
 }
 
 /**
- * Builds a `quorate cluster` command, such as "replace m2", to run on a member's machine, where it finds the cluster's
- * certificates. `rescue` works on local files and needs no endpoints.
+ * Builds a `quorate cluster` command, such as "replace m2". The command is meant to run on a member's machine, where it
+ * finds the cluster's certificates. `cluster rescue` (recovery from quorum loss) gets no endpoints, because it works on
+ * local files.
  */
 export function clusterCommand(members: readonly ReportedMember[], words: string, user: string | null): string {
   if (words === "rescue") return "quorate cluster rescue";

@@ -71,7 +71,10 @@ export function TextField({ label, onInput, type = "text", ...attributes }: Text
   );
 }
 
-/** Focuses the element if the previously focused element was removed, such as a button that led to the next step. */
+/**
+ * Focuses `element` if the previously focused element was removed from the page. This happens, for example, when a
+ * button disappears after it is clicked.
+ */
 export function focusIfLost(element: HTMLElement | null | undefined): void {
   if (document.activeElement === document.body) element?.focus();
 }

@@ -93,8 +93,8 @@ export function Confirmation(props: ConfirmationProps) {
 }
 
 /**
- * Tracks the action awaiting confirmation and the notice with its result. `closed` is called whenever the dialog
- * closes.
+ * A hook that holds the state of a confirmation dialog: the action awaiting confirmation, and the notice that shows the
+ * action's result. `closed` is called whenever the dialog closes.
  */
 export function useConfirmation<Asked>(closed: () => void) {
   const [asked, ask] = useState<Asked | null>(null);

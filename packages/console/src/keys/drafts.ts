@@ -1,6 +1,6 @@
 /**
- * Unsaved edits of values. They outlive the editor component, because the user may visit another page or have to log in
- * again. A different user who logs in cannot see them.
+ * Drafts: unsaved edits of values. Drafts are kept after the editor closes, because the user may visit another page or
+ * have to log in again. If a different user logs in, that user cannot see them.
  */
 import type { KeyRecord } from "./key-calls.ts";
 import { bytesOfHex, hexText, readValue } from "./value/value.ts";

@@ -33,7 +33,10 @@ interface EditKeyProps {
 const NOTHING = new Uint8Array();
 
 export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, onOutdated }: EditKeyProps) {
-  /** The record that the diff is shown against; null while the user is editing. */
+  /**
+   * The stored version of the key that the user's edit is compared with in the review step. Null while the user is
+   * still editing.
+   */
   const [compared, setCompared] = useState<{ readonly record: KeyRecord | null } | null>(null);
   const { member } = usePage();
   const [isBusy, setBusy] = useState(false);

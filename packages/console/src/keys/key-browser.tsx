@@ -28,7 +28,7 @@ const ROLES_MAX = 20;
 interface KeyBrowserProps {
   /** The selected key, as display text. */
   readonly openKey: string;
-  /** The past point in time being viewed; null for the present. */
+  /** The past revision that the user is browsing; null if the user is viewing the current keys. */
   readonly past: Past | null;
   readonly onNew: (prefix: string) => void;
   readonly onDelete: (prefix: string) => void;
@@ -43,7 +43,10 @@ export function KeyBrowser({ openKey, past, onNew, onDelete }: KeyBrowserProps) 
   const { moment, revision } = past ?? { moment: "", revision: 0 };
   const list = (request: ListRequest, signal?: AbortSignal) => listKeys(member, { ...request, revision }, signal);
   const tree = useMemo(() => new KeyTree(separator, list, () => redraw({})), [separator, revision]);
-  /** The previous tree, so that expanded groups stay expanded when the point in time changes. */
+  /**
+   * The previous key tree. When the user switches to another revision, the prefixes that were expanded in it are
+   * expanded again.
+   */
   const lastTree = useRef(tree);
   const element = useRef<HTMLElement>(null);
 

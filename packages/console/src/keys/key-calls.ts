@@ -32,12 +32,15 @@ export interface KeyRange {
   readonly end: Uint8Array;
 }
 
-/** A key, or a group of all keys with the prefix `name`, which ends in the separator. */
+/**
+ * One entry of a key listing: a single key, or a group (like a directory) of all keys with a common prefix. For a
+ * group, `name` is that prefix and ends in the separator.
+ */
 export interface ListEntry {
   readonly name: Uint8Array;
   /** The key or prefix as display text, formatted by `textOfKey`. */
   readonly text: string;
-  /** The revision of the key's last change; null for a group. */
+  /** The revision of the key's last change; null if the entry is a group of keys with a common prefix. */
   readonly revision: number | null;
 }
 
@@ -52,7 +55,10 @@ export interface ListRequest {
   readonly prefix: Uint8Array;
   /** The separator at which keys are grouped; empty for a flat list. */
   readonly separator: string;
-  /** The list starts after this name, and after all keys in its group. Null starts at the beginning. */
+  /**
+   * The pagination cursor: the list starts after this key. If the cursor is a prefix that groups keys, the list starts
+   * after all keys with that prefix. Null starts at the beginning.
+   */
   readonly after: Uint8Array | null;
   readonly limit: number;
   /**

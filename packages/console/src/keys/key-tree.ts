@@ -1,6 +1,7 @@
 /**
- * A lazily loaded tree of keys. A level holds the direct children of one prefix, in key order, and is loaded page by
- * page:
+ * A lazily loaded tree of keys. Keys with a common prefix form a group, like a directory. A level holds the direct
+ * children of one prefix, in key order, and is loaded page by page. The diagram shows two levels and the rows displayed
+ * for them:
  *
  *     level ""          level "app/"        rows
  *     ├ app             ├ app/a             app
@@ -9,8 +10,8 @@
  *                                             ▸ b/
  *                                           ▸ users/
  *
- * A search shows prefix matches first, then substring matches. For substring matches the member scans all names, so the
- * search stops after a few pages and continues on request.
+ * A search shows prefix matches first, then substring matches. To find substring matches, the member must scan all key
+ * names. So that search stops after a few pages, and continues when the user asks for more.
  */
 
 import { compareBytes, joined, textOfKey } from "../member/bytes.ts";
@@ -19,11 +20,17 @@ import type { ListEntry, ListPage, ListRequest } from "./key-calls.ts";
 /** The number of entries loaded for a tree level initially, and with each click on "show more". */
 const FIRST_PAGE = 200;
 export const NEXT_PAGE = 1000;
-/** The maximum depth to which groups that contain only one subgroup are expanded automatically. */
+/**
+ * A key prefix with only one sub-prefix is expanded automatically in the tree. This is the maximum depth of that
+ * expansion.
+ */
 const OPENED_ALONG = 8;
 /** The number of pages that a substring search scans before the user must continue it. */
 const SEARCHED_PAGES = 5;
-/** UTF-8 never contains 0xff, so a text followed by these bytes sorts after all names with that text as prefix. */
+/**
+ * Bytes to append to a search text, to get a cursor that sorts after all UTF-8 keys that begin with the text. This
+ * works because UTF-8 never contains 0xff.
+ */
 const AFTER_TEXT: Uint8Array = new Uint8Array(8).fill(0xff);
 
 export type Change = "new" | "changed" | "deleted";
@@ -35,7 +42,9 @@ export interface Level {
   hasMore: boolean;
   isLoading: boolean;
   error: Error | null;
-  /** The substring search that filters this level; null for an ordinary level. */
+  /**
+   * The substring search whose results this list of entries holds; null if it holds the ordinary children of a prefix.
+   */
   readonly search: Search | null;
 }
 
@@ -109,7 +118,10 @@ export class KeyTree {
     await this.#searchOn(this.#inside, signal);
   }
 
-  /** True if `level` belongs to this tree. Rows of a previous tree may still be on the screen. */
+  /**
+   * True if `level` (the list of children of one prefix) belongs to this tree. It may not, because rows of a previous
+   * tree can still be on the screen.
+   */
   has(level: Level): boolean {
     return this.#levels.get(textOfKey(level.prefix)) === level;
   }
@@ -163,8 +175,8 @@ export class KeyTree {
   }
 
   /**
-   * Merges a freshly read `page`, requested with `after`, into a level. Highlights the differences, with timestamp
-   * `nowMs`.
+   * Merges a freshly read `page` of keys into `level`, the loaded children of one prefix. `after` is the cursor with
+   * which the page was requested. Changed keys are highlighted, and `nowMs` is recorded as the time of the highlight.
    */
   renew(level: Level, after: Uint8Array | null, page: ListPage, nowMs: number): void {
     const before = level.entries ?? [];
@@ -263,8 +275,8 @@ export class KeyTree {
       const contains = search === null ? {} : { contains: search.text };
       const { entries, next } = await this.#list({ prefix, separator, after, limit, ...contains }, signal);
       const shown = search === null ? entries : entries.filter(({ name }) => !beginsWith(name, search.text));
-      // A search and `reveal` may both load a level's first page at the same time. So a first page replaces the level's
-      // entries, and only later pages are appended.
+      // Replace the entries with a first page, and append only later pages. A search and `reveal` may both load the
+      // first page at the same time, and appending would then duplicate it.
       level.entries = after === null ? shown : [...(level.entries ?? []), ...shown];
       level.hasMore = next !== null;
       if (search !== null) {

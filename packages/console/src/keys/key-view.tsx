@@ -59,7 +59,7 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
     else drafts.set(text, draft);
     redraw({});
   };
-  /** Refreshes after the user's own write, without flagging the key as changed. */
+  /** Reloads the key after the user's own write, without showing the notice that the key has changed. */
   const own = (revision: number | null): void => {
     if (revision !== null) first.current = revision;
     refresh();

@@ -34,7 +34,10 @@ function Keys({ place, moment }: PageProps) {
   const areOld = member.areReadsStale.use();
   const text = textOfKey(keyOfText(place));
   const { value: found, error } = usePast(moment);
-  /** The past point in time being viewed; null for the present; undefined if there are no keys to show. */
+  /**
+   * The past revision being viewed. It is null for the present, and undefined if the requested time or revision is
+   * unavailable or still loading.
+   */
   const past = found === null || found?.kind === "found" ? found : undefined;
   const hasKeys = past !== undefined && (error === null || past?.moment === moment);
   const close = (): void => setAsked(null);

@@ -23,12 +23,15 @@ import {
 } from "./point-in-time.ts";
 import { timeText, timeZoneName } from "./revision-metadata.ts";
 
-/** Past revisions are immutable, but a compaction can remove one while it is being viewed. */
+/**
+ * How often to check that the past revision being viewed still exists. Its contents never change, but a compaction can
+ * remove it.
+ */
 const CHECK_EVERY_MS = 5000;
 
 /**
- * Resolves `moment` to a revision; the value is null for the present. The previous result stays until the new one
- * arrives.
+ * A hook that resolves `moment` (a revision or a time from the URL) to a past revision. The value is null for the
+ * present. The hook keeps returning the previous result until the new one arrives.
  */
 export function usePast(moment: string): Live<Past | NoPast | null> {
   const isNow = moment === "";

@@ -1,15 +1,14 @@
 /**
- * Resolves a point in time ("moment") to a revision, or explains why it cannot. A moment comes from the page's URL and
- * is a revision or a time with its zone, so a shared link means the same to everyone.
- *
- *     17        2026-12-24T17:00:00Z
+ * Resolves a point in time, called a "moment" in the code, to a revision, or explains why that is impossible. A moment
+ * comes from the page's URL. It is either a revision, such as `17`, or a time with its zone, such as
+ * `2026-12-24T17:00:00Z`. A shared link therefore means the same to everyone.
  */
 
-/** The calls to the quorate.History service. */
+/** The calls to the member's quorate.History service, which maps between times and revisions. */
 export interface HistoryCalls {
   /**
-   * Returns the revisions just before and after a time. Returns null if the cluster is unavailable, because one member
-   * alone cannot determine those revisions.
+   * Returns the revisions just before and after a time. Returns null if the cluster is unavailable, because a single
+   * member cannot determine those revisions on its own.
    */
   readonly bounds: (timeMs: number) => Promise<Bounds | null>;
   /** Returns the Unix time in milliseconds of each revision. Revisions whose time is unknown are omitted. */
@@ -65,7 +64,8 @@ const PROBES = 32;
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
 
 /**
- * Resolves `moment` to a revision. Rejects if a call fails, or if `moment` is a time and the cluster is unavailable.
+ * Resolves `moment` (a revision or a time from the URL) to a revision. Rejects if a call fails, or if `moment` is a
+ * time and the cluster is unavailable.
  */
 export async function findPast(calls: HistoryCalls, moment: string, nowMs: number): Promise<Past | NoPast> {
   const askedRevision = revisionOf(moment);
@@ -107,8 +107,9 @@ async function foundAt(
 }
 
 /**
- * Finds the oldest revision with a known time. After an upgrade or a restore, only newer revisions have times. The
- * boundary is found by sampling, so in a mixed-version cluster an older time may be missed.
+ * Finds the oldest revision that has a recorded timestamp. After an upgrade or a restore, only the newer revisions have
+ * timestamps. The search samples revisions rather than reading all of them. In a cluster with mixed versions, it may
+ * therefore miss an older timestamp.
  */
 export async function findKept(calls: HistoryCalls, bounds: Pick<Bounds, "oldest" | "newest">): Promise<Kept> {
   let firstTimed: Kept["firstTimed"] = null;

@@ -27,8 +27,8 @@ export function authorOf({ time, user, address, request }: RevisionMetadata): Au
   const details = `${how} from ${address === "local" ? "a Unix socket" : (address ?? "unknown address")}`;
   if (user !== undefined) return { user, note: "", details };
   if (address !== undefined) return { user: null, note: "not logged in", details };
-  // Members record the client's address together with the time. So a time without an address means that the address is
-  // hidden from this user.
+  // A member always records the client's address along with the time of a change. If the time is present but the
+  // address is missing, the member has hidden the address from this user.
   if (time !== undefined) return { user: null, note: "only root sees who", details: how };
   return { user: null, note: "unknown", details: how };
 }

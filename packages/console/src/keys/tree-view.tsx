@@ -212,7 +212,10 @@ function Note({ row, search, moment, explain }: Pick<RowProps, "row" | "search" 
   );
 }
 
-/** True for the "no match" row, which links to the typed key because that key may have been deleted. */
+/**
+ * True if this row is the "no match" row of a search. That row links to the key that the user typed, because the key
+ * may have been deleted and still have a history.
+ */
 function isNothingFound({ kind, depth, level }: Row, search: string): boolean {
   return kind === "empty" && depth === 0 && level.search === null && search !== "";
 }

@@ -8,7 +8,10 @@ import type { KeyTree, Level, ListKeys, Row } from "./key-tree.ts";
 
 /** Extra entries to request, so that a refresh also finds new keys between the visible ones. */
 const EXTRA_ENTRIES = 20;
-/** The maximum number of watched ranges: a tall screen full of groups. Further ranges are not watched. */
+/**
+ * The maximum number of key ranges to watch. It is enough for a tall screen on which every row needs its own range.
+ * Further ranges are not watched.
+ */
 const RANGES_MAX = 100;
 
 interface Part {
@@ -62,7 +65,9 @@ function partsOf(rows: readonly Row[]): readonly Part[] {
 }
 
 /**
- * Returns the ranges that cover a level's keys and the gaps between them, but exclude the contents of groups:
+ * Returns the key ranges to watch for one level of the key tree. They cover the level's own keys and the gaps between
+ * them, but not the keys inside its groups (sub-prefixes such as "b/"). In this example, the covered keys are
+ * underlined:
  *
  *     a   b/1 b/2 b/3   c   d/1 d/2
  *     ───               ───
@@ -89,7 +94,10 @@ export function rangesBetween(
   return ranges;
 }
 
-/** Returns the first key after the entry, or after all keys of a group. */
+/**
+ * Returns the first possible key after `entry`. If the entry is a prefix that groups keys, the result sorts after all
+ * keys with that prefix.
+ */
 function behind({ name, revision }: ListEntry): Uint8Array {
   return revision === null ? prefixEnd(name) : keyAfter(name);
 }

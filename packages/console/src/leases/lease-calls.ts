@@ -14,7 +14,10 @@ export interface Lease {
   readonly keys: readonly Uint8Array[] | null;
 }
 
-/** A key under a lock's prefix. The oldest key holds the lock, and the others wait in creation order. */
+/**
+ * A holder or waiter of a lock: one key under the lock's prefix. The oldest key holds the lock, and the others wait in
+ * creation order.
+ */
 export interface Contender {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
@@ -24,7 +27,7 @@ export interface Contender {
 }
 
 export interface Contenders {
-  /** The first contenders in queue order, up to the requested limit. */
+  /** The lock's holder and first waiters in queue order, up to the requested limit. */
   readonly first: readonly Contender[];
   readonly count: number;
 }

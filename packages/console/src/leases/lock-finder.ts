@@ -7,7 +7,7 @@ import type { Contender, Lease } from "./lease-calls.ts";
 
 const NEW_LEASES_A_ROUND = 200;
 const KNOWN_LEASES_A_ROUND = 50;
-/** One round of scanning leases for lock keys stops early after this many keys. */
+/** The maximum number of keys examined in one poll when scanning leases for lock keys. */
 const KEYS_A_ROUND = 5000;
 const AT_ONCE = 5;
 const NAMES_MAX = 1000;
@@ -77,8 +77,8 @@ export function lockNameOf(key: Uint8Array, lease: string): string | null {
 const EXEC = /, process \d+, since \S+Z$/;
 
 /**
- * True if the contender is an election candidate, recognized by its non-empty value. Among lock users, only `quorate
- * exec` stores a value.
+ * True if the key belongs to an election candidate rather than to a lock's holder or waiter. Candidates have a
+ * non-empty value. `quorate exec` also stores a value in its lock key, so its values are excluded.
  */
 export function isCandidate({ lease, value }: Contender): boolean {
   return lease !== null && value.length > 0 && !EXEC.test(new TextDecoder().decode(value));

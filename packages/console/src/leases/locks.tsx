@@ -17,7 +17,10 @@ import { isCandidate, LockFinder, lockNameOf, pathOfLock } from "./lock-finder.t
 const LIST_EVERY_MS = 2000;
 const PAGE_SIZE = 12;
 
-/** The first contenders of a lock in queue order, each with its lease, and their total count. */
+/**
+ * The holder and first waiters of a lock in queue order, each with its lease, and the total number of holders and
+ * waiters.
+ */
 interface ShownLock {
   readonly contenders: readonly { readonly contender: Contender; readonly lease: Lease | null }[];
   readonly count: number;
@@ -204,13 +207,13 @@ const NAMED = 2;
 
 interface HolderProps {
   readonly contender: Contender;
-  /** The contender's lease; null if it has just expired or there is none. */
+  /** The lease of this lock holder or waiter; null if it has just expired or there is none. */
   readonly lease: Lease | null;
 }
 
 /**
- * Shows a lock's holder or waiter. The cluster knows only its lease, so the key's value and the lease's other keys help
- * to identify the program.
+ * Shows a lock's holder or waiter. The cluster does not know which program that is, only its lease. To help identify
+ * the program, this shows the key's value and the other keys attached to the lease.
  */
 function Holder({ contender, lease }: HolderProps) {
   const { key, value, createRevision } = contender;

@@ -1,9 +1,10 @@
 /**
- * The client for the JSON API of the member that serves this page. Field names, int64 as strings and bytes in base64
- * follow the API. Every call carries the logged-in user's token.
+ * The client for the JSON API of the member that serves this page. Messages use the API's format: its field names,
+ * int64 as strings, and bytes in base64. Every call carries the logged-in user's token.
  *
- * Paths that begin with "/" are relative to the member's root, where the page is at /ui/. A proxy may mount that root
- * under a prefix such as /store/, so requests use URLs relative to the page.
+ * Callers pass paths relative to the member's root, such as "/v3/kv/range". The page itself is at /ui/ under that root.
+ * A proxy may mount the root under a prefix such as /store/, so this client converts the paths to URLs relative to the
+ * page.
  */
 import { PageState } from "./page-state.ts";
 
@@ -38,8 +39,8 @@ type Ask<Answer> = (isSerializable: boolean, signal: AbortSignal | undefined) =>
  */
 const LONG_WAIT_MS = 2500;
 /**
- * How long a read waits before it probes the cluster's health, and also the probe's timeout. If the probe fails, reads
- * fall back to serializable reads from the member that serves this page.
+ * How long a read may be pending before the page checks the cluster's health. It is also the timeout of that health
+ * check. If the check fails, the page falls back to serializable reads from the member that serves it.
  */
 const PROBE_TIMEOUT_MS = 2000;
 const POLL_EVERY_MS = 1000;
@@ -251,7 +252,9 @@ export class CallError extends Error {
 export const NO_USER = "etcdserver: user name is empty";
 /** The error for a signed token that was issued before users or roles changed. */
 const OLD_TOKEN = "etcdserver: revision of auth store is old";
-/** Matches both errors of a learner: that of the JSON API, and that of /kv/. */
+/**
+ * Matches the errors with which a learner rejects a request. The JSON API and the /kv/ HTTP API use different texts.
+ */
 const FROM_LEARNER = /rpc not supported for learner|this member is a learner/;
 const NOT_HERE = "this member is a learner: ask another one";
 

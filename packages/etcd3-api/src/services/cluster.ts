@@ -1,4 +1,4 @@
-/** etcd's Cluster service. See kv.ts for the representation of numbers and enums. */
+/** etcd's Cluster service. In its messages, 64-bit integers are decimal strings and enums are names (see kv.ts). */
 import type { Callable, CallOptions } from "../calls.ts";
 import type { IResponseHeader } from "./kv.ts";
 

@@ -1,4 +1,4 @@
-/** etcd's Watch service. See kv.ts for the representation of numbers and enums. */
+/** etcd's Watch service. In its messages, 64-bit integers are decimal strings and enums are names (see kv.ts). */
 import type { Callable, CallOptions, IDuplexStream } from "../calls.ts";
 import type { IKeyValue, IResponseHeader } from "./kv.ts";
 

@@ -70,7 +70,8 @@ function lineOf(lines: readonly string[], index: number): Line {
 /** Returns the index pairs of the unchanged lines, in order. */
 function sharedLines(a: readonly string[], b: readonly string[]): [number, number][] {
   const most = Math.min(a.length + b.length, CHANGES_MAX);
-  // `reached` holds the furthest index in `a` on each diagonal (index in a − index in b); `most + 1` is diagonal 0.
+  // `reached` has one entry per diagonal of Myers' edit graph: the furthest index in `a` reached on that diagonal. A
+  // diagonal's number is the index in `a` minus the index in `b`. Diagonal 0 is stored at `middle`.
   const middle = most + 1;
   const reached = new Int32Array(2 * most + 3);
   const steps: Int32Array[] = [];

@@ -1,9 +1,11 @@
 /**
- * Reads objects as Kubernetes stores them, without knowing their types:
+ * Decodes objects in Kubernetes' storage format, without knowing their schemas. The format is a magic prefix and a
+ * protobuf envelope:
  *
  *     "k8s\0"  Unknown { 1: TypeMeta { 1: apiVersion, 2: kind }, 2: the object in protobuf }
  *
- * Every object begins with its metadata, whose fields have names here; the others have their numbers.
+ * Every object begins with its metadata. Metadata fields are shown by name; fields that depend on the object's type are
+ * shown by field number.
  */
 import { digitsOf, textOf } from "../../member/bytes.ts";
 
@@ -97,7 +99,8 @@ function read({ number, value }: RawField, depth: number): Field {
   if (typeof value === "bigint") return { number, value };
   const text = textOf(value);
   const isText = text !== null && !/[^\P{Cc}\t\n\r]/u.test(text);
-  // Text that starts with a control character may be a nested message: the tag of field 1 is a newline byte.
+  // Treat the bytes as text unless they start with a tab, newline or carriage return. Such bytes may be a nested
+  // message instead: for example, the protobuf tag of field 1 is a newline byte.
   if (isText && !/^[\t\n\r]/.test(text)) return { number, value: text };
   const fields = depth < DEPTH_MAX ? splitFields(value) : null;
   return { number, value: fields?.map((field) => read(field, depth + 1)) ?? (isText ? text : value) };
