@@ -7,7 +7,7 @@ import type { Contender, Lease } from "./lease-calls.ts";
 
 const NEW_LEASES_A_ROUND = 200;
 const KNOWN_LEASES_A_ROUND = 50;
-/** The maximum number of keys examined in one poll when scanning leases for lock keys. */
+/** When scanning leases for lock keys, one poll stops reading further leases once it has seen this many keys. */
 const KEYS_A_ROUND = 5000;
 const AT_ONCE = 5;
 const NAMES_MAX = 1000;

@@ -99,8 +99,8 @@ function read({ number, value }: RawField, depth: number): Field {
   if (typeof value === "bigint") return { number, value };
   const text = textOf(value);
   const isText = text !== null && !/[^\P{Cc}\t\n\r]/u.test(text);
-  // Treat the bytes as text unless they start with a tab, newline or carriage return. Such bytes may be a nested
-  // message instead: for example, the protobuf tag of field 1 is a newline byte.
+  // Valid text is returned as text, unless it starts with a tab, newline or carriage return. Such text may really be a
+  // nested message: for example, the protobuf tag of field 1 is a newline byte.
   if (isText && !/^[\t\n\r]/.test(text)) return { number, value: text };
   const fields = depth < DEPTH_MAX ? splitFields(value) : null;
   return { number, value: fields?.map((field) => read(field, depth + 1)) ?? (isText ? text : value) };
