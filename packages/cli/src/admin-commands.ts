@@ -1,7 +1,7 @@
 /**
- * Runs the admin commands `history`, `diff`, `undelete`, `top`, `backup` and `space`. They accept the flags,
- * environment variables and client file of `quorate ctl`. If none of these names a cluster, they connect to this
- * machine's cluster, as `quorate cluster status` does.
+ * Runs the admin commands `history`, `diff`, `undelete`, `top`, `backup` and `space`. They accept the same flags,
+ * environment variables and client file (a kubeconfig-like credentials file) as `quorate ctl`. If none of these names a
+ * cluster, they connect to this machine's cluster, as `quorate cluster status` does.
  */
 import { defaultConnectionFlags } from "./cluster/connection/connection-options.ts";
 import { EXIT, runCommand } from "./command-line/command-tree.ts";

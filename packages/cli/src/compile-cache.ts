@@ -1,12 +1,15 @@
 /**
- * Runs a bundle of this program, and caches the code that V8 compiles from it for the next run. Node's built-in compile
- * cache holds only what is compiled before a file runs, which excludes almost all functions, and Node 20 has no such
- * cache.
+ * Runs one of this program's JavaScript bundles, and caches the code that V8 compiles from it for the next run. Node's
+ * built-in compile cache is not enough. It holds only the code that is compiled before a file runs, which excludes
+ * almost all functions. Node 20 does not have it at all.
  *
- * The cache is stored in the installation directory, because other users could write to a shared directory, or else in
- * NODE_COMPILE_CACHE. V8 barely validates cached code and crashes on corrupt data. So a cache file is renamed into
- * place only after an fsync, its name identifies the builds that it belongs to, and it ends with a checksum over the
- * code and the bundle's source.
+ * The cache is stored in the installation directory, or else in NODE_COMPILE_CACHE. A shared directory is not used,
+ * because other users could write to it.
+ *
+ * V8 barely validates cached code, and crashes on corrupt data. There are three safeguards:
+ * - A cache file is renamed into place only after an fsync.
+ * - The file's name identifies the builds that the file belongs to.
+ * - The file ends with a checksum over the compiled code and the bundle's source.
  */
 import { basename, join } from "node:path";
 import type { Script as VmScript } from "node:vm";

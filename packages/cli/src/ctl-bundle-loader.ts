@@ -1,6 +1,6 @@
 /**
- * Replaces ctl/ctl.ts in the build, where `quorate ctl` is a separate bundle that is loaded through the compile cache
- * (build/build.js).
+ * Loads the code of `quorate ctl` in the built program, where that code is a separate bundle with a V8 compile cache.
+ * The build (build/build.js) substitutes this file for ctl/ctl.ts.
  */
 import { subscribe } from "node:diagnostics_channel";
 import { join } from "node:path";

@@ -1,6 +1,6 @@
 /**
- * Restores process state that the launcher script (build/head.sh) passes in environment variables, because Node or the
- * shell would otherwise lose it before child processes can inherit it.
+ * Restores process state that Node or the shell would lose at startup, so that child processes can inherit that state.
+ * The launcher script (build/head.sh) saves the state in environment variables.
  */
 
 /**

@@ -1,18 +1,18 @@
 /**
  * The entry point of the `quorate` command: selects the subcommand and passes it the remaining arguments.
  *
- * Compiling the program (and stripping its types, when it runs from source) takes longer than the rest of startup. With
- * Node's compile cache only the first start pays that cost, so the cache is enabled before anything is imported except
- * Node's own modules and the list of subcommands. The cache is stored in the installation directory, because other
- * users could write to a shared directory.
+ * Compiling the program takes longer than the rest of startup. So does stripping its types, when it runs from source.
+ * With Node's compile cache, only the first start pays that cost. The cache is therefore enabled first: only Node's own
+ * modules and the list of subcommands are imported earlier. The cache is stored in the installation directory, because
+ * other users could write to a shared directory.
  */
 import { basename, join } from "node:path";
 import { ignoresHangup, restoreDroppedEnvironment } from "./launcher-environment.ts";
 import { ADMIN_COMMANDS, type AdminCommand, COMPLETION_REQUEST, SHORT_COMMANDS, SUBCOMMANDS } from "./subcommands.ts";
 
-// etcd survives these signals. Node would open its debugger on SIGUSR1 and exit on the others, for example on a `kill
-// -USR2` meant to rotate a log file. They are ignored this early because they may arrive while the program is loading.
-// SIGPROF is not listed, because Node's profiler needs it.
+// The signals that this process ignores, because etcd survives them too. By default, Node opens its debugger on SIGUSR1
+// and exits on the others, such as a `kill -USR2` that is meant to rotate a log file. They are ignored this early
+// because they may arrive while the program is loading. SIGPROF is not listed, because Node's profiler needs it.
 const IGNORED_SIGNALS = ["SIGUSR1", "SIGUSR2", "SIGALRM", "SIGVTALRM", "SIGIO", "SIGPWR", "SIGXCPU"] as const;
 for (const signal of IGNORED_SIGNALS) process.on(signal, () => {});
 if (ignoresHangup) process.on("SIGHUP", () => {});
@@ -118,8 +118,8 @@ switch (command) {
       break;
     }
     const { FLAG_BY_NAME, serve } = await import("@quorate/server");
-    // npm can consume flags only when this program runs as an npm script, so load the check for consumed flags only
-    // under npm.
+    // npm may have taken flags that were meant for this program. That can happen only in an npm script, so load the
+    // code that checks for it only then.
     const npmFlags = process.env.npm_package_name === undefined ? null : await import("./command-line/flags.ts");
     const errorMessage = npmFlags?.flagConsumedByNpmError(FLAG_BY_NAME.keys()) ?? null;
     if (errorMessage !== null) process.stderr.write(`quorate serve: ${errorMessage}\n`);

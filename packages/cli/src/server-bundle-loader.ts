@@ -1,6 +1,7 @@
 /**
- * Replaces the server's modules in the build, where the server is one bundle that is loaded through the compile cache
- * (build/build.js). Without the cache, compilation dominates the startup time.
+ * Loads the server's code in the built program, where that code is one bundle with a V8 compile cache. The build
+ * (build/build.js) substitutes this file for the server's modules. Without the cache, compilation dominates the startup
+ * time.
  */
 import { join } from "node:path";
 import type * as server from "@quorate/server";

@@ -99,9 +99,9 @@ export function httpStatusOf(code: number): number {
 }
 
 /**
- * Creates the scheduler that shares a small time budget per event-loop turn among all long responses. Each response is
- * produced in batches of about half a millisecond, and a batch that exceeds the time budget waits for a later
- * event-loop turn. So 100 clients that list all keys slow each other down, but do not delay other requests.
+ * Creates the scheduler for long responses. All of them share a small time budget in each event-loop turn. Each
+ * response is produced in batches of about half a millisecond. Once the budget is used up, further batches wait for a
+ * later turn. So 100 clients that list all keys slow each other down, but do not delay other requests.
  */
 export function turnsOf({ clock, timers }: Pick<GatewayContext, "clock" | "timers">): ReadScheduler {
   return new ReadScheduler(clock, timers, MS_PER_TURN);

@@ -1,7 +1,7 @@
 /**
- * The HTTP gateway: etcd's JSON API under /v3/, and keys as plain URLs under /kv/. Both only translate: each request
- * becomes calls to the same services, with the same checks, as for gRPC clients. The HTTP transport belongs to the
- * server (HttpExchange in packages/rpc).
+ * The HTTP gateway: etcd's JSON API under /v3/, and keys as plain URLs under /kv/. Both APIs only translate requests.
+ * They call the same services as gRPC clients do, with the same checks. The HTTP transport itself is part of the server
+ * (HttpExchange in packages/rpc).
  */
 export type { CallFailure, CallOrigin, GatewayContext, RunningCall, Services, StreamReader } from "./context.ts";
 export { httpStatusOf } from "./context.ts";

@@ -1,7 +1,7 @@
 /**
- * Runs a member of `quorate cluster up`: like `quorate serve`, but it shuts down when its parent process exits. The
- * parent holds the write end of the member's standard input and never writes to it. The kernel closes that pipe when
- * the parent exits, even by kill -9, and the member then shuts down as on SIGTERM.
+ * Runs a member of `quorate cluster up`: like `quorate serve`, but the member shuts down when its parent process exits.
+ * The member's standard input is a pipe from the parent, which never writes to it. The kernel closes that pipe when the
+ * parent exits, even by kill -9. The member then shuts down as on SIGTERM.
  */
 import { serve } from "@quorate/server";
 

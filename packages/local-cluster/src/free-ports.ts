@@ -1,7 +1,7 @@
 /**
- * Allocates free ports for local clusters and tests, whose servers bind a moment later or restart on the same address.
- * The ports are below the kernel's ephemeral range, so outgoing connections cannot take them, and a process never gets
- * the same port twice.
+ * Allocates free ports for local clusters and tests. A port must stay free until its server binds it, and while that
+ * server restarts. So the ports are below the kernel's ephemeral range, where outgoing connections cannot take them. A
+ * process never gets the same port twice.
  *
  * Several clusters and test files start concurrently in separate processes. Ports are therefore allocated in blocks: a
  * process owns a block by listening on its first port, until the process exits.

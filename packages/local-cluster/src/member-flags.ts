@@ -35,7 +35,10 @@ export function initialClusterOf(members: readonly Pick<MemberLocation, "name" |
   return members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
 }
 
-/** The flags that a supervisor sets for each member, and that its user therefore cannot set. */
+/**
+ * The flags that the process which launches the members sets for each of them. The user therefore cannot set these
+ * flags.
+ */
 export const PER_MEMBER_FLAGS: readonly string[] = [
   "name",
   "data-dir",

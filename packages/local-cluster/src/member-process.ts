@@ -1,5 +1,6 @@
 /**
- * Manages the child process of one member, across restarts:
+ * Manages the child process of one member, across restarts. The states are below; "fallen" means that the process has
+ * exited unexpectedly.
  *
  *   killed ──launch─▶ running ◀──pause, resume──▶ paused
  *      ▲                │ └── exits unasked ──▶ fallen   │

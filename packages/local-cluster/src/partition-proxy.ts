@@ -1,11 +1,12 @@
 /**
- * A proxy for the peer traffic of a test cluster, which simulates network partitions by blocking connections:
+ * A proxy for the peer traffic of a test cluster. It simulates network partitions by blocking connections. Each name
+ * that ends in ".peers" is a Unix socket in a member's directory:
  *
  *   m1 ──connects to──▶ m1/m2.peers ──proxy──▶ m2/own.peers ◀──listens── m2
  *
- * All members know m2 by the same address, unix://m2.peers. Because that path is relative, each member connects to a
- * socket in its own directory, which tells the proxy both ends of the connection. Client traffic does not pass through
- * the proxy.
+ * All members know m2 by the same address, unix://m2.peers. That path is relative, so each member connects to a socket
+ * in its own directory. The socket's path thus tells the proxy both the source and the target of the connection. Client
+ * traffic does not pass through the proxy.
  */
 import { connect, createServer, type Server, type Socket } from "node:net";
 

@@ -42,8 +42,8 @@ export interface MemberAddress {
 }
 
 /**
- * The supervisor's response to a request. For "start": the addresses of the members, then of the observers. For
- * "leader": the leader's name. For "log": the log output. For other requests: null.
+ * The supervisor's response to a request. For "start": the addresses of the members, then of the observers (read
+ * replicas). For "leader": the leader's name. For "log": the log output. For other requests: null.
  */
 export type Result = readonly MemberAddress[] | string | null;
 
@@ -76,8 +76,8 @@ export class SupervisorClient {
 
   constructor() {
     // The supervisor must not inherit this process's Node flags, such as a TypeScript loader or a debugger port. It
-    // runs in its own process group, so that it survives Ctrl-C and test runners that kill all their children: it has
-    // to clean up in those cases.
+    // runs in its own process group, because it must outlive the test to clean up. That way it survives Ctrl-C, and
+    // test runners that kill all their children.
     const child = fork(SUPERVISOR_PROGRAM, [], {
       execArgv: [],
       env: environment(),

@@ -228,7 +228,10 @@ class SupervisedCluster {
     }
   }
 
-  /** Resolves with true if every running observer that can reach one of these followers knows their leader. */
+  /**
+   * Resolves with true if the observers (read replicas) know who the leader is. Only running observers that can reach
+   * one of `followers` are checked.
+   */
   async #areObserving(leader: RaftStatus, followers: readonly RaftStatus[]): Promise<boolean> {
     const able = this.#observers.filter(
       ({ name, state }) => state === "running" && followers.some((each) => this.#connects(name, each.name)),

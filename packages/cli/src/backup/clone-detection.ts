@@ -1,17 +1,22 @@
 /**
- * Distinguishes the backups of clusters that share a cluster ID, such as a cluster and its clone. It uses the series ID
- * in each backup's owner marker, and the members' records of the backups they wrote.
+ * Tells apart the backups of clusters that share a cluster ID, such as a cluster and its clone. Two sources are used:
+ * - The series ID, a random ID of the cluster that wrote a backup. It is in the name of a marker file next to the
+ *   backup.
+ * - Each member's record of the backups that its cluster has written.
  */
 import type { Backup } from "@quorate/server/backups";
 import { timeText } from "../time/time-arguments.ts";
 import type { ListedBackup } from "./inventory.ts";
 
-/** The maximum number of series per cluster that a warning lists. The latest series are shown. */
+/**
+ * The maximum number of backup series that a warning lists for one cluster ID. A series is the backups that one
+ * cluster, or one clone of it, has written. The latest series are shown.
+ */
 const SHOWN_MAX = 8;
 
 /**
- * Returns warning lines for each cluster ID that has more than one backup series. `backups` must be sorted oldest
- * first.
+ * Returns warning lines for each cluster ID under which several clusters (clones) have written backups. The backups of
+ * each such cluster form one "series". `backups` must be sorted oldest first.
  */
 export function seriesWarnings(backups: readonly Backup[]): string[] {
   return [...groupedBy(backups, "clusterId")].flatMap(([clusterId, withId]) => {
@@ -44,8 +49,9 @@ export function ownAmong<Each extends Backup>(backups: readonly Each[], listed: 
     if (listedNames.has(name)) return ownNames.has(name);
     return series !== "" && (ownSeries.has(series) || (listed.length === 0 && isOnlySeries));
   };
-  // Earlier releases write no owner markers, and a copied destination may lack them. As a best guess, accept unmarked
-  // backups that predate this cluster's first marked backup.
+  // Some backups have no marker file that identifies the cluster that wrote them: earlier releases write none, and a
+  // copy of the backup directory may omit them. As a best guess, accept such backups if they are older than this
+  // cluster's first marked backup.
   const upgradedMs =
     backups.find((backup) => backup.series !== "" && isOwn(backup))?.timeMs ?? Number.POSITIVE_INFINITY;
   const markedNames = new Set(listed.filter(({ series }) => series !== "").map(({ name }) => name));

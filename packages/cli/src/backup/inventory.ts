@@ -15,7 +15,7 @@ export interface ListedBackup extends Backup {
   readonly place: string;
   /** The names of the members that list this backup; empty if the destination was listed directly. */
   readonly members: readonly string[];
-  /** True if a member that lists this backup has recorded that its own cluster wrote the backup. */
+  /** True if the queried cluster wrote this backup, according to a member that lists the backup. */
   readonly isOwn: boolean;
 }
 
@@ -82,8 +82,8 @@ export async function inventoryOfMembers(session: Session): Promise<Inventory> {
   const connection = await session.connect();
   const { header, members } = await connection.call({ ...methods.memberList, isLocal: true }, {});
   const ask = async (name: string, id: bigint, clientUrls: readonly string[]): Promise<MemberListing> => {
-    // Reuse the user's endpoint for the member that responded there. That member's advertised URLs may be unreachable,
-    // for example if the endpoint is a forwarded port.
+    // If this member responded at the user's endpoint, keep using that endpoint. The member's advertised URLs may be
+    // unreachable, for example if the endpoint is a forwarded port.
     const endpoints = id === header!.memberId && connection.cluster.addressCount === 1 ? null : clientUrls.join();
     const own = endpoints === null ? null : await session.connectTo(endpoints);
     try {
@@ -121,7 +121,8 @@ export function mergeListings(listings: readonly MemberListing[]): Omit<Inventor
         const path = `${place}/${name}`;
         const known = held.get(path);
         const members = [...(known?.members ?? []), member];
-        // Members of earlier releases do not read the backups' owner markers, and so report no backup series ID.
+        // The series ID identifies which cluster wrote a backup. Members of earlier releases report no series ID,
+        // because they do not read the marker files that contain it.
         const series = known?.series || (/^[0-9a-f]{8}$/.test(told) ? told : "");
         held.set(path, { ...backup, series, place, members, isOwn: isOwn || known?.isOwn === true });
       }

@@ -142,7 +142,8 @@ export async function cluster(args: readonly string[]): Promise<number> {
     process.stderr.write(isKnown ? `quorate cluster ${command} --help shows the flags\n` : `\n${USAGE}`);
     return 2;
   } finally {
-    // Skip the flush for `cluster up`: once its cluster has stopped, it must exit even if nothing reads its output.
+    // Wait for standard output to be flushed, except for `cluster up`. Once its cluster has stopped, that command must
+    // exit even if nothing reads its output.
     if (isKnown && command !== "up") await flushOutput();
   }
 }

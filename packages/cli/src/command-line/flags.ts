@@ -195,8 +195,8 @@ function defaultText({ type, default: value }: Flag): string {
 }
 
 /**
- * Flag names that are also npm settings. npm's own configuration may set them, so their presence in the environment
- * does not mean that the user typed these flags.
+ * Flag names that are also npm settings. npm passes such a setting to scripts as an environment variable, even if it
+ * comes from npm's configuration. So the variable does not prove that the user typed the flag.
  */
 const NPM_SETTINGS: readonly string[] = ["cert", "force", "key", "help", "prefix", "version"];
 

@@ -1,8 +1,10 @@
 /**
  * Computes shell completion candidates for the last, incomplete word of a command line. Quorate's completion scripts
- * call `__offer WORD...`. etcdctl's scripts call `__complete WORD...` and get the same output as from etcdctl. The
- * output has one line per candidate, with a description, and a final directive that says whether file names may be
- * completed too.
+ * call the hidden command `__offer WORD...`. etcdctl's completion scripts call `__complete WORD...`, and get the same
+ * output as from etcdctl.
+ *
+ * The output has one line per candidate, with a description. A final line says whether the shell may also complete file
+ * names.
  */
 import { findCommand, firstWord, HELP, HELP_COMMAND, helpFlagOf, type Output } from "../command-line/command-tree.ts";
 import { type Flag, FlagError, type FlagValues, readFlags } from "../command-line/flags.ts";

@@ -1,6 +1,6 @@
 /**
- * Defines the precedence of endpoint and certificate settings for `quorate ctl`, `exec` and `cluster`. The first source
- * that has a setting wins:
+ * Defines the precedence of endpoint and certificate settings for `quorate ctl`, `exec` and `cluster`. A client file
+ * bundles such settings, like a kubeconfig. The first source that has a setting wins:
  *
  *   the flag ─▶ the file in --client-file ─▶ the ETCDCTL_ environment variable ─▶ the file in QUORATE_CLIENT_FILE
  *
@@ -16,13 +16,15 @@ const OVERRIDDEN_BY_CLIENT_FILE: readonly string[] = [
 ];
 
 export interface ClientFileChoice {
-  /** The client file's path or contents; undefined if there is no client file. */
+  /** The path or contents of the client file (a kubeconfig-like credentials file); undefined if there is none. */
   readonly given: string | undefined;
-  /** The environment, without the variables that the client file overrides. */
+  /**
+   * The environment, without the variables that are overridden by the client file (a kubeconfig-like credentials file).
+   */
   readonly environment: NodeJS.ProcessEnv;
 }
 
-/** Selects the client file. `flag` is the value of --client-file. */
+/** Selects the client file (a kubeconfig-like credentials file). `flag` is the value of --client-file. */
 export function chooseClientFile(flag: string | undefined, environment: NodeJS.ProcessEnv): ClientFileChoice {
   if (flag === undefined) return { given: clientFileIn(environment), environment };
   const others = Object.entries(environment).filter(([name]) => !OVERRIDDEN_BY_CLIENT_FILE.includes(name));

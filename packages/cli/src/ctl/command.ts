@@ -1,5 +1,6 @@
 /**
- * Shared code for the commands of `quorate ctl`: each command gets a session, and its errors are worded like etcdctl's.
+ * Shared code for the commands of `quorate ctl`. It gives each command a session (its flags, connection and output),
+ * and words the command's errors like etcdctl's.
  */
 import { StoreError, TimeoutError, UnavailableError } from "@quorate/client";
 import { isBehind, kindOf } from "@quorate/client/cluster";
@@ -68,8 +69,8 @@ export function textOf(error: StoreError, needsLeader = false): string {
   const { cause } = error;
   const kind = cause instanceof RpcError ? kindOf(cause) : undefined;
   if (kind !== undefined && (needsLeader || kind !== "NoLeader")) return (cause as RpcError).message;
-  // Keep Quorate's message for a member that lags beyond the staleness bound. etcdctl has no staleness bounds, and so
-  // no text for that error.
+  // If the member's data is staler than the user allows (--max-age or --min-revision), keep Quorate's own message.
+  // etcdctl has no such limits, and so no text for that error.
   if (isBehind(cause)) return (cause as RpcError).message;
   if (error instanceof TimeoutError || error instanceof UnavailableError || error.code === "DEADLINE_EXCEEDED") {
     return DEADLINE_EXCEEDED;

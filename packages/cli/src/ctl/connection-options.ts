@@ -24,11 +24,11 @@ export interface ClusterAccess {
   readonly timeoutMs: number;
   /** The program name that `quorate top` shows. */
   readonly program: string;
-  /** Supplies the certificates that no flag sets. Default: no client file. */
+  /** The kubeconfig-like credentials file that supplies the certificates which no flag sets. Default: none. */
   readonly clientFile?: ClientFileSource | null;
 }
 
-/** Loads a client file. Throws CommandError if it is unusable. */
+/** Loads a client file (a kubeconfig-like credentials file). Throws CommandError if it is unusable. */
 export function clientFileAt(given: string): ClientFileSource {
   try {
     return new ClientFileSource(given);
@@ -111,8 +111,8 @@ export function tlsOf(values: FlagValues, prefix: FlagPrefix): TlsOptions | unde
 }
 
 /**
- * Creates the client's platform with the TLS settings from the flags. Throws CommandError for invalid flags or unusable
- * files.
+ * Creates the `Platform` (clock, timers and network access) for the client library, with the TLS settings from the
+ * flags. Throws CommandError for invalid flags or unusable files.
  */
 function platformOf(
   values: FlagValues,
@@ -176,7 +176,8 @@ function checkPair(cert: string, key: string, prefix: FlagPrefix): void {
 /** Translates `message`, the client library's error about its TLS options, into etcdctl's error. */
 function tlsOptionError(message: string, prefix: FlagPrefix): CommandError {
   const cause = new Error(withFlagNames(message, prefix));
-  // With an invalid CA file, etcdctl continues, trusts no member, and times out.
+  // Report an invalid CA file as a timeout, to match etcdctl. With such a file etcdctl continues, trusts no member, and
+  // times out.
   if (message.startsWith("tls.ca")) return new CommandError(EXIT.error, "context deadline exceeded", { cause });
   const text = message.includes("must be PEM")
     ? `failed to find any PEM data in ${message.startsWith("tls.key") ? "key" : "certificate"} input`

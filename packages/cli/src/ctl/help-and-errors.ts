@@ -1,8 +1,8 @@
 /**
  * Formats the help pages, usage errors and error hints of `quorate ctl`, using etcdctl's wording.
  *
- * In a terminal, an error is followed by a hint on what to do. Scripts get etcdctl's text, plus a line with the cause
- * where that text hides it, as "context deadline exceeded" does.
+ * In a terminal, an error is followed by a hint on what to do. Scripts get etcdctl's error text. If that text hides the
+ * cause, as "context deadline exceeded" does, an extra line states the cause.
  */
 import type { ErrorKind } from "@quorate/api";
 import { StoreError } from "@quorate/client";
@@ -121,7 +121,7 @@ const HINTS: Partial<Record<ErrorKind, string>> = {
   RootUserNotExist: "create it with `quorate ctl user add root`",
 };
 
-/** Returns one line for each cause that the error message hides, or "" if it hides none. */
+/** Returns one line for each underlying cause that the error's message does not mention, or "" if there is none. */
 function causeOf({ message, cause }: Error): string {
   if (cause instanceof AggregateError) return [...new Set(cause.errors.map(causeOf))].join("");
   // Ignore a closing parenthesis, because some error messages end with "(context deadline exceeded)".

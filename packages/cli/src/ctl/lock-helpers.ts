@@ -6,7 +6,7 @@ import { CommandError, EXIT } from "../command-line/command-tree.ts";
 const REPORT_AFTER_MS = 5_000;
 
 /**
- * Tells the user what a command that waits for a lock or leadership is blocked by. A blocking key without a lease is
+ * Tells the user who is blocking a command that waits for a lock or leadership. A blocking key without a lease is
  * reported immediately, because that key never expires. A holder with a lease is reported once, if the wait is long.
  * Call `end` when the wait is over.
  */

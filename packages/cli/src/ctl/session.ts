@@ -48,7 +48,9 @@ export function outputOf({ out, err }: CommandIo): Output {
   return { stdout: (text) => out(Buffer.from(text)), stderr: err };
 }
 
-/** The time after a command's timeout within which the command fails with its own error message. */
+/**
+ * Extra time that is allowed after a command's timeout, so that the command can still fail with its own error message.
+ */
 const TIMEOUT_MARGIN_MS = 1_000;
 
 const TLS_FLAGS: readonly string[] = ["cacert", "cert", "key", "insecure-skip-tls-verify"];
@@ -77,7 +79,7 @@ export class Session {
     return this.#values;
   }
 
-  /** The client file, or null if there is none. Valid only after `connect`. */
+  /** The client file (a kubeconfig-like credentials file), or null if there is none. Valid only after `connect`. */
   get clientFile(): ClientFileSource | null {
     return this.#clientFile;
   }
@@ -139,7 +141,10 @@ export class Session {
     return new Connection(await this.#clusterAt(endpoint), printer);
   }
 
-  /** Fills in the flags that were not given, from environment variables and from the client file. */
+  /**
+   * Fills in the flags that were not given, from environment variables and from the client file (a kubeconfig-like
+   * credentials file).
+   */
   #readSettings(): void {
     const flag = this.#values.isSet("client-file") ? this.#values.text("client-file") : undefined;
     const { given, environment } = chooseClientFile(flag, this.io.environment);
@@ -305,8 +310,8 @@ function logLine(level: string, message: string, variable: string): string {
 const POLL_MS = 500;
 
 /**
- * Reports once per outage why no member is serving. Commands without a timeout, such as `watch` and `lock`, would
- * otherwise hang silently, and a script's log is often the only evidence afterwards.
+ * Prints why no member is serving, once per outage. Commands without a timeout, such as `watch` and `lock`, would
+ * otherwise hang silently. A script's log is often the only evidence of the outage afterwards.
  *
  * `thresholdMs` is how long an outage must last before it is reported. Returns a function that stops the polling. The
  * timer does not keep the process alive.

@@ -110,9 +110,9 @@ export function codeOfSignal(signal: NodeJS.Signals): number {
 }
 
 /**
- * The shell script that kills an orphaned child. It reads the PID or process group to kill from its first input line. A
- * second line means that the child has exited. EOF instead of that line means that this process has died, and triggers
- * the kill.
+ * The shell script that kills the child process if `quorate exec` dies. The script's first input line is the PID or
+ * process group to kill. A second line means that the child has exited by itself. EOF instead of the second line means
+ * that `quorate exec` has died, and triggers the kill.
  */
 const SCRIPT = 'read target; read line && exit; kill -s TERM -- "$target"; sleep "$1"; kill -s KILL -- "$target"';
 

@@ -64,9 +64,9 @@ const execCommand: CtlCommand = {
     ),
   ],
   async run(session, command, dashAt) {
-    // Require `--`: otherwise the command's flags would be parsed as those of `quorate exec`. This also catches `--lock
-    // $NAME -- COMMAND` with an empty $NAME, where `--` becomes the lock name, and `-- "$COMMAND"` with an empty
-    // $COMMAND.
+    // Require `--` before the command, because the command's flags would otherwise be parsed as flags of `quorate
+    // exec`. This check also catches two mistakes with empty shell variables. In `--lock $NAME -- COMMAND`, an empty
+    // $NAME makes `--` the lock name. In `-- "$COMMAND"`, an empty $COMMAND leaves nothing to run.
     if ((command[0] ?? "") === "" || dashAt !== 0) {
       throw badArguments("exec needs a command after two dashes: quorate exec --lock NAME -- COMMAND");
     }

@@ -1,12 +1,13 @@
 /**
- * Selects and reads the backups that `quorate undelete` uses in place of compacted history.
+ * Selects and reads the backups from which `quorate undelete` recovers deleted keys if the cluster's history is
+ * compacted. On this timeline, "since" is the start of the period to undo, and "compacted" is the compaction revision:
  *
  *     ──── backup ──── since ──── backup ──── backup ──── compacted ──── backup ──── backup ──── now
  *          read                   read        read                       read
  *
- * The last backup before the period has the keys that existed then, and later backups add newer keys and values. A
- * backup also contains the store's MVCC history at that time, so the first backup after a deletion may have the exact
- * version that was deleted.
+ * The last backup before the period has the keys that existed then. Later backups add newer keys and values. A backup
+ * also contains the store's MVCC history at that time. So the first backup after a deletion may have the exact version
+ * that was deleted.
  */
 import { accessSync, constants, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -31,8 +32,8 @@ export interface Gap {
 
 export interface BackupsRead {
   /**
-   * The backups that were read, oldest first. The `source` of a sorted row is a 1-based index into this list. `timeMs`
-   * is 0 if unknown, and the undelete plan fills in `keyCount`.
+   * The backups that were read, oldest first. A row that came from a backup has a 1-based index into this list as its
+   * `source`. `timeMs` is 0 if unknown. `keyCount` is filled in later, when `undelete` builds its plan.
    */
   readonly read: readonly {
     readonly name: string;
@@ -41,8 +42,8 @@ export interface BackupsRead {
     keyCount: number;
   }[];
   /**
-   * The revision up to which no backup covers deletions, and the reason. Null if the backups reach back far enough, or
-   * if --from named a specific backup.
+   * Set if the backups do not reach back to the start of the period: deletions up to `revision` cannot be found, for
+   * the reason `why`. Null if the backups reach back far enough, or if --from named a specific backup.
    */
   readonly uncovered: { readonly revision: number; readonly why: string } | null;
   /** The revision range of the requested time period, narrowed by the times of the backups. */

@@ -1,9 +1,11 @@
 /**
  * Streams the changes to a key range between two revisions, using a watch that stops at the last revision.
  *
- * One revision may have deleted millions of keys. So the watch requests fragments and no previous values, and after a
- * stream failure it resumes in the middle of a revision. The end is reached at the first event past the last revision,
- * or when the member responds to a progress request, which it does only after it has sent all history.
+ * One revision may have deleted millions of keys. So the watch asks for fragmented responses and for no previous
+ * values. After a stream failure, it can resume in the middle of a revision.
+ *
+ * The stream is complete at the first event past the last revision, or when the member responds to a progress request.
+ * A member sends that response only after it has sent all history.
  */
 import { FilterType } from "@quorate/api";
 import { type KeyValue, WatchResponse } from "@quorate/api/messages";

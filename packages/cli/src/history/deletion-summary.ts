@@ -1,8 +1,10 @@
 /**
- * Summarizes deletions for display. 10,000 keys may have been deleted by one request or by 10,000, and either case
- * should take one line. Requests are grouped into a run while the same caller deletes the same number of keys per
- * request without a pause. So a single request that deleted a whole prefix is listed separately from that caller's
- * routine deletions.
+ * Summarizes deletions for display. The deletion of 10,000 keys should take one line, whether it took one request or
+ * 10,000.
+ *
+ * So similar delete requests are grouped into a "run". The requests of a run come from the same caller, delete the same
+ * number of keys each, and follow each other without a pause. A single request that deleted a whole prefix is therefore
+ * listed separately from that caller's routine deletions.
  */
 import type { Stamp } from "@quorate/api/messages";
 
@@ -24,8 +26,8 @@ const PAUSE_MS = 60_000;
  */
 const PAUSE_REVISIONS = 100;
 /**
- * The maximum number of runs (groups of similar delete requests). At this limit, the half with the fewest keys is
- * dropped. The dropped keys still count in the total.
+ * The maximum number of runs (groups of similar delete requests) to keep. At this limit, half of the runs are dropped:
+ * those with the fewest keys. Their keys still count in the total.
  */
 const RUNS_MAX = 10_000;
 

@@ -1,7 +1,10 @@
 /**
- * Reads the MVCC history of a key range: the range of readable revisions, keys at past revisions, and revision metadata
- * ("stamps": time, user, address). Metadata, time lookups and the version list of a key need the quorate.History
- * service. etcd and earlier releases lack that service, but support everything else here.
+ * Reads the MVCC history of a key range: which revisions are readable, the keys at past revisions, and each revision's
+ * metadata (time, user and address; called a "stamp").
+ *
+ * Three features need Quorate's own gRPC service quorate.History: revision metadata, finding the revision at a given
+ * time, and listing a key's versions. etcd and earlier Quorate releases lack that service, but support everything else
+ * here.
  */
 import { type ErrorKind, prefixEnd } from "@quorate/api";
 import {
@@ -179,9 +182,9 @@ export class HistoryReader {
 }
 
 /**
- * Connects, checks that the user may read the range, and runs `work`. If the connected member records no revision
- * metadata, uses the first other endpoint that does. Rejects with CommandError for output formats other than "simple"
- * and "json".
+ * Connects, checks that the user may read the range, and runs `work`. If the connected member does not record the time
+ * and user of each revision, switches to the first endpoint that does. Rejects with CommandError for output formats
+ * other than "simple" and "json".
  */
 export async function withHistoryReader(
   session: Session,
@@ -201,7 +204,7 @@ export async function withHistoryReader(
   for (const endpoint of endpoints) {
     const other = new HistoryReader((await session.connectTo(endpoint)).cluster, range);
     try {
-      // Skip a member that is down, just like a member that records no revision metadata.
+      // Use this member only if it responds and records the time and user of each revision.
       if ((await other.moment(1).catch(() => null)) !== null) return await work(other, isJson);
     } finally {
       other.cluster.close();

@@ -35,8 +35,8 @@ export const STAMP_HEADINGS: readonly string[] = ["TIME", "USER", "ADDRESS", "RE
 const UNKNOWN = "unknown";
 
 /**
- * Returns the cells under {@link STAMP_HEADINGS}. "-" means not applicable: no user was logged in, or no client made
- * the request.
+ * Returns the table cells that show when and by whom a revision was written, one for each of {@link STAMP_HEADINGS}.
+ * "-" means not applicable: no user was logged in, or no client made the request.
  */
 function stampCells(stamp: Stamp | undefined): string[] {
   if (stamp === undefined) return STAMP_HEADINGS.map(() => UNKNOWN);

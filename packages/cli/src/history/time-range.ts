@@ -26,8 +26,8 @@ interface Boundary {
   readonly timeMs?: number;
   readonly revision?: number;
   /**
-   * The number in `revision`, interpreted as a past Unix time or date instead, if that is possible. {@link periodOf}
-   * decides which interpretation the user meant.
+   * The alternative reading of the number in `revision`, as a past Unix time or date. Undefined if the number cannot be
+   * one. {@link periodOf} decides whether the user meant a revision or a time.
    */
   readonly asTime?: Boundary;
 }
@@ -69,7 +69,8 @@ function checkOrder(boundaries: Boundaries): void {
 
 /**
  * True if `text` is a revision number. A number with a leading zero is not one: it is more likely a time of day without
- * its colon. After `cluster restore` or `cluster rescue`, revisions may have 16 digits.
+ * its colon. Revisions may have 16 digits, because a disaster recovery (`cluster restore` or `cluster rescue`) raises
+ * the revision that far.
  */
 function isRevision(text: string): boolean {
   return /^[1-9]\d*$/.test(text) && Number.isSafeInteger(Number(text));

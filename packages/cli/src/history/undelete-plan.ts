@@ -4,9 +4,10 @@
  *     backup records ───────────┐
  *     deletions in the history ─┴─▶ sort by key ─▶ last deletion ─▶ read old value, current key, lease ─▶ outcome ─▶ sort by creation
  *
- * Only a key's last deletion is undone. If that deletion is not among the selected ones, a client has since written the
- * key and deleted it again, and that later deletion is respected. A finished plan contains all values, so a later
- * compaction cannot affect it.
+ * Only a key's last deletion is undone, and only if the user has selected that deletion. If the user has selected only
+ * an earlier deletion, a client has since re-created the key and deleted it again. The key then stays deleted.
+ *
+ * A finished plan contains all values, so a later compaction cannot affect it.
  */
 import type { KeyValue, Stamp } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
@@ -18,7 +19,7 @@ import type { HistoryBounds, HistoryReader, KeyAt } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
 import { type Boundaries, type Period, periodOf, positionInPeriod } from "./time-range.ts";
 
-/** The values of --leased, which selects which of the deleted keys that had a lease are restored. */
+/** The values of --leased. That flag decides whether deleted keys that had a lease are restored. */
 export const LEASED = ["none", "living", "all"] as const;
 
 export interface UndeleteOptions {
@@ -76,8 +77,9 @@ export interface Plan {
   /** Deletions without a recorded time that may or may not be in the period. They are not undone. */
   readonly unsure: Deletions;
   /**
-   * All deleted keys, in order of creation. The caller must close the sorter. The row of a key to restore has its value
-   * and the lease to attach. The row of a key that was written after its deletion has the revision of that write.
+   * All deleted keys, in order of creation. The caller must close the sorter. If a key is to be restored, its row has
+   * the value and the lease to attach. If a key was written again after its deletion, its row has the revision of that
+   * write.
    */
   readonly keys: ExternalSorter<KeyOutcome>;
   readonly tallies: Tallies;
@@ -172,8 +174,9 @@ interface KeyFacts {
 }
 
 /**
- * Yields the candidates for restoring: the last deletion of each key that has a selected deletion, and the last
- * backed-up version of each key that may have been deleted in the period.
+ * Yields the candidates for restoring, which are of two kinds:
+ * - The last deletion of a key, if any deletion of that key was selected to be undone.
+ * - The last backed-up version of a key, if the key may have been deleted in the period.
  */
 function* candidatesOf(found: ExternalSorter<Found>, { bounds, backups }: Plan): Generator<Row<Found>> {
   const traces = foldedByKey<Found, KeyFacts>(found, (trace = {}, row) => {
@@ -243,10 +246,10 @@ export function outcomeOfExistingKey(now: Pick<Row, "value">, before: Pick<Row, 
 }
 
 /**
- * Decides whether to restore a deleted key that does not currently exist. A key with a lease represents a running
- * process; restored without the lease, the key would never expire. The queue entry of a lock or election, whose name
- * ends with its lease ID, is not restored: its owner is no longer waiting, so the entry would block all other waiters
- * for as long as the lease lives.
+ * Decides whether to restore a deleted key that does not currently exist. Keys with a lease need care:
+ * - Such a key represents a running process. If it were restored without the lease, it would never expire.
+ * - A waiter's key for a lock or election is not restored. It is recognized by the lease ID at the end of its name. Its
+ *   owner has stopped waiting, so the key would block all other waiters for as long as the lease lives.
  */
 function outcomeOfMissingKey(
   { key, lease }: Pick<Row, "key" | "lease">,

@@ -1,17 +1,19 @@
 /**
  * Restores deleted keys in their original order of creation, and never overwrites an existing key.
  *
- * Queues and locks are ordered by create revision, so only keys that were created together share a transaction. Sending
- * transactions one at a time would cost one disk write per key, so they are pipelined in rounds. Each transaction but
- * the first of a round has an extra condition: that its predecessor was applied. A transaction that overtakes its
- * predecessor fails, and is retried in the next round.
+ * Queues and locks are ordered by create revision. So keys share a transaction only if they were originally created
+ * together. Sending the transactions one at a time would cost one disk write per key. They are therefore pipelined: a
+ * "round" of several transactions is sent without waiting for responses.
  *
- *     if   its keys do not exist, and the predecessor's last key was created during this round
- *     then put its keys
- *     else read its key, if it has only one
+ * To keep the order, each transaction after the first in a round requires that the preceding transaction was applied. A
+ * transaction that overtakes its predecessor fails, and is retried in the next round. Each transaction has this form:
  *
- * The same conditions make it safe to retry a transaction whose response was lost. A transaction that fails because of
- * one key, or is rejected for its size, is split in half until that key is isolated.
+ *     if   the keys do not exist, and the predecessor's last key was created during this round
+ *     then put the keys
+ *     else read the key, if there is only one
+ *
+ * The same conditions make it safe to retry a transaction whose response was lost. If a transaction fails because of
+ * one key, or is rejected for its size, it is split in half until that key is isolated.
  */
 import { CompareResult, CompareTarget } from "@quorate/api";
 import type { Compare, Init, TxnRequest, TxnResponse } from "@quorate/api/messages";
@@ -39,8 +41,8 @@ const ROUND_BYTES = 4 * 1024 * 1024;
  */
 const TRANSACTION_BYTES = 512 * 1024;
 /**
- * The maximum number of consecutive rounds of transactions that get no response. A leader election takes less time than
- * these rounds.
+ * How many times in a row a batch of pipelined transactions (a round) may get no response. That many attempts take
+ * longer than a leader election.
  */
 const FAILED_ROUNDS_MAX = 5;
 
@@ -126,8 +128,8 @@ class PipelinedWriter {
   }
 
   /**
-   * Handles a transaction's response and, like `#failed`, returns the batches to retry. `isFirst` means that the
-   * transaction was the first of its round, and so had no condition on a preceding transaction.
+   * Handles a transaction's response, and returns the batches of keys to retry, as `#failed` does. `isFirst` is true
+   * for the first transaction of a pipelined round. Only that one is not conditional on a preceding transaction.
    */
   #responded(batch: Batch, { header, succeeded, responses }: TxnResponse, isFirst: boolean): Batch[] {
     const { rows, isInDoubt } = batch;
@@ -153,7 +155,8 @@ class PipelinedWriter {
       if (isTxnTooLarge(error)) this.#batchRowsMax = Math.min(this.#batchRowsMax, rows.length >> 1);
       return halvesOf(batch);
     }
-    // Retry the oversized transaction as the first of a round, where it has one compare less and may fit the limits.
+    // Retry the oversized transaction as the first one in the pipeline. There it needs no compare on a preceding
+    // transaction, so it may fit the limits.
     if (isTxnTooLarge(error) && !isFirst) return [batch];
     this.#target.settled(rows[0]!, isTxnTooLarge(error) ? "too-large" : "lease-ended");
     return [];

@@ -28,8 +28,8 @@ import { keysText, nameText, reportText, tableText, voterJson, voterText } from 
 
 const POLL_MS = 100;
 /**
- * A member that is low on disk space is polled until its database has not shrunk for SHRINKING_MS. If the member has
- * nothing left to reclaim, MEASURING_MS applies instead.
+ * How long to keep polling a member that is low on disk space after its database last shrank. If the member has nothing
+ * left to reclaim, MEASURING_MS applies instead.
  */
 const SHRINKING_MS = 15_000;
 const MEASURING_MS = 2500;
@@ -131,8 +131,8 @@ async function reclaimSpace(
   printLine: (text: string) => void,
 ): Promise<{ voters: Voter[]; writesWork: boolean }> {
   const connection = await session.connect();
-  // A physical compaction waits for a database commit, for which a full volume may have no space. So if a voter is low
-  // on disk space, the loop below waits for the voters instead.
+  // Do not request a physical compaction if a voter is low on disk space. Such a compaction waits for a database
+  // commit, and a full volume may have no space for that commit. The loop below waits for the voters instead.
   const isLowOnDisk = (await votersOf(session)).some(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
   await compact(session, connection, revision, !isLowOnDisk);
   printLine(`Compacted at revision ${revision}.`);
@@ -218,8 +218,8 @@ async function withVolumeFreed(
 const PROBED_KEY = Buffer.from("health");
 
 /**
- * Tests whether a member accepts writes, without changing a key. The quota and alarm checks reject a transaction that
- * contains a put, even if its condition (version below 0) can never hold.
+ * Tests whether a member accepts writes, without changing a key. It sends a transaction with a put whose condition
+ * (version below 0) can never hold. The member's quota and alarm checks still apply to that put.
  */
 async function acceptsWrites(member: Connection): Promise<boolean> {
   const never = { key: PROBED_KEY, target: CompareTarget.VERSION, result: CompareResult.LESS, version: 0 };

@@ -107,7 +107,10 @@ export async function usageByPrefix(
   return able === undefined ? null : withEndpoint(session, able.state!.endpoint, usageAt);
 }
 
-/** Adds a voter's limits to an observer's report. An observer has all keys, but no quota of its own. */
+/**
+ * Adds a voter's space limits to a usage report that came from an observer (read replica). An observer has all keys,
+ * but no quota of its own.
+ */
 async function withVotersLimits(session: Session, report: SpaceByPrefixResponse): Promise<SpaceByPrefixResponse> {
   const [usage] = (await votersOf(session)).flatMap(({ state }) => state?.usage ?? []);
   if (usage !== undefined) return { ...report, usage };

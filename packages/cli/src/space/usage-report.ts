@@ -10,7 +10,10 @@ const MEASURES = ["liveBytes", "historyBytes", "writtenBytes"] as const;
 const FIGURES = [...MEASURES, "earlierLiveBytes", "keyCount"] as const;
 type Figures = Pick<PrefixSpace, (typeof FIGURES)[number]>;
 
-/** A prefix gets a row if it has at least this share of the live, history or written bytes, up to ROWS_MAX rows. */
+/**
+ * A prefix gets a row in the table if it accounts for at least this fraction of the bytes in live keys, in history, or
+ * in recent writes. The table has at most ROWS_MAX rows.
+ */
 const SHOWN_SHARE = 0.02;
 const ROWS_MAX = 24;
 const HEADINGS = ["LIVE", "HISTORY", "GROWTH", "WRITTEN", "KEYS"];

@@ -1,6 +1,6 @@
 /**
- * Parses dates and times of day for time-arguments.ts. The input denotes a time span whose length is the unit of its
- * last field: a month, a day, a minute or less.
+ * Parses dates and times of day for time-arguments.ts. The result is a time span whose length depends on the precision
+ * of the input. For example, "2026-12" is a whole month, and "18:00" is one minute.
  */
 import { firstTimeOf, occurrencesOf, readingAt } from "./local-time.ts";
 
@@ -10,7 +10,10 @@ export interface TimeSpan {
   readonly lastMs: number;
 }
 
-/** A time of day: its offset from midnight, and its length, which depends on the precision of the input. */
+/**
+ * A time of day, as a span: its offset from midnight, and its length. The length depends on the precision of the input:
+ * "18:00" is one minute long.
+ */
 interface Clock {
   readonly startMs: number;
   readonly lengthMs: number;

@@ -7,8 +7,8 @@ import { occurrencesOf, readingAt } from "./local-time.ts";
 const AMOUNT =
   /(\d+(?:\.\d+)?) ?(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:ours?|rs?)?|d(?:ays?)?|w(?:eeks?)?)(?![a-z]) ?/g;
 /**
- * Matches a Unix time in seconds or milliseconds. Without "@", it must have as many digits as a time since 2001, so
- * that a duration with a missing unit is an error.
+ * Matches a Unix time in seconds or milliseconds. Without a leading "@", it needs at least ten digits, like any time
+ * since 2001. That way a duration without its unit, such as "90", is an error and not a time in 1970.
  */
 const UNIX_TIME =
   /^(?:@?(?<milliseconds>[1-9]\d{12})|(?:@(?=\d)|(?=[1-9]\d{9}(?:\.|$)))(?<seconds>\d{1,10})(?:\.(?<fraction>\d+))?)$/;

@@ -78,8 +78,8 @@ function sortOf(name: string): View["sort"] {
 }
 
 /**
- * Fails the command if a member was unreachable, so that scripts notice that the totals are incomplete. Observers do
- * not count, because they may run on networks that this machine cannot reach.
+ * Fails the command if a member was unreachable, so that scripts notice that the totals are incomplete. Unreachable
+ * observers (read replicas) are tolerated, because they may run on networks that this machine cannot reach.
  */
 function checkComplete({ received, missing }: TrafficReports): void {
   const unreachable = missing

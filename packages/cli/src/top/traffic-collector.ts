@@ -1,6 +1,6 @@
 /**
- * Collects per-client traffic statistics from all members and observers of a cluster. Each of them counts only the
- * calls that it received.
+ * Collects per-client traffic statistics from all members and observers (read replicas) of a cluster. Each server
+ * counts only the calls that it received.
  */
 import { type Member, ReportRequest, ReportResponse, TopRequest, TopResponse } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
@@ -28,10 +28,10 @@ const REPORT: Method<ReportRequest, ReportResponse> = {
   response: ReportResponse,
 };
 
-/** A member or an observer. */
+/** A server to query: a member or an observer (read replica). */
 type Target = Pick<Member, "ID" | "name" | "clientURLs">;
 
-/** The responses of all members and observers. Their names are escaped for printing. */
+/** The responses of all members and observers (read replicas). Their names are escaped for printing. */
 export interface TrafficReports {
   readonly received: readonly { readonly name: string; readonly top: TopResponse }[];
   /**
@@ -59,8 +59,8 @@ export class TrafficCollector {
   }
 
   /**
-   * Queries all members and observers. Rejects with StoreError if the member list has never been fetched, and with
-   * CommandError if the user is not root.
+   * Queries all members and observers (read replicas). Rejects with StoreError if the member list has never been
+   * fetched, and with CommandError if the user is not root.
    */
   async collect(lastMs: number, timeoutMs: number): Promise<TrafficReports> {
     const given = await this.#session.connect();
@@ -93,8 +93,8 @@ export class TrafficCollector {
   }
 
   /**
-   * Returns the cluster's observers. Every member knows all observers. An observer knows only itself, so if `given`
-   * leads to an observer, the members have to be queried. etcd has no observers.
+   * Returns the cluster's observers (read replicas); etcd has none. Every member knows all observers, but an observer
+   * knows only itself. So if `given` is connected to an observer, the members are queried.
    */
   async #observersKnownTo(given: Connection, timeoutMs: number): Promise<Target[]> {
     const reportOf = async <Report>(ofCluster: boolean): Promise<Report> =>
@@ -117,8 +117,8 @@ export class TrafficCollector {
   }
 
   /**
-   * Queries one member. `given`, if not null, is a connection that has reached this member before, perhaps through a
-   * tunnel from which the advertised URLs are unreachable.
+   * Queries one member. `given`, if not null, is a connection that has reached this member before. It may go through a
+   * tunnel, in which case the member's advertised URLs may be unreachable.
    */
   async #collectFrom(
     { ID, clientURLs }: Target,

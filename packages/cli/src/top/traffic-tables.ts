@@ -37,8 +37,8 @@ export interface View {
 
 const TABLES = ["details", "clients", "methods", "prefixes"] as const;
 /**
- * The number of output lines other than data rows: the title and, for each table, an empty line, the headings and the
- * summary row for the rows that are not shown.
+ * The number of output lines that are not data rows. The title takes one. Each table takes three: an empty line, the
+ * headings, and the row that sums up the omitted rows.
  */
 export const FRAME_LINES: number = 1 + 3 * TABLES.length;
 export const TABLE_COUNT: number = TABLES.length;

@@ -1,12 +1,13 @@
 /**
- * Adapts a JSON request over HTTP to a gRPC call. The service sees an ordinary ServerCall and responds in protobuf,
- * which this class converts to JSON:
+ * Adapts a JSON request over HTTP to a gRPC call. The service sees an ordinary ServerCall and responds in protobuf.
+ * This class converts the response to JSON:
  *
  *   unary     one object; the HTTP status reflects the error
  *   streams   one line {"result": ...} per message, and a final line {"error": ...} if the call fails
  *
- *   request-body.ts ─ messageReceived ─▶ the method ─▶ respond, respondFrom, send*, end, fail ─▶ the exchange
- *   the deadline expires, or the client disconnects ─▶ owner.cancelled
+ * request-body.ts passes each request message to `messageReceived`, and from there it goes to the gRPC method. The
+ * method responds by calling `respond`, `respondFrom`, `send*`, `end` or `fail`, which write the HTTP response. If the
+ * deadline expires or the client disconnects, the method is notified through `owner.cancelled`.
  */
 import { BEHIND, ERRORS } from "@quorate/api";
 import { MalformedJson } from "@quorate/api/messages";
@@ -193,9 +194,9 @@ export class JsonCall
   }
 
   /**
-   * Called when the client half-closes the connection, which nearly always means that the client has disconnected. Few
-   * clients still read the response after a half-close, and a client that has stopped waiting for a lock must not
-   * acquire the lock.
+   * Called when the client half-closes the connection. This is treated as a disconnect, because few clients still read
+   * the response after a half-close. In particular, a client that has stopped waiting for a lock must not acquire the
+   * lock.
    */
   sideClosed(): void {
     if (!this.isOpen || !this.#route.endsWithClient) return;
@@ -394,10 +395,10 @@ const PIECE_BYTES = 64 * 1024;
 /**
  * A large response that is read from its source, converted to JSON and sent in chunks, as fast as the client reads:
  *
- *   source ── read ─▶ LongJson ── send ─▶ the exchange
- *     │ null: wait for resume                │ full: wait for drained
+ *   source ── read ─▶ JSON converter (LongJson) ── send ─▶ HTTP response
+ *     │ no data yet: wait for `resume`                       │ send queue full: wait for `drained`
  *
- * The responses of all clients are scheduled in turn, so that many large responses do not block the event loop.
+ * The responses of all clients take turns, so that many large responses do not block the event loop.
  */
 class ChunkedResponse implements ExchangeOwner, Reader {
   readonly #exchange: HttpExchange;

@@ -15,7 +15,7 @@ export class SharedResources {
   readonly maxTextBytes: number;
   /** Limits the memory of partially received request bodies. */
   readonly bodyMemory: BodyMemoryLimiter;
-  /** Limits the memory that the sources of large responses hold until the clients have read them. */
+  /** Limits the memory that large responses hold until their clients have read them. */
   readonly responseMemory: MemoryBudget = new MemoryBudget(1024 * MIB);
   /**
    * The number of calls that are still running although their clients have disconnected: see
@@ -69,9 +69,9 @@ export interface Queued {
 const POLL_MS = 50;
 
 /**
- * Notifies calls when their client has read the queued response bytes, even if the send queue was short. An HTTP
- * exchange reports a drain only after its queue was full. But a service may wait with fewer bytes queued, because
- * watches share a memory budget (ServerCall.awaitDrain).
+ * Notifies a call when its client has read the queued response bytes. The HTTP layer reports that only if the send
+ * queue was full. But a service may also wait on a short queue, because all watches share one memory budget
+ * (ServerCall.awaitDrain).
  *
  * Most send queues are empty by the next event-loop turn. The remaining queues are polled periodically, with one shared
  * timer.

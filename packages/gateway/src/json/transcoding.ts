@@ -12,8 +12,8 @@ import {
 const UNARY_OPTIONS = { escapesHtml: false };
 const STREAM_OPTIONS = { escapesHtml: true };
 
-// All calls can share these codec objects. The reader and the two writers keep no state between calls, and `sharedJson`
-// retains only data that is also referenced elsewhere.
+// These codec objects are safe to share among all calls. The reader and the two writers keep no state between calls.
+// The `sharedJson` cache holds on only to data that is also referenced elsewhere.
 const reader = new JsonReader();
 const unaryWriter = new JsonWriter(UNARY_OPTIONS);
 const lineWriter = new JsonWriter(STREAM_OPTIONS);

@@ -90,8 +90,9 @@ export class BasicAuthServices implements Services {
     this.#withToken(origin, credentials, call, fail, (named, retriesLogin) => {
       call.continueWith(
         this.#services.unary(named, TRY_TOKEN, {}, (failure) => {
-          // A learner rejects the transaction that validates the token, which is not a failure. The only streams that a
-          // learner serves here are key listings, and their preceding Range call has already validated the token.
+          // A learner rejects the empty transaction that validates the token, so do not treat that rejection as a
+          // failure. The token is already known to be valid: the only streams that a learner serves here are key
+          // listings, and each follows a successful Range call.
           const isTried = failure === null || failure.message === ERRORS.NotSupportedForLearner.message;
           if (isTried) call.continueWith(this.#services.open(named, path, type, requests, reader));
           else if (!retriesLogin(failure)) fail(failure);

@@ -1,10 +1,10 @@
 /**
- * Bounded staleness for GET requests: the query parameters `max-age=2s` and `min-revision=17`. With either, the member
- * serves the read from its local data once that is fresh enough, and reports the data's age in the `quorate-age`
+ * Bounded staleness for GET requests. With the query parameter `max-age=2s` or `min-revision=17`, the member serves the
+ * read from its local data, as soon as that data is fresh enough. It reports the data's age in the `quorate-age`
  * header.
  *
- * The bound applies to a request's first read and to its watch. The reads in between use the revision that the first
- * read returned.
+ * A request may make several reads and then start a watch. The bound applies to the first read and to the watch. The
+ * other reads use the revision that the first read returned.
  */
 import { type Bound, MAX_AGE, MIN_REVISION, parseMaxAge, parseMinRevision } from "@quorate/api";
 import type { CallOrigin } from "../context.ts";
@@ -47,8 +47,8 @@ export function boundedOrigin(request: KeyRequest, stricter: Partial<Bound> = {}
 }
 
 /**
- * Returns the query parameters for the link to the next page, so that the next page can also be served without the
- * leader. A different member may receive the request for that page.
+ * Returns the consistency-related query parameters for the link to the next page. They let a member serve that page,
+ * like this one, without contacting the leader. A different member may receive the request for that page.
  */
 export function consistencyQuery(request: KeyRequest, revision: number): string {
   if (isBounded(request)) return `&min-revision=${revision}`;

@@ -124,9 +124,9 @@ function isOutOfTime(status: number): boolean {
 }
 
 /**
- * True if the request seems to come from a browser. On a WWW-Authenticate challenge, a browser prompts for a password
- * and then sends it with every request to this server. A login should belong to one page, so browsers are not
- * challenged. The user agent is checked too, because browsers send no Sec-Fetch headers without TLS.
+ * True if the request seems to come from a browser. Browsers are not sent a WWW-Authenticate challenge. They would
+ * prompt for a password and then send it with every request to this server, whereas a login should belong to one page.
+ * The check uses the user agent as well as the Sec-Fetch headers, because browsers omit those headers without TLS.
  */
 function isFromBrowser(request: HttpRequest): boolean {
   return request.header("sec-fetch-mode") !== undefined || /^Mozilla\//.test(request.header("user-agent") ?? "");
@@ -196,7 +196,8 @@ const KNOWN: Partial<Record<ErrorKind, Problem>> = {
   AuthFailed: { status: 401, error: "wrong name or password" },
   NoPasswordUser: { status: 401, error: "wrong name or password" },
   Corrupt: { status: 500, error: "the cluster's data is corrupt", hint: "quorate ctl alarm list says where" },
-  // Requests under /kv/ never name a lease, so the missing lease is the one that was granted for this key's ?ttl.
+  // The missing lease must be the one that the gateway granted for this key's ?ttl, because requests under /kv/ cannot
+  // name a lease.
   LeaseNotFound: unavailable("the ttl had passed before the key could be stored"),
   LeaseTtlTooLarge: { status: 400, error: "that ttl is too long" },
 };

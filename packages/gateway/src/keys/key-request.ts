@@ -27,7 +27,10 @@ export class KeyRequest implements CallOrigin {
   readonly parameters: URLSearchParams;
   readonly connection: ServerPeer;
   readonly deadlineMs: number = Number.POSITIVE_INFINITY;
-  /** The anonymous reader, if one is configured and this request is a read without credentials. Otherwise undefined. */
+  /**
+   * The user as whom this request runs if it is a read without credentials (--anonymous-reader). Undefined for other
+   * requests, or if that flag is not set.
+   */
   readonly assumedUser: string | undefined;
 
   /** Parses a request under /kv/. Throws URIError if a "%" in the path is not followed by two hexadecimal digits. */

@@ -208,19 +208,20 @@ interface ListPage {
 }
 
 /**
- * Reads one page of the keys under a prefix. With a delimiter, keys that contain it after the prefix are grouped by
- * their common prefix up to the delimiter. A group is one entry, however many keys it has:
+ * Reads one page of the keys under a prefix. With a delimiter, keys are grouped like files in a directory: keys that
+ * are equal up to the first delimiter after the prefix form one group. A group is one entry on the page, however many
+ * keys it has:
  *
  *     prefix "app/", delimiter "/"     app/a   app/b/1  app/b/2  …  app/b/999999   app/c
  *                                      key     group app/b/                        key
  *                                              └─ a new stream starts after the group ─┘
  *
  * Keys are read with RangeStream, because Range counts all keys up to the end of the range. The first chunk of a stream
- * has few keys, and each later chunk about twice as many. So the cost of a page depends on its entries, not on the
- * number of keys inside its groups.
+ * has few keys, and each later chunk about twice as many as the one before. So the cost of a page depends on its
+ * entries, not on the number of keys inside its groups.
  *
  * A substring search has to scan all names. It stops after SEARCHED_BYTES, even if it found no entries, and the next
- * page continues from there. With a delimiter, a group then ends at the first delimiter after the substring.
+ * page continues from there. In a search, a group's name ends at the first delimiter after the matched substring.
  */
 class ListPageReader implements StreamReader {
   /** Pause the stream after each chunk, because the next chunk may not be needed. */

@@ -66,7 +66,10 @@ class EventStream implements ExchangeOwner, ChangeListener {
   readonly #withPrevious: boolean;
   #changes: ChangeStream | null = null;
   #after = 0;
-  /** True if the client has seen revisions beyond the store's current revision, as after a restore. */
+  /**
+   * True if the client has seen revisions beyond the store's current revision. That happens after the cluster is
+   * restored from a backup.
+   */
   #isRestored = false;
   #heartbeat: Timer | null = null;
 
@@ -131,8 +134,8 @@ class EventStream implements ExchangeOwner, ChangeListener {
   }
 
   /**
-   * Sends an event ID without data, which advances the revision at which the client would resume, without firing an
-   * event. For a rarely changed key, this keeps the resume revision ahead of compaction.
+   * Sends an event ID without data. That fires no event in the client, but advances the revision at which the client
+   * would resume after a reconnect. For a rarely changed key, that revision would otherwise be compacted eventually.
    */
   progressed(revision: number): void {
     this.#exchange.send(`id: ${revision}\n\n`);

@@ -30,11 +30,11 @@ interface RevisionCheck {
 
 /**
  * Performs the first read of a list, watch or wait request, and passes the current revision to `go`. Later reads use
- * that revision. The first read also checks read permission before the response starts, and on failure sends an error
- * response.
+ * that revision. The first read also checks read permission before the response starts. If the read fails, an error
+ * response is sent.
  *
- * The request also fails if the store has not reached the revision that the client knows, as after a restore from a
- * backup, because the client would miss all changes up to that revision. Throws BadRequest for a malformed staleness
+ * The request also fails if the client has seen a later revision than the store's, which happens after a restore from a
+ * backup. The client would otherwise miss all changes up to that revision. Throws BadRequest for a malformed staleness
  * bound.
  */
 export function readCurrentRevision(
@@ -51,8 +51,9 @@ export function readCurrentRevision(
     const call = services.unary(origin, RANGE, range, (failure, response) => {
       if (failure !== null) return respondWithFailure(request, failure);
       const newest = response!.header!.revision;
-      // The client knows a later revision than this member returned. Within the staleness bound, this member may just
-      // lag behind the member that the client used before. Only an up-to-date read can tell that apart from a restore.
+      // The client has seen a later revision than this member returned. Either the cluster was restored from a backup,
+      // or this member merely lags behind the one that the client used before. The request allows stale reads, so
+      // repeat the read with up-to-date data to find out which.
       if (newest < (resumed ?? known ?? 0) && !isCurrent && isBounded(request)) return read(true);
       if (known === null || known <= newest) return go(newest);
       respondWithProblem(exchange, {

@@ -1,7 +1,7 @@
 /**
- * Implements `quorate cluster certificates --renew`, which runs on a voter's machine in a cluster with the built-in CA.
- * Each member issues its own new certificate, without closing connections; client files are signed by this command.
- * Both operations are safe to repeat.
+ * Implements `quorate cluster certificates --renew`. It runs on a voter's machine, in a cluster that uses Quorate's
+ * built-in CA. Each member issues its own new certificate, without closing connections. The command itself signs the
+ * renewed client files (kubeconfig-like credentials files). Both operations are safe to repeat.
  */
 import type { X509Certificate } from "node:crypto";
 import type { ClientFileSource } from "@quorate/client/client-file";
@@ -26,8 +26,9 @@ import {
 } from "./expiry-report.ts";
 
 /**
- * The timeout for a member's certificate renewal. A member with an expired certificate cannot send or receive peer
- * requests until it has renewed the certificate automatically, which takes 5 seconds.
+ * The timeout for a member's certificate renewal. It allows for a member whose certificate has already expired. Such a
+ * member first renews the certificate automatically, which takes 5 seconds, and cannot exchange peer requests until
+ * then.
  */
 const RENEWAL_TIMEOUT_MS = 20_000;
 const POLL_INTERVAL_MS = 250;
@@ -121,8 +122,8 @@ async function renew(before: readonly PresentedCertificates[], directory: string
 }
 
 /**
- * Reissues the client files. `days` defaults to each file's original validity period. Resolves with false for
- * --dry-run. Rejects with {@link CommandFailure} or UsageError.
+ * Reissues the client files (kubeconfig-like credentials files). `days` defaults to each file's original validity
+ * period. Resolves with false for --dry-run. Rejects with {@link CommandFailure} or UsageError.
  */
 export async function renewFiles(
   sources: readonly ClientFileSource[],
@@ -130,8 +131,8 @@ export async function renewFiles(
   values: OptionValues,
 ): Promise<boolean> {
   const { directory, ca } = localSigner(values);
-  // Renewal copies the user name from the file. Without this check, a forged file could obtain a certificate for any
-  // user.
+  // Check that the cluster's CA has signed each file's certificate. Renewal copies the user name from the file, so a
+  // forged file could otherwise obtain a certificate for any user.
   const foreign = sources.find(({ file }) => !isSignedBy(file.certificate, ca));
   if (foreign !== undefined) {
     const instead = `"${ownCommand()} cluster client NAME" writes a file for this one`;

@@ -1,9 +1,11 @@
 /**
- * Retrieves the certificates that a cluster's members present. This also works after they have expired and clients are
- * rejected, because the certificates are read from the TLS handshake, which needs no authentication. The member list
- * comes from the first source that has it:
+ * Retrieves the certificates that a cluster's members present. They are read from the TLS handshake, which needs no
+ * authentication. So the scan also works after the certificates have expired and the members reject clients.
  *
- *   the endpoints ─▶ this machine's cached member list ─▶ the endpoints, verified as of a time when their certificates were valid
+ * The member list comes from the first of these sources that has it:
+ * - the given endpoints;
+ * - the member list that is cached on this machine;
+ * - the given endpoints again, with their certificates verified as of a past time when they were valid.
  *
  * If no source has the list, only the given endpoints are scanned.
  */

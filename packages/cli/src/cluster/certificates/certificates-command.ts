@@ -96,8 +96,8 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
     return 0;
   }
 
-  // A client file given as an argument also supplies the endpoints, unless the member on this machine belongs to a
-  // different cluster.
+  // If an argument is a client file (a kubeconfig-like credentials file), connect to the endpoints in that file. The
+  // exception is when the member on this machine belongs to a different cluster than the file.
   const local = localCaOf(flags, certificatesInFile);
   const locatingFile = files.find((file) => file.isClientFile && !isOfAnotherCluster(file, local));
   const locatingPath = flags.endpoints === undefined ? locatingFile?.name : undefined;

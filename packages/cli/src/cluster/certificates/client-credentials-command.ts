@@ -122,8 +122,9 @@ async function write(name: string, values: OptionValues): Promise<void> {
 }
 
 /**
- * Writes the CA certificate to a separate file, because etcdctl rejects a CA file that contains a key. The key and the
- * certificate stay in the client file, where they are renewed.
+ * Copies the CA certificate from a client file (a kubeconfig-like credentials file) to a separate file, because etcdctl
+ * rejects a CA file that contains a key. The client's key and certificate stay in the client file, where they are
+ * renewed.
  */
 function split(path: string): void {
   const source = new ClientFileSource(path);
@@ -143,8 +144,8 @@ export ETCDCTL_CACERT=${caFile} ETCDCTL_CERT=${own} ETCDCTL_KEY=${own}`);
 }
 
 /**
- * True if each text is a single certificate and both have the same public key. A renewed client file may contain a
- * reissued CA certificate.
+ * True if each text is a single certificate and both have the same public key. Only the keys are compared, because the
+ * CA's certificate may have been reissued with the same key.
  */
 function isSameCa(one: string, other: string): boolean {
   const { X509Certificate } = process.getBuiltinModule("node:crypto");

@@ -28,8 +28,8 @@ export interface ClientFileRequest {
 }
 
 /**
- * Returns the text of a client file with a new key. Throws a user-facing Error if this machine or this user has no
- * access to the CA key.
+ * Returns the text of a client file (a kubeconfig-like credentials file) with a new key. Throws a user-facing Error if
+ * this machine or this user has no access to the CA key.
  */
 export function newClientFile(dataDirectory: string, { name, days, endpoints }: ClientFileRequest): string {
   const { own, authority: ca } = issueClientCertificate(dataDirectory, name, days * DAY_MS);
@@ -38,8 +38,8 @@ export function newClientFile(dataDirectory: string, { name, days, endpoints }: 
 }
 
 /**
- * Returns the user name and validity period with which a client file was issued. It allows for earlier releases, which
- * backdated the start of a certificate's validity by one day.
+ * Returns the user name and validity period with which the certificate in a credentials file was issued. Earlier
+ * releases backdated the start of the validity by one day, and this function corrects for that.
  */
 export function clientFileRequestOf({ certificate }: ClientFile): Pick<ClientFileRequest, "name" | "days"> {
   const issuedAtMs = issuedAtMsOf(certificate) ?? Date.parse(certificate.validFrom) + DAY_MS;

@@ -200,8 +200,9 @@ function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, 
     const fromMs = Math.max(...[own, ...cas].map(fromMsOf));
     return { untilMs: untilMsOf(own), fromMs: fromMs > nowMs ? fromMs : undefined };
   };
-  // Member certificates and client files are renewed together with their copy of the built-in CA's certificate. So they
-  // count as not yet valid while that CA certificate is not yet valid.
+  // Returns a certificate's validity dates, taking the built-in CA's certificate in its chain into account. The two
+  // certificates are renewed together. So a certificate counts as not yet valid as long as that CA certificate is not
+  // yet valid.
   const withBuiltInCa = ([own, ...others]: readonly X509Certificate[]): Pick<Row, "fromMs" | "untilMs"> =>
     datesOf(own!, ...others.filter((each) => isBuiltInCa(each.toString()) && isSignedBy(own!, each)));
   const ofMembers = presentations.map(({ member, presentedTo, chain, problem }): Row => {

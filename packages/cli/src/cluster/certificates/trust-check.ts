@@ -1,10 +1,10 @@
 /**
- * Checks for `quorate cluster certificates` that the user's files and the members belong to the same CA. The dates are
- * checked in expiry-report.ts.
+ * Checks that the user's certificate files and the members belong to the same CA, for `quorate cluster certificates`.
+ * The dates are checked in expiry-report.ts.
  *
- * Members with the built-in CA send its certificate in every handshake and trust no other CA, so a file can be verified
- * against it. Members with operator-supplied certificates do not reveal which CA they trust for clients. A file that
- * cannot be verified for that reason gets a note.
+ * A member that uses Quorate's built-in CA sends the CA's certificate in every handshake, and trusts no other CA. A
+ * file can be verified against that certificate. A member with operator-supplied certificates does not reveal which CA
+ * it trusts for clients. In that case the report notes that the file could not be verified.
  */
 import type { X509Certificate } from "node:crypto";
 import { rejectionApartFromDates } from "@quorate/server/certificate-inspection";
@@ -25,15 +25,18 @@ export interface LocalCa {
   readonly certificate: X509Certificate;
 }
 
-/** True if a built-in CA other than `local` has issued the file's certificate. */
+/**
+ * True if the file's certificate was issued by the built-in CA of another Quorate cluster. `local` is the CA of the
+ * member on this machine.
+ */
 export function isOfAnotherCluster({ chain: [own] }: CertificateFile, local: LocalCa | null): boolean {
   return local !== null && isIssuedByBuiltInCa(own!) && !isSignedBy(own!, local.certificate);
 }
 
 /**
- * Checks that the user's certificate files and the members share a CA. Files given as arguments must belong to `local`,
- * the built-in CA of this machine's member, whatever the members present. `program` is what the user types to run
- * `quorate`.
+ * Checks that the user's certificate files and the members share a CA. `local` is the built-in CA of this machine's
+ * member. Files given as arguments must have been issued by `local`, even if the members present another CA. `program`
+ * is what the user types to run `quorate`.
  */
 export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalCa | null, program: string): Trust {
   const cas = seen.presentations.flatMap(({ chain }) => builtInCaOf(chain) ?? []);

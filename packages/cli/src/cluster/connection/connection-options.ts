@@ -1,8 +1,10 @@
 /**
- * Resolves the endpoints and credentials for a command that talks to a running cluster. Flags, environment variables
- * and the client file take precedence, in the order that `quorate ctl` uses. The fallback is what exists on this
- * machine: the cluster of `quorate cluster up`, or the certificates of a member that was started with --address or
- * --join.
+ * Resolves the endpoints and credentials for a command that talks to a running cluster. They come from flags,
+ * environment variables and the client file (a kubeconfig-like credentials file), with the same precedence as in
+ * `quorate ctl`.
+ *
+ * Without any of these, the command uses what exists on this machine: the development cluster of `quorate cluster up`,
+ * or the certificates of a member that was started with --address or --join.
  */
 import { resolve } from "node:path";
 import { ClientFileSource, pemsOf } from "@quorate/client/client-file";
@@ -55,7 +57,10 @@ export interface ConnectionOptions {
   /** True if the user has named the endpoints; false if they are this machine's defaults. */
   readonly areGiven: boolean;
   readonly credentials: Credentials;
-  /** The endpoints of the local cluster in the working directory, if they were used as the default; otherwise null. */
+  /**
+   * The endpoints of the development cluster that `quorate cluster up` runs in the working directory. Null unless they
+   * were used as the default endpoints.
+   */
   readonly local: string | null;
 }
 
@@ -64,7 +69,7 @@ export const STATUS_TIMEOUTS = { timeoutMs: 2000, recheckDelayMs: 1000 } as cons
 
 /**
  * Resolves the endpoints and credentials with which a command connects. Rejects with {@link UsageError} for invalid
- * options, and for an expired client file unless `allowExpired` is set.
+ * options. Unless `allowExpired` is set, also rejects if the user's credentials file has expired.
  */
 export async function resolveConnection(
   values: OptionValues,
@@ -85,7 +90,10 @@ export async function resolveConnection(
   return { addresses, areGiven: given !== undefined, credentials, local };
 }
 
-/** Returns the defaults of {@link resolveConnection} as flags for `quorate ctl`. */
+/**
+ * Returns the `quorate ctl` flags that connect to the cluster on this machine. They are the defaults of
+ * {@link resolveConnection}.
+ */
 export async function defaultConnectionFlags(dataDirectory?: string): Promise<string[]> {
   const values = dataDirectory === undefined ? {} : { "data-dir": dataDirectory };
   const endpoints =
@@ -98,8 +106,8 @@ export async function defaultConnectionFlags(dataDirectory?: string): Promise<st
 }
 
 /**
- * Returns the other members' endpoints if the member on this machine has diverged and therefore serves no clients;
- * otherwise null.
+ * Returns the other members' endpoints if the data of this machine's member has diverged from the cluster's. Such a
+ * member serves no clients. Otherwise returns null.
  */
 async function peerEndpointsIfDiverged(given: string | undefined): Promise<string | null> {
   const directory = divergedDirectory(given, process.cwd());
@@ -112,8 +120,8 @@ async function peerEndpointsIfDiverged(given: string | undefined): Promise<strin
 }
 
 /**
- * Returns all endpoints of the local cluster in the working directory, or null if none runs. With only one endpoint, a
- * single killed member would make the cluster appear down.
+ * Returns all endpoints of the cluster that `quorate cluster up` runs in the working directory, or null if none runs.
+ * With only one endpoint, a single killed member would make the cluster appear down.
  */
 async function endpointsOfLocalCluster(): Promise<string | null> {
   const directory = resolve(DIRECTORY_DEFAULT);
@@ -122,8 +130,8 @@ async function endpointsOfLocalCluster(): Promise<string | null> {
 }
 
 /**
- * Returns the credentials from flags, environment variables and this machine's member, ignoring any client file. Throws
- * {@link UsageError}.
+ * Returns the credentials from flags, environment variables and this machine's member. Any client file (a
+ * kubeconfig-like credentials file) is ignored. Throws {@link UsageError}.
  */
 export function credentialsOf(values: OptionValues): Credentials {
   const user = setting(values, "user");
@@ -138,8 +146,8 @@ export function credentialsOf(values: OptionValues): Credentials {
 }
 
 /**
- * Returns credentials for members whose certificates have expired: the certificates are verified as of `wallMs`, and no
- * password is sent. Throws {@link UsageError}.
+ * Returns credentials for connecting to members whose certificates have expired. The members' certificates are verified
+ * as if the time were `wallMs`, and no password is sent. Throws {@link UsageError}.
  */
 export function credentialsAsOf(values: OptionValues, wallMs: number): Credentials {
   return { tls: tlsOf(values, () => wallMs), user: undefined };
@@ -153,12 +161,15 @@ function tlsFromClientFile(source: ClientFileSource, values: OptionValues, allow
 }
 
 /**
- * Caches the parsed client file for the lifetime of the process, because the file's path may be a pipe, which can be
- * read only once.
+ * The cache of parsed client files (kubeconfig-like credentials files). Each is kept for the lifetime of the process,
+ * because its path may be a pipe, which can be read only once.
  */
 const CLIENT_FILES: WeakMap<OptionValues, ClientFileSource> = new WeakMap();
 
-/** Returns the client file that a flag or environment variable names, or null. Throws {@link UsageError}. */
+/**
+ * Returns the client file (a kubeconfig-like credentials file) that a flag or environment variable names, or null.
+ * Throws {@link UsageError}.
+ */
 export function clientFileOf(values: OptionValues): ClientFileSource | null {
   const { given } = choiceOf(values);
   if (given === undefined) return null;

@@ -62,8 +62,8 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
 ];
 
 /**
- * Returns the advice for a connection error, or undefined if the member is simply unreachable and other credentials
- * would not help.
+ * Returns the advice for a connection error. Returns undefined if the member is simply unreachable, because other
+ * credentials would not help then.
  */
 export function adviceFor(problem: string): string | undefined {
   return ADVICE.find(([of]) => of.test(problem))?.[1];
@@ -119,8 +119,9 @@ export class Endpoint {
   #connectProblem: string | null = null;
 
   /**
-   * The connection is opened by the first call. `timeoutMs` limits each call, including the time to connect. `session`
-   * reuses the auth token from another endpoint of the same cluster, because a learner cannot issue one.
+   * Creates the client. The connection is opened by the first call. `timeoutMs` limits each call, including the time to
+   * connect. `session` supplies an auth token from another endpoint of the same cluster; a learner needs that, because
+   * it cannot issue tokens.
    */
   constructor(address: Address, credentials: Credentials, timeoutMs: number, session: Promise<Metadata> | null = null) {
     this.#session = session;

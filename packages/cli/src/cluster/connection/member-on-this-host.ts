@@ -1,6 +1,6 @@
 /**
- * Locates and queries the member on this machine, for commands that sign with the cluster's CA: its data directory and
- * its member list.
+ * Finds the data directory of the member on this machine, and fetches that member's member list. Used by commands that
+ * sign with the cluster's CA.
  */
 import { type Member, MemberListRequest, MemberListResponse } from "@quorate/api/messages";
 import { directoryWithCa, unreadableDirectory } from "@quorate/server/local-ca";
@@ -69,9 +69,9 @@ export async function listMembersViaHostMember(values: OptionValues): Promise<re
 }
 
 /**
- * Returns the sorted client URLs of the voters of the cluster in `directory`. Falls back to the cached member list if
- * the member is down, has no quorum or requires a login, or if a member of another cluster responds. Rejects as
- * {@link listMembersViaHostMember} does.
+ * Returns the sorted client URLs of the voters. `directory` is the data directory of this machine's member, which is
+ * asked for the member list. The cached member list is used instead if that member is down, has no quorum or requires a
+ * login, or if a member of another cluster responds. Rejects as {@link listMembersViaHostMember} does.
  */
 export async function voterEndpoints(directory: string, values: OptionValues): Promise<string[]> {
   // Imported lazily: this module loads much of the server, and shell completion imports this file.

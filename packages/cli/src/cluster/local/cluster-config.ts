@@ -1,18 +1,19 @@
 /**
- * The configuration of a local cluster: its members' names, ports and directories. It is stored in `cluster.json` next
- * to the members' data, so that the next `cluster up` restarts the same cluster.
+ * The configuration of a local cluster (the development cluster of `quorate cluster up`): its members' names, ports and
+ * directories. It is stored in `cluster.json` next to the members' data, so that the next `cluster up` restarts the
+ * same cluster.
  *
  *   quorate-cluster.etcd/
  *     cluster.json      this configuration
- *     control.json      the port and secret of the running supervisor (control-api.ts)
+ *     control.json      the port and secret of the running `cluster up` process (control-api.ts)
  *     m1/ m2/ m3/       the members' data directories
- *     o1.observer/      an observer's data directory; no member can have such a name
+ *     o1.observer/      the data directory of an observer (read replica); no member can have such a name
  *     aside/            the data directories of removed members (member-slots.ts)
  *
- * Invariants:
- * - Ports never change once the cluster has formed, because the members identify each other by peer URL.
- * - Once the cluster has formed, a member that has lost its data is never restarted. It has lost its votes and the
- *   entries that it had acknowledged, so it could help to elect a second leader or undo acknowledged writes.
+ * Invariants, once the cluster has formed (all members have been ready at the same time):
+ * - Ports never change, because the members identify each other by peer URL.
+ * - A member that has lost its data is never restarted. It has forgotten its votes and the entries that it had
+ *   acknowledged, so it could help to elect a second leader or undo acknowledged writes.
  */
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
@@ -37,7 +38,7 @@ export interface ClusterConfig {
   readonly hasFormed: boolean;
   /** The reserved names and ports of members that were removed or are about to be added. Default: none. */
   readonly vacancies?: readonly MemberConfig[];
-  /** The cluster's observers. Default: none. */
+  /** The cluster's observers (read replicas outside the Raft membership). Default: none. */
   readonly observers?: readonly MemberConfig[];
 }
 
@@ -47,7 +48,10 @@ export class ClusterConfigError extends Error {
 }
 
 export const MEMBERS_MAX = 7;
-/** The maximum number of observers in a local cluster. Each observer is a process with a full copy of the data. */
+/**
+ * The maximum number of observers (read replicas) in a cluster of `quorate cluster up`. Each observer is a process with
+ * a full copy of the data.
+ */
 export const OBSERVERS_MAX = 16;
 export const MEMBERS_DEFAULT = 3;
 const HOST = "127.0.0.1";
@@ -172,8 +176,8 @@ export function checkAgainst(
 }
 
 /**
- * True if the member's data directory has data. Data that a rescue or restore has staged counts too: it replaces
- * `member/` at the member's next start.
+ * True if the member's data directory has data. That includes data that a disaster recovery (`cluster rescue` or
+ * `restore`) has prepared there, which will replace `member/` at the member's next start.
  */
 export function hasData(directory: string, { name }: MemberConfig): boolean {
   try {
@@ -204,7 +208,7 @@ export function flagsOf(
   return [...flags, `--initial-cluster-token=${config.token}`];
 }
 
-/** Returns the flags of `quorate serve` that make `observer` replicate from the cluster's members. */
+/** Returns the flags of `quorate serve` for `observer`, a read replica that replicates from the cluster's members. */
 export function observerFlagsOf(config: ClusterConfig, observer: MemberConfig, directory: string): string[] {
   const { name } = observer;
   const dataDirectory = join(directory, `${name}.observer`);

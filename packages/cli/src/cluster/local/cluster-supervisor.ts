@@ -1,21 +1,23 @@
 /**
- * Supervises a local cluster for `quorate cluster up`: starts the member processes, prints their events, and stops them
- * all.
+ * The supervisor of `quorate cluster up`, which runs a whole cluster on one machine. It starts the member processes,
+ * prints their events, and stops them all.
  *
  *   starting ──all ready──▶ running ──signal──▶ stopping ──▶ finished
  *      └─a member exits, or a signal─────────────▲
  *
- * If a member exits during startup, the command fails, because a wrong flag, port or directory needs the user's action.
- * But a cluster that has formed before keeps running while it has a quorum, because only a running cluster can replace
- * a member. A member that exits later is reported, and is restarted only with --restart or by `quorate cluster start`:
- * a user who kills a member wants to see how the others react.
+ * If a member exits during startup, the command fails, because the user has to fix a wrong flag, port or directory. The
+ * exception is a cluster that has run before and still has a quorum. It keeps running, because a member can be replaced
+ * only in a running cluster.
  *
- * Observers are started when the members are ready. They exit and restart like members, but do not count toward the
- * quorum.
+ * If a member exits after startup, the exit is reported. The member is restarted only with --restart or by `quorate
+ * cluster start`, because a user who kills a member wants to see how the others react.
+ *
+ * Observers (read replicas) are started when the members are ready. They exit and restart like members, but do not
+ * count toward the quorum.
  *
  * Other commands add and remove members through the cluster's API. The supervisor fetches the member list whenever it
- * may have changed, and reconciles its processes and `cluster.json` with it (member-slots.ts), so those commands may be
- * interrupted at any point.
+ * may have changed, and updates its processes and `cluster.json` to match (member-slots.ts). It is therefore safe to
+ * interrupt those commands at any point.
  */
 
 import { PER_MEMBER_FLAGS } from "@quorate/local-cluster/member-flags";
@@ -57,14 +59,14 @@ export interface ClusterSupervisorOptions {
 }
 
 /**
- * A second stop signal within this time is treated as a duplicate of the first, because npm forwards the Ctrl-C that
- * the terminal has already sent to the whole process group.
+ * A second stop signal within this time is treated as a duplicate of the first. Under npm, one Ctrl-C arrives twice:
+ * the terminal sends it to the whole process group, and npm forwards it as well.
  */
 const SAME_SIGNAL_MS = 1000;
 const HEALTH_EVERY_MS = 100;
 /**
- * The query string that makes a member's health check ignore alarms. Clearing an alarm may need commands that depend on
- * a running supervisor.
+ * The query string that makes a member's health check ignore alarms. The cluster must be able to start despite an
+ * alarm, because the commands that clear the alarm may need `cluster up` to be running.
  */
 const DESPITE_ALARMS = "?exclude=NOSPACE&exclude=CORRUPT";
 const STILL_WAITING_EVERY_MS = 10_000;
@@ -177,7 +179,8 @@ export class ClusterSupervisor implements ControlHandler {
     return this.#serialize(async () => {
       const member = this.#config.members.find((each) => each.name === name);
       if (member === undefined) {
-        // Quarantine any existing data directory with the new member's name, because a new member cannot have data yet.
+        // A new member must start without data. So if a data directory with its name exists, move that directory out of
+        // the way.
         quarantine(this.#options.directory, name);
         this.#saveConfig(withVacancy(this.#config, slot));
       }
@@ -228,8 +231,8 @@ export class ClusterSupervisor implements ControlHandler {
   }
 
   /**
-   * Reconciles the member processes with the cluster's member list ({@link settle}) when no command has requested that.
-   * Prints errors instead of throwing them.
+   * Updates the member processes to match the cluster's member list, like {@link settle}. This variant runs on the
+   * supervisor's own initiative, so it prints errors instead of throwing them.
    */
   async #reconcileInBackground(): Promise<void> {
     await this.settle().catch((error: Error) => {
@@ -470,8 +473,8 @@ export class ClusterSupervisor implements ControlHandler {
     const { commandFor } = this.#options;
     this.#printFor(member, `EXITED before the cluster was ready: ${reason}`);
     const { running, needed } = this.#counts();
-    // Stop the cluster if too few members are left. Exit code 0 means that this member was removed from the cluster, so
-    // the real quorum may be smaller than `cluster.json` implies.
+    // Stop the cluster if too few members are left. If this member exited with 0, it was removed from the cluster, and
+    // `cluster.json` may overstate the quorum size. In that case one running member is enough.
     if (!this.#config.hasFormed || running < (code === 0 ? 1 : needed)) {
       if (this.#config.hasFormed)
         this.#print(`too few members are left; if their data is corrupt: ${commandFor("cluster rescue")}`);

@@ -1,7 +1,7 @@
 /**
  * The HTTP API through which other commands control a running `quorate cluster up`. It listens on a port of 127.0.0.1
- * that is recorded in `control.json`, next to `cluster.json`. Requests must carry the secret from that file, which only
- * its owner can read.
+ * that is recorded in `control.json`, next to `cluster.json`. Requests must carry the secret from `control.json`. Only
+ * the file's owner can read that file.
  *
  *   GET  /ended            returns the names of the members that have exited
  *   POST /start/m2,m3      restarts m2 and m3; responds when they are ready, or with the reason why they are not
@@ -40,8 +40,8 @@ export interface ControlHandler {
    */
   stopMembers(names: readonly string[]): Promise<readonly Outcome[]>;
   /**
-   * Reserves a name and ports for a member that is about to be added. Like `admit` and `settle`, rejects with a
-   * user-facing Error if the cluster's directory cannot be written.
+   * Reserves a name and ports for a member that is about to be added. Rejects with a user-facing Error if the cluster's
+   * directory cannot be written. The methods `admit` and `settle` reject in the same way.
    */
   reserve(slot: MemberConfig): Promise<Outcome>;
   admit(name: string): Promise<Outcome>;

@@ -1,6 +1,6 @@
 /**
- * Converts command-line arguments into a membership change of a local cluster. All functions throw {@link UsageError}
- * or {@link CommandFailure}.
+ * Converts command-line arguments into a membership change for the cluster that `quorate cluster up` runs. All
+ * functions throw {@link UsageError} or {@link CommandFailure}.
  */
 import type { MemberState } from "@quorate/health";
 import { CommandFailure } from "../confirmation-prompt.ts";
@@ -10,8 +10,8 @@ import { nextName, slotsOf } from "./member-slots.ts";
 import type { LocalChange, LocalView } from "./membership-change.ts";
 
 /**
- * Returns the membership change for `cluster add`. If no name is given, the change promotes a learner that an
- * interrupted `cluster add` has left behind, or else adds a new member.
+ * Returns the membership change for `cluster add`, which normally adds a new member. But if no name is given and an
+ * interrupted `cluster add` has left a learner behind, the change promotes that learner.
  */
 export function localAddChange(view: LocalView, word: string | undefined): LocalChange {
   const unfinished = slotsOf(view.config).find(({ name }) => view.memberStateOf(name)?.isLearner === true);
@@ -67,15 +67,17 @@ export function noMember(word: string, { members }: ClusterConfig): UsageError {
 
 /**
  * Returns the membership change that makes `name` a voter. An existing member of that name is replaced only if it is
- * lost, because a healthy member may be the replacement from an earlier run of the command.
+ * unreachable, has lost its data or is corrupt. A healthy member is kept, because an earlier run of the command may
+ * already have added it as the replacement.
  */
 function ensureMember(view: LocalView, name: string): LocalChange {
   return { comes: [name], goes: view.isLost(name) ? membersNamed(view, name) : [] };
 }
 
 /**
- * Returns the member name for the argument `word`, or throws if the name is unknown. The reserved name of a removed
- * member counts as known, because an earlier run of the command may have removed that member.
+ * Returns the member name for the argument `word`, or throws if the name is unknown. The name of a removed member is
+ * still accepted while it is reserved in `cluster.json`, because an earlier run of the command may have removed that
+ * member.
  */
 function requireKnownName(view: LocalView, word: string): string {
   const name = view.nameFor(word);

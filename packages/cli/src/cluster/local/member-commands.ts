@@ -95,8 +95,8 @@ export async function addCommand(args: readonly string[]): Promise<number> {
 }
 
 /**
- * Rejects with {@link CommandFailure} unless `cluster up` is running in `directory`. The error message names the
- * commands to use for clusters that `cluster up` does not run.
+ * Rejects with {@link CommandFailure} unless `cluster up` is running in `directory`. The error message says which
+ * commands to use instead for any other kind of cluster.
  */
 async function requireLocalCluster(directory: string): Promise<void> {
   try {

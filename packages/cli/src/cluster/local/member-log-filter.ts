@@ -17,12 +17,13 @@ const EXPECTED: ReadonlySet<string> = new Set([
   "serving client traffic insecurely; this is strongly discouraged!",
   "Failed to detect schema version",
   "failed to update storage version",
-  // Hidden because `cluster up` itself quarantines the data of a removed member, and prints its own message.
+  // This log message is hidden. `cluster up` moves a removed member's data out of the way itself, and prints its own
+  // message.
   "data-dir used by this member must be removed",
 ]);
 /**
- * The start of a removed member's log message. The rest of that message is advice that applies only to members run by
- * hand.
+ * The first words of the message that a member logs when it has been removed. The rest of that message is advice that
+ * applies only to manually started members.
  */
 const REMOVED = "this member was removed from its cluster";
 const LEADER_CHANGE =

@@ -1,13 +1,13 @@
 /**
- * Manages the member slots (name and ports) of a local cluster. The cluster's member list is the source of truth, and
- * `cluster.json` is updated to match it:
+ * Manages the member slots of the cluster that `quorate cluster up` runs. A slot is a member's name and ports. The
+ * cluster's member list is the source of truth, and `cluster.json` is updated to match it:
  *
  *   no slot ──reserved──▶ vacancy ──added to the member list──▶ member
  *                            ▲                                    │
- *                            └──── removed from the cluster ──────┘   its data is first moved to aside/
+ *                            └──── removed from the cluster ──────┘   the member's data is first moved to aside/
  *
- * A vacancy keeps a name and its ports, so that an interrupted command finds them again, and a replacement reuses those
- * of the old member.
+ * A vacancy is a slot without a member. It lets a rerun of an interrupted command find the same name and ports. It also
+ * lets a replacement member reuse the name and ports of the old member.
  */
 import { existsSync, mkdirSync, readdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
@@ -66,15 +66,18 @@ export function nextName({ members }: ClusterConfig): string {
 }
 
 /**
- * Returns a slot with free ports for a new member: the ports that the name had before, or else the next in the
- * cluster's numbering scheme.
+ * Returns a name and free ports for a new member. The ports are those that the name had before, or else the next ones
+ * in the cluster's numbering scheme.
  */
 export async function freeSlot(config: ClusterConfig, name: string): Promise<MemberConfig> {
   const earlier = slotsOf(config).filter((each) => each.name === name);
   return firstFree(config, name, earlier, DEFAULT_CLIENT_PORTS);
 }
 
-/** Returns the configuration with the observers o1 to o`count`. Existing observers keep their ports. */
+/**
+ * Returns the configuration with `count` observers (read replicas), named o1, o2 and so on. Existing observers keep
+ * their ports.
+ */
 export async function withObservers(config: ClusterConfig, count: number): Promise<ClusterConfig> {
   const observers = (config.observers ?? []).slice(0, count);
   while (observers.length < count) {
@@ -85,8 +88,8 @@ export async function withObservers(config: ClusterConfig, count: number): Promi
 }
 
 /**
- * Returns the first slot whose ports are free. `earlier` are slots that may be reused. `defaultPorts` are the client
- * ports to try if the members use the default ports.
+ * Returns the first slot (a member's name and ports) whose ports are free. `earlier` are slots that may be reused.
+ * `defaultPorts` are the client ports to try if the members use the default ports.
  */
 async function firstFree(
   config: ClusterConfig,
@@ -119,7 +122,9 @@ export function quarantine(directory: string, name: string): string | null {
   return path;
 }
 
-/** Returns the quarantined data directories of members with this name, oldest first. */
+/**
+ * Returns the old data directories that were moved into aside/ when members with this name were removed, oldest first.
+ */
 export function quarantinedPaths(directory: string, name: string): string[] {
   const aside = join(directory, QUARANTINE_DIRECTORY);
   const entries = existsSync(aside) ? readdirSync(aside).sort() : [];

@@ -28,7 +28,10 @@ import { freeSlot, listedAt, QUARANTINE_DIRECTORY, quarantinedPaths, slotsOf, wi
 export interface LocalChange {
   /** The names of the members that must be voters when the change is complete. */
   readonly comes: readonly string[];
-  /** The members to remove. A member whose name is also among those to add is replaced in its slot. */
+  /**
+   * The members to remove. If a member's name is also among the names to add, the new member takes over its name and
+   * ports.
+   */
   readonly goes: readonly MemberState[];
 }
 
@@ -47,8 +50,8 @@ export interface LocalView {
 }
 
 /**
- * The timeout for the supervisor to reconcile with the cluster's member list. Long enough to wait for a leader
- * election.
+ * How long to wait for the `cluster up` process to update its member processes to match the cluster's member list. Long
+ * enough for a leader election.
  */
 const SETTLED_WITHIN_MS = 20_000;
 const POLL_INTERVAL_MS = 200;
@@ -81,8 +84,8 @@ export function notRunning(directory: string): CommandFailure {
 }
 
 /**
- * Returns the directory of the local cluster that a command may refer to. Null if there is none, or if the endpoints or
- * --client-file name another cluster.
+ * Returns the directory of the `quorate cluster up` cluster that a command may refer to. Null if there is none, or if
+ * the endpoints or --client-file name another cluster.
  */
 export function localDirectoryOf(values: OptionValues): string | null {
   const directory = directoryOf(values);
@@ -98,10 +101,13 @@ export function localDirectoryOf(values: OptionValues): string | null {
 }
 
 /**
- * Resolves with true if `cluster remove` refers to the local cluster of `cluster up`, whatever the environment
- * variables name. That requires that no flag names another cluster, and that the local cluster is running, is named by
- * --data-dir, or has a member called `word`. Member names such as m1 are common, so a stopped local cluster or a
- * mistyped --data-dir must not redirect the removal to another cluster.
+ * Resolves with true if `cluster remove` applies to the local cluster, the one that `quorate cluster up` runs.
+ * Environment variables are ignored. Both of these conditions must hold:
+ * - No flag names another cluster.
+ * - The local cluster is running, is named by --data-dir, or has a member called `word`.
+ *
+ * Member names such as m1 are common. So a stopped local cluster or a mistyped --data-dir must not send the removal to
+ * another cluster.
  *
  * Rejects with {@link CommandFailure} if --data-dir names neither a local cluster nor a member's data directory.
  */
@@ -153,8 +159,8 @@ export async function changeLocalMembership(
   try {
     if (!(await executor.execute(change, report, joinStrategy, values, waitMs))) return;
   } catch (error) {
-    // The membership change may have removed a new learner again, so make the supervisor reconcile its processes with
-    // the member list. If that fails, the supervisor reconciles at the next start of the cluster.
+    // The membership change may have added a learner and then removed it again. So ask `cluster up` to update its
+    // processes to match the member list. If that fails, `cluster up` does so at its next start.
     if (values["dry-run"] !== true) await control.settle().catch(() => null);
     throw error;
   }
@@ -273,7 +279,10 @@ function joinViaSupervisor(
   };
 }
 
-/** Retries until the supervisor has reconciled with the member list. Resolves with whether each member is running. */
+/**
+ * Asks `cluster up` to update its processes to match the member list, and retries until that succeeds. Resolves with
+ * whether each member is running.
+ */
 async function untilSettled(control: ControlClient): Promise<readonly Outcome[]> {
   for (
     const deadlineMs = performance.now() + SETTLED_WITHIN_MS;

@@ -50,7 +50,8 @@ import { ownCommand } from "../suggested-commands.ts";
 /** How the processes of new members get started. */
 export interface JoinStrategy {
   /**
-   * True if a joining member uses a join token to add itself as a learner, replacing any member that had its address.
+   * True if new members join with a join token (a secret that `cluster invite` also creates). Such a member adds itself
+   * as a learner, and replaces any member that had its address.
    */
   readonly usesJoinTokens: boolean;
   /** Lines to print below the plan. */
@@ -77,8 +78,8 @@ const RPC_TIMEOUT_MS = 10_000;
  */
 const STEP_TIMEOUT_MS = 60_000;
 /**
- * How long adding a learner may fail with "unhealthy cluster" before the rejection counts as permanent. Members also
- * reject membership changes until they have been connected to their peers for 5 seconds.
+ * How long to retry adding a learner that the cluster rejects with "unhealthy cluster". The rejection may be temporary:
+ * members reject membership changes until they have been connected to their peers for 5 seconds.
  */
 const RECONFIG_CHECK_DELAY_MS = 7_000;
 
@@ -292,7 +293,7 @@ function movesAllVoters({ toAdd: comes, toRemove: goes }: Change, memberStates: 
   return voters.every(({ id, peerUrls }) => goes.includes(id) && !peerUrls.some((url) => comes.includes(url)));
 }
 
-/** Returns advice on updating the clients. `gone` are the client URLs that no longer belong to a voter. */
+/** Returns advice on updating the clients' endpoints. `gone` are the client URLs of former voters. */
 function clientAdvice(gone: readonly string[], hasClientFiles: boolean): string {
   const advice = `Running clients of Quorate's library follow automatically. Replace ${gone.join()} in the settings of all clients before they restart.`;
   if (!hasClientFiles) return advice;
@@ -343,8 +344,9 @@ export function corruptIdsIn(report: StatusReport): string[] {
 }
 
 /**
- * True if a new member that joins with a join token performs this step of the membership change itself. Until the new
- * member has done so, the command can be rerun with the same member names.
+ * True if the new member, and not this command, performs this step of the membership change. That applies to new
+ * members that join with a join token. Until the new member has performed the step, the command can be rerun with the
+ * same member names.
  */
 function isDoneByJoiningMember(step: Step, { toAdd: comes }: Change): boolean {
   if (step.kind === "add") return true;

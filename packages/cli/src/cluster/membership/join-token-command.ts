@@ -1,6 +1,6 @@
 /**
- * `quorate cluster invite`: creates a join token, and prints the command with which one new machine, or any number of
- * observers, joins the cluster of the member on this machine.
+ * `quorate cluster invite`: creates a join token for the cluster of this machine's member, and prints the command that
+ * uses the token. A token admits either one new member, or any number of observers (read replicas).
  */
 import { backupFlags, backupSettingsOf } from "@quorate/health";
 import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/platform";
@@ -41,8 +41,8 @@ const MINUTE_MS = 60_000;
 const HOUR_MS: number = 60 * MINUTE_MS;
 const LONGEST_HOURS: number = 7 * 24;
 /**
- * The maximum lifetime of a join token for observers. It is long because an autoscaled fleet of observers keeps the
- * token in its machine template.
+ * The maximum lifetime of a join token for observers (read replicas). It is long because an autoscaled fleet of
+ * observers keeps the token in its machine template.
  */
 const OBSERVERS_LONGEST_HOURS: number = 365 * 24;
 

@@ -1,6 +1,6 @@
 /**
  * Converts command-line arguments into a membership change. An existing member is identified by its name, ID, address
- * or peer URL. A new machine is identified by its address, with a port unless that is 2380, or by its peer URL.
+ * or peer URL. A new machine is identified by its address (the port defaults to 2380) or by its peer URL.
  */
 import { isIP } from "node:net";
 import { type Change, type MemberState, nameOf, placeOf } from "@quorate/health";
@@ -51,7 +51,7 @@ export function replaceChange(
 
 /**
  * Returns the membership change for `cluster resize`. `words` name all desired members, as separate arguments or
- * separated by commas. Observers are never removed. Throws {@link UsageError}.
+ * separated by commas. Observers (read replicas) are never removed. Throws {@link UsageError}.
  */
 export function resizeChange(memberStates: readonly MemberState[], words: readonly string[]): Change {
   const named = words.flatMap((word) => word.split(",")).filter((word) => word.trim() !== "");

@@ -160,8 +160,8 @@ export async function removeCommand(args: readonly string[]): Promise<number> {
   const cached =
     directory === undefined ? null : (await import("@quorate/server/recovery")).readCachedMemberList(directory);
   return run(values, locally, (report) => {
-    // Check that the responding cluster owns the data directory. --data-dir does not select the endpoints, so another
-    // cluster with a member of the same name may have responded.
+    // Check that the data directory belongs to the cluster that responded. --data-dir does not select the endpoints, so
+    // the response may come from another cluster that has a member of the same name.
     if (cached !== null && idText(cached.clusterId) !== report.clusterId) {
       throw new CommandFailure(
         `the member in ${directory} belongs to cluster ${idText(cached.clusterId)}, but cluster ${report.clusterId} responded; ` +
@@ -183,8 +183,8 @@ async function run(
   changeOf: (report: StatusReport) => Change,
 ): Promise<number> {
   const local = localDirectoryOf(values);
-  // Use the local cluster of `cluster up` only if it is running or named by --data-dir. Its directory may be left over
-  // from an experiment, next to the data directory of a production member.
+  // Use the development cluster of `cluster up` only if it is running or named by --data-dir. Otherwise its directory
+  // may be a leftover of an experiment, and the user may mean a production member on the same machine.
   if (local !== null && (textOf(values, "data-dir") !== undefined || (await connectToSupervisor(local)) !== null)) {
     await changeLocalMembership({ wait: "1h", ...values }, localChangeOf);
     return 0;
@@ -231,8 +231,8 @@ function joinByToken(
   const healthyPeerUrls = members
     .filter(({ isLearner, kind }) => !isLearner && kind === "reported")
     .flatMap(({ peerUrls }) => peerUrls);
-  // Each token names an unreachable member to replace, so that the joining member completes the replacement even if
-  // this command has exited.
+  // Put the unreachable member that is to be replaced into each join token. The joining member can then complete the
+  // replacement even if this command has exited.
   const down = members.filter(({ id, kind }) => goes.includes(id) && kind !== "reported");
   const lines = missing.map((peerUrl, i) => {
     const { host, port } = parseUrl(peerUrl);
@@ -297,8 +297,8 @@ function joinByFlags(before: StatusReport): JoinStrategy {
 }
 
 /**
- * True if the machine at `peerUrl` runs a separate one-member cluster (split brain), so it must rejoin instead of
- * starting a new member.
+ * True if the machine at `peerUrl` runs a separate one-member cluster (split brain). That machine must run `cluster
+ * rejoin` instead of starting a new member.
  */
 function runsLoneCluster(peerUrl: string, members: StatusReport["members"]): boolean {
   const member = members.find(({ peerUrls }) => peerUrls.includes(peerUrl));

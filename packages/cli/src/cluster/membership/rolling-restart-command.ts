@@ -1,13 +1,13 @@
 /**
- * `quorate cluster roll`: a rolling restart or rolling upgrade. It runs a shell command from the operator for one
- * member at a time:
+ * `quorate cluster roll`: a rolling restart or rolling upgrade. The operator supplies a shell command, which is run for
+ * one member at a time:
  *
  *   healthy? ─▶ plan, confirm ─▶ snapshot ─▶ ┌ run the command for a follower ─▶ wait until healthy ┐ ─▶ the same for the leader
  *                                            └─────────────────── next follower ◀───────────────────┘
  *
- * Members that are down go first: that costs no availability, and lets a rollback follow a failed upgrade. If a member
- * does not come back, no further member is restarted, and --undo is run for those that were. A second run starts from
- * the beginning.
+ * Members that are down are restarted first. That costs no availability, and makes it possible to roll back after a
+ * failed upgrade. If a member does not come back, no further member is restarted. The --undo command is then run for
+ * the members that were already restarted. Running `cluster roll` again starts from the beginning.
  */
 import { spawn } from "node:child_process";
 import { type FindingKind, hasMajority, isObserverMember, leaderOf, nameOf, quorumText } from "@quorate/health";
@@ -69,8 +69,8 @@ const POLL_INTERVAL_MS = 1_000;
  */
 const HEALTHY_POLLS_REQUIRED = 3;
 /**
- * The health findings that make a restart unsafe. Other findings, such as those about certificates, memory or backups,
- * do not block a restart, which may even fix them.
+ * The kinds of health check findings (problems that `cluster status` reports) that make a restart unsafe. Other
+ * problems, such as those with certificates, memory or backups, do not block a restart. A restart may even fix them.
  */
 const BLOCKING_FINDINGS: readonly FindingKind[] = [
   "alarm",
@@ -141,12 +141,15 @@ interface Rolling {
   readonly connection: ConnectionOptions;
   readonly waitMs: number;
   /**
-   * The learners that reported being observers when the rolling restart began. They are allowed to be down at any time.
+   * The learners that were acting as observers (read replicas) when the rolling restart began. They may be down at any
+   * time without blocking the restart.
    */
   readonly observers: readonly MemberStatus[];
 }
 
-/** Returns the members to restart. Observers are excluded, even those that are listed as learners. */
+/**
+ * Returns the members to restart. Observers (read replicas) are excluded, even if the member list has them as learners.
+ */
 function rolledIn({ members }: StatusReport): MemberStatus[] {
   return members.filter((member) => !isObserverMember(member));
 }
@@ -201,9 +204,9 @@ async function roll(
 }
 
 /**
- * Runs a member's restart command, and resolves with null once the member has gone down, which breaks the connection of
- * `probe`. This check is needed because the command may be wrong, or may exit long before it takes effect. On failure,
- * resolves with the start of an error message.
+ * Runs a member's restart command, and waits until the member has gone down. `probe` is a connection to the member, and
+ * breaks at that moment. The wait is needed because the command may be wrong, or may exit long before it takes effect.
+ * Resolves with null on success, or else with the start of an error message.
  */
 async function restart(command: string, probe: Endpoint | null, waitMs: number): Promise<string | null> {
   const isSameProcess = async (): Promise<boolean> =>
@@ -262,8 +265,8 @@ function fetchStatus({ addresses, credentials }: ConnectionOptions): Promise<Col
 }
 
 /**
- * Returns the titles of the findings that block a restart. Members in `excused` may be down, because they are observers
- * or not restarted yet.
+ * Returns the titles of the health problems that block a restart. The members in `excused` are allowed to be down: they
+ * are observers (read replicas), or have not been restarted yet.
  */
 function problemsOf(seen: CollectedStatus, excused: readonly MemberStatus[]): string[] {
   const down = seen.report?.members.filter(({ kind }) => kind === "silent") ?? [];

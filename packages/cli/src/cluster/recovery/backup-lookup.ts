@@ -123,8 +123,8 @@ async function rejectBackupDirectory(path: string): Promise<void> {
 }
 
 /**
- * Returns warnings if another cluster with the same ID (a clone) may have written the backup; none if a member on this
- * machine has a record of writing it. `origin` is as in {@link FoundBackup}. Never rejects.
+ * Returns warnings if a clone (another cluster with the same ID) may have written the backup. Returns none if a member
+ * on this machine has a record of writing the backup. `origin` is the backup's original path or URL. Never rejects.
  */
 export async function provenanceWarnings(
   origin: string,

@@ -21,8 +21,8 @@ export async function restore(context: RecoveryContext, [given]: readonly string
   await rejectSecondRecovery(recoveryTarget, old);
   const running = old === null ? [] : await recoveryTarget.findRunningMembers(old);
   const recreation = planRecreation(context, { by: "restore", copy, old }, running, known === null ? [] : [known]);
-  // Without a cached member list, this machine cannot fence the old cluster's members. So check whether an old member
-  // still connects to this machine, which would mean a split brain.
+  // Without a cached member list, this machine does not know the old cluster's members and cannot stop them from
+  // serving. So check whether an old member still connects to this machine. The restore would then cause a split brain.
   const caller =
     old === null && context.local === null ? await recoveryTarget.callerAt(recreation.own.peerUrls[0]!) : null;
   if (caller !== null) {
@@ -56,16 +56,16 @@ async function readBackup({ recoveryTarget, values, local }: RecoveryContext, gi
     throw new CommandFailure(`cannot read ${origin}: ${error.message.replaceAll(path, origin)}`, { cause: error });
   });
   for (const warning of await provenanceWarnings(origin, search)) printLine(warning);
-  // A backup from an earlier release contains no backup settings. Its name shows that it was a scheduled backup, so the
-  // directory that contains it is most likely the cluster's backup destination.
+  // Guess the backup destination, because a backup from an earlier release contains no backup settings. The file name
+  // shows that this was a scheduled backup, so its directory is most likely the cluster's backup destination.
   const directory = origin.startsWith("s3://") ? dirname(origin) : resolve(dirname(origin));
   const backups = copy.backups ?? (timeMs === null ? undefined : { to: directory });
   return { ...copy, backups, path: origin, writtenMs: timeMs ?? copy.writtenMs };
 }
 
 /**
- * Returns the data of any other readable member of a local cluster. That data shows which revisions clients may have
- * seen.
+ * In a cluster of `quorate cluster up`, returns the data of any other member whose directory is readable. That data
+ * shows which revisions clients may have seen.
  */
 async function otherLocalCopy({ recoveryTarget, local }: RecoveryContext): Promise<Copy | null> {
   for (const { dataDirectory } of local?.members.values() ?? []) {

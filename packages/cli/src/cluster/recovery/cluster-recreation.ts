@@ -1,6 +1,6 @@
 /**
- * Re-creates a cluster from one copy of the data, for both rescue and restore: chooses the new members, prints the
- * plan, and waits until the new cluster serves.
+ * Re-creates a cluster from one copy of the data: chooses the new members, prints the plan, and waits until the new
+ * cluster serves. Used by `cluster rescue` (recovery from quorum loss) and `cluster restore` (recovery from a backup).
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -36,8 +36,8 @@ export async function rejectSecondRecovery(
 }
 
 /**
- * Plans the new cluster. `read` are the other copies of the old cluster's data, whose revisions clients may have seen.
- * Throws {@link CommandFailure}.
+ * Plans the new cluster that a disaster recovery creates. `read` are the other copies of the old cluster's data;
+ * clients may have seen the revisions in those copies. Throws {@link CommandFailure}.
  */
 export function planRecreation(
   { recoveryTarget, local, isRunning, cachedMembers }: RecoveryContext,
@@ -46,21 +46,21 @@ export function planRecreation(
   read: readonly Copy[],
 ): NewClusterPlan {
   const { copy } = given;
-  // A learner with --observer rejects promotion, so the new cluster would wait for that learner forever. Leave it out
-  // of the new member list: an observer follows the new cluster automatically.
+  // Leave learners that run with --observer (read replicas) out of the new member list. They reject promotion, so the
+  // new cluster would wait for them forever. They follow the new cluster automatically anyway.
   const isObserver = ({ id }: Member): boolean =>
     running.some(({ member, report }) => member.id === id && report?.isObserver === true);
   const old = given.old && { ...given.old, members: given.old.members.filter((each) => !isObserver(each)) };
   const { name, advertisePeerUrls: peerUrls, dataDirectory } = recoveryTarget.config;
-  // Also search the cached member list: if this machine's member was removed, the member list in a newer copy of the
-  // data lacks it.
+  // Look for this machine's member in the cached member list too. If the member was removed, a newer copy of the data
+  // does not list it.
   const known = [...(old?.members ?? []), ...(cachedMembers?.members ?? [])].find(({ id }) => id === old?.memberId);
   if (known === undefined && recoveryTarget.config.builtInCa === null && existsSync(join(dataDirectory, "authority"))) {
     throw new CommandFailure(`${dataDirectory} no longer records the address of its member: give it with --address`);
   }
   const own = known ?? { id: 0n, name, peerUrls };
-  // A running member can switch to the recovered cluster only if its release is new enough to report its last Raft log
-  // entry.
+  // Select the running members that can switch to the recovered cluster. Only newer releases can, and they are
+  // recognized by reporting their last Raft log entry.
   const able = running.filter(({ report }) => report?.lastEntry !== undefined).map(({ member }) => member);
   if (isRunning && !able.some(({ id }) => id === own.id)) {
     throw new CommandFailure(
@@ -69,8 +69,8 @@ export function planRecreation(
   }
   const isOther = (member: Pick<Member, "peerUrls">): boolean => member.peerUrls[0] !== own.peerUrls[0];
   const stopped = [...(local?.members ?? [])]
-    // Record each member's old ID, so that the member finds its entry in the new cluster's member list even if this
-    // command exits before the member's data directory is prepared.
+    // Record each member's ID from the old cluster. With that ID, the member can find itself in the new cluster's
+    // member list, even if this command exits before it has prepared the member's data directory.
     .map(([url, member]) => ({
       id: old?.members.find((each) => each.peerUrls.includes(url))?.id ?? 0n,
       peerUrls: [url],
@@ -86,8 +86,8 @@ export function planRecreation(
 }
 
 /**
- * Prints the plan, asks for confirmation, and creates the new cluster. `finalCheck` runs once the new cluster's data is
- * staged, and may abort the recovery by rejecting.
+ * Prints the plan, asks for confirmation, and creates the new cluster. `finalCheck` runs after the new cluster's data
+ * has been written but before it takes effect. It may abort the recovery by rejecting.
  */
 export async function recreateCluster(
   context: RecoveryContext,

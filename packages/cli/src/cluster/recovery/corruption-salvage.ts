@@ -1,6 +1,6 @@
 /**
- * Salvages corrupt data directories for `quorate cluster rescue`, filling the gaps from other corrupt directories,
- * intact copies and backups.
+ * Salvages corrupt data directories, that is, recovers their readable data, for `quorate cluster rescue` (recovery from
+ * quorum loss). Unreadable records are taken from other corrupt directories, intact copies and backups.
  */
 import { preferredTo } from "@quorate/lifecycle/disaster-recovery/rescue-source-selection";
 import { isLostBytesError, lacksSpace } from "@quorate/platform";
@@ -18,8 +18,8 @@ import { type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.t
 import { salvageLines } from "./salvage-report.ts";
 
 /**
- * The maximum number of backups that a salvage tries. One is not enough, because a backup may also be corrupt, or come
- * from another cluster with the same ID.
+ * The maximum number of backups to try as a source for the records that a corrupt data directory has lost. One is not
+ * enough, because a backup may also be corrupt, or come from another cluster with the same ID.
  */
 const BACKUPS_TRIED_MAX = 3;
 /**
@@ -29,9 +29,10 @@ const BACKUPS_TRIED_MAX = 3;
 const ERROR_KINDS_REPORTED_ON_OPEN: readonly unknown[] = ["StorageVersion", "WalVersion", "DataDirectory"];
 
 /**
- * Checks the data directory at `path`, or this machine's, for corruption. Resolves with null if its member is running,
- * if no corruption is found, or if only opening it can reveal more. Rejects with {@link CommandFailure} if the check
- * fails for a reason unrelated to the data, such as permissions.
+ * Checks a data directory for corruption: the one at `path`, or by default this machine's. Resolves with null if the
+ * directory's member is running, if no corruption is found, or if the problem can be diagnosed only by opening the
+ * directory. Rejects with {@link CommandFailure} if the check fails for a reason unrelated to the data, such as
+ * permissions.
  */
 export async function corruptDirectoryAt(
   { recoveryTarget }: RecoveryContext,
@@ -60,8 +61,10 @@ export async function corruptDirectoryAt(
 }
 
 /**
- * Salvages the corrupt data directories, and prints a report for each. In the result, `unreadPaths` are the user's
- * copies of the data that could not be read. `leftOut` are the salvaged copies that have lost data, although another
+ * Salvages the corrupt data directories (recovers their readable data), and prints a report for each. `unreadPaths` are
+ * the user's copies of the data that could not be read.
+ *
+ * In the result, `leftOut` are the salvaged copies that should not be used. Each of them has lost data, and another
  * member's copy is equally new and has lost less. Rejects with {@link CommandFailure} if a snapshot in `intact` has a
  * different history, and as {@link throwUnlessAboutCopy} does.
  */
@@ -74,10 +77,13 @@ export async function salvageAndReport(
   const names = new Map(intact.map((copy) => [copy.snapshotPath, copy.path]));
   const allDonors = await donorsAmong(context, corrupt, unreadPaths);
   const results = new Map<CorruptDirectory, SalvagedCopy>();
-  /** For each corrupt directory, the number of snapshots that its last salvage attempt could take missing data from. */
+  /**
+   * For each corrupt directory, how many snapshots were available as sources of missing data at the last attempt to
+   * recover it.
+   */
   const sourceCounts = new Map<CorruptDirectory, number>();
-  // Repeat an incomplete salvage when more snapshots have become available: the complete salvage or the backup of
-  // another directory may have the missing data.
+  // Try again to recover a corrupt directory if data is still missing and more snapshots have become available. A new
+  // snapshot comes from another directory, either fully recovered or from its backup, and may have the missing data.
   const isDue = (directory: CorruptDirectory): boolean =>
     !sourceCounts.has(directory) ||
     (results.get(directory)?.loss !== null && sourceCounts.get(directory)! < names.size);
@@ -104,7 +110,8 @@ export async function salvageAndReport(
 }
 
 /**
- * Returns the files of other members (donors) from which a salvage may copy missing records, keyed by data directory.
+ * Returns the files of other members, keyed by data directory. These "donors" can supply the records that are
+ * unreadable in a corrupt directory.
  */
 async function donorsAmong(
   { recoveryTarget }: RecoveryContext,
@@ -124,7 +131,8 @@ async function donorsAmong(
 }
 
 /**
- * An attempt to salvage one corrupt data directory, which may copy missing records from the other directories (donors).
+ * An attempt to recover the readable data of one corrupt data directory. Missing records may be copied from the other
+ * directories (the donors).
  */
 interface Attempt {
   readonly path: string;
@@ -132,8 +140,8 @@ interface Attempt {
 }
 
 /**
- * Runs the salvage. If it fails, prints the reason and returns null. The keys of `names` are the paths of the snapshots
- * to use.
+ * Recovers the readable data of a corrupt directory. If that fails, prints the reason and returns null. The keys of
+ * `names` are the paths of the snapshots that may supply missing records.
  */
 function salvageOrWarn(
   { path, salvage }: Attempt,
@@ -159,8 +167,8 @@ function salvageOrWarn(
 }
 
 /**
- * Repeats the salvage with the newest usable backup from the member's backup destination, and adds that backup to
- * `names`. Resolves with null if there is none.
+ * Tries again to recover a corrupt directory, this time taking missing records from the newest usable backup in the
+ * member's backup destination. Adds that backup to `names`. Resolves with null if there is no such backup.
  */
 async function salvageWithBackup(
   { recoveryTarget }: RecoveryContext,

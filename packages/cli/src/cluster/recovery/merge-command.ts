@@ -1,7 +1,9 @@
 /**
- * `quorate cluster merge`: lists the acknowledged writes that a data directory holds and the cluster lacks, and applies
- * them. This file locates the copy and the cluster, and clears the finding afterwards; merge-lost-writes.ts compares
- * and applies.
+ * `quorate cluster merge`: recovers acknowledged writes that an old data directory holds and the running cluster lacks,
+ * for example after a disaster recovery. It lists these writes and applies them to the cluster.
+ *
+ * This file locates the old data and the cluster. Afterwards it clears the warning about these writes in `cluster
+ * status`. merge-lost-writes.ts compares the data and applies the writes.
  */
 import { existsSync, realpathSync } from "node:fs";
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
@@ -83,8 +85,8 @@ interface Target {
   readonly connection: ConnectionOptions;
   readonly report: StatusReport;
   /**
-   * The members of a replaced cluster that hold writes which this cluster lacks, the member with the most up-to-date
-   * WAL first.
+   * The members of the old cluster, from before a disaster recovery, that hold writes which this cluster lacks. The
+   * member with the most up-to-date WAL comes first.
    */
   readonly records: readonly UnmergedWrites[];
 }
@@ -120,7 +122,10 @@ async function targetOf(connection: ConnectionOptions): Promise<Target> {
   return { connection, report, records: records.sort((a, b) => compareLogEnds(b.lastEntry, a.lastEntry)) };
 }
 
-/** Returns advice on which machine holds unmerged writes, or null if the cluster knows of none. */
+/**
+ * Returns advice on which machine holds acknowledged writes that this cluster lacks, or null if the cluster knows of
+ * none.
+ */
 function locationAdvice({ records, report }: Target): string | null {
   const holder = records[0]?.peerUrl ?? divergedIn(report).map(nameOf)[0];
   if (holder === undefined) return null;
@@ -128,8 +133,8 @@ function locationAdvice({ records, report }: Target): string | null {
 }
 
 /**
- * Finishes a run that found no data to merge. Throws {@link CommandFailure} unless all members report that nothing is
- * unmerged.
+ * Finishes `cluster merge` when it has found no old data from which to recover lost writes. Throws
+ * {@link CommandFailure} unless all members report that they know of no such writes.
  */
 function finishWithoutWork(target: Target, why: string): void {
   const advice = locationAdvice(target);
@@ -239,8 +244,9 @@ async function mergeFrom(
 }
 
 /**
- * Clears the record of unmerged writes on every member, because any member may have copied that record since the status
- * was collected. Errors are ignored for a member that had no record, because that member may run an earlier release.
+ * Makes the members forget their record that an old member holds writes which this cluster lacks. The request goes to
+ * every member, because any of them may have copied the record since the status was collected. Errors are ignored for a
+ * member that had no record, because it may run an earlier release.
  */
 async function dismiss(
   { report, connection }: Target,
@@ -266,8 +272,8 @@ async function dismiss(
 }
 
 /**
- * Returns a client that uses only one voter, so that a snapshot is at least as new as the client's preceding read. The
- * caller must close the client.
+ * Returns a client that connects to a single voter. That guarantees that a snapshot is at least as new as the client's
+ * preceding read. The caller must close the client.
  */
 async function clusterOf({ report, connection }: Target): Promise<Cluster> {
   const [{ Cluster, readEndpoints }, { nodePlatform }] = await Promise.all([

@@ -1,9 +1,11 @@
 /**
- * Applies the writes that one copy of the data holds and the cluster lacks, for `quorate cluster merge`:
+ * Implements `quorate cluster merge`: finds the writes that an old copy of the data holds and the running cluster
+ * lacks, and applies them to the cluster.
  *
- *   save the cluster's snapshot ─▶ find the fork ─▶ compare ─▶ list ─▶ confirm ─▶ apply each change if its key is unmodified
+ *   save the cluster's snapshot ─▶ find the revision at which the two histories diverged ─▶ compare ─▶ list
+ *     ─▶ confirm ─▶ apply each change if its key is unmodified
  *
- * The merge is idempotent: a change that is already applied no longer shows up as a difference.
+ * The command is idempotent: a change that is already applied does not show up as a difference.
  */
 import { CompareResult, CompareTarget } from "@quorate/api";
 import { type Cluster, methods } from "@quorate/client/cluster";
@@ -26,13 +28,19 @@ export interface MergeOptions extends Choices {
   /** The temporary path for the cluster's snapshot. The caller removes the file. */
   readonly scratchPath: string;
   /**
-   * The revisions at which the two histories diverged. Present if the running cluster was created by a rescue of the
-   * cluster that the data copy belongs to.
+   * The revisions at which the old copy of the data and the running cluster diverged. Present if the running cluster
+   * was created from the copy's cluster by `cluster rescue` (recovery from quorum loss).
    */
   readonly rescue: RescueRevisions | undefined;
-  /** True if the data copy has the running cluster's ID, so that their histories can be compared. */
+  /**
+   * True if the old copy of the data has the same cluster ID as the running cluster. Only then can their histories be
+   * compared.
+   */
   readonly isSameCluster: boolean;
-  /** The last revision that the data copy and the cluster share, according to the operator (--after-revision). */
+  /**
+   * The last revision that the old copy of the data and the running cluster share, according to the operator
+   * (--after-revision).
+   */
   readonly afterRevision: number | undefined;
   /** Called after the plan has been printed. If it resolves with false, nothing is applied. */
   readonly confirmPlan: () => Promise<boolean>;
@@ -53,15 +61,15 @@ const REASONS: Readonly<Record<Reason, string>> = {
 export interface MergeResult {
   readonly appliedCount: number;
   /**
-   * The differences that remain after the merge: one clause for each kind, with what the operator can do about it. Keys
-   * with leases are not counted.
+   * Describes the differences that remain after the lost writes were applied. There is one phrase for each kind of
+   * difference, and it says what the operator can do. Keys with leases are not counted.
    */
   readonly left: readonly string[];
 }
 
 /**
- * Applies to the cluster the writes that only the data copy holds. Resolves with null if the plan is not confirmed
- * (--dry-run). Rejects with a user-facing Error.
+ * Finds the writes that an old copy of the data holds and the cluster lacks, and applies them to the cluster. Resolves
+ * with null if the plan is not confirmed (--dry-run). Rejects with a user-facing Error.
  */
 export async function mergeCopy(options: MergeOptions): Promise<MergeResult | null> {
   const { copy, cluster, scratchPath, rescue } = options;
@@ -133,8 +141,8 @@ function authText(difference: AuthDifference): string {
 }
 
 /**
- * How often the merge reads the cluster's recent deletions. They are needed because a transaction's compare cannot
- * distinguish a key that never existed from a key that was created and deleted.
+ * How often to read the cluster's recent deletions while lost writes are being applied. A transaction's compare cannot
+ * detect all deletions: a key that was created and deleted looks like a key that never existed.
  */
 const DELETIONS_EVERY_MS = 1000;
 

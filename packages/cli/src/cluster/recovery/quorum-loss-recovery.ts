@@ -1,9 +1,11 @@
 /**
- * `quorate cluster rescue`: recovers from quorum loss with the best surviving copy of the data, unless the cluster can
- * still work without a rescue.
- *
- *   is there a leader? ─▶ read the copies, salvage corrupt ones ─▶ already recovered, or is a quorum still possible?
- *     ─▶ does a running member have newer data? ─▶ cluster-recreation.ts
+ * `quorate cluster rescue`: recovers from quorum loss by creating a new cluster from the best surviving copy of the
+ * data. It changes nothing if the old cluster can still work. The steps are:
+ * - Check whether the cluster still has a leader.
+ * - Read the copies of the data, and recover what is readable from corrupt copies.
+ * - Check whether the cluster was already recovered, or can still reach a quorum.
+ * - Check whether a running member has newer data.
+ * - Create the new cluster (cluster-recreation.ts).
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
@@ -31,8 +33,8 @@ const LEADERLESS_WITHIN_MS = 10_000;
 const POLL_INTERVAL_MS = 200;
 
 /**
- * Runs `quorate cluster rescue`. `paths` are further copies of the data, in addition to this machine's. Rejects with
- * {@link CommandFailure}.
+ * Runs `quorate cluster rescue` (recovery from quorum loss). `paths` are further copies of the data, in addition to
+ * this machine's. Rejects with {@link CommandFailure}.
  */
 export async function rescue(context: RecoveryContext, paths: readonly string[]): Promise<void> {
   const { recoveryTarget } = context;
@@ -49,8 +51,8 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
       `there is no data to recover from: name copies of members' data directories or snapshots${recoveryTarget.hasMember ? "" : ", or give --data-dir"}`,
     );
   }
-  // Rank all copies of the data before dropping the excluded copies, so that a copy from another cluster is still
-  // detected and cannot be chosen instead.
+  // Rank all copies of the data first, and only then drop those in `leftOut`. Ranking detects a copy from another
+  // cluster. Such a copy could otherwise be chosen in place of a dropped one.
   const order = ranked(copies, reference).filter((copy) => !leftOut.includes(copy));
   const best = order[0]!;
   // The newest member list, combined with the ID of this machine's member.
@@ -133,16 +135,19 @@ interface Copies {
   /** The copy of the data in this machine's data directory; null if there is none. */
   readonly own: Copy | null;
   readonly copies: Copy[];
-  /** The copies that were salvaged from corrupt directories. */
+  /** The copies of the data that were rebuilt from the readable parts of corrupt directories. */
   readonly salvaged: SalvagedCopy[];
   /**
-   * Salvaged copies of the data that are excluded because they have lost data, although another member's copy is
-   * equally new and has lost less.
+   * The copies that were rebuilt from corrupt directories but must not be used. Each has lost data, and another
+   * member's copy is equally new and has lost less.
    */
   readonly leftOut: readonly Copy[];
 }
 
-/** Reads all copies of the data, and salvages the corrupt copies. Rejects with {@link CommandFailure}. */
+/**
+ * Reads all copies of the data, and recovers what is readable from the corrupt ones. Rejects with
+ * {@link CommandFailure}.
+ */
 async function readCopies(context: RecoveryContext, otherPaths: readonly string[]): Promise<Copies> {
   const { recoveryTarget } = context;
   // Imported lazily, because shell completion imports this file.
@@ -170,9 +175,11 @@ function hasIntactDatabase({ report }: RunningPeer): boolean {
 }
 
 /**
- * If the cluster has a leader and a quorum, prints that and resolves with true. Rejects with {@link CommandFailure} if
- * the cluster could work without a rescue. That is the case if a quorum is running, or if starting this machine's
- * member would complete a quorum and `canStart` returns true.
+ * Checks whether recovery from quorum loss is needed at all. If the cluster has a leader and a quorum, prints that and
+ * resolves with true.
+ *
+ * Rejects with {@link CommandFailure} if the cluster could work without the recovery. That is the case if a quorum is
+ * running, or if starting this machine's member would complete a quorum and `canStart` returns true.
  */
 async function hasLeaderStill(
   { recoveryTarget }: RecoveryContext,
@@ -215,8 +222,8 @@ async function hasLeaderStill(
 }
 
 /**
- * Throws {@link CommandFailure} if a quorum of a local cluster's members have intact data directories, and so only need
- * to be started.
+ * Throws {@link CommandFailure} if a cluster of `quorate cluster up` only needs to be started, because a quorum of its
+ * members have intact data directories.
  */
 function rejectIfStartable(
   local: NonNullable<RecoveryContext["local"]>,

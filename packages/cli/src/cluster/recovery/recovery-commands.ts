@@ -65,8 +65,8 @@ const RESTORE_HELP = `Usage:
 ${restOf(RESTORE_OPTIONS)}`;
 
 /**
- * Runs `quorate cluster rescue`. Like `restoreCommand`, resolves with the exit code, and rejects with
- * {@link UsageError} or {@link CommandFailure}.
+ * Runs `quorate cluster rescue` (recovery from quorum loss). Resolves with the exit code. Rejects with
+ * {@link UsageError} or {@link CommandFailure}. The same holds for `restoreCommand`.
  */
 export function rescueCommand(args: readonly string[]): Promise<number> {
   return run(args, RECOVERY_OPTIONS, RESCUE_HELP, () => rescue);
@@ -94,8 +94,8 @@ async function run(
   }
   const work = workFor(names);
   const context = await openRecoveryContext(values).catch(throwRecoveryFailure);
-  // If this command is interrupted by a signal, withdraw the recovery that it has staged for the running member, so
-  // that the recovery cannot take effect unexpectedly later.
+  // This command writes the recovered data into the running member's directory, for the member to pick up. If a signal
+  // interrupts the command, withdraw that data, so that the recovery cannot take effect unexpectedly later.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     process.once(signal, () => {
       context.recoveryTarget.close();

@@ -1,4 +1,7 @@
-/** Locates the member in whose data directory `quorate cluster rescue` and `restore` work, and reads its files. */
+/**
+ * Locates the member on this machine and reads its files, for the disaster recovery commands `quorate cluster rescue`
+ * and `restore`. They work in that member's data directory.
+ */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { lacksSpace, throwIfBroken } from "@quorate/platform";
@@ -48,8 +51,9 @@ export async function openRecoveryContext(values: OptionValues): Promise<Recover
   const address = textOf(values, "address");
   const found = given ?? (address === undefined ? directoryWithData(process.cwd()) : undefined);
   const local = await localCluster(found ?? (address === undefined ? DIRECTORY_DEFAULT : undefined));
-  // If there is both a member's data directory and a local cluster of `cluster up`, the choice is ambiguous only while
-  // that cluster is running. A stopped local cluster may be left over from an experiment.
+  // This machine may have both a member's data directory and a development cluster of `cluster up`. It is unclear which
+  // one the user means only while the development cluster is running. A stopped one may be left over from an
+  // experiment.
   if (given === undefined && found !== undefined && (await connectToSupervisor(resolve(DIRECTORY_DEFAULT))) !== null) {
     throw new CommandFailure(
       `there are several data directories, of which --data-dir has to name one: ${found}, ${DIRECTORY_DEFAULT}`,
@@ -117,8 +121,8 @@ export function readCopyOrWarn(recoveryTarget: RecoveryTarget, path?: string): P
 }
 
 /**
- * Rethrows programming errors and out-of-space errors. Neither justifies skipping the copy of the data that was being
- * read, because the other copies may be older and lack acknowledged writes.
+ * Rethrows `error` if it is a programming error or an out-of-space error. Such an error does not justify skipping the
+ * copy of the data that was being read: the other copies may be older, and lack acknowledged writes.
  */
 export function throwUnlessAboutCopy(error: unknown): void {
   throwIfBroken(error);

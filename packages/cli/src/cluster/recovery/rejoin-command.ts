@@ -94,8 +94,8 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
       `the member of ${directory} has rejoined already: "${ownCommand()} cluster status" on a voter's machine names what is left to do`,
     );
   }
-  // Only the member's process knows whether it has a join secret, so that process validates the rejoin request a second
-  // time.
+  // This check of the rejoin request is preliminary. The member's process repeats it, because only that process knows
+  // whether it has a secret for joining the cluster.
   const problem = switchProblem(cachedMembers, request, directoryWithCa(directory, "") !== null, text !== null);
   if (problem !== null) throw new CommandFailure(`the member of ${directory} stays, because ${problem}`);
   const steps = [
@@ -108,8 +108,8 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
 }
 
 /**
- * Runs `cluster replace` against the cluster to rejoin. Once that cluster has added this machine as a learner, switches
- * the local member over to it.
+ * Runs `cluster replace` against the original cluster, which this machine is to rejoin. Once that cluster has added
+ * this machine as a learner, switches this machine's member over to that cluster.
  */
 async function replaceAndSwitch(
   directory: string,

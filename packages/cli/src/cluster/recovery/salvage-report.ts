@@ -1,6 +1,7 @@
 /**
- * Formats the salvage report: what is corrupt in a data directory, and which data could not be recovered. Keys and
- * names are quoted, so they cannot inject terminal escapes.
+ * Formats the report on a salvage (the recovery of readable data from a corrupt data directory). The report says what
+ * is corrupt, and which data could not be recovered. Keys and names are quoted, so that they cannot inject terminal
+ * escapes.
  */
 
 import { type Corruption, quoted } from "@quorate/platform";
@@ -22,9 +23,9 @@ export function revisionsText({ first, last }: { readonly first: number; readonl
 }
 
 /**
- * Returns the report for one salvaged data directory. `names` maps the paths of backups to their display names.
- * `betterPath` is the path of another copy of the data that the rescue uses instead, if any. This directory's losses
- * are then not listed, because they do not affect the rescue.
+ * Returns the report on one corrupt data directory whose readable data was recovered. `names` maps the paths of backups
+ * to their display names. `betterPath` is set if the cluster will be recovered from another copy of the data instead.
+ * This directory's losses do not matter then, and are not listed.
  */
 export function salvageLines(copy: SalvagedCopy, names: ReadonlyMap<string, string>, betterPath?: string): string[] {
   const { path, corruptions, replayedCount, usedBackups, usedDonors, loss } = copy;
@@ -85,8 +86,8 @@ function keyLines({ keys, expiredKeys, uncertainKeys }: Loss): string[] {
 }
 
 /**
- * Summarizes all gaps in the history in one paragraph, because a corrupt compression dictionary causes thousands of
- * them.
+ * Summarizes all ranges of lost revisions in one paragraph. They are not listed one by one, because a corrupt
+ * compression dictionary causes thousands of them.
  */
 function holeLines(unnamed: Loss["unnamed"]): string[] {
   if (unnamed.length === 0) return [];

@@ -1,7 +1,9 @@
 /**
- * Compares two snapshot files for `quorate cluster merge`: that of the data to be merged (the "copy"), and that of the
- * running cluster. merge-plan.ts in packages/lifecycle decides what to do with each key. Memory use grows with the
- * number of differing keys, not with the size of the databases.
+ * Compares two snapshot files for `quorate cluster merge`, which re-applies lost writes to a cluster. One snapshot is
+ * of the old data that holds those writes (the "copy"). The other is of the running cluster.
+ *
+ * merge-plan.ts in packages/lifecycle decides what to do with each key. Memory use grows with the number of differing
+ * keys, not with the size of the databases.
  */
 import { createHash } from "node:crypto";
 import type { KeyValue } from "@quorate/api/messages";
@@ -68,7 +70,7 @@ type NumberedVersion = KeyVersion & { readonly position: number };
 type Planned = Omit<Change, "key" | "value"> & { readonly position: number | undefined; isDeletedSince: boolean };
 
 /**
- * The changes that the data to be merged has and the running cluster lacks, in their original revision order. May be
+ * The changes that an old copy of the data has and the running cluster lacks, in their original revision order. May be
  * iterated more than once.
  */
 export class Changes implements Iterable<Change> {

@@ -1,6 +1,6 @@
 /**
- * Explains to the user which copy of the data a rescue recovers from, and which writes could be missing. The choice
- * itself is made in packages/lifecycle.
+ * Explains to the user which copy of the data `cluster rescue` (recovery from quorum loss) uses, and which writes could
+ * be missing. The choice itself is made in packages/lifecycle.
  */
 import { nameOf, shortened } from "@quorate/health";
 import { objectionOf, rankCopies, unseenQuorum } from "@quorate/lifecycle/disaster-recovery/rescue-source-selection";
@@ -10,8 +10,8 @@ import { escapeForTerminal } from "../../ctl/terminal.ts";
 import { CommandFailure } from "../confirmation-prompt.ts";
 
 /**
- * Returns the copies of the data, the best source for a rescue first. Throws {@link CommandFailure} if a copy belongs
- * to a different cluster than `own`.
+ * Returns the copies of the data, sorted with the best one to recover the cluster from first. Throws
+ * {@link CommandFailure} if a copy belongs to a different cluster than `own`.
  */
 export function ranked(copies: readonly Copy[], own: Copy): Copy[] {
   const { order, foreign } = rankCopies(copies, own);
@@ -49,9 +49,11 @@ export const NO_REPORT_ADVICE: string =
   "--cacert, --cert and --key with a member's credentials let this command query it";
 
 /**
- * Returns a sentence on whether acknowledged writes could be missing after the rescue. `seenIds` are the members whose
- * Raft logs are known, from a copy of their data or because they are running. Returns null if enough logs are known but
- * `isAllRead` is false, because the salvage report has then listed the losses.
+ * Returns a sentence that says whether acknowledged writes could be missing after the recovery from quorum loss.
+ * `seenIds` are the members whose Raft logs are known, from a copy of their data or because they are running.
+ *
+ * Returns null if enough logs are known but some data was unreadable (`isAllRead` is false). The report on the corrupt
+ * directories has then already listed the losses.
  */
 export function missingText(
   { members }: CachedMemberList,
@@ -71,9 +73,10 @@ export function missingText(
 }
 
 /**
- * Returns a warning if an observer has applied more entries than `best` contains; otherwise null. Observers hold only
- * committed entries, so that observer has acknowledged writes that would be lost. The information comes from the
- * members' reports, because the observer cannot be queried directly.
+ * Returns a warning if an observer (read replica) has applied more entries than `best`, the copy of the data to recover
+ * from. Otherwise returns null. Observers hold only committed entries, so the extra entries are acknowledged writes
+ * that the recovery would lose. The observer cannot be queried directly, so its progress is taken from the members'
+ * reports.
  */
 export function newerObserverText(running: readonly RunningPeer[], best: Copy): string | null {
   const [newest] = running

@@ -1,7 +1,10 @@
 /**
- * Determines which server and release a member runs, for the VERSION column of `quorate cluster status`. The Status RPC cannot tell,
- * because Quorate returns there the etcd version whose API it implements. Since 1.0.0, Quorate's self-report contains its release.
- * A member without the self-report service is etcd or Quorate 0.1, which gRPC cannot tell apart if their API version is the same.
+ * Determines whether a member runs etcd or Quorate, and which release, for the VERSION column of `quorate cluster
+ * status`.
+ *
+ * The Status RPC does not reveal this, because Quorate's response has the etcd version whose API it implements. From
+ * 1.0.0 on, Quorate returns its release in its own Report RPC. A member without that RPC runs etcd or Quorate 0.1.
+ * These two cannot be told apart over gRPC if their API version is the same.
  */
 import { StatusRequest } from "@quorate/api/messages";
 import type { ReportedMember } from "@quorate/health";
@@ -10,13 +13,19 @@ import type { Endpoint } from "../connection/endpoint-client.ts";
 /** The etcd version that Quorate 0.1 returns in its Status response. */
 const QUORATE_0_1_API_VERSION = "3.7.1";
 
-/** Returns the release of a member from its self-report, or from what an observer has relayed; "" if neither is available. */
+/**
+ * Returns a member's release, such as "Quorate 1.0.0". It comes from the member's own status report, or from the etcd
+ * version that an observer (read replica) has relayed. Returns "" if neither is available.
+ */
 export function reportedRelease({ report, etcdVersion }: Pick<ReportedMember, "report" | "etcdVersion">): string {
   if (report !== null) return `Quorate ${report.version}`;
   return etcdVersion === null ? "" : etcdRelease(etcdVersion);
 }
 
-/** Resolves with the release of a member that has returned no self-report. `apiVersion` is from its Status response. Never rejects. */
+/**
+ * Resolves with the release of a member that did not respond to Quorate's Report RPC. `apiVersion` is from the member's
+ * Status response. Never rejects.
+ */
 export async function probeRelease(endpoint: Endpoint, apiVersion: string): Promise<string> {
   const hasReports = await offersService(endpoint, "quorate.Diagnosis");
   if (hasReports === null) return `etcd ${apiVersion} or Quorate`;

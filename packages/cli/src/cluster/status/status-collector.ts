@@ -1,13 +1,14 @@
 /**
- * Collects the status of a cluster's members. It first queries every given endpoint for its status and member list,
- * then every remaining member at its advertised addresses. Calls run concurrently, each with a timeout. An unreachable
- * endpoint is part of the result, not an error.
+ * Collects the status of a cluster's members. It first queries every given endpoint for its status and member list. It
+ * then queries every remaining member at its advertised addresses. Calls run concurrently, each with a timeout. An
+ * unreachable endpoint is part of the result, not an error.
  *
- * A member answers these calls (Status, a serializable MemberList, and Quorate's Report) locally, so they also work
- * without a quorum. Alarms are taken from Status, because listing alarms is a write in etcd.
+ * The calls are Status, a serializable MemberList, and Quorate's own Report RPC. A member answers them locally, so they
+ * also work without a quorum. Alarms are taken from Status, because listing alarms is a write in etcd.
  *
- * Information about observers comes from the members. An observer is queried only if it is among the given endpoints;
- * one such observer then relays the status of unreachable members.
+ * Information about observers (read replicas) comes from the members. An observer is queried directly only if it is
+ * among the given endpoints. One such observer is then also asked for the status of members that this command cannot
+ * reach.
  */
 import {
   type Member,
@@ -70,8 +71,8 @@ export interface CollectOptions {
    */
   readonly session?: Metadata | undefined;
   /**
-   * True to let an observer among the endpoints relay the status of unreachable members. A relayed status is useless
-   * for commands that must then call those members directly. Default false.
+   * If true, the status of unreachable members is fetched through an observer (read replica), provided that one is
+   * among the endpoints. That is useless for commands that must then call those members directly. Default false.
    */
   readonly relays?: boolean;
 }
@@ -166,14 +167,14 @@ function mostUpToDate(results: readonly EndpointResult[]): EndpointResult | unde
 interface MemberResult {
   readonly member: Member;
   readonly response: { readonly at: Endpoint; readonly status: StatusResponse } | { readonly problem: string };
-  /** The member's self-report, which only Quorate provides. */
+  /** The member's detailed report on its own state, from the Report RPC. Only Quorate has that RPC. */
   readonly own?: SelfReport;
   readonly release?: string;
 }
 
 /**
- * Adds the member's self-report and release. If the Report RPC is unimplemented or fails, the diagnosis relies on
- * Status alone.
+ * Adds the member's release and its response to Quorate's Report RPC. If that RPC is unimplemented or fails, the
+ * diagnosis relies on the Status RPC alone.
  */
 async function withReport(result: MemberResult): Promise<MemberResult> {
   if (!("at" in result.response)) return result;
@@ -185,8 +186,8 @@ async function withReport(result: MemberResult): Promise<MemberResult> {
 }
 
 /**
- * Returns the observers among the given endpoints. An endpoint that responds but is not in the member list is an
- * observer or a removed member.
+ * Returns the observers (read replicas) among the given endpoints. An endpoint that responds but is not in the member
+ * list is an observer or a removed member.
  */
 async function observersAmong(
   results: readonly EndpointResult[],
@@ -272,8 +273,9 @@ async function reportOf(
 }
 
 /**
- * Converts the query results to member statuses. The members' reports about each other are used to reclassify failed
- * calls: a member may be running behind a closed client port, or another cluster may respond at its address.
+ * Converts the query results to member statuses. If the call to a member has failed, the other members' reports help to
+ * determine why. For example, the member may be running behind a closed client port, or another cluster may respond at
+ * its address.
  */
 function membersIn(memberResults: readonly MemberResult[]): MemberStatus[] {
   return [...withDisplaced(withClosedClientPorts(memberResults.map(memberOf)))];
@@ -315,8 +317,8 @@ function memberOf({ member, response, own, release = "" }: MemberResult): Member
 type FallbackFields = Pick<SelfReport, "certificates" | "followers" | "isDefragmenting" | "version">;
 
 /**
- * Returns substitute report fields for a member without a self-report. The certificate is taken from the member's TLS
- * handshake.
+ * Returns substitute values for a member that lacks Quorate's Report RPC, such as an etcd member. The certificate's
+ * expiry is taken from the TLS handshake.
  */
 function fallbackReportOf({ version }: StatusResponse, { certificateUntilMs: untilMs }: Endpoint): FallbackFields {
   return {
@@ -357,8 +359,8 @@ function alarmsOf(statuses: readonly StatusResponse[]): readonly Alarm[] {
 }
 
 /**
- * Returns the findings about the cluster and about the given endpoints. `local` are additional findings about files on
- * this machine.
+ * Returns the findings (diagnosed health problems) about the cluster and about the given endpoints. `local` are
+ * additional findings about files on this machine.
  */
 export function diagnoseStatus(seen: CollectedStatus, nowMs: number, local: readonly Finding[] = []): Diagnosis {
   const { report } = seen;
@@ -407,8 +409,8 @@ function endpointFindings(
     return { kind, severity: "degraded", title, advice };
   };
   return [
-    // Skip an unresponsive endpoint that is a member's own address, because there is already a finding about that
-    // member.
+    // Do not report an unresponsive endpoint if it is a member's own address. That member is already reported as a
+    // problem.
     ...silent
       .filter(({ endpoint }) => !members.some((member) => member.endpoint === endpoint))
       .map(({ endpoint, problem }) =>

@@ -164,7 +164,8 @@ function text(
     const { severity, ownCommands = [], commands = [], clusterCommand } = finding;
     const next = findings[i + 1];
     lines.push(`${SEVERITIES[severity]}: ${printable(sentencesOf(finding))}`);
-    // Suggested commands that several consecutive findings share are printed once, after the last of those findings.
+    // If consecutive health problems have the same suggested commands, print the commands only once, after the last of
+    // those problems.
     if (String(ownCommands) !== String(next?.ownCommands))
       lines.push(...ownCommands.map((words) => `  ${formatter.own(words)}`));
     if (clusterCommand !== undefined) lines.push(`  ${formatter.cluster(clusterCommand)}`);

@@ -6,8 +6,8 @@ export interface StatusReport extends ClusterReport {
   /** The status of each member, sorted by name. */
   readonly members: readonly MemberStatus[];
   /**
-   * The report after the members that seemed to lag far behind were queried again; the same data if no member seemed to
-   * lag.
+   * A second report, taken after a delay, to recheck the members that seemed to lag far behind. If no member seemed to
+   * lag, it has the same data as the first report.
    */
   readonly later: ClusterReport;
 }
@@ -24,8 +24,14 @@ export interface MemberStatus extends ReportedMember {
   readonly apiVersion: string | null;
   /** The server and its release, such as "Quorate 1.0.0" or "etcd 3.6.4"; "" without a response. */
   readonly release: string;
-  /** True if the member returned only its Status and no self-report, as etcd and earlier Quorate releases do. */
+  /**
+   * True if the member responded to the Status RPC but not to Quorate's Report RPC. That is the case for etcd and for
+   * earlier Quorate releases.
+   */
   readonly isStatusOnly: boolean;
-  /** The error of the direct connection, if the member's report was relayed by an observer. */
+  /**
+   * The error from connecting to the member directly. Set only if the member's status was then fetched through an
+   * observer (read replica).
+   */
   readonly relayedFor?: string;
 }

@@ -1,4 +1,7 @@
-/** Renders the tables of `quorate cluster status`: one for the members, and one for the observers if there are any. */
+/**
+ * Renders the tables of `quorate cluster status`: one for the members, and one for the observers (read replicas) if
+ * there are any.
+ */
 import {
   conditionText,
   entriesBehind,
@@ -32,7 +35,10 @@ const COLUMNS = [
   "ERRORS",
 ] as const;
 const OBSERVER_COLUMNS = ["OBSERVER", "ID", "ENDPOINT", "VERSION", "FOLLOWS", "APPLIED", "LAG", "STATE"] as const;
-/** With more observers than this, the table lists only the unhealthy observers, and at most this many. */
+/**
+ * The maximum number of rows in the table of observers (read replicas). If there are more observers, only unhealthy
+ * ones are listed.
+ */
 const OBSERVER_ROWS_MAX = 10;
 
 /** Returns the lines of the tables, followed by an empty line. */
@@ -115,8 +121,9 @@ function rowOf(member: MemberStatus, cluster: StatusReport): string[] {
 }
 
 /**
- * Returns how close the member is to rejecting writes, as a percentage; "" if it reports no limit. Quorate limits live keys and history
- * separately, and the fuller of the two counts. etcd compares the size of the whole database file with its quota.
+ * Returns how close the member is to rejecting writes, as a percentage; "" if it reports no limit. Quorate has separate
+ * limits for live keys and for history, and the higher percentage is returned. For etcd, the percentage is the size of
+ * the whole database file relative to its quota.
  */
 function quotaUsedText({ space, databaseBytes, quotaBytes }: SelfReport): string {
   if (space === undefined && quotaBytes <= 0) return "";

@@ -1,6 +1,7 @@
 /**
- * Fills the gaps in a collected status (status-collector.ts) through an observer. An observer's clients often cannot
- * reach the members' client ports, but the observer reaches their peer ports, which serve the same reports.
+ * Fetches the status of unreachable members through an observer (read replica), for status-collector.ts. An observer's
+ * clients often cannot reach the members' client ports. But the observer can reach the members' peer ports, which serve
+ * the same status reports.
  */
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
 import {
@@ -15,7 +16,10 @@ import type { Endpoint } from "../connection/endpoint-client.ts";
 import { reportedRelease } from "./release-detection.ts";
 import type { MemberStatus, StatusReport } from "./status-report.ts";
 
-/** Fetches the endpoint's self-report. Resolves with null if the RPC is unimplemented or fails. */
+/**
+ * Calls Quorate's Report RPC, which returns the detailed state of the server at the endpoint. Resolves with null if the
+ * RPC is unimplemented or fails.
+ */
 export function ownReportAt(endpoint: Endpoint): Promise<SelfReport | null> {
   return reportAt(endpoint, false);
 }
@@ -30,8 +34,8 @@ async function reportAt<Report>(endpoint: Endpoint, ofCluster: boolean): Promise
 }
 
 /**
- * Adds the observers' information to the report. `relay` is the observer to query for members that returned no report,
- * if any.
+ * Adds information from observers (read replicas) to the status report. If `relay` is given, that observer is asked for
+ * the status of the members that returned no report.
  */
 export async function withObservers(
   direct: StatusReport,
@@ -53,7 +57,8 @@ export async function withObservers(
     alarms: direct.members.every(isMissing) ? (relayed?.alarms ?? []) : direct.alarms,
     revision: Math.max(direct.revision, relayed?.revision ?? 0),
   };
-  // Members whose status was relayed are not rechecked for replication lag.
+  // The second check for replication lag does not cover members whose status was fetched through an observer (read
+  // replica).
   const isRelayed = members.some(({ relayedFor }) => relayedFor !== undefined);
   const later = { ...direct.later, ...more, members: isRelayed ? members : direct.later.members };
   return { ...direct, ...more, members, later };

@@ -1,6 +1,6 @@
 /**
- * Implements `quorate cluster status --watch`, which polls the status. A terminal is redrawn with the latest result;
- * other outputs get each change appended.
+ * Implements `quorate cluster status --watch`, which polls the status. On a terminal, the screen is redrawn with the
+ * latest result. For a pipe or file, the status is appended whenever it changes.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -8,8 +8,8 @@ export interface RenderedStatus {
   /** The output, as complete lines. */
   readonly text: string;
   /**
-   * A summary of the status that changes when the leader, the observers or the findings change, but not when only
-   * numbers such as Raft indexes change.
+   * A summary of the status, for detecting changes. It changes with the leader, the observers (read replicas) and the
+   * diagnosed problems. It does not change with numbers such as Raft indexes.
    */
   readonly fingerprint: string;
 }

@@ -236,7 +236,8 @@ function flatJson(header: ResponseHeader | undefined, rest: object): string {
 }
 
 /**
- * Encodes only the header. For responses that embed the header, this is all that etcd's Go client encodes as protobuf.
+ * Encodes only the response header as protobuf. etcd's Go client does the same for responses whose Go struct embeds the
+ * header.
  */
 function headerBytes(header: ResponseHeader | undefined): Uint8Array {
   return ResponseHeader.encode(header ?? {});

@@ -35,8 +35,8 @@ export const lock: CtlCommand = {
     const held = await takeLock(connection.store(), name, { ttl, signal: stop, onWait: waitNotifier.onWait })
       .catch(canceled(stop))
       .finally(() => waitNotifier.end());
-    // Read the lock key to get a revision for this holder. That revision is greater than the revision of any earlier
-    // holder, however long this process has waited for the lock.
+    // Read the lock key to get a revision for this lock holder. However long this process has waited for the lock, that
+    // revision is greater than the revision of any earlier holder.
     const response = await connection.call(methods.range, { key: Buffer.from(held.key) });
     if (command.length > 0) {
       const variables = { ETCD_LOCK_KEY: held.key, ETCD_LOCK_REV: String(response.header!.revision) };

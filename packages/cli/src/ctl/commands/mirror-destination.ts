@@ -1,11 +1,11 @@
 /**
- * Writes to the destination cluster of `make-mirror`, and fences off delayed writes. A member that was paused still
- * holds the requests that it received, and could apply them after newer writes of the same key that went to another
- * member.
+ * Writes to the destination cluster of `make-mirror`, and prevents delayed writes from overwriting newer ones. A paused
+ * member still holds the requests that it has received. It could apply them later, after a newer write of the same key
+ * has gone through another member.
  *
- * So each write is conditional on the mod revision of one mirrored key, the fence. After a write with an unknown
- * outcome, the fence key is rewritten with its current value, which invalidates all requests sent earlier. The first
- * write has no fence, and neither has the first write after the fence key was deleted.
+ * To prevent that, one mirrored key serves as a fence: each write is conditional on the mod revision of that key. After
+ * a write with an unknown outcome, the fence key is rewritten with its current value. That invalidates all requests
+ * sent earlier. The first write has no fence, and neither has the first write after the fence key was deleted.
  */
 import { CompareResult, CompareTarget } from "@quorate/api";
 import type { Compare, Init, RequestOp, TxnResponse } from "@quorate/api/messages";
@@ -21,14 +21,14 @@ export class Destination {
   readonly #cluster: Cluster;
   #fence: Fence | null = null;
   /**
-   * True if a write that was sent with the fence key's current mod revision has an unknown outcome, and may still be
-   * applied.
+   * True if a write has an unknown outcome and may still be applied. Each write is conditional on the mod revision of
+   * one key, the fence key, and that key has not changed since this write was sent.
    */
   #isInDoubt = false;
   #renewal: Promise<void> | null = null;
   /**
-   * False if the user lacks the permission to read the fence key, so that writes cannot be made conditional on that
-   * key.
+   * False if the user may not read the fence key, the key whose mod revision each write compares to block delayed
+   * writes. Writes are then sent without that compare.
    */
   #mayCompare = true;
 
@@ -51,12 +51,14 @@ export class Destination {
           this.#written(success, header!.revision);
           return;
         }
-        // Another client has changed the fence key.
+        // The compare failed, so another client has changed the fence key (the key whose mod revision guards each
+        // write).
         this.#doubt(fence);
       } catch (error) {
         if (error instanceof UnknownOutcomeError) this.#doubt(fence);
         if (!(error instanceof AccessError && this.#mayCompare && this.#fence !== null)) throw error;
-        // The user may have write permission without read permission, so retry without a fence.
+        // The user may have write permission without read permission. So retry without the compare that guards against
+        // delayed writes.
         this.#mayCompare = false;
         this.#fence = null;
         this.#isInDoubt = false;
@@ -69,8 +71,9 @@ export class Destination {
   }
 
   /**
-   * Records that a write under `fence` has an unknown outcome, so that the fence key gets rewritten. Writes that were
-   * sent under an earlier fence can no longer be applied anyway.
+   * Records that a write has an unknown outcome. `fence` is the key and mod revision on which the write was
+   * conditional. That key will be rewritten, which invalidates the write. Writes that were conditional on an earlier
+   * revision are already invalid.
    */
   #doubt(fence: Fence | null): void {
     if (fence !== null && fence === this.#fence) this.#isInDoubt = true;

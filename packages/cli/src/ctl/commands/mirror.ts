@@ -94,7 +94,8 @@ export class Mirror {
         throw new CompactedError(`the changes after revision ${revision} are gone`, { code: "OUT_OF_RANGE" });
       }
       if (batch.revision <= revision) continue;
-      // A batch that resynchronizes the watch may have more changes than one transaction allows.
+      // After a compaction, the watch catches up by delivering one batch with all differences. That batch may have more
+      // changes than one transaction allows.
       if (batch.isResync) await this.#writeEach(batch);
       else await this.#writeTogether(batch);
     }

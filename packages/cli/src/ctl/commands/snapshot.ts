@@ -197,8 +197,8 @@ function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number): Promi
         if (stream.endpoint === "") giveUp("no member has answered");
       }, CONNECT_TIMEOUT_MS),
       setInterval(() => {
-        // A liveness probe: the client disconnects from a member that does not respond, which fails the stream. The
-        // response is ignored.
+        // Probe whether the silent member is alive. If it does not respond, the client disconnects from it, and that
+        // fails the snapshot stream. The probe's response is ignored.
         if (isSilent && stream.endpoint !== "")
           cluster.call(methods.status, {}, { timeoutMs: POLL_MS }).catch(() => {});
         isSilent = true;
@@ -210,11 +210,12 @@ function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number): Promi
 }
 
 /**
- * The file to which a snapshot is saved. Data is written to FILE.part, which is renamed to FILE after an fsync, so FILE
+ * The file to which a snapshot is saved. Data is written to FILE.part, which is renamed to FILE after an fsync. So FILE
  * is never a partial snapshot.
  *
- * A concurrent later save to the same name unlinks the earlier save's FILE.part and creates its own. The earlier save
- * then writes to an unlinked file, and must neither rename nor remove the new FILE.part.
+ * Two commands may save to the same name concurrently. The second command unlinks the FILE.part of the first, and
+ * creates its own. The first command then writes to an unlinked file, and must neither rename nor remove the new
+ * FILE.part.
  */
 export class SnapshotFile {
   readonly #path: string;

@@ -25,8 +25,8 @@ export function boundOf(values: FlagValues): Bound | undefined {
 }
 
 /**
- * Finds a member within the staleness bound, for a stream that is opened next, and returns the member's revision.
- * Rejects with StoreError.
+ * Finds a member whose data is as fresh as `bound` requires, and returns that member's revision. Call it before opening
+ * a stream. Rejects with StoreError.
  */
 export async function revisionWithin(connection: Connection, bound: Bound, key: Uint8Array): Promise<number> {
   const { header } = await connection.call(methods.range, { key, countOnly: true, serializable: true }, { bound });

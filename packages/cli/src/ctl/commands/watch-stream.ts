@@ -1,16 +1,16 @@
 /**
- * Multiplexes all watches of one `quorate ctl watch` run on one stream, because a progress request applies to all
- * watches of its stream.
+ * Multiplexes all watches of one `quorate ctl watch` command on a single stream, because a progress request applies
+ * only to the watches of its stream. Each watch has these states:
  *
  *     waiting ──▶ creating ──▶ created ──▶ canceled
  *        ▲           │            │
  *        └───────────┴────────────┘  the stream failed: each watch resumes after its last received revision
  *
- * The watches fail instead if every member in turn has no leader, is a learner or is lagging: the user must learn that
- * no events will arrive.
+ * The watches do not resume if all members have been tried, and each one has no leader, is a learner or is lagging.
+ * They fail instead, because the user must learn that no events will arrive.
  *
- * Watches are created one at a time, because the response to a rejected create request has no watch ID that would
- * identify it.
+ * Watches are created one at a time. The response to a rejected create request has no watch ID, so it could not be
+ * matched to one of several requests.
  */
 import type { Init, WatchCreateRequest, WatchRequest } from "@quorate/api/messages";
 import { WatchResponse } from "@quorate/api/messages";
