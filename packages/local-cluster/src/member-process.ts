@@ -1,13 +1,12 @@
 /**
- * Manages the child process of one member, across restarts. The states are below; "fallen" means that the process has
- * exited unexpectedly.
+ * Manages the child process of one member, across restarts. The process has these states:
  *
  *   killed ──launch─▶ running ◀──pause, resume──▶ paused
- *      ▲                │ └── exits unasked ──▶ fallen   │
+ *      ▲                │ └─ unexpected exit ─▶ fallen   │
  *      └──── end ───────┴────────────────────────────────┘
  *
- * The child's standard input is a pipe from this process, to which nothing is ever written. When this process exits,
- * even by kill -9, the kernel closes the pipe, and a member that was started by `quorate cluster member` exits too
+ * The child's standard input is a pipe from this process, which never writes to it. When this process exits, even by
+ * kill -9, the kernel closes the pipe. A member that was started by `quorate cluster member` then exits too
  * (exit-with-parent.ts).
  */
 import { type ChildProcess, spawn } from "node:child_process";

@@ -49,7 +49,8 @@ export function outputOf({ out, err }: CommandIo): Output {
 }
 
 /**
- * Extra time that is allowed after a command's timeout, so that the command can still fail with its own error message.
+ * The delay after a command's timeout before an outage is reported. A command that times out fails within this time,
+ * and prints its own error message instead.
  */
 const TIMEOUT_MARGIN_MS = 1_000;
 

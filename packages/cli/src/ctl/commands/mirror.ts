@@ -94,8 +94,8 @@ export class Mirror {
         throw new CompactedError(`the changes after revision ${revision} are gone`, { code: "OUT_OF_RANGE" });
       }
       if (batch.revision <= revision) continue;
-      // After a compaction, the watch catches up by delivering one batch with all differences. That batch may have more
-      // changes than one transaction allows.
+      // If the watch has lost its history, for example to a compaction, it delivers all differences in one batch. That
+      // batch may have more changes than one transaction allows.
       if (batch.isResync) await this.#writeEach(batch);
       else await this.#writeTogether(batch);
     }
