@@ -14,8 +14,8 @@ import { lockedFiles, writerOf } from "./proc-locks.ts";
 
 const FILE = "lock";
 /**
- * The name of the PID file. Every release reads the lock holder from a file of this name, and skips that name when it
- * moves a directory's contents.
+ * The name of the PID file, which names the process that holds the directory lock. All releases agree on this name:
+ * each reads the lock holder from this file, and leaves the file in place when it moves a directory's contents.
  */
 const PID_FILE = "lock.999999999999999";
 /** Matches the PID file, and the other lock files and sockets that a killed process of an earlier release leaves behind. */
@@ -72,8 +72,8 @@ export class DirectoryLock {
    */
   static async isHeld(directory: string): Promise<boolean> {
     const path = `${directory}/${FILE}`;
-    // The PID file exists only if the lock holder is running or was killed. Without the file, do not try to take the
-    // lock, because the attempt could make another process's start fail.
+    // Testing the lock means taking it briefly, which could make another process's start fail. So test it only if the
+    // PID file exists. Without that file, no process holds the lock.
     const mayBeHeld = fs.existsSync(`${directory}/${PID_FILE}`) && fs.existsSync(path);
     try {
       if (lockedFiles([path])?.length) return true;

@@ -12,13 +12,13 @@ import { type Disk, type DiskFile, NO_BYTES, type VolumeSpace } from "@quorate/p
 import { volumeSpace, volumeSpaceInBackground } from "./volume-space.ts";
 
 /**
- * How `writeDurably` persists bytes. "dsync" is a single write to a file descriptor opened with O_DSYNC, so one trip
- * through the thread pool. "fdatasync" is a write followed by fdatasync, so two trips, which cost the event loop about
- * a third more (`packages/wal/bench/save.ts`). Outside Linux, O_DSYNC need not reach the storage medium, while libuv's
- * fdatasync does.
- *
- * "none" (--unsafe-no-fsync) leaves all writes in the page cache, also in `sync` and `syncDirectory`. They survive a
- * process crash, but not a host crash.
+ * How `writeDurably` persists bytes:
+ * - "dsync": one write to a file descriptor opened with O_DSYNC, which is one trip through the thread pool. Outside
+ *   Linux, O_DSYNC need not reach the storage medium, while libuv's fdatasync does.
+ * - "fdatasync": a write followed by fdatasync. The two trips cost the event loop about a third more
+ *   (`packages/wal/bench/save.ts`).
+ * - "none" (--unsafe-no-fsync): all writes stay in the page cache, and `sync` and `syncDirectory` do not flush them
+ *   either. They survive a process crash, but not a host crash.
  */
 export type DurableWriteMethod = "dsync" | "fdatasync" | "none";
 

@@ -12,7 +12,10 @@ import type { DatabaseSync } from "node:sqlite";
 import { pathToFileURL } from "node:url";
 import { isMainThread } from "node:worker_threads";
 
-/** SQLite's maximum path length. It also applies without SQLite, so that a directory works with every Node version. */
+/**
+ * The maximum length of a lock file's path. The limit is SQLite's, through which the lock is usually taken. It also
+ * applies without SQLite, so that a directory works with every Node version.
+ */
 const PATH_BYTES_MAX = 511;
 /** The maximum number of attempts, if the file keeps being removed between opening and locking it. */
 const ATTEMPTS_MAX = 20;
@@ -71,8 +74,8 @@ export class FileLock {
 async function locker(): Promise<LockFile> {
   const sqlite = sqliteLocker();
   if (sqlite === null) return descriptionLocker();
-  // Prefer the system call lock in a worker thread, where only embedded members run. If the koffi package is missing,
-  // they fall back to SQLite's lock.
+  // The main thread locks through SQLite. A worker thread, which means an embedded member, prefers a direct system
+  // call. That call needs the koffi package; if it is missing, fall back to SQLite.
   return isMainThread ? sqlite : descriptionLocker().catch(() => sqlite);
 }
 
@@ -165,8 +168,9 @@ export function sqliteLocker(): LockFile | null {
 /** Tries to take the lock through `connection`, and closes the connection on failure. */
 function isLockedBy(connection: DatabaseSync): boolean {
   try {
-    // BEGIN IMMEDIATE needs a single lock, whereas concurrent BEGIN EXCLUSIVE attempts can all fail. On a read-only
-    // file SQLite would begin without any lock, so the last statement attempts a write to force an error.
+    // Take the lock with BEGIN IMMEDIATE. It needs a single file lock, so one of several concurrent attempts wins; with
+    // BEGIN EXCLUSIVE they can all fail. On a read-only file, SQLite would begin the transaction without any lock. The
+    // last statement attempts a write, to turn that case into an error.
     connection.exec("PRAGMA journal_mode=MEMORY; BEGIN IMMEDIATE; PRAGMA user_version=1");
     return true;
   } catch (error) {

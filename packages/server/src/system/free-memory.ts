@@ -28,8 +28,8 @@ export async function freeMemory(root = "/"): Promise<FreeMemory | null> {
   const found = [await ofMachine(root)];
   const mount = join(root, v1 === undefined ? "sys/fs/cgroup" : "sys/fs/cgroup/memory");
   const names = (v1 ?? v2 ?? "").split("/").filter((name) => name !== "" && name !== "..");
-  // Check the process's cgroup and each ancestor up to the root. A container may have its own cgroup mounted as the
-  // root, while the reported cgroup path is still the host's.
+  // Check the process's cgroup and each ancestor up to the root. In a container, the reported cgroup path may be the
+  // host's and not exist, because the container's own cgroup is mounted as the root.
   for (let depth = names.length; depth >= 0; depth--) {
     found.push(await (v1 === undefined ? ofV2 : ofV1)(join(mount, ...names.slice(0, depth))));
   }
@@ -44,8 +44,8 @@ async function ofMachine(root: string): Promise<FreeMemory | null> {
 }
 
 /**
- * Returns the free memory of a cgroup v2. memory.high counts as a limit: exceeding it kills nothing, but throttles the
- * member along with the process that used up the memory.
+ * Returns the free memory of a cgroup v2. memory.high counts as a limit too. Exceeding it kills no process, but the
+ * kernel then throttles the whole cgroup, including the member.
  */
 async function ofV2(directory: string): Promise<FreeMemory | null> {
   const limits = [await numberIn(directory, "memory.max"), await numberIn(directory, "memory.high")];

@@ -30,13 +30,13 @@ export function releaseMemory(): void {
 }
 
 /**
- * Tunes the garbage collector for high throughput (bench/pods.ts, bench/node-leases.ts).
+ * Tunes V8's garbage collector for high throughput (measured with bench/pods.ts and bench/node-leases.ts).
  *
- * - The young generation grows to two semispaces of 64 MB, because Raft entries survive a collection or two. Collecting
- *   at 25% keeps the rest from becoming resident, and shortens the pauses.
- * - V8 runs a full collection after every 64 MB of buffers, which at 200 MB a second uses a quarter of the CPU time.
- *   With the second flag, buffers count toward the heap limit, which grows with the heap. Only Node 24 is known to have
- *   that flag.
+ * - The young generation may grow to two semispaces of 64 MB, because Raft entries survive a collection or two. It is
+ *   collected when it is 25% full. That shortens the pauses, and the other 75% never becomes resident memory.
+ * - By default, V8 runs a full collection after every 64 MB of allocated buffers. At 200 MB a second, that uses a
+ *   quarter of the CPU time. A flag makes buffers count toward the heap limit instead, which grows with the heap. Only
+ *   Node 24 is known to have that flag.
  */
 export function tuneGarbageCollector(): void {
   setFlagsFromString("--minor-gc-task-trigger=25");

@@ -53,9 +53,10 @@ export function limitDebugger(log: Log): void {
 }
 
 /**
- * Closes the debugger now and whenever it reopens. SIGUSR1 may have arrived before it was ignored, and Node opens the
- * debugger up to three times per signal, some of them in later event-loop turns. Each time, Node emits an
- * "internalMessage" meant for its cluster module. The documented API for closing the debugger would load 3 MB of code.
+ * Closes Node's debugger now and whenever it reopens. SIGUSR1, which opens the debugger, may have arrived before this
+ * process began to ignore it. Node opens the debugger up to three times per signal, sometimes in later event-loop
+ * turns. Each opening can be detected by the "internalMessage" event that Node emits for its cluster module. The
+ * documented API for closing the debugger is avoided, because it would load 3 MB of code.
  */
 function keepDebuggerClosed(): void {
   const { _debugEnd: close } = process as { _debugEnd?(): void };

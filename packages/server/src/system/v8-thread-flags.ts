@@ -1,11 +1,11 @@
 /**
- * Sets V8 flags that move work from background threads to the main thread.
+ * Sets V8 flags that move work from background threads to the main thread, for two reasons:
  *
- * - A young-generation collection takes a fraction of a millisecond. V8 waits for its helper threads, which on a busy
- *   host first have to wait for a CPU. During module loading they use several times the CPU time that they save the
- *   main thread.
- * - A compiler thread that needs a garbage collection waits for the main thread, and an exiting main thread waits for
- *   the compiler threads, so the two can deadlock (nodejs/node#54918).
+ * - A young-generation collection takes only a fraction of a millisecond, but V8 waits for its helper threads. On a
+ *   busy host, those first have to wait for a CPU. During module loading, the helpers use several times more CPU time
+ *   than they save.
+ * - Background compilation can deadlock (nodejs/node#54918). A compiler thread that needs a garbage collection waits
+ *   for the main thread, while an exiting main thread waits for the compiler threads.
  */
 
 // Load node:v8 through getBuiltinModule, because an ES import would evaluate every export of the module.
@@ -17,8 +17,9 @@ export function disableV8HelperThreads(): void {
   setFlagsFromString("--no-concurrent-sparkplug");
   const major = Number.parseInt(process.versions.node, 10);
   if (major >= 24) stopBackgroundCodeBuilds();
-  // Node 20 has no Maglev compiler, and Node 22 disables it from 22.9 on. On these versions, setting the flags of
-  // `stopBackgroundCodeBuilds` would make Node recompile its own modules, which takes as long as starting Node.
+  // On these Node versions, make sure that V8's Maglev compiler is off: Node 20 has none, and Node 22 disables it from
+  // 22.9 on. Do not call `stopBackgroundCodeBuilds` here. Its flags would make Node recompile its own modules, which
+  // takes as long as starting Node.
   else if (major > 20) setFlagsFromString("--no-maglev");
 }
 

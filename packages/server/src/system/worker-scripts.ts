@@ -15,26 +15,31 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
 /**
- * The hash of the workers' code, which the build defines. It is "" inside the workers that are packed into the archive.
+ * The hash of the code of all worker scripts. The build defines this constant. It is "" in the fallback copies of the
+ * workers, which the build packs into an archive.
  */
 declare const WORKERS_HASH: string;
 
 /**
- * The hash in the file names of worker scripts. It is "" in the sources and in the archive, where script names have no
- * hash.
+ * The hash in the file names of worker scripts. It is "" where script names have no hash: when running from the
+ * sources, and in the fallback copies of the scripts that are unpacked from an archive.
  */
 const HASH: string = typeof WORKERS_HASH === "string" ? WORKERS_HASH : "";
 
 interface Archive {
   /**
-   * The file descriptor of the archive, a compressed JSON object that maps file names to contents. An error from
-   * opening it is thrown only if a script is missing.
+   * The open file descriptor of the archive with fallback copies of the worker scripts, or the error from opening it.
+   * That error is thrown only if a script is missing. The archive is a compressed JSON object that maps file names to
+   * contents.
    */
   readonly descriptor: number | Error;
   unpacked: { readonly directory: string; readonly names: readonly string[] } | null;
 }
 
-/** The archive stays open until the process, or the thread of an embedded member, exits. */
+/**
+ * The archive with fallback copies of the worker scripts, in case an upgrade removes the installed ones. It stays open
+ * until the process, or the thread of an embedded member, exits.
+ */
 const archive: Archive | null = HASH === "" ? null : { descriptor: openArchive(), unpacked: null };
 
 /**
@@ -53,7 +58,10 @@ export function workerScript(name: string, moduleUrl: string): URL {
   }
 }
 
-/** Removes the unpacked scripts. This runs automatically at a normal exit; call it before exiting by a signal. */
+/**
+ * Removes the fallback copies of the worker scripts that were unpacked into TMPDIR. This runs automatically at a normal
+ * exit; call it before exiting by a signal.
+ */
 export function removeUnpackedScripts(): void {
   if (archive?.unpacked) rmSync(archive.unpacked.directory, { recursive: true, force: true });
 }

@@ -1,6 +1,6 @@
 /**
- * Chooses the endpoint for each gateway connection by the rules of SRV records (RFC 2782): the lowest priority that has
- * an active endpoint, and within that priority by weight, or round-robin if no endpoint has a weight.
+ * Chooses the endpoint for each gateway connection by the rules of SRV records (RFC 2782). It takes the lowest priority
+ * that has an active endpoint. Within that priority it chooses by weight, or round-robin if no endpoint has a weight.
  */
 import type { Random } from "@quorate/platform";
 
@@ -14,7 +14,10 @@ export interface GatewayEndpoint {
   readonly weight?: number;
 }
 
-/** If some endpoints have a weight, the endpoints without a weight receive one out of this many connections. */
+/**
+ * Endpoints without an SRV weight still get some traffic when others have a weight: together they receive one out of
+ * this many connections.
+ */
 const UNWEIGHTED_ODDS = 100;
 
 /** Formats an endpoint as "host:2379" or "[::1]:2379". */
@@ -35,8 +38,9 @@ export class Balancer {
   }
 
   /**
-   * Returns the next endpoint that is not in `tried`, or null if none is left. Inactive endpoints are tried last, so
-   * that a recovered cluster is reachable before the next probe.
+   * Returns the next endpoint that is not in `tried`, or null if none is left. Inactive endpoints (those whose last
+   * connection attempt failed) come last. They are still tried, so that a cluster that is back up is reachable before
+   * the next health probe.
    */
   pick(tried: ReadonlySet<GatewayEndpoint>): GatewayEndpoint | null {
     const untried = this.#endpoints.filter((endpoint) => !tried.has(endpoint));

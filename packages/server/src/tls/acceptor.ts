@@ -96,8 +96,8 @@ export class TlsAcceptor {
       isServer: true,
       secureContext: this.#contextOf(files),
       requestCert: config.requireClientCertificate,
-      // OpenSSL rejects clients without a certificate, unless we can send them the reason over HTTP. A presented
-      // certificate is verified by certificate-verification.ts instead.
+      // Let OpenSSL reject clients without a certificate, unless we will accept the handshake to send them the reason
+      // over HTTP. If a client does present a certificate, certificate-verification.ts verifies it instead of OpenSSL.
       rejectUnauthorized: config.requireClientCertificate && explainRejection === undefined,
       ALPNProtocols: [...protocols],
       handshakeTimeout: handshakeMs,
@@ -150,8 +150,8 @@ export class TlsAcceptor {
 
   #log(remote: string, secure: TLSSocket, { error, names }: Rejection, level: "debug" | "warn"): void {
     const { endpoint, log } = this.#options;
-    // `names` is null for an untrusted certificate, whose names could flood the log with 88 KB per line. etcd omits
-    // them too.
+    // The certificate's host names, for the log line. They are null for an untrusted certificate, because its names
+    // could flood the log with 88 KB per line. etcd omits them too.
     const presented =
       names === null ? {} : { "ip-addresses": names.addresses.map(addressText), "dns-names": names.hosts };
     log[level](`rejected connection on ${endpoint} endpoint`, {
@@ -220,15 +220,15 @@ interface RejectedClientDeps {
 }
 
 /**
- * Reports over HTTP why a client's certificate was rejected. TLS alerts are unreliable for this: with TLS 1.3, a client
- * finishes its handshake and sends its request before the server sees its certificate. Closing a connection with an
- * unread request resets it, and many clients then report the reset instead of the alert. Node also sends an alert only
- * if there is no certificate at all.
+ * Tells a client over HTTP why its certificate was rejected: responds to its first request with status 403 and the
+ * reason `error`, and closes the connection.
+ *
+ * TLS alerts are unreliable for this. With TLS 1.3, a client finishes its handshake and sends its request before the
+ * server sees its certificate. Closing a connection with an unread request resets it, and many clients then report the
+ * reset instead of the alert. Node also sends an alert only if there is no certificate at all.
  *
  * The member is not reachable through this connection: a server without any RPC methods gives every request the same
  * response.
- *
- * Responds to the client's first request with status 403 and the reason `error`, and closes the connection.
  */
 export function explainRejection(secure: TLSSocket, error: string, { clock, timers }: RejectedClientDeps): void {
   const body = error === NO_CERTIFICATE ? CERTIFICATE_REQUIRED : `certificate refused: ${error}\n`;

@@ -10,7 +10,10 @@ import type { Credentials, LoadedFiles } from "./credentials.ts";
 /** A process-wide cache, so that the certificates are not parsed again for each status report. */
 const CACHE: WeakMap<LoadedFiles, { readonly certificates: readonly Certificate[]; readonly atMs: number }> =
   new WeakMap();
-/** Cache entries expire, because the current time determines which certificate of a renewed CA applies. */
+/**
+ * How long the parsed certificates stay cached. The result depends on the current time, because a renewed CA has an old
+ * and a new certificate, and the new one applies only once it is valid.
+ */
 const CACHE_MS = 60_000;
 
 /**
@@ -60,8 +63,8 @@ function validityOf(all: readonly X509Certificate[]): Pick<Required<Certificate>
 }
 
 /**
- * Returns the direct and indirect issuers of the first certificate in `chain`. For a renewed CA, the later certificate
- * is used once it is valid.
+ * Returns the direct and indirect issuers of the first certificate in `chain`. If a CA has an old and a renewed
+ * certificate, the renewed one is returned once it is valid.
  */
 function issuersOf(
   chain: readonly X509Certificate[],

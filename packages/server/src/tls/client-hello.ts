@@ -1,7 +1,7 @@
 /**
- * Parses the unencrypted TLS ClientHello to detect clients that speak only HTTP/2, such as gRPC clients. If no
- * connection slot is free, such a client can be rejected before the handshake costs a signature. Formats: RFC 8446,
- * section 4.1.2, and RFC 7301, section 3.1.
+ * Parses the unencrypted TLS ClientHello to detect clients that speak only HTTP/2, such as gRPC clients. At the
+ * connection limit, such a client can then be rejected before the server spends CPU time on the handshake. Formats: RFC
+ * 8446, section 4.1.2, and RFC 7301, section 3.1.
  */
 const CLIENT_HELLO = 1;
 const PROTOCOL_NEGOTIATION = 16;

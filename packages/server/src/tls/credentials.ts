@@ -127,8 +127,8 @@ export class Credentials {
       if (warning !== null) this.#log.warn(warning);
     }
     const rules: SecureContextOptions = {
-      // OpenSSL advertises these CAs to clients, and uses them to complete our chain. Trust is decided by Go's rules
-      // instead (packages/certificates).
+      // OpenSSL advertises these CAs to clients, and uses them to complete our own certificate chain. It does not
+      // decide which certificates are trusted: packages/certificates does, by the same rules as Go.
       ca: trusted === null ? [] : trusted.pem,
       minVersion,
       maxVersion,
@@ -234,9 +234,10 @@ function sessionOptions(): SecureContextOptions {
 const LEAVES_MAX = 65_536;
 
 /**
- * Caches the client certificates that were verified in a full handshake. A resumed session carries only the leaf
- * certificate, without intermediates, so it cannot be verified again. A ticket proves nothing either, because tickets
- * are sent before the certificate is verified. The cache is replaced whenever the TLS files change.
+ * Caches the client certificates that were verified in a full TLS handshake, so that resumed sessions can be checked
+ * against them. A resumed session carries only the leaf certificate, without intermediates, so it cannot be verified
+ * again. Its session ticket proves nothing either, because tickets are sent before the certificate is verified. The
+ * cache is replaced whenever the TLS files change.
  */
 class VerifiedLeaves {
   /** Maps a certificate's fingerprint to the earliest expiry in its chain, in milliseconds since 1970. */

@@ -177,7 +177,10 @@ const SCOPES: Readonly<Record<Scope, string>> = {
   operations: "go.etcd.io/etcd",
 };
 
-/** The span flag bits: whether it is known if the parent span is remote, and whether it is remote. */
+/**
+ * OTLP's span flag bits. The first means "we know whether the parent span is remote", and the second "the parent span
+ * is remote".
+ */
 const IS_REMOTE_KNOWN = 0x100;
 const IS_REMOTE = 0x200;
 const ERROR = 2;

@@ -104,7 +104,10 @@ interface CallTracerOptions {
  */
 class CallTracer implements RpcHooks {
   readonly #options: CallTracerOptions;
-  /** The state of each traced call. The call's own hook slot is reserved for programs that embed the server. */
+  /**
+   * The state of each traced call. It is kept in this map because the field that a call has for hook state is reserved
+   * for programs that embed the server.
+   */
   readonly #traced = new Map<ObservedCall, TracedCall>();
   /** The offset from the monotonic clock to the wall clock, which gives wall times with sub-millisecond precision. */
   #wallAheadMs = 0;

@@ -1,12 +1,14 @@
 /**
- * JIT warm-up: runs a member's hot paths on an in-memory cluster ({@link WarmUpCluster}) before clients arrive, because
- * V8 would otherwise interpret and compile the code while they wait. After a warm-up, the first writes on a new leader
- * take two thirds of the CPU time. It uses 25 MB of memory, which the compiler would need anyway once clients arrive.
+ * JIT warm-up: runs a member's hot paths on an in-memory cluster ({@link WarmUpCluster}) before clients arrive.
+ * Otherwise V8 would interpret and compile that code while clients wait. After a warm-up, the first writes on a new
+ * leader take two thirds of the CPU time. The warm-up uses 25 MB of memory, which the compiler would need anyway once
+ * clients arrive.
  *
- * The warm-up runs in time slices, between which the starting member handles disk I/O and peer messages. Startup waits
- * at most `waitMs` for it. The rest runs afterwards, as long as there are no clients to delay. It pauses while the
- * member catches up: a snapshot is received and read a little in each event-loop turn, so interleaved slices would make
- * that several times slower.
+ * The warm-up runs a few milliseconds at a time. In between, the starting member handles disk I/O and peer messages.
+ * Startup waits at most `waitMs` for the warm-up. The rest runs afterwards, as long as there are no clients to delay.
+ *
+ * The warm-up pauses while the member catches up with its leader. A snapshot is received and read a little in each
+ * event-loop turn, so warm-up work in each turn would make that several times slower.
  */
 
 import { Buffer } from "node:buffer";
@@ -40,7 +42,7 @@ interface WarmUpOptions {
   readonly timers: Timers;
   /** The returned promise resolves after this time at the latest, even if the warm-up is not done. */
   readonly waitMs: number;
-  /** True if the warm-up may continue after `waitMs`. Checked before each time slice. */
+  /** True if the JIT warm-up may continue after `waitMs`. Checked every few milliseconds while the warm-up runs. */
   readonly isIdle: () => boolean;
   /** True while the member is catching up with its leader. The warm-up pauses meanwhile. */
   readonly isCatchingUp: () => boolean;
@@ -51,7 +53,7 @@ interface WarmUpOptions {
 
 /** After this many calls V8 has optimized the write path. Two or four times as many make later writes no faster. */
 const CALLS = 1000;
-/** The length of a time slice, well below the heartbeat interval. */
+/** How long the JIT warm-up runs before it yields to the event loop. This is well below the heartbeat interval. */
 const SLICE_MS = 5;
 const PAUSE_MS = 10;
 
@@ -60,7 +62,8 @@ export function warmUp(options: WarmUpOptions): Promise<void> {
   const { clock, timers, waitMs, isIdle, isCatchingUp, calls = CALLS, log } = options;
   const waitUntilMs = clock.monotonicMs() + waitMs;
   return new Promise((resolve) => {
-    // Even a broken invariant is only logged: the in-memory members share no state with the real one and are discarded.
+    // An error in the JIT warm-up is only logged, even a failed assertion. The warm-up's in-memory members share no
+    // state with the real member, and are discarded.
     const failed = (error: unknown): void => {
       log.warn("the warm-up failed; the first requests will take longer", { error });
       resolve();

@@ -33,8 +33,9 @@ export class ClusterReports {
   }
 
   /**
-   * Authorizes the request by calling the Report RPC as the same user. The user sees the same level of detail for all
-   * members, or receives that call's error.
+   * Serves the cluster report. To authorize the request, it first calls this member's Report RPC as the requesting
+   * user. If that call fails, the user receives its error. Otherwise the user sees as much detail about every member as
+   * that call showed about this one.
    */
   handle(exchange: HttpExchange): void {
     const call = this.#services.unary(originOf(exchange), REPORT, {}, (failure, own) => {
@@ -54,7 +55,10 @@ export class ClusterReports {
   }
 }
 
-/** Returns a call origin with the HTTP request's credentials, so that the RPC runs as that user, as in the JSON API. */
+/**
+ * Returns the caller information for an RPC that is made on behalf of an HTTP request. It carries the request's
+ * credentials, so that the RPC runs as the same user, as in the JSON API.
+ */
 function originOf({ connection, request }: HttpExchange): CallOrigin {
   const metadata = (name: string): string | undefined => (name === "authorization" ? request.header(name) : undefined);
   return {

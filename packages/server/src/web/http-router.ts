@@ -36,7 +36,10 @@ export interface HttpRouterDeps {
 export class HttpRouter {
   readonly #deps: HttpRouterDeps;
   #frontEnds: FrontEnds | null = null;
-  /** Set while the front ends are loading, so that concurrent requests share one load. */
+  /**
+   * The pending load of the HTTP front ends (the JSON API, /kv/ and the web console), which concurrent requests share.
+   * Null if no load is in progress.
+   */
   #loading: Promise<FrontEnds> | null = null;
 
   constructor(deps: HttpRouterDeps) {
@@ -103,9 +106,10 @@ export class HttpRouter {
       exchange.respond(rejection.status, rejection.headers, rejection.body);
       return false;
     }
-    // Reject a client certificate with a common name, as etcd does, because etcd's gateway would call the services
-    // under its own identity. Requests from the web console are exempt, because the console needs this API and a
-    // browser cannot omit its certificate. The common name is not used for authentication in either case.
+    // Reject a client certificate with a common name, as etcd does. etcd's reason is that its JSON gateway calls the
+    // services under its own identity, not the client's. Requests from the web console are exempt, because the console
+    // needs this API and a browser cannot omit its certificate. In neither case is the common name used for
+    // authentication.
     const isOwnPage = request.header("sec-fetch-site") === "same-origin";
     const isNamed = name === "json" && !isOwnPage && Boolean(exchange.connection.peerCommonName);
     if (isNamed && this.#deps.isAuthEnabled()) {
