@@ -500,7 +500,7 @@ describe("data that cannot be migrated", { skip: without("etcd") }, () => {
       [/db is corrupt at page \d+/, (path) => truncateSync(path, 9000)],
       [/db is corrupt at page 0/, (path) => writeFileSync(path, Buffer.alloc(40_000))],
       [
-        /damaged/,
+        /db is corrupt at page 0, offset \d+: the file ends here/,
         (path) => writeFileSync(path, Buffer.concat([readFileSync(path).subarray(0, 8192), Buffer.alloc(60_000, 1)])),
       ],
       [/no database in .* has applied that entry/, (path) => rmSync(path)],
@@ -520,7 +520,7 @@ describe("data that cannot be migrated", { skip: without("etcd") }, () => {
     await refused(directory, /is not the data directory of an etcd member/);
     const { code, stderr } = await exchange("export", await etcdDirectory(), join(directory, "back"));
     assert.equal(code, 1);
-    assert.match(stderr, /etcd member|no log/);
+    assert.match(stderr, /etcd member|no WAL/);
     assert.deepEqual(readdirSync(directory), []);
   });
 
