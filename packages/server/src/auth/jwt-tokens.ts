@@ -140,8 +140,8 @@ export class JwtTokens implements Tokens {
     const same = this.#waiting.get(token);
     if (same !== undefined) {
       const isFull = this.#waitingCalls >= WAITING_CALLS_MAX;
-      // Reject the call if the queue is full and this token already has its share of the waiting calls. A token's share
-      // is the overall limit divided by the number of waiting tokens.
+      // Reject the call if the overall limit of waiting calls is reached and this token already has its share of them.
+      // A token's share is that limit divided by the number of waiting tokens.
       if (isFull && same.length >= WAITING_CALLS_MAX / this.#waiting.size) return done("busy");
       this.#waitingCalls++;
       same.push(done);

@@ -17,9 +17,9 @@ export function disableV8HelperThreads(): void {
   setFlagsFromString("--no-concurrent-sparkplug");
   const major = Number.parseInt(process.versions.node, 10);
   if (major >= 24) stopBackgroundCodeBuilds();
-  // On these Node versions, make sure that V8's Maglev compiler is off: Node 20 has none, and Node 22 disables it from
-  // 22.9 on. Do not call `stopBackgroundCodeBuilds` here. Its flags would make Node recompile its own modules, which
-  // takes as long as starting Node.
+  // Before Node 24, turn off V8's Maglev compiler instead. (Node 20 has none, and Node 22 turns it off by default from
+  // 22.9 on.) On these versions, the flags of `stopBackgroundCodeBuilds` would make Node recompile its own modules,
+  // which takes as long as starting Node.
   else if (major > 20) setFlagsFromString("--no-maglev");
 }
 
