@@ -52,13 +52,13 @@ export interface MemberSettings {
   readonly prioritisesRevocations: boolean;
   readonly flushIntervalMs: number;
   readonly flushOperations: number;
-  /** The number of flushed entries after which a snapshot marker is written and the WAL is truncated. */
+  /** The number of entries flushed to the database after which the WAL records a snapshot and is truncated. */
   readonly snapshotCount: number;
   /** The number of flushed entries kept in memory for slow followers. */
   readonly snapshotCatchupEntries: number;
-  /** The number of records that a compaction visits per time slice under light write load. */
+  /** The number of records that a compaction visits in one step under light write load. */
   readonly compactionBatchLimit: number;
-  /** The pause between two time slices of a compaction under light write load, if no other compaction is queued. */
+  /** The pause between two steps of a compaction under light write load, if no other compaction is queued. */
   readonly compactionSleepMs: number;
   /** An entry that takes longer than this to apply is logged. */
   readonly slowApplyMs: number;
@@ -91,8 +91,8 @@ export interface WatchLimits {
   /** Larger responses are split into fragments for watchers that request fragmentation. */
   readonly fragmentBytes?: number;
   /**
-   * The number of events delivered to watchers per event-loop turn. For this field and the next, see the options of
-   * WatchHub.
+   * The number of events delivered to watchers per event-loop turn. The options of WatchHub describe this field and the
+   * next in detail.
    */
   readonly turnWork?: number;
   readonly replayRevisionCount?: number;
@@ -102,9 +102,9 @@ export interface WatchLimits {
  * The flow control limits of the replication streams between members and observers. Both ends must use the same values.
  */
 export interface ReplicationStreamLimits {
-  /** The upstream member stops sending while this many bytes of entries are unacknowledged. */
+  /** A member stops sending entries to an observer (a read replica) while this many bytes are unacknowledged. */
   readonly windowBytes: number;
-  /** An observer sends an acknowledgement after storing this many bytes. */
+  /** An observer (a read replica) sends an acknowledgement after storing this many bytes of entries. */
   readonly confirmedBytes: number;
   /** The most bytes of entries in one frame. A frame always has at least one entry. */
   readonly frameBytes: number;
@@ -113,10 +113,7 @@ export interface ReplicationStreamLimits {
 export interface MemberOptions extends MemberSettings {
   /** The etcd version that this member is compatible with, as "major.minor.patch". */
   readonly serverVersion: string;
-  /**
-   * The work budget of the applier: the number of entries and keys applied per event-loop turn. Default 4096, which
-   * takes 3 to 10 ms.
-   */
+  /** How many entries and keys may be applied in one event-loop turn. Default 4096, which takes 3 to 10 ms. */
   readonly applyBudget?: number;
   /** How long after sending a snapshot the Raft log retains the entries that follow it. Default 30 s, as in etcd. */
   readonly snapshotHoldMs?: number | undefined;
@@ -136,8 +133,9 @@ export interface MemberOptions extends MemberSettings {
    */
   readonly traffic?: Traffic;
   /**
-   * The IDs of the cluster's history and of this process, with which observers and members identify themselves to each
-   * other (lifecycle/src/identity). Both default to 0, which means unknown.
+   * Two IDs that members and observers (read replicas) exchange when they connect (lifecycle/src/identity). `historyId`
+   * tells apart clusters that have the same cluster ID but different histories. `process` identifies this process. Both
+   * default to 0, which means unknown.
    */
   readonly identity?: { readonly historyId: bigint; readonly process: bigint } | undefined;
   readonly tokens: Tokens;

@@ -86,7 +86,10 @@ export interface MemberView {
   readonly proposals: Pick<Proposals, "count" | "propose" | "proposeChange">;
   /** Checks whether a write fits the storage quota, and reports the usage. */
   readonly spaceQuota: Pick<SpaceQuota, "admitsWrite" | "hasEnoughSpace" | "usage">;
-  /** Reports the free disk space, and defragments using the reserve file if necessary. */
+  /**
+   * Reports the free disk space, and defragments the database. If space is short, defragmentation frees part of the
+   * reserve file, a ballast file kept for emergencies.
+   */
   readonly volumes: Pick<VolumeMonitor, "defragment" | "reports">;
   /** Reports which key prefixes take up most of a nearly full database. */
   readonly largestPrefixes: Pick<LargestPrefixes, "found">;
@@ -107,26 +110,26 @@ export interface MemberView {
   /** Re-authorizes open streams when permissions have changed. */
   readonly permissionRecheck: Pick<PermissionRecheck, "add" | "remove">;
   /**
-   * Lets the watch hub deliver deferred events in time slices, until every watcher that can accept more is up to date.
-   * Start it when such events may exist: a commit matched many watchers, a new watcher starts at a past revision, or a
-   * slow client has drained its queue.
+   * The background task that delivers outstanding events to watchers, a batch per event-loop turn, until every watcher
+   * that can accept events is up to date. Start it whenever events may be outstanding: a commit matched many watchers,
+   * a new watcher starts at a past revision, or a slow client has drained its queue.
    */
   readonly watchReplay: Pick<SlicedTask, "begin">;
   readonly clientSnapshots: Pick<ClientSnapshots, "open">;
   readonly outgoingSnapshots: Pick<OutgoingSnapshots, "open">;
   readonly walWriter: Pick<WalWriter, "writtenBytes">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
-  /** The replication streams from this member to its observers. */
+  /** The streams over which this member sends Raft log entries to observers (read replicas). */
   readonly replicationSender: Pick<ReplicationSender, "accept" | "disconnected" | "canAccept" | "observers">;
-  /** An observer's connections to the members; null on a cluster member. */
+  /** If this process is an observer (a read replica), its connections to the cluster's members. Otherwise null. */
   readonly upstream: Pick<
     Upstream,
     "behindMs" | "entriesBehind" | "fetchedCount" | "isFetching" | "connections" | "sourceId"
   > | null;
 
   /**
-   * Flushes client responses that were written outside the processing loop of Consensus, such as from a timer or after
-   * a peer's response.
+   * Sends buffered client responses. The Raft processing loop does that itself; call this after writing a response
+   * elsewhere, such as in a timer or after a peer's response.
    */
   flush(): void;
 }

@@ -67,8 +67,9 @@ export interface MemberCallbacks {
   /** Sends the responses written since the last call. */
   flush(): void;
   /**
-   * Called on a fatal error; the process must exit. After {@link MemberHalted}, LogRollbackDetected, HistoryDiverged,
-   * ObserverDiverged or ObserverCloned, it is enough to close all connections immediately and stop the member.
+   * Called on a fatal error; the process must exit. For some errors the process may keep running if it closes all
+   * connections immediately and stops the member: {@link MemberHalted}, LogRollbackDetected, HistoryDiverged,
+   * ObserverDiverged and ObserverCloned.
    */
   failed(error: Error): void;
   /**
@@ -148,9 +149,9 @@ export class Member implements MemberView {
   readonly #intervals: Intervals;
   #lastLeader: NodeId = NO_NODE;
   /**
-   * True while a member that started with an empty WAL has no entries yet. The member publishes its name to the cluster
-   * only once it has entries. So if the cluster knows that a member has run, an empty WAL of that member must be an old
-   * copy, and can be rejected (lifecycle/src/bootstrap/discover-cluster.ts).
+   * True while a member that started with an empty WAL has not received any entries. It delays publishing its name to
+   * the cluster until then, so every published member has a non-empty WAL. A published member that later starts with an
+   * empty WAL must be using an old copy of its disk, and is rejected (lifecycle/src/bootstrap/discover-cluster.ts).
    */
   #isUnknown = false;
   #isPublished = false;
@@ -230,7 +231,7 @@ export class Member implements MemberView {
     this.permissionRecheck = new PermissionRecheck(timers, flush);
     this.watchReplay = new SlicedTask(timers, () => {
       const isMore = state.hub.step();
-      // A compaction waits for watchers that have not yet received the events that it would remove.
+      // Resume compaction, which may have been waiting until slow watchers received the events that it will remove.
       state.resumeCompaction();
       flush();
       return isMore;
@@ -312,8 +313,8 @@ export class Member implements MemberView {
       this.leadership.timeoutOf(startedMs, this.#peers.connectivity);
     const proposals = new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, counters }, options);
     this.proposals = proposals;
-    // An observer (a read replica) has no storage limits, because it must not block the cluster's writes with a NOSPACE
-    // alarm. The member that relays the observer's writes enforces that member's limits.
+    // Disable the storage limits on an observer (a read replica), which must not block the cluster's writes with a
+    // NOSPACE alarm. The observer's writes are checked by the member that relays them, against that member's limits.
     const limits = resources.isObserver ? { ...options, quotaBytes: -1, historyLimitBytes: -1 } : options;
     this.spaceQuota = new SpaceQuota({ memberId, state, proposals, volumes, guard: this.#spaceGuard }, limits);
     this.replicationSender = new ReplicationSender(
@@ -408,8 +409,9 @@ export class Member implements MemberView {
   }
 
   /**
-   * Prepares a graceful shutdown. A leader transfers leadership to its longest-connected voter, waiting at most
-   * `limitMs`, and an observer notifies the members. Always calls back; call {@link stop} next.
+   * Prepares a graceful shutdown. A leader transfers leadership to the voter that has been connected longest, waiting
+   * at most `limitMs`. An observer (a read replica) tells the members that it is stopping. Always calls back; call
+   * {@link stop} next.
    */
   prepareStop(limitMs: number, done: () => void): void {
     this.upstream?.announceShutdown();
@@ -656,14 +658,14 @@ export class Member implements MemberView {
 
   #sweep(): void {
     const nowMs = this.options.clock.monotonicMs();
-    // Proposals that are blocked by a long-running entry do not time out; they get their response after that entry is
-    // applied. The same holds if the entry has finished only since the last check.
+    // Do not time out proposals while one very slow entry blocks the applying of later entries; they get their
+    // responses afterwards. Also skip the timeouts if such an entry was still being applied at the previous check.
     const { isApplyBlocked } = this.consensus;
     if (!isApplyBlocked && !this.#wasApplyBlocked) this.proposals.expire(nowMs);
     this.#wasApplyBlocked = isApplyBlocked;
     this.#leaderTasks.expireLeases();
-    // Check the quota before measuring the volumes again, so that the leader has already been told the free disk space
-    // that justifies clearing a NOSPACE alarm.
+    // Run the quota check, which may clear a NOSPACE alarm, before measuring the free disk space again. The check then
+    // uses the previous measurement, which has already been reported to the leader.
     this.spaceQuota.check();
     this.volumes.measure();
     this.largestPrefixes.check();

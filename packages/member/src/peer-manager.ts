@@ -78,7 +78,10 @@ export class PeerManager {
   readonly #callbacks: PeerManagerCallbacks;
   /** The peers that have reported that this member was removed. */
   readonly #removers: Set<NodeId> = new Set();
-  /** Removed members whose removal is not yet flushed, and could be forgotten in a crash. */
+  /**
+   * The removed members whose removal is not yet flushed to the database, so that a crash could still make this member
+   * forget it.
+   */
   readonly #leaving: Set<NodeId> = new Set();
   /** True if this member was a learner before the change that is being applied. */
   #wasLearner = false;
@@ -162,8 +165,9 @@ export class PeerManager {
         return;
       case "remove":
         this.#logChange("removed member", { "removed-remote-peer-id": idText(change.id) });
-        // A removed learner can exit right away, because its vote is never needed. That shortcut is safe only for a
-        // removal read from the Raft log: a snapshot could hide that the learner was promoted first.
+        // This member was removed. If it was a learner, it exits right away, because its vote is never needed. That is
+        // safe only for a removal read from the Raft log: a snapshot could hide that the learner was promoted before
+        // its removal.
         if (change.id === memberId) return this.#wasLearner ? this.#removed() : this.#removalApplied();
         this.#disconnectRemoved(change.id);
         this.#callbacks.gone(change.id, "was removed");
@@ -264,8 +268,9 @@ export class PeerManager {
   }
 
   /**
-   * Handles a peer's report that this member was removed. The report is trusted only when most other voters agree,
-   * because a peer started with --force-new-cluster sends the same report to members that may have the newest data.
+   * Handles a peer's report that this member was removed. The member exits only when most other voters report the same.
+   * One report is not enough: a peer started with --force-new-cluster sends it to all former members, which may have
+   * the newest data.
    */
   #removalReported(by: NodeId): void {
     if (this.#isExiting) return;
@@ -274,9 +279,9 @@ export class PeerManager {
     const members = state.membership.members();
     const voters = members.filter(({ id, isLearner }) => id !== memberId && !isLearner);
     const agreeing = voters.filter(({ id }) => this.#removers.has(id));
-    // If no members are known, the Raft log is still empty, so accepting the removal loses nothing. A sole voter never
-    // accepts a reported removal: the report may come from a learner started with --force-new-cluster, which may lack
-    // writes that this voter acknowledged.
+    // Accept the removal if most other voters report it. Also accept it if no members are known, because the Raft log
+    // is then empty and nothing is lost. A sole voter never accepts it: the report may come from a learner started with
+    // --force-new-cluster, which may lack writes that this voter acknowledged.
     if (members.length === 0 || agreeing.length > voters.length / 2) return this.#removed();
     this.#options.log.warn(
       "a peer reports that this member was removed from the cluster; this member keeps running until most other voters agree. A peer that " +
@@ -346,8 +351,9 @@ export class Publisher {
   }
 
   /**
-   * Call when a snapshot was installed. The snapshot may already include the entry that publishes this member, so that
-   * entry would never be applied here. `own` is this member's record in the new membership.
+   * Call when a snapshot was installed. `own` is this member's record in the snapshot's membership. The snapshot may
+   * already include the entry that publishes this member's name and URLs, and the member would then wait for that entry
+   * forever.
    */
   replaced(own: ClusterMember | undefined): void {
     const { name, advertiseClientUrls: clientUrls } = this.#options;

@@ -52,8 +52,8 @@ export interface ConsensusCallbacks {
    */
   readonly isStorageLagging: boolean;
   /**
-   * Returns how many bytes of entries may be appended to the Raft log in one batch (the append window). Infinite unless
-   * a volume is low on disk space.
+   * Returns how many bytes of entries may be appended to the Raft log in one batch. This limit, the append window, is
+   * infinite unless a volume is low on disk space.
    */
   windowBytes(): number;
   /** Returns how many more bytes fit on the WAL's volume. */

@@ -154,7 +154,8 @@ export class Consensus {
       installed: ({ metadata }) => {
         this.#applyQueue.skipTo(metadata.index);
         this.#isSoleVoter = isSoleVoter(this.#raft.id, metadata.confState);
-        // The installed snapshot is already durable, so proposals that were waiting for a database flush can proceed.
+        // Resume the proposals that were held back until the database was flushed: the installed snapshot is already
+        // durable, so they need not wait any longer.
         this.resume();
       },
       stored: (response) => {
@@ -177,8 +178,8 @@ export class Consensus {
   }
 
   /**
-   * Raft's own view of who leads {@link term}. {@link leader} is updated later in the event-loop turn, so it can be
-   * older than this value and the term.
+   * The leader of the current {@link term}, read directly from Raft. In contrast, {@link leader} is a copy that is
+   * updated later in the event-loop turn, so it may still name an earlier leader.
    */
   get leaderInRaft(): NodeId {
     return this.#raft.lead;
@@ -306,8 +307,9 @@ export class Consensus {
   }
 
   /**
-   * Proposes a configuration change like {@link propose}, but only if `isWanted` still holds when a leader is known: an
-   * operator who canceled the call may have reconfigured the cluster differently since.
+   * Proposes a configuration change. If no leader is known, the change waits, and is then proposed only if `isWanted`
+   * still returns true. An operator who canceled the call may have reconfigured the cluster differently in the
+   * meantime.
    */
   proposeConfChange(change: ConfChange, isWanted: () => boolean): void {
     this.#proposals.addConfChange(change, isWanted);
@@ -352,9 +354,8 @@ export class Consensus {
   }
 
   /**
-   * Proposes entries that an observer (a read replica) has sent, as if they were this member's own. If `term` is not 0,
-   * the entries enter the Raft log in that term or never, as {@link Proposal.proposedTerm} guarantees. Dropped entries
-   * are not reported.
+   * Proposes entries on behalf of an observer (a read replica). If `term` is not 0, the entries can enter the Raft log
+   * only during that term. The caller is not notified if Raft drops them.
    */
   relay(entries: readonly Entry[], term: Term): void {
     const raft = this.#raft;
@@ -454,9 +455,9 @@ export class Consensus {
 
   /** Call once per heartbeat interval. */
   tick(): void {
-    // A leader with a stalled WAL must send no heartbeats, so that the followers elect a leader with a working disk.
-    // Raft is therefore not ticked, and cannot notice a lost quorum. As a safeguard `lastTickMs` stops advancing too,
-    // so LeaderLease no longer assumes that this member is the leader.
+    // Skip the Raft tick if this leader's WAL is stalled. The leader then sends no heartbeats, and the followers elect
+    // a leader with a working disk. Without ticks, Raft cannot notice a lost quorum. So `lastTickMs` stops advancing
+    // too, which makes LeaderLease stop trusting this member's leadership.
     if (!this.#appends.isStalled() && !this.#divergence.isPaused) {
       this.#lastTickMs = this.#clock.monotonicMs();
       this.#raft.tick();
@@ -558,8 +559,8 @@ export class Consensus {
   }
 
   /**
-   * True if the Raft processing loop must run again in this event-loop turn. A response sent while entries were applied
-   * may have triggered a new request synchronously.
+   * True if Raft has more work in this event-loop turn, so that its processing loop must run again. For example,
+   * responding to one client request can synchronously trigger a new request.
    */
   #hasMoreWork(): boolean {
     if (this.#isStopped) return false;
@@ -618,8 +619,8 @@ export class Consensus {
   }
 
   /**
-   * Passes Raft a response that this member has addressed to itself. Raft rejects such responses once the member has
-   * applied its own removal.
+   * Passes Raft a response message that this member sent to itself. Once the member has applied its own removal from
+   * the cluster, Raft rejects such messages.
    */
   #stepOwn(response: Message): void {
     try {

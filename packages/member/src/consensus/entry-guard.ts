@@ -7,14 +7,17 @@ export interface EntryGuard {
   /** Returns the data of an entry to insert before the entry that would get this index, or null to insert none. */
   entryBefore(index: number, sizeBytes: number): Uint8Array | null;
   /**
-   * Called with each incoming heartbeat response. `annotateHeartbeatResponse` is called with each outgoing heartbeat
-   * response, and may modify that response.
+   * Called with each heartbeat response that this member receives. The next method, `annotateHeartbeatResponse`, is
+   * called with each heartbeat response that this member sends, and may modify it.
    */
   onHeartbeatResponse(response: Message): void;
   annotateHeartbeatResponse(response: Message): void;
 }
 
-/** Returns the entries that the leader is about to append, with the guard's entries inserted among them. */
+/**
+ * Returns the entries that the leader is about to append, plus any extra entries, such as a NOSPACE alarm, that `guard`
+ * inserts among them.
+ */
 export function withGuardEntries<Item>(
   guard: EntryGuard,
   firstIndex: number,

@@ -56,8 +56,8 @@ export class LocalProposals {
   }
 
   /**
-   * Call at the end of each event-loop turn. A proposal that is still queued will be proposed later only if its client
-   * is still waiting.
+   * Call at the end of each event-loop turn. Proposals that are still queued at that point count as delayed, and a
+   * delayed proposal is dropped if its client disconnects.
    */
   endTurn(): void {
     this.#haveWaited = this.#proposals.length > 0;
@@ -133,8 +133,9 @@ export class LocalProposals {
   }
 
   /**
-   * True if the proposal may be passed to Raft. Checks Raft's own role, because Raft may have stepped down in this
-   * event-loop turn without having reported that yet.
+   * True if the proposal may be passed to Raft: a proposal with a `leaderTerm` requires this member to be the leader of
+   * that term. The role is read directly from Raft, which may have stepped down in this event-loop turn without having
+   * reported that yet.
    */
   #mayPropose({ leaderTerm }: Proposal): boolean {
     return leaderTerm === null || (this.#raft.role === Role.Leader && this.#raft.term === leaderTerm);

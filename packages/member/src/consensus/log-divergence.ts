@@ -1,12 +1,14 @@
 /**
- * Decides which side has diverged when a leader lacks entries that are committed on this member. The member never
- * accepts that leader's entries. The member has diverged if a quorum follows the leader. Otherwise the leader may be
- * the diverged one: it may have returned with a later term and won an election among members that all reject its
- * entries. In that case their history continues once the leader has stepped down.
+ * Handles a conflict in which the leader lacks entries that this member has committed, and decides whose log has
+ * diverged from the cluster's. This member never accepts that leader's entries.
  *
- *   a log conflict ─┬─ the leader has committed an entry of its term ─────────────▶ diverged
- *                   └─ paused ─┬─ it still leads after three election timeouts ──▶ diverged
- *                              └─ it does not ─▶ the member resumes, and never votes for that peer
+ * If a quorum follows the leader, this member has diverged. Otherwise the leader may have diverged: it may have
+ * returned with a later term and won an election, although all other members reject its entries. Those members continue
+ * their own history once that leader has stepped down.
+ *
+ *   a log conflict ─┬─ the leader has committed an entry of its term ────────────────────▶ this member has diverged
+ *                   └─ Raft is paused ─┬─ the leader lasts three election timeouts ──────▶ this member has diverged
+ *                                      └─ the leader steps down ─▶ this member resumes, and never votes for that peer
  */
 
 import { type Clock, compareBytes } from "@quorate/platform";

@@ -3,9 +3,10 @@
 import { LogRollbackDetected, type MemoryLogStorage, type Message, type RawNode } from "@quorate/raft";
 
 /**
- * Detects that this member's Raft log was rolled back. Raft accepts a heartbeat's commit index unchecked, because the
- * index never exceeds what this member has acknowledged to that leader. But a disk restored from an old copy may hold
- * different entries up to that index. Throws LogRollbackDetected if this member does not even know the leader's term.
+ * Detects that this member has lost Raft log entries that it had acknowledged, as when its disk is restored from an old
+ * copy. Raft trusts a heartbeat's commit index, because the leader never sends an index beyond what the member has
+ * acknowledged. But the restored disk may hold different entries up to that index. Throws LogRollbackDetected if this
+ * member does not even know the leader's term.
  */
 export function checkLogRollback(raft: RawNode, storage: MemoryLogStorage, heartbeat: Message): void {
   const { term, commit } = heartbeat;

@@ -57,9 +57,10 @@ export interface PeerNetworkCallbacks {
   step(message: Message): void;
   /**
    * Handles a fully received snapshot and takes ownership of its file at `path`. The file is not fsynced, so the
-   * database built from it must be. Calls back with null once Raft has the message, or with an error if the snapshot is
-   * unusable. `checkpoint` is the sender's saved key index. If the checkpoint matches the snapshot, it is loaded in one
-   * event-loop turn, and the records that it covers need not be read.
+   * database that is built from it must be fsynced. Calls back with null once Raft has the message, or with an error if
+   * the snapshot is unusable. `checkpoint` is a saved copy of the sender's in-memory key index. If that copy matches
+   * the snapshot, it is loaded in one event-loop turn, which avoids rebuilding the index from the records that it
+   * covers.
    */
   receiveSnapshot(message: Message, path: string, done: (error: Error | null) => void, checkpoint?: Uint8Array): void;
   /**
@@ -74,8 +75,8 @@ export interface PeerNetworkCallbacks {
   /** Called when a snapshot transfer to this peer has finished or failed. */
   reportSnapshot(id: NodeId, status: "finished" | "failed"): void;
   /**
-   * Provides the file to send for this MsgSnap: the newest state, at or past the message's index. `form` defaults to
-   * "bbolt".
+   * Opens the snapshot file to send to a follower for this MsgSnap. The file holds the newest state, at or past the
+   * message's index. `form` is the file format, and defaults to "bbolt".
    */
   openSnapshot(
     message: Message,
@@ -103,14 +104,18 @@ export interface OutgoingSnapshot {
  */
 const HOLD_MS = 2;
 /**
- * For this long after a follower has forwarded a request, the leader assumes that a client is waiting on that follower.
+ * After a follower has forwarded a request, the leader sends it new commit indexes without delay for this long, because
+ * a client is probably waiting on that follower.
  */
 const RECENT_REQUEST_MS = 100;
 
 interface CommitNotifierOptions {
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Sends a message whose delay has expired. Called by a timer, outside the processing loop of Consensus. */
+  /**
+   * Sends a message that was held back, once its delay has expired. Called by a timer, outside the Raft processing
+   * loop.
+   */
   readonly send: (message: Message) => void;
 }
 

@@ -9,7 +9,10 @@ export interface PeerOutboxDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly callbacks: Pick<ConsensusCallbacks, "flushPeers" | "guard" | "send">;
-  /** True if delayed messages must be dropped, because this member has stopped or its WAL is stalled. */
+  /**
+   * True if this member has stopped or its WAL is stalled. Messages that were held back are then dropped instead of
+   * sent.
+   */
   readonly isMuted: () => boolean;
 }
 

@@ -41,7 +41,10 @@ export class ProposalThrottle {
     return this.#applyQueue.isApplyBlocked || this.#windowEnd > 0 || this.#callbacks.isStorageLagging;
   }
 
-  /** True if all entries of the full append window have been applied, or this member is no longer the leader. */
+  /**
+   * True if a throttled leader may start its next batch of entries (its next append window): the current batch is full
+   * and all its entries are applied. Also true if this member is no longer the leader.
+   */
   get isWindowOver(): boolean {
     return this.#windowEnd > 0 && (this.#applyQueue.appliedIndex >= this.#windowEnd || this.#raft.role !== Role.Leader);
   }
@@ -55,8 +58,8 @@ export class ProposalThrottle {
   }
 
   /**
-   * True if this member's own proposals go before forwarded proposals in the append window. The value alternates, so
-   * that neither kind is always first.
+   * True if this member's own proposals are appended before those forwarded by peers, when low disk space limits the
+   * size of a batch. The value alternates, so that neither kind starves.
    */
   get areOwnFirst(): boolean {
     return this.#areOwnFirst;

@@ -24,7 +24,10 @@ interface ReadIndexBatcherOptions {
   readonly counters: Pick<MemberCounters, "readRoundsFailed" | "readRoundsSlow">;
   /** Passes Raft a ReadIndex request. `context` is the ID that identifies the request. */
   readonly requestReadIndex: (context: Uint8Array) => void;
-  /** Flushes client responses that were written outside the processing loop of Consensus. */
+  /**
+   * Sends buffered client responses. Needed for responses written outside the Raft processing loop, which otherwise
+   * sends them.
+   */
   readonly flush: () => void;
 }
 
@@ -53,8 +56,8 @@ export class ReadIndexBatcher {
   /** The number of ReadIndex rounds started. */
   count = 0;
   /**
-   * The last round whose read index was applied. The state includes every write that was acknowledged before that round
-   * began.
+   * The last ReadIndex round that completed: Raft confirmed its read index, and this member has applied that index. The
+   * member's state includes every write that was acknowledged before that round began.
    */
   confirmed: RoundStart = { number: 0, startedMs: Number.NEGATIVE_INFINITY, startedWallMs: Number.NEGATIVE_INFINITY };
   readonly #options: ReadIndexBatcherOptions;
@@ -212,7 +215,10 @@ interface Batch {
  */
 export class ReadNotifier {
   readonly #timers: Timers;
-  /** Flushes client responses that were written outside the processing loop of Consensus. */
+  /**
+   * Sends buffered client responses. Needed for responses written outside the Raft processing loop, which otherwise
+   * sends them.
+   */
   readonly #flush: () => void;
   #batches: Batch[] = [];
   /** The number of waiters in the first batch that have been notified. */

@@ -43,8 +43,8 @@ export interface AppendBatcherCallbacks {
   /** Called when the snapshot is installed and the in-memory Raft log also starts at its index. */
   installed(snapshot: Snapshot): void;
   /**
-   * Called once a WAL write is durable, with each response message that Raft attached to the write. The response is
-   * addressed to this member's own Raft instance or to a peer.
+   * Called after a WAL write is durable, once for each acknowledgement or other response that Raft wanted sent after
+   * that write. The response is addressed to this member's own Raft instance or to a peer.
    */
   stored(response: Message): void;
   /** Called when a write has completed and its responses were delivered. */
@@ -97,7 +97,10 @@ export class AppendBatcher {
   #lastProgressMs = 0;
   #hardState: HardState;
   #wasStalled = false;
-  /** The last response that told Raft up to which index its log is durable; see {@link #isDuplicate}. */
+  /**
+   * The last acknowledgement that told Raft up to which index its log is durable. It is kept to filter out repeated
+   * acknowledgements; see {@link #isDuplicate}.
+   */
   #lastStableResponse: Message | null = null;
   readonly #onSaved: (error: Error | null) => void = (error) => this.#saved(error);
 
@@ -196,8 +199,9 @@ export class AppendBatcher {
     first.term = original.term;
     first.vote = original.vote;
     first.commit = index(Math.min(original.commit, last.index));
-    // The leader is acknowledged only when all parts of the split append are durable. The local Raft instance needs an
-    // acknowledgement for each part, or that part's entries would not be applied and released.
+    // This append request is split into several WAL writes. The acknowledgement to the leader is sent only after the
+    // last write. The local Raft instance needs an acknowledgement after each write; otherwise it would not apply and
+    // release that write's entries.
     const ofAll = original.responses.find(({ type }) => type === MessageType.StorageAppendResp);
     if (ofAll !== undefined) {
       const stable = new Message(ofAll.type, ofAll.to, ofAll.from);
@@ -228,9 +232,10 @@ export class AppendBatcher {
   }
 
   /**
-   * Returns the hard state to save with these messages. Its commit index is at least the applied index, because the
-   * commit index in the WAL must never decrease: later messages that are still queued may have committed entries that
-   * are already applied, and a snapshot marker may have recorded that higher index.
+   * Returns the hard state to save with these messages. Its commit index is raised to at least the applied index,
+   * because the commit index in the WAL must never decrease. The applied index can be higher than these messages'
+   * commit index if later, still queued messages have committed more entries. A snapshot marker in the WAL may already
+   * record that higher index.
    */
   #hardStateOf(messages: readonly Message[]): HardState {
     const hardState = lastHardState(messages) ?? this.#hardState;
@@ -315,9 +320,10 @@ export class AppendBatcher {
   }
 
   /**
-   * True for a response that repeats the previous response. While entries are being written, Raft attaches the same
-   * durability acknowledgement to every further append request. Passed back, each duplicate would make Raft log an
-   * unexpected message. That would happen on every write if the followers are faster than the leader's disk.
+   * True if `response` is the same "log is durable" acknowledgement as the previous one, and should be dropped. While a
+   * WAL write is in progress, Raft attaches that acknowledgement to every further append request. Raft would log each
+   * duplicate as an unexpected message. That would happen on every write if the followers are faster than the leader's
+   * disk.
    */
   #isDuplicate({ entries, snapshot }: Message, response: Message): boolean {
     const last = this.#lastStableResponse;
@@ -396,8 +402,8 @@ export class WalWriter implements DurableLog {
   #save: PendingSave | null = null;
   #marker: PendingMarker | null = null;
   /**
-   * Callbacks that wait until the WAL has no write in progress. There are at most a few: for a snapshot marker, a
-   * snapshot installation and a shutdown.
+   * Callbacks that wait until the WAL has no write in progress. The list stays short: callers wait only to record a
+   * snapshot, to install one, or to shut down.
    */
   readonly #idleWaiters: (() => void)[] = [];
   #markerIndex: number;
@@ -414,7 +420,10 @@ export class WalWriter implements DurableLog {
     this.#failed = failed;
   }
 
-  /** The index of the newest snapshot marker, durable or pending. */
+  /**
+   * The Raft index of the newest snapshot marker, even if the marker is not durable yet. A snapshot marker is a WAL
+   * record which states that the database is durable up to that index.
+   */
   get markerIndex(): number {
     return this.#markerIndex;
   }
@@ -431,8 +440,8 @@ export class WalWriter implements DurableLog {
     assert(this.#save === null && this.#saveDone === null, "one save at a time");
     const waiting = this.#marker;
     if (waiting !== null && hardState !== null) {
-      // The pending snapshot marker may be written after these entries, so update its hard state: the marker must not
-      // roll back the term, the vote or the commit index.
+      // A snapshot marker (a WAL record that includes a hard state) is waiting to be written, possibly after these
+      // entries. Update the marker's hard state, so that it does not roll back the term, the vote or the commit index.
       const commit = index(Math.max(waiting.hardState.commit, hardState.commit));
       this.#marker = { ...waiting, hardState: { ...hardState, commit } };
     }
@@ -441,8 +450,9 @@ export class WalWriter implements DurableLog {
   }
 
   /**
-   * Writes a snapshot marker, releases the segments before it, then calls `done`. The commit index of `hardState` must
-   * cover the marker's index. A newer marker replaces a pending one.
+   * Writes a snapshot marker, the WAL record which states that the database is durable up to an index. Then releases
+   * the WAL segments before that index, and calls `done`. The commit index of `hardState` must be at least the marker's
+   * index. A newer marker replaces one that is still waiting to be written.
    */
   writeMarker(marker: SnapshotMark, hardState: HardState, done: () => void): void {
     if (marker.index <= this.#markerIndex) {
@@ -496,8 +506,9 @@ export class WalWriter implements DurableLog {
       done(error);
       return;
     }
-    // Start writing a pending snapshot marker before `done` can start the next write of entries. Under load there are
-    // always more entries, so the marker would otherwise starve.
+    // If a snapshot marker (the WAL record that lets old segments be deleted) is waiting, start writing it before
+    // calling `done`. `done` may start the next write of entries, and under load the marker would then never be
+    // written.
     this.#isBusy = false;
     if (this.#marker !== null) this.#next();
     done(null);
@@ -517,8 +528,8 @@ export class WalWriter implements DurableLog {
   }
 
   /**
-   * Starts the next WAL write. Pending entries are written before a pending snapshot marker, because the marker's hard
-   * state may already refer to those entries.
+   * Starts the next WAL write. Waiting entries go before a waiting snapshot marker (the record of how far the database
+   * is durable), because the marker's hard state may already refer to those entries.
    */
   #next(): void {
     if (this.#save !== null) {

@@ -241,8 +241,8 @@ export function checkBeforeServing(
     0,
     () => true,
     (own) => {
-      // A null hash means that the member is being stopped. The other cause, a snapshot that replaces the keys, cannot
-      // occur before startup.
+      // A null hash means that hashing was aborted because the member is being stopped. Installing a snapshot also
+      // aborts hashing, but that cannot happen before the member has started.
       if (own === null) return done(null);
       fetchPeerHashes(member, fetchHash, own.hashRevision, (peers) => {
         for (const peer of peers) logPeer(own, peer, log);

@@ -19,13 +19,15 @@ import { failCorrupt } from "../responses/respond.ts";
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "counters" | "longReads" | "options" | "state">;
 
-/** The number of records hashed per time slice, about a millisecond of work. */
+/** The number of records hashed in one step before yielding to the event loop, about a millisecond of work. */
 const SLICE_RECORDS = 1000;
 
 /**
- * Hashes all keys at `revision`, for `caller` or for a peer. Calls back once, possibly synchronously. The result is
- * null if a snapshot has replaced the store, the member stops, too many reads are in progress, `isWanted` has become
- * false, or a record is corrupt, which also fails `caller`. Throws CompactedError or FutureRevisionError.
+ * Hashes all keys at `revision`, for the client call `caller` or for a peer. Calls back once, possibly synchronously.
+ * Throws CompactedError or FutureRevisionError.
+ *
+ * The result is null if hashing was aborted: a snapshot replaced the store, the member is stopping, too many reads are
+ * in progress, `isWanted` became false, or a record is corrupt. A corrupt record also fails `caller`.
  */
 export function hashKv(
   member: ServedMember,
@@ -60,7 +62,10 @@ export function hashTables(member: ServedMember, caller: ServerCall, done: (hash
   hashInSlices(member, task, hashSeconds, isWanted, caller, (isHashed) => done(isHashed ? task.hash : null));
 }
 
-/** Runs a task in time slices and calls `ended` once, with whether the task completed. */
+/**
+ * Runs a hashing task in short steps, spread over several event-loop turns. Calls `ended` once, with whether the task
+ * completed.
+ */
 function hashInSlices(
   member: ServedMember,
   task: { step(budget: number): boolean },
@@ -148,9 +153,10 @@ export function differsFromPeers(own: HashKv, peers: readonly PeerHash[]): boole
 }
 
 /**
- * For the periodic check: returns the IDs of the corrupt members. `first` is the leader's hash, and the peers' hashes
- * are at its revision. `second` is the leader's hash after their responses and a linearizable read. If no hash has a
- * majority, the leader's is taken as correct, as in etcd, and only the first member that differs is returned.
+ * Returns the IDs of the members that the leader's periodic corruption check considers corrupt. `first` is the leader's
+ * hash; the peers' hashes were taken at the same revision. `second` is the leader's hash taken again, after the peers'
+ * responses and a linearizable read. If no hash has a majority, the leader's is taken as correct, as in etcd, and only
+ * the first member that differs is returned.
  */
 export function periodicFindings(
   leaderId: bigint,

@@ -85,7 +85,10 @@ const TIMED_ONE_IN = 64;
 export class SampledTimes {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #seconds: Histogram;
-  /** The last sampled duration, and the number of observations with that value not yet added to the histogram. */
+  /**
+   * The duration of the last operation that was timed. The next field counts the operations that are assumed to have
+   * taken as long, and are not yet added to the histogram.
+   */
   #sampledSeconds = 0;
   #unrecorded = 0;
   /** The number of operations to skip before the next one is timed. */

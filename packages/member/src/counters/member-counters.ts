@@ -27,10 +27,13 @@ export class MemberCounters {
   readRoundsFailed = 0;
   /** ReadIndex rounds that timed out, and responses that arrived after their round had ended. */
   readRoundsSlow = 0;
-  /** Reads and watches that waited for their staleness bound, and those rejected because the member is lagging. */
+  /**
+   * The number of reads and watches that had to wait because this member's data was staler than the client allows. The
+   * next field counts those that were rejected because the member is lagging.
+   */
   boundWaits = 0;
   boundRefusals = 0;
-  /** Watch streams that failed because the member's data exceeded their staleness bound. */
+  /** The number of watch streams that failed because this member's data became staler than the client allows. */
   boundWatchesEnded = 0;
   /** Learners promoted while this member was the leader. */
   learnersPromoted = 0;
@@ -64,7 +67,10 @@ export class MemberCounters {
   /** The latency of each durable WAL write. */
   readonly logWriteSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
   readonly logWrites: RecentWriteLatencies;
-  /** The time to encode a snapshot marker for the WAL, and the total time until the marker is durable. */
+  /**
+   * The time to encode a snapshot marker (the WAL record of how far the database is durable). The next field is the
+   * total time until the marker is durable.
+   */
   readonly snapshotMarkerEncodeSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
   readonly snapshotMarkerSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
 
@@ -144,11 +150,11 @@ type CompactedStore = Pick<Store, "compactionStep" | "counts" | "pendingCompacti
  * milliseconds, as in etcd.
  */
 export class CompactionTimes {
-  /** The durations of time slices that compacted records. */
+  /** How long each step of a compaction blocked the event loop while compacting records. */
   readonly recordPauseMs: Histogram = new Histogram(exponentialBounds(1, 2, 13));
   /**
-   * The durations of time slices that compacted the key index. The time slice that compacts the last records may be
-   * counted both here and in `recordPauseMs`.
+   * How long each step of a compaction blocked the event loop while compacting the key index. The step that compacts
+   * the last records may be counted both here and in `recordPauseMs`.
    */
   readonly indexPauseMs: Histogram = new Histogram(exponentialBounds(0.5, 2, 14));
   /** The total duration of each compaction, from its first time slice to its last. */
@@ -163,7 +169,9 @@ export class CompactionTimes {
     this.#clock = clock;
   }
 
-  /** Runs and times one slice of compaction. Returns the result of {@link Store.compactionStep}. */
+  /**
+   * Runs one short step of a compaction and records its duration. Returns the result of {@link Store.compactionStep}.
+   */
   step(store: CompactedStore, budget: number): boolean {
     const { recordSlices, indexSlices } = store.counts;
     const pending = store.pendingCompactions;
@@ -193,9 +201,7 @@ export class CompactionTimes {
  */
 class DeliveryTimes {
   readonly whole: SampledTimes;
-  /**
-   * The delivery time per event: each sampled duration in `whole`, divided by the number of events in that delivery.
-   */
+  /** The time to deliver one watch event: the sampled duration of a whole delivery, divided by its number of events. */
   readonly perEvent: SampledTimes;
 
   constructor(clock: Pick<Clock, "monotonicMs">) {

@@ -31,8 +31,8 @@ const STATUS = "/etcdserverpb.Maintenance/Status";
 const RANGE = "/etcdserverpb.KV/Range";
 const REQUIRE_LEADER = "hasleader";
 /**
- * Methods that are always expensive, and so always go through the request scheduler. For key reads, kv-reads.ts decides
- * per request.
+ * The methods that are always expensive. They always go through the request scheduler, which limits the time spent on
+ * them per event-loop turn. For key reads, kv-reads.ts decides per request.
  */
 const LISTS: ReadonlySet<string> = new Set([
   "/etcdserverpb.Lease/LeaseLeases",
@@ -49,8 +49,8 @@ export interface AdmissionOptions {
   /** If true, a learner serves these methods like a voter. Default false. */
   readonly isForLearners?: boolean;
   /**
-   * If true, staleness bounds in the gRPC metadata are ignored, because the methods are called in-process on behalf of
-   * another call. Default false.
+   * If true, the client's limits on data staleness in the gRPC metadata are ignored. Used for methods that are called
+   * in-process on behalf of a client's call. Default false.
    */
   readonly ignoresBounds?: boolean;
 }

@@ -115,7 +115,8 @@ export class AuthInterceptor {
       case "rootOrSelf":
         return null;
       case "keys":
-        // An empty transaction has no bytes and touches no key, so an anonymous caller may send it.
+        // Reject an anonymous caller unless the transaction is empty (zero bytes), because an empty transaction touches
+        // no key.
         return caller === null && end > start ? "UserEmpty" : null;
       case "identity":
       case "leaseKeysRead":
@@ -149,13 +150,13 @@ class AuthenticatedStream implements StreamHandler {
   readonly #buffer: RequestBuffer;
   readonly #inner: StreamHandler;
   /**
-   * The buffered message whose auth token is being resolved, plus any messages that an earlier interceptor had already
-   * received. Null if no message is buffered.
+   * The message that waits while the stream's auth token is being looked up, followed by any messages that an earlier
+   * interceptor had already received. Null if no message is waiting.
    */
   #waiting: BufferedCall | null = null;
   /**
-   * True while the messages that were paused for token resolution are being delivered. Those messages reuse the
-   * resolved identity, because a stream has one token for all its messages.
+   * True while delivering the messages that had to wait for the auth token's lookup. Those messages reuse the lookup's
+   * result, because all messages of a stream have the same token.
    */
   #isResuming = false;
 

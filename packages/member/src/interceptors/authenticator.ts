@@ -112,8 +112,8 @@ export class StreamCaller {
   readonly #member: Pick<MemberView, "flush" | "options" | "state">;
   readonly #call: ServerCall;
   /**
-   * The caller's identity; null until the caller is identified. The auth revision of a signed token is left out,
-   * because otherwise every auth change would fail the stream.
+   * The caller's identity; null until the caller is identified. It omits the auth revision that a signed token carries,
+   * because otherwise any change to users or roles would fail the stream.
    */
   #identity: Identity | null = null;
   /** The user's password hash at the time of login; null if the caller did not authenticate with a password. */

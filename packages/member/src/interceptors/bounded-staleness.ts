@@ -40,7 +40,7 @@ import { type BufferedCall, RequestBuffer } from "./request-buffer.ts";
 type ServedMember = Pick<MemberView, "staleness" | "options" | "state">;
 type Handler = Exclude<Method, { readonly kind: "stream" }>;
 
-/** The properties of a read request that matter for its staleness bound. */
+/** The properties of a read request that matter for checking the client's limit on data staleness. */
 interface Read {
   readonly isSerializable: boolean;
   readonly refusal: ErrorKind | null;
@@ -75,7 +75,10 @@ export class BoundedReads {
     return isRange ? this.#read(path, method, this.#inspectRange) : method;
   }
 
-  /** Hot path: a call without a bound costs two metadata lookups (bench/range.ts). */
+  /**
+   * Wraps a read method in the staleness check. Hot path: a call that sets no staleness limit costs two metadata
+   * lookups (bench/range.ts).
+   */
   #read(path: string, method: Handler, inspect: Inspect): Method {
     const authenticated = this.#authInterceptor.guard(path, method) as Handler;
     return {
@@ -86,7 +89,8 @@ export class BoundedReads {
         if (asked === null) return;
         const read = inspected(inspect, call, buffer, start, end);
         if (read === null) return method.handle(call, buffer, start, end);
-        // A linearizable read does its own ReadIndex round, so the maximum age does not apply.
+        // Ignore the client's maximum data age for a linearizable read, whose own ReadIndex round already makes it
+        // current.
         const bound = read.isSerializable ? asked : { maxAgeMs: ANY_AGE, minRevision: asked.minRevision };
         const ageMs = this.#member.staleness.ageWithin(bound);
         if (ageMs === null && read.refusal !== null) return failWith(call, read.refusal);
@@ -121,7 +125,10 @@ export class BoundedReads {
     };
   }
 
-  /** Parses the bound from the metadata. Fails the call and returns null if a value is malformed. */
+  /**
+   * Parses the client's staleness limits (maximum age, minimum revision) from the gRPC metadata. Fails the call and
+   * returns null if a value is malformed.
+   */
   #boundOf(call: ServerCall): Bound | null {
     const age = call.metadata(MAX_AGE);
     const revision = call.metadata(MIN_REVISION);
@@ -175,8 +182,8 @@ function inspected(inspect: Inspect, call: ServerCall, buffer: Uint8Array, start
 const STREAM_WAITING_BYTES_MAX = 64 * 1024;
 
 /**
- * Creates each watcher of a stream only while the member's data is within the stream's staleness bound. Later messages
- * are queued meanwhile.
+ * Wraps a watch stream whose client has limited how stale the member's data may be. A request to create a watcher waits
+ * until the data is fresh enough, and later messages queue behind that request.
  */
 class BoundedWatch implements StreamHandler {
   readonly #member: ServedMember;
@@ -205,8 +212,8 @@ class BoundedWatch implements StreamHandler {
     if (this.#waiting !== null) return this.#hold(this.#waiting, call, buffer, start, end);
     const { staleness } = this.#member;
     if (inspected(this.#inspect, call, buffer, start, end)?.refusal !== null) {
-      // This request creates no watcher, but send the header with the data's age anyway: gRPC allows no header after
-      // the stream's first response.
+      // Send the response header that reports the data's age now, although this request creates no watcher: gRPC allows
+      // no header after the stream's first response.
       call.sendHeader(AGE, ageText(staleness.ageMs));
       return this.#inner.message(call, buffer, start, end);
     }

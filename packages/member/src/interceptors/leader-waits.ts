@@ -51,7 +51,7 @@ export class LeaderWaits {
    */
   #untilMs = Number.NEGATIVE_INFINITY;
 
-  /** `flush` flushes client responses that were written outside the processing loop of Consensus. */
+  /** `flush` sends buffered client responses. It is needed for responses written outside the Raft processing loop. */
   constructor(consensus: Pick<Consensus, "leader">, options: LeaderWaitsOptions, flush: () => void) {
     this.#consensus = consensus;
     this.#options = options;

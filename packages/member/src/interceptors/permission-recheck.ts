@@ -11,15 +11,16 @@
  */
 import { SlicedTask, type Timers, WorkBudget } from "@quorate/platform";
 
-/** An open stream that may send data only while its caller has permission to read that data. */
+/** An open stream, such as a watch, whose read permissions are checked again after every change to users or roles. */
 export interface RecheckedStream {
   /**
    * Stops sending data until the next permission recheck completes. If called during a recheck, the recheck restarts.
    */
   hold(): void;
   /**
-   * Resumes the stream if the caller may still read the requested keys, and otherwise cancels the parts of the stream
-   * that the caller may not read. Returns false if the work budget ran out first; the method is then called again.
+   * Checks the stream's permissions again. Resumes the stream if the caller may still read the requested keys, and
+   * otherwise cancels the parts that the caller may not read. Returns false if the work allowed in this event-loop turn
+   * (`pace`) ran out first; the method is then called again.
    */
   recheck(pace: WorkBudget): boolean;
 }
@@ -28,7 +29,7 @@ export interface RecheckedStream {
 const RANGES_PER_SLICE = 1000;
 
 export class PermissionRecheck {
-  /** Flushes the responses written during a time slice. */
+  /** Sends the client responses that were written during one batch of permission checks. */
   readonly #flush: () => void;
   readonly #open = new Set<RecheckedStream>();
   /** A round-robin iterator over the open streams. */
@@ -75,7 +76,10 @@ export class PermissionRecheck {
     this.#slices.stop();
   }
 
-  /** Runs one time slice of rechecks. Returns false if all streams have been rechecked. */
+  /**
+   * Rechecks the permissions of as many streams as one event-loop turn allows. Returns false if all streams have been
+   * rechecked.
+   */
   #recheckSome(): boolean {
     this.#pace.left = RANGES_PER_SLICE;
     while (this.#left > 0 && this.#pace.left > 0) {

@@ -34,8 +34,8 @@ export class RequestBuffer {
   }
 
   /**
-   * Starts buffering a call's messages. Until the messages are taken, the returned object is the call's owner, so it is
-   * notified if the call is cancelled.
+   * Starts buffering a call's messages. Until `take` is called, the returned object receives the call's cancellation,
+   * in place of the service.
    */
   open(call: ServerCall): BufferedCall {
     return new BufferedCall(this, call);

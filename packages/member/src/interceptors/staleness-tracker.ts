@@ -29,20 +29,23 @@ export interface StalenessTrackerDeps {
   readonly consensus: Pick<Consensus, "mayReadNow" | "read" | "readRounds">;
   readonly state: Pick<StateMachine, "store">;
   readonly counters: Pick<MemberCounters, "boundRefusals" | "boundWaits" | "boundWatchesEnded">;
-  /** Flushes client responses that were written outside the processing loop of Consensus. */
+  /**
+   * Sends buffered client responses. Needed for responses written outside the Raft processing loop, which otherwise
+   * sends them.
+   */
   readonly flush: () => void;
 }
 
 export type StalenessTrackerOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs" | "timers">;
 
 /**
- * A read starts a background ReadIndex round when the age of the member's data reaches this fraction of the read's
- * staleness bound. So a steady flow of reads never waits.
+ * When the age of the member's data reaches this fraction of the maximum age that a read allows, the read starts a
+ * ReadIndex round in the background. The round resets the age, so a steady flow of reads never waits.
  */
 const READ_RENEWAL = 0.75;
 /**
- * A stream starts a ReadIndex round when the age of the member's data reaches this fraction of the stream's staleness
- * bound. The remaining time allows for an election.
+ * When the age of the member's data reaches this fraction of the maximum age that a stream allows, a ReadIndex round is
+ * started to reset the age. The fraction is low, to leave time for an election.
  */
 const STREAM_RENEWAL = 0.25;
 /** A stream fails only after a ReadIndex request has gone unanswered for this many ticks. */
@@ -61,7 +64,10 @@ interface Wait {
 export class StalenessTracker {
   readonly #deps: StalenessTrackerDeps;
   readonly #options: StalenessTrackerOptions;
-  /** Resumes the calls whose staleness bound is met, spread over several event-loop turns if there are very many. */
+  /**
+   * Resumes the waiting calls for which the data has become fresh enough. Very many calls are spread over several
+   * event-loop turns.
+   */
   readonly #readyWaiters: ReadNotifier;
   /**
    * The calls that wait for fresher data. The RequestBuffer in bounded-staleness.ts limits their number. Calls that
@@ -76,8 +82,9 @@ export class StalenessTracker {
   readonly #streams = new Map<ServerCall, number>();
   #leastStreamAgeMs: number = Number.POSITIVE_INFINITY;
   /**
-   * The last time at which this member, as the sole voter, had applied all committed entries. A sole voter needs no
-   * ReadIndex rounds, so while it is busy applying entries, the age of its data is measured from this time.
+   * The last time at which this member was the sole voter and had applied all committed entries, so that its data was
+   * current. While a sole voter is busy applying entries, the age of its data is measured from this time, because it
+   * runs no ReadIndex rounds.
    */
   #lastCurrentAsSoleVoter: Omit<RoundStart, "number"> = {
     startedMs: Number.NEGATIVE_INFINITY,
@@ -110,8 +117,8 @@ export class StalenessTracker {
   }
 
   /**
-   * Returns the data's age in milliseconds if a call with this bound can be served immediately. Otherwise returns null,
-   * and the call must {@link wait}.
+   * Checks whether the member's data is fresh enough for a call with this maximum age and minimum revision. If so,
+   * returns the data's age in milliseconds. Otherwise returns null, and the call must {@link wait}.
    */
   ageWithin({ maxAgeMs, minRevision }: Bound): number | null {
     const { ageMs } = this;
@@ -121,9 +128,9 @@ export class StalenessTracker {
   }
 
   /**
-   * Calls `resume` once the member's data is within the staleness bound, passing the data's age relative to the time of
-   * this call. If the data does not get fresh enough, fails the call and notifies the call's owner. That happens after
-   * an election timeout, or immediately if ReadIndex requests have already been failing for that long.
+   * Waits until the member's data is as fresh as `bound` requires, then calls `resume` with the data's age as of the
+   * start of the wait. If the data is still too stale after an election timeout, fails the call and notifies the
+   * service that handles it. The call fails immediately if ReadIndex requests have already been failing for that long.
    */
   wait(call: ServerCall, bound: Bound, resume: (ageMs: number) => void): void {
     const { consensus, counters } = this.#deps;
@@ -199,7 +206,10 @@ export class StalenessTracker {
     this.#requestReadIndex();
   }
 
-  /** Checks each waiting call against its staleness bound, and resumes the call, fails it or lets it keep waiting. */
+  /**
+   * Checks for each waiting call whether the data is now fresh enough, and resumes the call, fails it or lets it keep
+   * waiting.
+   */
   #evaluateWaits(): void {
     const { consensus, state } = this.#deps;
     const { ageMs } = this;
@@ -249,8 +259,8 @@ export class StalenessTracker {
   }
 
   /**
-   * A waiter that ignores the outcome of its ReadIndex round. `release` checks the waiting calls at the end of the
-   * event-loop turn, and requests another round if calls are still waiting.
+   * A no-op callback for the ReadIndex rounds that this class requests. The outcome can be ignored, because `release`
+   * checks the waiting calls at the end of the event-loop turn, and requests another round if necessary.
    */
   readonly #readIndexWaiter: ReadWaiter = {
     readReady: () => {

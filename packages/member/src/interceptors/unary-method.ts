@@ -84,8 +84,8 @@ export function proposeFor<Request extends object>(
 }
 
 /**
- * Calls `ready` once the applied state can serve a linearizable read and the request scheduler has time for the read in
- * the current event-loop turn.
+ * Calls `ready` once a linearizable read may be served. The call may be delayed to a later event-loop turn, if other
+ * reads have used up the time of this turn.
  */
 export function afterRead(
   member: Pick<MemberView, "consensus" | "requestScheduler">,
@@ -110,8 +110,8 @@ export function afterRead(
 }
 
 /**
- * Routes a unary method through the request scheduler: if this event-loop turn has no time left, a copy of the request
- * waits. Streaming methods are returned unchanged.
+ * Wraps a unary method in the request scheduler, which limits the time for expensive reads per event-loop turn. If the
+ * turn has no time left, a copy of the request is queued. Streaming methods are returned unchanged.
  */
 export function scheduled(member: Pick<MemberView, "requestScheduler">, method: Method): Method {
   if (method.kind !== "unary") return method;

@@ -40,7 +40,7 @@ interface Headroom {
   readonly heardMs: number;
 }
 
-/** A prefix sum: the total bytes of all entries seen before this index. */
+/** One sample of a running total: the combined size in bytes of all entries seen before this Raft index. */
 interface Sum {
   readonly index: number;
   readonly bytes: number;
@@ -48,13 +48,13 @@ interface Sum {
 
 const KIB = 1024;
 /**
- * The disk space of a follower is ignored if the follower makes no progress for this long, or is silent for an election
- * timeout. Such a follower would never clear its NOSPACE alarm, and must not block the cluster.
+ * The leader stops considering a follower's free disk space if the follower makes no progress for this long, or is
+ * silent for an election timeout. Such a follower would never clear its NOSPACE alarm, and must not block the cluster.
  */
 const STUCK_MS = 5000;
 /**
- * A running total of entry sizes is recorded each time this many more bytes are appended. The kept totals cover up to 1
- * GiB of entries.
+ * The running total of appended entry sizes is sampled once per this many bytes. The retained samples cover up to 1 GiB
+ * of entries.
  */
 const SUM_EVERY_BYTES = 16 * 1024;
 const SUMS_MAX = 65_536;
@@ -68,7 +68,7 @@ export class DiskSpaceGuard {
   /** Running totals of the sizes of appended entries, by ascending Raft index. */
   #sums: Sum[] = [];
   #seenBytes = 0;
-  /** The value of `#seenBytes` at which the voter with the least disk space runs out of space. */
+  /** The total size of appended entries (`#seenBytes`) at which the first voter runs out of disk space. */
   #limitBytes: number = Number.POSITIVE_INFINITY;
   #fullestId = 0n;
   /** The index of the last alarm that this guard inserted. */

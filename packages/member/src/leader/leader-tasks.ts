@@ -137,8 +137,9 @@ export class LeaderTasks {
    */
   #checkpointLeases(): void {
     const { lessor, membership } = this.#deps.state;
-    // Propose no lease checkpoints unless they survive a restart. A leader that had lost a checkpoint would renew the
-    // lease without clearing the checkpoint, and the other members would keep using the outdated TTL.
+    // Skip lease checkpoints (saved remaining TTLs) if the cluster version does not persist them across restarts. A
+    // restarted leader would have forgotten the checkpoint, so it would not clear it when the lease is renewed. The
+    // other members would then keep the outdated TTL.
     if (!persistsCheckpoints(membership.clusterVersion)) return;
     const checkpoints = lessor.dueCheckpoints();
     if (checkpoints.length === 0) return;

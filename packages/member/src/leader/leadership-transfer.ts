@@ -74,7 +74,8 @@ export class Leadership {
   timeoutOf(startedMs: number, connectivity: Connectivity): TimeoutReason {
     const { electionTicks, heartbeatMs } = this.#options;
     const electedMs = this.#lastElectedMs;
-    // Only the winner of an election records when it was elected, so followers never return "TimeoutLeaderFailure".
+    // Check whether this member won an election shortly after the proposal began. Only the winner of an election
+    // records that time, so followers never return "TimeoutLeaderFailure".
     if (electedMs !== null && startedMs > electedMs - 2 * electionTicks * heartbeatMs && startedMs < electedMs) {
       return "TimeoutLeaderFailure";
     }
@@ -166,8 +167,8 @@ export class FastFailover {
   #isStopped = false;
   #isTransferring = false;
   /**
-   * The value of `electionsSeen` when this member began to wait for its time slot to campaign; null while it is not
-   * waiting.
+   * The election counter `electionsSeen` at the moment when this member began to wait for its turn to campaign. A later
+   * change shows that an election has started meanwhile. Null while the member is not waiting.
    */
   #seen: number | null = null;
 

@@ -1,14 +1,14 @@
 /**
- * Maps the retention period to a revision. Compaction is irreversible, so under clock skew this errs toward an older
- * revision.
+ * Finds the revision that was current one retention period ago, for automatic compaction. Compaction is irreversible,
+ * so under clock skew this errs toward an older revision.
  *
- *     ── revision metadata ──┬───── samples, by the monotonic clock ─────▶
- *                          start                                        now
+ *     ── stored revision timestamps ──┬───── samples, by the monotonic clock ─────▶
+ *                                member start                                    now
  *
- * Once the member has run for a whole retention period, it uses its own samples, regardless of wall clocks and revision
- * metadata. Until then it uses the timestamps in the revision metadata, so that a restart does not reset the retention,
- * but only for revisions that existed at startup. The timestamps are compared with the slowest clock seen since: this
- * member's at any sample, or that of any member that accepted a write.
+ * A running member samples its revision periodically. Once it has run for a whole retention period, it uses only those
+ * samples, and ignores wall clocks. Until then it uses the stored timestamps of the revisions that existed at startup,
+ * so that a restart does not reset the retention. It compares those timestamps with the slowest wall clock seen since
+ * startup: its own at any sample, or that of any member that accepted a write.
  */
 import type { RevisionMetadataTable } from "@quorate/mvcc";
 import type { Clock } from "@quorate/platform";
@@ -49,8 +49,9 @@ export class RevisionAges {
     const writtenMs = revision === before?.revision ? 0 : (stamps.of([revision])[0]?.timeMs ?? 0);
     const isCredible = wallMs - writtenMs <= CREDIBLE_PAUSE_RETENTIONS * this.#retentionMs;
     this.#offsetMs = Math.min(this.#offsetMs, wallMs - atMs);
-    // The newest write happened after the previous sample. So at the time of that sample, the wall clock of the member
-    // that accepted the write showed at most `writtenMs`.
+    // Derive an upper bound on the clock of the member that accepted the newest write. That write has the timestamp
+    // `writtenMs` and happened after the previous sample, so at the previous sample that clock showed at most
+    // `writtenMs`.
     if (writtenMs > 0 && (before !== undefined || !isCredible)) {
       this.#offsetMs = Math.min(this.#offsetMs, writtenMs - (before?.atMs ?? atMs));
     }
@@ -59,8 +60,8 @@ export class RevisionAges {
   }
 
   /**
-   * Returns a revision whose compaction keeps everything within the retention period, as of the last sample; 0 if none
-   * is known.
+   * Returns a revision that is safe to compact up to, because everything before it is older than the retention period
+   * as of the last sample. Returns 0 if no such revision is known.
    */
   expiredRevision(stamps: KnownStamps): number {
     const oldest = this.#samples[0]!;

@@ -1,14 +1,15 @@
 /**
- * Fetches a member's whole database for an observer when no member still has the entries that the observer needs next.
- * Raft sees the database as a snapshot from the leader, and it is installed as on a follower. Only one fetch runs at a
- * time.
+ * Downloads a member's whole database for an observer (a read replica), when no member still has the entries that the
+ * observer needs next. The member that provides the database is called the donor. Raft sees the database as a snapshot
+ * from the leader, and it is installed as on a follower. Only one fetch runs at a time.
  *
- *   begin ─▶ the file arrives ─▶ it is loaded, and Raft accepts it ─▶ ended
+ *   begin ─▶ the file arrives ─▶ the file is loaded, and Raft accepts it ─▶ ended
  *                 └─ failed ─────────────┴─▶ ended: the next attempt backs off, and tries another donor
  *
- * A database repair (startup/database-repair.ts) uses the same transfer with a different retry policy: its member is
- * closed, so it polls for donors, drops a donor that has failed, and finally falls back to a rejoin. An observer keeps
- * running, knows the members' positions from its replication streams, and retries forever.
+ * The repair of a corrupt database (startup/database-repair.ts) uses the same transfer with a different retry policy.
+ * The member under repair is closed, so it polls for donors, drops a donor that has failed, and as a last resort
+ * rejoins the cluster. An observer keeps running, knows the members' log positions from its replication streams, and
+ * retries forever.
  */
 import { idText } from "@quorate/membership";
 import { Backoff, NO_BYTES } from "@quorate/platform";
@@ -30,8 +31,8 @@ export interface DatabaseFetchListener {
   /** Called when the database file has arrived from `donor`, the member that provides it, and is being loaded. */
   arrived(donor: MemberConnection): void;
   /**
-   * Called when the fetch has succeeded or failed. Raft may have forgotten its leader during the snapshot, so the
-   * listener must report the leader again synchronously.
+   * Called when the database download has succeeded or failed. Raft may have forgotten its leader while handling the
+   * snapshot, so this callback must synchronously tell Raft again who the leader is.
    */
   ended(): void;
 }
@@ -79,9 +80,9 @@ export class DatabaseFetch {
   }
 
   /**
-   * Returns the members that may be asked for their database now. Only the members with the fewest failed fetches
-   * qualify, because a member's status does not show that its database is corrupt or that its disk has no space for a
-   * copy.
+   * Returns the members from which the observer (a read replica) may download a database now: those with the fewest
+   * failed downloads. Past failures are the only guide, because a member's status does not show that its database is
+   * corrupt or that its disk has no space for a copy.
    */
   donorsAmong(connections: readonly MemberConnection[]): MemberConnection[] {
     if (this.#waitTicks > 0) return [];

@@ -5,7 +5,10 @@
  */
 import type { ObserverHello, ObserverProgress } from "@quorate/api/messages";
 
-/** The last hello and progress report that an observer sent on one replication stream. */
+/**
+ * The last information that an observer (a read replica) sent on one replication stream: its Hello message and its
+ * replication progress.
+ */
 export interface LastObserverStatus {
   readonly hello: ObserverHello;
   readonly progress: ObserverProgress;
@@ -17,7 +20,7 @@ const REMEMBERED_MS = 3_600_000;
 
 export class DisconnectedObservers {
   readonly #countMax: number;
-  /** The disconnected observers by ID, in order of disconnection. */
+  /** The disconnected observers (read replicas) by ID, in order of disconnection. */
   readonly #disconnected = new Map<bigint, Omit<LastObserverStatus, "silentMs"> & { readonly heardMs: number }>();
 
   /** Beyond `countMax` observers, the oldest records are dropped. */
@@ -26,7 +29,8 @@ export class DisconnectedObservers {
   }
 
   /**
-   * Returns the observers that were last seen within the past hour. `nowMs` must come from the same clock in all calls.
+   * Returns the disconnected observers (read replicas) that were last seen within the past hour. `nowMs` must come from
+   * the same clock in all calls.
    */
   list(nowMs: number): LastObserverStatus[] {
     return [...this.#disconnected.values()]
@@ -44,8 +48,8 @@ export class DisconnectedObservers {
   }
 
   /**
-   * Forgets the disconnection of an observer that has reconnected. An observer that lost its data returns with a new
-   * ID, so records are also matched by name and client URLs.
+   * Removes the record of a disconnected observer (a read replica) that has reconnected. An observer that lost its data
+   * returns with a new ID, so records are also matched by name and client URLs.
    */
   reconnected({ id, name, clientUrls }: ObserverHello): void {
     for (const { hello } of this.#disconnected.values()) {

@@ -1,8 +1,9 @@
 /**
- * Checks whether an observer's Raft log is a prefix of a member's. Within one cluster it always is. But a cluster that
- * was restarted with --force-new-cluster, or wiped and bootstrapped again, has the same cluster ID and may have
- * different entries at the same index and term. An observer that kept replicating would serve a mix of two histories.
- * History IDs reveal this immediately, but not every member or observer knows its history ID.
+ * Checks whether the Raft log of an observer (a read replica) is a prefix of a member's log. Within one cluster it
+ * always is. But a cluster that was restarted with --force-new-cluster, or wiped and bootstrapped again, keeps its
+ * cluster ID and may have different entries at the same index and term. An observer that kept replicating would serve a
+ * mix of two histories. Such clusters also differ in their history ID, which exists to tell them apart, but not every
+ * member or observer knows its history ID.
  */
 import type { LogPosition } from "@quorate/api/messages";
 import type { Store } from "@quorate/mvcc";
@@ -16,12 +17,16 @@ export interface History {
 }
 
 /**
- * How many bytes of the observer's last entry are compared with the member's entry. That is enough to distinguish the
- * configuration changes of --force-new-cluster from any other entry.
+ * To detect diverged logs, this many leading bytes of an observer's (read replica's) last entry are compared with the
+ * member's entry at the same index. That is enough to distinguish the configuration changes of --force-new-cluster from
+ * any other entry.
  */
 const HEAD_BYTES = 32;
 
-/** Returns the observer's log position. `last` is the last entry of its Raft log, whether or not it is durable. */
+/**
+ * Returns the log position that an observer (a read replica) sends to members, which check it for divergence. `last` is
+ * the last entry of the observer's Raft log, whether or not it is durable.
+ */
 export function positionOf(history: History, last: { readonly index: number; readonly term: number }): LogPosition {
   const { revision } = history.state.store;
   const head = headOf(history, index(last.index), last.term);
@@ -37,8 +42,8 @@ export function positionOf(history: History, last: { readonly index: number; rea
 }
 
 /**
- * Returns false if the member's history provably does not contain this position. The member must have applied
- * `position.index`.
+ * Returns false if this member's history provably does not contain the log position of an observer (a read replica),
+ * which means that the two have diverged. The member must have applied `position.index`.
  */
 export function containsPosition(history: History, position: LogPosition): boolean {
   const at = index(position.index);
@@ -48,8 +53,9 @@ export function containsPosition(history: History, position: LogPosition): boole
   if (head.length > 0 && position.head.length > 0 && Buffer.compare(head, position.head) !== 0) return false;
   const { store, backend } = history.state;
   if (position.revision > store.revision) return false;
-  // Compare the revision difference with the number of entries in between. Each entry creates at most one revision, and
-  // one entry may be partly applied. A larger difference is the only sign of a restore that bumped the revision.
+  // The member's revision cannot be ahead of the observer's by more than the number of entries between them, because
+  // each entry creates at most one revision. One more entry may be partly applied. A larger difference means that the
+  // cluster was restored with a bumped revision, which nothing else reveals.
   const entryCount = backend.appliedIndex + 1 - position.appliedIndex;
   if (position.appliedIndex > 0 && store.revision - position.revision > entryCount) return false;
   const timeMs = timeOf(history, position.revision);

@@ -1,6 +1,6 @@
 /**
- * Builds the observer-related parts of a health report (packages/health): a member's view of its observers, or an
- * observer's view of its connections.
+ * Builds the parts of a health report (packages/health) that concern observers (read replicas). A member reports on its
+ * observers, and an observer on its connections to the members.
  */
 import type { SeenObserver, SelfReport, UpstreamReport } from "@quorate/health";
 import { idText } from "@quorate/membership";
@@ -9,8 +9,8 @@ import type { MemberView } from "../member-view.ts";
 import type { ConnectedObserver } from "./replication-sender.ts";
 
 /**
- * The most unreachable members listed per observer. The observer supplies the list, and it is not validated. A real
- * cluster has fewer members.
+ * An observer (a read replica) reports which members it cannot reach. That list is not validated, so the health report
+ * shows at most this many. A real cluster has fewer members.
  */
 const UNREACHED_MAX = 16;
 

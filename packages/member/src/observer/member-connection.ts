@@ -1,6 +1,6 @@
 /**
- * An observer's connection to one member. It redials when the replication stream closes, and keeps the member's last
- * status.
+ * The connection from an observer (a read replica) to one member. It redials when the replication stream closes, and
+ * keeps the last status that the member sent.
  */
 
 import type { MemberStanding } from "@quorate/api/messages";
@@ -25,8 +25,8 @@ export interface MemberConnectionListener {
 type MemberConnectionOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs" | "log">;
 
 /**
- * The maximum redial backoff, in election timeouts. Backoff matters because the member may be an etcd, which does not
- * support observers.
+ * The maximum delay between attempts to reconnect to a member, in election timeouts. Attempts may fail forever, because
+ * the member may be an etcd server, which does not support observers (read replicas).
  */
 const BACKOFF_ELECTIONS_MAX = 2;
 
@@ -75,7 +75,10 @@ export class MemberConnection {
     return this.status !== null && this.#silentTicks < this.#electionTicks;
   }
 
-  /** True if the member's status frame has been queued behind entries for so long that replication must be lagging. */
+  /**
+   * True if this observer (a read replica) must be lagging: the member has been sending entries for a long time, and
+   * its periodic status message is still stuck behind them.
+   */
   get isBackedUp(): boolean {
     return this.isBusy && this.#ticksSinceStatus > 2 * this.#electionTicks;
   }

@@ -69,7 +69,8 @@ export type ReplicationSenderOptions = Pick<
 >;
 
 /**
- * An observer with a replication stream to this member. All fields except `silentMs` are self-reported by the observer.
+ * An observer (a read replica) with a replication stream to this member. The observer itself supplies all fields except
+ * `silentMs`.
  */
 export interface ConnectedObserver extends Omit<ObserverHello, "historyId" | "position" | "process">, ObserverProgress {
   /** The time since the observer's last message, with the resolution of a heartbeat interval. */
@@ -77,13 +78,13 @@ export interface ConnectedObserver extends Omit<ObserverHello, "historyId" | "po
 }
 
 /**
- * The maximum number of observers per member. Every observer connects to every member, so this is also the limit for
- * the cluster.
+ * The maximum number of observers (read replicas) per member. Every observer connects to every member, so this is also
+ * the limit for the cluster.
  */
 export const OBSERVERS_MAX = 512;
 /**
- * The maximum number of pending ReadIndex requests per observer. An observer has one round in flight, and retries it
- * twice a second.
+ * The maximum number of pending ReadIndex requests per observer (read replica). An observer normally has one request in
+ * flight, and retries it twice a second.
  */
 const READS_MAX = 64;
 const HELLO_BYTES_MAX = 4096;
@@ -94,7 +95,10 @@ export class ReplicationSender {
   readonly #disconnected = new DisconnectedObservers(OBSERVERS_MAX);
   readonly #limits: ReplicationStreamLimits;
   #sessions: readonly ObserverSession[] = [];
-  /** The last frame of entries encoded in this event-loop turn. All observers that are caught up share it. */
+  /**
+   * The last frame of entries encoded in this event-loop turn. It is cached because all observers (read replicas) that
+   * are caught up need the same frame.
+   */
   #shared: { readonly from: Index; readonly last: Index; readonly frame: Uint8Array } | null = null;
   #ticks = 0;
   #isStopped = false;
@@ -130,8 +134,8 @@ export class ReplicationSender {
   }
 
   /**
-   * The index after which the Raft log must be retained for observers that replicate from this member or are loading
-   * its database; Infinity if there are none.
+   * The Raft log must keep the entries after this index, because observers (read replicas) still need them. Counts the
+   * observers that replicate from this member or are loading its database; Infinity if there are none.
    */
   get neededIndex(): number {
     let least = Number.POSITIVE_INFINITY;
@@ -243,7 +247,10 @@ export class ReplicationSender {
     }
   }
 
-  /** Sends the entries that the observer lacks, as far as its window allows. Returns true if anything was sent. */
+  /**
+   * Sends an observer (a read replica) the entries that it lacks, as far as flow control allows. Returns true if
+   * anything was sent.
+   */
   #replicate(session: ObserverSession): boolean {
     const { consensus, logStorage } = this.#deps;
     if (session.unchecked !== null && !this.#check(session)) {
@@ -275,8 +282,8 @@ export class ReplicationSender {
   }
 
   /**
-   * Checks the observer's log position against this member's history, once this member has applied that index. Returns
-   * false if they have diverged.
+   * Checks whether the log of an observer (a read replica) has diverged from this member's, and returns false if so.
+   * The check is postponed until this member has applied the observer's last index.
    */
   #check(session: ObserverSession): boolean {
     const position = session.unchecked;
@@ -288,9 +295,9 @@ export class ReplicationSender {
   }
 
   /**
-   * Detects an observer from a different cluster history, and a clone of another observer. After a power loss the
-   * observer's old stream stays open, so a second stream with the same ID counts as a clone only if the earlier stream
-   * is still active.
+   * Checks the Hello message of an observer (a read replica) for two problems: the observer comes from a different
+   * cluster history, or it is a clone that has another observer's ID. A second stream with the same ID counts as a
+   * clone only if the first stream is still active, because a stream stays open after its observer loses power.
    */
   #checkIdentity(session: ObserverSession, { id, historyId, process }: ObserverHello): void {
     const { electionTicks, identity, log } = this.#options;
@@ -323,8 +330,8 @@ export class ReplicationSender {
       readReady: () => {
         session.readCount--;
         if (!this.#sessions.includes(session)) return;
-        // A quorum has just confirmed that nothing is committed beyond this index and no later term has a leader, so an
-        // observer that is ahead has diverged.
+        // An observer (a read replica) that is ahead of this member's index or term must have diverged. A quorum has
+        // just confirmed that nothing is committed beyond this index, and that no later term has a leader.
         if (lastIndex > consensus.appliedIndex || term > consensus.term) this.#markDiverged(session);
         const answer = { context, index: consensus.appliedIndex };
         if (this.#check(session)) session.stream.send(frameOf(FrameKind.ReadIndex, ObserverReadIndex, answer));
@@ -339,7 +346,10 @@ export class ReplicationSender {
     });
   }
 
-  /** Relays an observer's proposals to consensus. `message.from` is the member that the observer replicates from. */
+  /**
+   * Proposes the writes that an observer (a read replica) has sent. `message.from` is not the observer, but the member
+   * that the observer replicates from.
+   */
   #relay(message: Message): void {
     const { consensus, space } = this.#deps;
     if (message.type !== MessageType.Prop || message.entries.length === 0) throw new MalformedMessage("no proposals");
@@ -353,8 +363,8 @@ export class ReplicationSender {
   }
 
   /**
-   * Speeds up replication to `source`, because an observer's client is waiting for entries that arrive through that
-   * member.
+   * Makes the leader send new commit indexes to the follower `source` without delay. An observer (a read replica)
+   * replicates from that follower, and one of the observer's clients is waiting for the entries.
    */
   #hurry(source: NodeId): void {
     const { consensus, state } = this.#deps;
@@ -365,8 +375,8 @@ export class ReplicationSender {
     const { memberId, consensus, logStorage, state, network } = this.#deps;
     const { electionTicks, heartbeatMs, maxLearners } = this.#options;
     const { leaderInRaft: leader, term, appliedIndex } = consensus;
-    // A learner has no election timeout that would make it forget its leader. So a learner reports no leader if its
-    // connection to the leader is down.
+    // If this member is a learner and its connection to the leader is down, report that there is no leader. Raft would
+    // keep naming the old leader, because a learner has no election timeout.
     const isLost = state.membership.member(memberId)?.isLearner !== false && network.activeSinceMs(leader) === null;
     const status: MemberStanding = {
       id: memberId,
@@ -405,8 +415,8 @@ class ObserverSession {
   /** The index of the last entry sent to the observer; null while it does not replicate from this member. */
   sentIndex: Index | null = null;
   /**
-   * The observer's log position, while it waits to be checked for divergence. The check has to wait until this member
-   * has applied that index.
+   * The log position that the observer (a read replica) has reported, if it still has to be checked for divergence from
+   * this member's log. The check waits until this member has applied that index.
    */
   unchecked: LogPosition | null = null;
   hasDiverged = false;

@@ -44,7 +44,10 @@ export interface ReplicationStreamListener {
 
 /** The transport through which an observer connects to members. */
 export interface UpstreamLink {
-  /** Seed peer URLs, one per member, to try while no member in the observer's own member list responds. */
+  /**
+   * Fallback peer URLs, one per member. An observer (a read replica) tries them while none of the members that it knows
+   * responds.
+   */
   readonly seeds: readonly string[];
   /** Opens a replication stream to the member at one of these peer URLs. Frames may be sent immediately. */
   dial(urls: readonly string[], listener: ReplicationStreamListener): ReplicationStream;
@@ -63,7 +66,7 @@ export interface FetchedDatabase {
   readonly path: string;
   readonly metadata: SnapshotMetadata;
   /**
-   * The saved key index of the member that provided the database, if it sent one. The saved index may not match the
+   * A saved copy of the sending member's in-memory key index, if the member sent one. It may not match the downloaded
    * database.
    */
   readonly checkpoint?: Uint8Array | undefined;

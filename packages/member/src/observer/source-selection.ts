@@ -1,6 +1,6 @@
 /**
- * Decides, from the statuses that members send an observer, who the leader is and which member the observer replicates
- * from.
+ * Decides, for an observer (a read replica), who the leader is and which member to replicate from. The input is the
+ * status that each member sends periodically.
  */
 import type { MemberStanding } from "@quorate/api/messages";
 import { NO_NODE, type NodeId } from "@quorate/raft";
@@ -28,8 +28,8 @@ export interface SourceCriteria {
   /** The last index of the observer's Raft log. */
   readonly lastIndex: number;
   /**
-   * A Raft index that some member had already applied one to two election timeouts ago. A member that has not yet
-   * applied this index counts as lagging.
+   * A member counts as lagging if it has not applied this Raft index. Some member had already applied the index one to
+   * two election timeouts ago.
    */
   readonly dueIndex: number;
   /** The member that the observer currently replicates from; null if there is none. */
@@ -58,7 +58,8 @@ export function sourceAmong(statuses: readonly MemberStanding[], criteria: Sourc
   const highest = Math.max(...ranks);
   const best = statuses.filter((_each, i) => ranks[i] === highest);
   if (source !== null && best.includes(source)) return source;
-  // Skip the lowest bit, which is always set in randomly generated IDs.
+  // Pick one of the equally good members by the observer's ID. Drop the ID's lowest bit first, because it is always set
+  // in randomly generated IDs.
   return best.length === 0 ? null : best[Number((observerId >> 1n) % BigInt(best.length))]!;
 }
 

@@ -1,8 +1,11 @@
 /**
- * The peer network of an observer. To its own Raft instance, an observer is a follower outside the configuration, so it
- * never votes or campaigns, and its log, state machine and services are those of any member. This class stands in for
- * the leader: it converts the frames of the replication streams (replication-stream.ts) into leader messages, and sends
- * Raft's messages for the leader to a member.
+ * The peer network of an observer (a read replica). The observer's own Raft instance is a follower outside the
+ * cluster's configuration, so it never votes or campaigns. Its log, state machine and services are the same as a
+ * member's.
+ *
+ * This class plays the leader's part for that Raft instance. It converts the frames of the replication streams
+ * (replication-stream.ts) into leader messages. Messages that Raft addresses to the leader are sent to a member. The
+ * member that the observer replicates from is called the source.
  *
  *   status of all members ───▶ who is the leader, which source to use (source-selection.ts)
  *   Entries of the source ───▶ MsgApp that commits them ──▶ Raft ── MsgAppResp: stored ───────▶ Progress to the source
@@ -74,19 +77,25 @@ export type UpstreamOptions = Pick<
   | "timers"
 >;
 
-/** The observer's Raft log has diverged from the cluster's history. The observer must discard its data and resync. */
+/**
+ * The Raft log of this observer (a read replica) has diverged from the cluster's history. The observer must discard its
+ * data and replicate from scratch.
+ */
 export class ObserverDiverged extends Error {
   readonly kind = "ObserverDiverged";
 }
 
-/** Another process runs with this observer's ID, as after cloning its machine. The clone must resync with a new ID. */
+/**
+ * Another process has the same ID as this observer (a read replica), for example because a machine was cloned. The
+ * clone must discard its data and start over with a new ID.
+ */
 export class ObserverCloned extends Error {
   readonly kind = "ObserverCloned";
 }
 
 /** The state of an observer's connection to one member. */
 export interface UpstreamConnection {
-  /** The member's ID in the observer's member list; {@link NO_NODE} for a seed URL. */
+  /** The member's ID; {@link NO_NODE} if the connection goes to a fallback (seed) URL instead of a known member. */
   readonly memberId: NodeId;
   readonly urls: readonly string[];
   /** The member's last status; null unless it is connected and has sent data recently. */
@@ -114,7 +123,7 @@ export class Upstream implements PeerNetwork {
    * address, the connection's status shows the ID of the member that actually responds.
    */
   readonly #members = new Map<NodeId, MemberConnection>();
-  /** Connections to the seed URLs. They exist only while no known member responds. */
+  /** Connections to the configured fallback (seed) URLs. They exist only while no known member responds. */
   #seeds: readonly MemberConnection[] = [];
   #connections: readonly MemberConnection[] = [];
   #leader: Leader = { id: NO_NODE, term: 0 };
@@ -128,8 +137,8 @@ export class Upstream implements PeerNetwork {
    */
   #unconfirmedBytes = 0;
   /**
-   * The highest applied index among the members, sampled once per election timeout. `#dueIndex` holds the previous
-   * sample.
+   * The highest applied index of any member, sampled once per election timeout. The previous sample, `#dueIndex`, is
+   * the index that a member must have applied to count as up to date.
    */
   #highestIndex = 0;
   #dueIndex = 0;
@@ -168,8 +177,8 @@ export class Upstream implements PeerNetwork {
       ended: () => this.#reevaluate(),
     };
     this.#fetch = new DatabaseFetch(deps, options, {
-      // Make the member that sent the database retain its Raft log. By default it retains the log only briefly after a
-      // transfer, and loading the database can take longer.
+      // Ask the member that sent the database to keep the Raft log entries that follow it. Otherwise the member keeps
+      // them only briefly after the transfer, and loading the database can take longer than that.
       arrived: (donor) => {
         this.#sendProgress(donor);
         donor.flush();
@@ -201,8 +210,8 @@ export class Upstream implements PeerNetwork {
    * the observer has not applied yet. Newer entries count as in flight.
    */
   get entriesBehind(): number {
-    // On a slow link, the sending member's status frame is queued behind its entries. The exact lag is then unknown,
-    // but it is at least one entry.
+    // Report a lag of at least one entry if the link is so slow that the member's status message is stuck behind its
+    // entries. The exact lag is unknown in that case.
     const leastCount = this.#source?.isBackedUp === true ? 1 : 0;
     return Math.max(leastCount, this.#dueIndex - this.#deps.consensus.appliedIndex);
   }
@@ -313,8 +322,9 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * Returns the responsive members that the observer may use. If a leader reports that the observer's log has diverged,
-   * that leader's followers are excluded too, even followers that lag too much to detect the divergence.
+   * Returns the connections to responsive members that this observer (a read replica) may use. If a leader reports that
+   * the observer's log has diverged, that leader's followers are excluded too, because they may lag too much to notice
+   * the divergence themselves.
    */
   #usable(): MemberConnection[] {
     const responsive = this.#responsive();
@@ -347,9 +357,10 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * Sends each leader one ReadIndex request, only to check whether the observer's log has diverged. An observer that is
-   * ahead of a member may have diverged, or the member may just be lagging. Only a commit index confirmed by a quorum
-   * tells the two cases apart. A leader that is not connected is reached through its followers.
+   * Sends each new leader one ReadIndex request, whose only purpose is to check the log of this observer (a read
+   * replica) for divergence. If the observer is ahead of a member, either the observer has diverged or the member is
+   * lagging. Only a commit index confirmed by a quorum tells the two cases apart. If the leader is not connected, the
+   * request goes through one of its followers.
    */
   #verifyLeader(connection: MemberConnection): void {
     const { status } = connection;
@@ -393,8 +404,8 @@ export class Upstream implements PeerNetwork {
     const { consensus, observerId } = this.#deps;
     const last = consensus.lastEntry;
     const knownCount = entries.length === 0 ? 0 : last.index + 1 - entries[0]!.index;
-    // These entries would leave a gap in the log, so drop them. They answer an earlier Follow request, and the entries
-    // for the current request come later.
+    // Drop these entries, because they would leave a gap in the log. The member sent them for an earlier replication
+    // request (a Follow frame); the entries for the current request arrive later.
     if (knownCount < 0) return;
     const message = new Message(MessageType.App, observerId, this.#leader.id);
     message.index = index(last.index);
@@ -458,8 +469,9 @@ export class Upstream implements PeerNetwork {
     if (leader.id !== before.id || leader.term !== before.term) this.#reportLeaderToRaft();
     if (this.#fetch.isUnderWay) this.#fetch.checkDonor();
     else this.#chooseSource(usable);
-    // Without a direct connection to the leader, send requests to the member that the observer replicates from: the
-    // leader immediately sends the new commit index to a follower that has forwarded a request.
+    // Send requests directly to the leader if it is connected. Otherwise use the member that this observer replicates
+    // from. That is fastest, because the leader sends new commit indexes without delay to a follower that has forwarded
+    // a request.
     const direct = led.find(({ status }) => status!.id === leader.id);
     this.#route = direct ?? led.find((each) => each === this.#source) ?? led[0] ?? null;
     this.flush();
@@ -471,8 +483,8 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * Shuts the observer down if another process runs with its ID, or if two consecutive checks find the observer
-   * incompatible with every member that has a leader.
+   * Shuts this observer (a read replica) down if the members reject it. That happens if another process has the same
+   * ID, or if two consecutive checks find the observer incompatible with every member that has a leader.
    */
   #checkRejection(): void {
     const { maxLearners } = this.#options;
