@@ -40,10 +40,11 @@ export interface PeerRequests {
   /** Reports whether a downgrade is in progress, using a linearizable read. */
   downgradeEnabled(done: (outcome: DowngradeOutcome) => void): void;
   /**
-   * Provides a snapshot of the database to an observer, or to a member whose own database is corrupt. Needs no leader.
+   * Provides a snapshot of the database to an observer (a read replica), or to a member whose own database is corrupt.
+   * Works without a leader.
    */
   database(request: DatabaseRequest, done: (outcome: DatabaseOutcome) => void): void;
-  /** Accepts the replication streams of observers. */
+  /** Accepts the streams over which observers (read replicas) replicate from this member. */
   readonly replicationSender: Pick<ReplicationSender, "accept" | "canAccept">;
 }
 
@@ -55,12 +56,17 @@ export interface DatabaseRequest {
    * entries.
    */
   readonly leastIndex: number;
-  /** The snapshot format. Null only checks whether a database is available. */
+  /**
+   * The file format in which the database is requested. If null, no file is created, and the request only asks whether
+   * a database is available.
+   */
   readonly form: SnapshotForm | null;
 }
 
 export type DatabaseOutcome =
-  /** `snapshot` is null if no format was requested. */
+  /**
+   * The member can provide its database. `snapshot` is the file, or null if the request only asked about availability.
+   */
   | { readonly kind: "given"; readonly snapshot: OutgoingSnapshot | null }
   /** This member lags, and may be able to provide the database a little later. */
   | { readonly kind: "behind" }
@@ -110,8 +116,9 @@ export type KeepAliveOutcome =
 export const RENEWALS_PER_REQUEST_MAX = 512;
 
 /**
- * Renews a batch of leases in order. After the first lease, it stops as soon as a renewal would have to wait. Waiting
- * would delay the response, which would then overstate the remaining TTL of the leases already renewed.
+ * Renews a batch of leases in order. Only the first renewal may wait; the batch stops at any later renewal that would
+ * have to wait. Waiting would delay the response, and the TTLs in it would then be longer than the time that those
+ * leases really have left.
  */
 export function renewInOrder(
   leader: Pick<PeerRequests, "leaseKeepAlive">,
@@ -191,7 +198,7 @@ export interface LeaderLink {
   promote(peerUrls: readonly string[], id: bigint, token: string | null, done: (outcome: PromoteOutcome) => void): void;
 }
 
-/** The link of a member without a network. Every request fails immediately. */
+/** A LeaderLink for a member that has no network. Every request to the leader fails immediately. */
 export const NO_LEADER_LINK: LeaderLink = {
   leaseKeepAlive: (_urls, _ids, done) => done(UNREACHABLE),
   leaseTimeToLive: (_urls, _id, _withKeys, done) => done(UNREACHABLE),

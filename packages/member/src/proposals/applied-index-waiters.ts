@@ -26,8 +26,8 @@ export class AppliedIndexWaiters {
   /** One wait per request, in arrival order, which is also the order of their indexes and deadlines. */
   readonly #waits: Wait[] = [];
   /**
-   * Like {@link #waits}, but these waits also complete early when a long-running entry blocks the applying of later
-   * entries.
+   * Waits that complete either when their index is applied, like {@link #waits}, or as soon as one very slow entry
+   * blocks the applying of later entries.
    */
   readonly #briefWaits: Wait[] = [];
   #isStopped = false;

@@ -165,8 +165,8 @@ const BYTES_MAX = 192 * 1024 * 1024;
  */
 const SLOT_BYTES = BYTES_MAX / WRITES_MAX;
 /**
- * While the pending writes stay below this count and the size below, new writes are admitted without per-client
- * accounting.
+ * The number of pending writes below which new writes are admitted without checking each client's share. The next
+ * constant is the same threshold in bytes.
  */
 const UNRESERVED_WRITES = (WRITES_MAX / 8) * 7;
 const UNRESERVED_BYTES = (BYTES_MAX / 8) * 7;

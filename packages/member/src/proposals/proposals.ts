@@ -120,8 +120,9 @@ export class Proposals {
       handler.failed(pending, rejection);
       return;
     }
-    // Leave out the revision metadata if the entry would then exceed the maximum entry size. That can happen for the
-    // very largest requests, because the request size limit is etcd's and leaves no space for the metadata.
+    // Leave out the revision metadata (such as the write's time and client address) if it would make the entry too
+    // large. That can happen for the very largest requests, because the request size limit is etcd's and leaves no
+    // space for the metadata.
     const isStamped = mayMakeRevision(op) && entryBytes + STAMP_BYTES_MAX <= ENTRY_BYTES;
     const timeMs = isStamped ? Math.floor(this.#options.clock.wallMs()) : 0;
     const address = isStamped && call !== null ? addressOf(call).bytes : NO_BYTES;
@@ -205,11 +206,12 @@ export class Proposals {
   }
 
   /**
-   * Call when a message to the leader was lost, possibly with a proposal in it. This happens to a member's first
-   * proposals, because its peers reconnect while it starts. The next {@link expire} fails the internal proposals, so
-   * that their callers retry. Retrying is safe, because internal proposals only publish the member's name and URLs or
-   * clear its NOSPACE alarm, which is idempotent. Client proposals keep waiting, because they may have reached the
-   * leader after all.
+   * Call when a message to the leader was lost, because the message may have contained a proposal. This happens to a
+   * member's first proposals, while its peers are reconnecting.
+   *
+   * The next {@link expire} then fails the member's internal proposals, and their callers retry. Retrying is safe,
+   * because those proposals are idempotent: they publish the member's name and URLs, or clear its NOSPACE alarm. Client
+   * proposals keep waiting, because they may have reached the leader after all.
    */
   leaderUnreachable(): void {
     this.#mayHaveLost = true;

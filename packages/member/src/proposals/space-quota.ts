@@ -54,9 +54,10 @@ export type SpaceQuotaOptions = Pick<
 /** The alarm may be cleared when at most this share of each limit is in use. */
 const DISARM_SHARE = 0.9;
 /**
- * The size of the slowly refilled budget for writes that enter the Raft log during a NOSPACE alarm. Such writes are
- * normally rejected only when applied, because only the log order shows whether the alarm was just cleared. Once the
- * budget is spent they are rejected immediately, so that retrying clients do not fill the WAL of a full member.
+ * During a NOSPACE alarm, at most this many bytes of client writes may enter the Raft log; the allowance refills
+ * slowly. Such writes are normally rejected only when they are applied, because an earlier entry may clear the alarm.
+ * Once the allowance is used up, they are rejected before they are proposed, so that retrying clients do not fill the
+ * WAL of a full member.
  */
 const REJECTED_BYTES_MAX = 256 * 1024;
 const REJECTED_BYTES_PER_CHECK = 8 * 1024;
@@ -84,7 +85,10 @@ export class SpaceQuota {
   #rejectBudgetBytes: number = REJECTED_BYTES_MAX;
   /** The number of alarms that this member has proposed and that are not applied yet. */
   #raising = 0;
-  /** Once the NOSPACE alarm is raised, rejects the write that exceeded the quota. */
+  /**
+   * The handler for the proposal that raises the NOSPACE alarm. It rejects the write that exceeded the quota once the
+   * alarm is applied.
+   */
   readonly #raised: ProposalHandler = {
     applied: (pending) => this.#reject(pending),
     failed: (pending) => this.#reject(pending),
@@ -235,10 +239,10 @@ export class SpaceQuota {
   }
 
   /**
-   * Infers whether this member or an operator raised a NOSPACE alarm that was written by etcd or an earlier release,
-   * which do not record that. Those releases clear any alarm that is active at startup, so an alarm from before startup
-   * counts as raised by this member, whether it is in the database or the WAL. A later alarm counts as raised by an
-   * operator, unless this member has run out of space.
+   * Infers who raised this member's NOSPACE alarm: the member itself or an operator. Needed for alarms written by etcd
+   * or an earlier release, which do not record that. An alarm from before startup, whether in the database or the WAL,
+   * counts as the member's, because those releases clear any alarm that is active at startup. A later alarm counts as
+   * an operator's, unless this member has run out of space.
    */
   #noteOrigin(): void {
     const { memberId, state } = this.#deps;

@@ -1,10 +1,11 @@
 /**
  * Sends a response with very many records without ever holding all its bytes in memory. A {@link ChunkedWriter} first
- * encodes the other fields, and only records where the record lists belong. The records are then copied from the store
- * chunk by chunk, as fast as the client reads. Meanwhile a {@link ReadPin} keeps compaction from removing them.
+ * encodes the other fields, and notes the offsets at which the record lists belong. The records are then copied from
+ * the store chunk by chunk, as fast as the client reads. Meanwhile a {@link ReadPin} keeps compaction from removing
+ * them.
  *
- * gRPC and protobuf need length prefixes. That works because the size of all records is known before the first is
- * copied.
+ * The length prefixes that gRPC and protobuf need can be written first, because the size of all records is known in
+ * advance.
  */
 import { type RecordList, StorageCorruptError, type Store } from "@quorate/mvcc";
 import type { Timer } from "@quorate/platform";
@@ -16,7 +17,10 @@ import { failTooLarge, respondWith } from "./respond.ts";
 
 /** The maximum size of a record's protobuf tag and length prefix. */
 const RECORD_HEAD_BYTES_MAX = 6;
-/** Record lists smaller than this are encoded immediately, even by a {@link ChunkedWriter}. */
+/**
+ * Record lists smaller than this many bytes are encoded immediately. Only larger lists are deferred until the response
+ * is being sent.
+ */
 const DEFERRED_MIN_BYTES = 256;
 
 /** A list of records whose encoding is deferred. Each record becomes a protobuf field with the one-byte `tag`. */
@@ -98,8 +102,8 @@ const BYTES_PER_RECORD = 4096;
 const CHUNK_BYTES = 64 * 1024;
 
 /**
- * Returns the cost of copying `count` records with a total size of `sizeBytes`, in units of the work budget
- * {@link TURN_RECORDS}.
+ * Returns the cost of copying `count` records with a total size of `sizeBytes`. The unit is one small record. One
+ * response may spend {@link TURN_RECORDS} units per event-loop turn.
  */
 export function copyingCost(count: number, sizeBytes: number): number {
   return count + Math.floor(sizeBytes / BYTES_PER_RECORD);
@@ -114,9 +118,9 @@ export function respondChunked(member: ServedMember, call: ServerCall, writer: C
 }
 
 /**
- * Produces the bytes of a chunked response on demand from the connection. The revision is pinned against compaction
- * until all records are copied or the call ends. One event-loop turn copies at most {@link TURN_RECORDS} records; then
- * the response waits in LongReads for its next time slice.
+ * Produces the bytes of a large response chunk by chunk, whenever the connection asks for more. Compaction is kept from
+ * removing the response's revision until all records are copied or the call ends. At most {@link TURN_RECORDS} records
+ * are copied per event-loop turn; the LongReads scheduler then resumes the response in a later turn.
  */
 class ChunkedBody implements BodySource {
   /** The memory that the record lists use, in bytes. */
@@ -160,8 +164,8 @@ class ChunkedBody implements BodySource {
     const chunk = this.#chunk;
     if (this.#sent === chunk.position) {
       if (this.#pin.isReplaced) {
-        // A snapshot replaced the database that held the remaining records, so the announced length cannot be
-        // delivered.
+        // Abort the response: a snapshot has replaced the database that held the remaining records, and the response's
+        // length was already sent.
         this.#call.cutOff();
         return null;
       }
@@ -194,7 +198,7 @@ class ChunkedBody implements BodySource {
     this.#pin.release();
   }
 
-  /** Resumes copying. Called when the response gets its next time slice. */
+  /** Resumes copying records. Called when the scheduler gives this response time in a later event-loop turn. */
   resume(): void {
     this.#recordsLeft = TURN_RECORDS;
     this.#call.resume();
@@ -205,8 +209,8 @@ class ChunkedBody implements BodySource {
   }
 
   /**
-   * Copies encoded bytes and records into the chunk, until the chunk has `goalBytes` or the work budget of this
-   * event-loop turn is used up.
+   * Copies encoded bytes and records into the chunk. Stops when the chunk has `goalBytes`, or when the response has
+   * copied as many records as one event-loop turn allows.
    */
   #fill(goalBytes: number): void {
     const chunk = this.#chunk;
@@ -234,7 +238,10 @@ class ChunkedBody implements BodySource {
   }
 }
 
-/** A placeholder in the LongReads scheduler, with which a chunked response waits for its next time slice. */
+/**
+ * A task in the scheduler for long reads that only resumes a large response. The response queues it after copying as
+ * many records as one event-loop turn allows.
+ */
 class NextRecords implements LongRead {
   /** Zero, because the connection already accounts for the response's memory. */
   readonly heldBytes = 0;

@@ -75,7 +75,8 @@ export class FairQueue<Item> {
     if (this.#isOwnFull(owner)) {
       displaced = this.#pickVictim(itemsOfHeaviestHolder(this.#owners.of(owner), [({ source }) => source]));
     } else if (this.#entries.length >= this.#max) {
-      // When evicting, look first at the source (the connection): a client can invent owner names, but not connections.
+      // If an item must be evicted, choose by connection first and by owner name second: a client can make up any
+      // number of names, but has to open each connection.
       const added = { item, owner, source: this.#sourceOf(item) };
       const ofSource = this.#sources.longestWith(added.source, added);
       const ofBoth = this.#owners.longestWith(owner, added).filter(({ source }) => source === ofSource[0]!.source);

@@ -21,7 +21,7 @@ import { failThrown, failTooLarge, failWith, respondWith, responseWriter } from 
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "longReads" | "options" | "state">;
 
-/** A time-sliced read (a RangeScan or a ReadTxn) that did not complete in its first time slice. */
+/** A read (a RangeScan or a ReadTxn) that is too large for one event-loop turn, and continues in steps. */
 interface Scan {
   readonly readRevision: number;
   readonly heldBytes: number;
@@ -38,9 +38,9 @@ export function scanLater(member: ServedMember, call: ServerCall, scan: Scan, fo
 }
 
 /**
- * Responds with records that were read at `revision` or later: in this event-loop turn if there are few, otherwise
- * after their sizes are added up in time slices. `revision` must not be compacted. `write` encodes the complete
- * response into an empty writer.
+ * Sends a response that contains key-value records, read at `revision` or later. `revision` must not be compacted. A
+ * small response is sent in this event-loop turn. For a large response, the record sizes are first added up over
+ * several turns. `write` encodes the complete response into an empty writer.
  */
 export function respondRecords(
   member: ServedMember,
@@ -93,8 +93,9 @@ function respondInChunks(member: ServedMember, call: ServerCall, { revision, wri
 }
 
 /**
- * One phase of building a large response, run in time slices. If the phase reads at a revision, it keeps that revision
- * from being compacted. The phase aborts if the call ends or a snapshot replaces the store.
+ * One phase of building a large response, run in short steps over several event-loop turns. If the phase reads at a
+ * revision, it keeps that revision from being compacted. The phase aborts if the call ends or a snapshot replaces the
+ * store.
  */
 abstract class ResponseStep implements LongRead {
   abstract readonly heldBytes: number;
@@ -120,8 +121,8 @@ abstract class ResponseStep implements LongRead {
   }
 
   /**
-   * Runs one time slice. Returns false when this phase is complete, and has either sent the response or started the
-   * next phase.
+   * Runs one short step of this phase. Returns false when the phase is complete, and has either sent the response or
+   * started the next phase.
    */
   protected abstract work(): boolean;
 
@@ -146,8 +147,8 @@ abstract class ResponseStep implements LongRead {
   #end(error: ErrorKind | null): false {
     this.ended();
     if (this.#revision !== null && this.member.state.store === this.#store) this.member.state.unpin(this.#revision);
-    // If a write was already applied, report a timeout: the other errors imply that nothing happened and that a retry
-    // is safe.
+    // If the call's write was already applied, report a timeout instead of the real error. A timeout means "outcome
+    // unknown", whereas the other errors tell the client that nothing happened and that a retry is safe.
     if (error !== null) failWith(this.call, this.call.isCarriedOut ? "Timeout" : error);
     return false;
   }
@@ -251,12 +252,12 @@ class VerifyStep extends ResponseStep {
 }
 
 const CHUNK_BYTES = 256 * 1024;
-/** A time slice ends early after it has written this many bytes. */
+/** Encoding a long list yields to the event loop after writing this many bytes. */
 const SLICE_BYTES = 4 * CHUNK_BYTES;
 
 /**
  * Lists up to this length are sent sorted, within one event-loop turn. Longer lists are encoded unsorted, this many
- * items per time slice.
+ * items per turn.
  */
 export const LIST_ITEMS_PER_SLICE = 4096;
 

@@ -16,7 +16,8 @@ import { clientOf, userOf } from "../interceptors/caller-identity.ts";
 import { FairQueue } from "./fair-queue.ts";
 
 /**
- * A long read in progress. The service runs the first time slice itself, and adds the read here only if it needs more.
+ * A read that takes several event-loop turns. The service runs the first step itself, and passes the read to the
+ * scheduler only if more steps are needed.
  */
 export interface LongRead {
   /** The client's call; null for the member's internal reads. */
@@ -31,7 +32,10 @@ export interface LongRead {
   abandon(reason: "gone" | "tooMuch" | "stopped"): void;
 }
 
-/** The number of keys visited per time slice. That takes 0.5 ms, or 2 ms if they are not in the CPU cache. */
+/**
+ * The number of keys that a long read visits before it yields to the event loop. That takes 0.5 ms, or 2 ms if the keys
+ * are not in the CPU cache.
+ */
 export const SLICE_KEYS = 20_000;
 
 /**
@@ -47,7 +51,7 @@ const READS_MAX = 1000;
 const HELD_BYTES_MAX = 1024 * 1024 * 1024;
 
 export class LongReads {
-  /** Flushes the responses written during a time slice. */
+  /** Sends the client responses that were written during one step of a read. */
   readonly #flush: () => void;
   /** The reads that wait for their next time slice. */
   readonly #reads = new FairQueue<LongRead>({ sourceOf: connectionOf });
@@ -106,7 +110,7 @@ export class LongReads {
     const hasMore = read.step();
     this.#heldBytes += read.heldBytes - heldBefore;
     if (!hasMore) this.#heldBytes -= read.heldBytes;
-    // The time slice of the read that just ran may have stopped the member.
+    // Abandon the read if the step that it just ran has caused the member to stop.
     else if (this.#isStopped) read.abandon("stopped");
     else {
       this.#reads.put(ownerOf(read), read);

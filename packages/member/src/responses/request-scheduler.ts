@@ -19,8 +19,8 @@ import type { CallOwner, ServerCall, ServerPeer } from "@quorate/rpc";
 import { failWith } from "./respond.ts";
 
 /**
- * A queued request, with a copy of its bytes. While the request is queued, the {@link RequestScheduler} owns the call,
- * and so is notified if the client cancels.
+ * A request that is queued for a later event-loop turn, with a copy of its bytes. While the request is queued, the
+ * {@link RequestScheduler} receives the call's cancellation, in place of the service.
  */
 export interface WaitingRequest {
   readonly call: ServerCall;
@@ -93,8 +93,9 @@ export class RequestScheduler implements CallOwner {
     if (this.#queues.size > 0) return false;
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#sinceMs < MS_PER_TURN) return true;
-    // The one-millisecond time budget has expired. If `#turn` is still scheduled, the budget was spent in the current
-    // event-loop turn, so the request must wait. Otherwise the budget is from an earlier turn, and a new budget starts.
+    // The millisecond allowed for serving requests has passed. If `#turn` is still scheduled, that millisecond was in
+    // the current event-loop turn, so the request must wait. Otherwise it was in an earlier turn, and a new millisecond
+    // starts.
     if (this.#slices.isDue) return false;
     this.#sinceMs = nowMs;
     this.#slices.begin();

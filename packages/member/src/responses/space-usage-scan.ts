@@ -1,4 +1,7 @@
-/** Runs a scan over record sizes (mvcc/src/space) as a time-sliced long read, and blocks compaction meanwhile. */
+/**
+ * Runs a scan that adds up record sizes (mvcc/src/space), spread over several event-loop turns. Compaction is blocked
+ * during the scan.
+ */
 import type { RecordSizeScan } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
 import type { StateMachine } from "../state-machine/state-machine.ts";
@@ -10,8 +13,8 @@ export interface SpaceScanDeps {
 }
 
 /**
- * Why a scan did not complete: one of the reasons for abandoning a long read, or "replaced" if a snapshot from the
- * leader replaced the store.
+ * Why a scan did not complete: its client disconnected ("gone"), a limit on long reads was reached ("tooMuch"), the
+ * member stopped ("stopped"), or a snapshot from the leader replaced the store ("replaced").
  */
 export type SpaceScanFailure = "gone" | "tooMuch" | "stopped" | "replaced";
 

@@ -31,8 +31,8 @@ export function shareRequest(log: LogReading, donor: LogReading): boolean {
 }
 
 /**
- * Returns `log` extended with entries from `donor`, another member's WAL: in the gaps, before the start and after the
- * end. The result's `gaps` field is not updated, so it may list entries that were added.
+ * Returns `log` plus the entries from `donor`, another member's WAL, that fill its gaps or extend it at either end. The
+ * result's `gaps` field is not updated, so it may still list gaps that were filled.
  */
 export function withDonatedEntries(log: LogReading, donor: LogReading): LogReading {
   const own = byIndex(log);
@@ -50,8 +50,8 @@ function lastSharedIndex(log: LogReading, donor: LogReading): number {
   const shared = Math.max(committedInBoth(log, donor), ...ofSameTerm);
   const isPrefix = shared >= (log.entries.at(-1)?.index ?? 0);
   if (!isPrefix) return shared;
-  // The lost end of this member's WAL may have had entries of a later term than the other WAL's last entry. If so, the
-  // other WAL's uncommitted entries may have been overwritten.
+  // Check that the other member's WAL (`donor`) has reached this member's term. If it has not, a later leader may have
+  // overwritten its uncommitted entries, and the replacements may have been in the lost end of this member's WAL.
   const isDonorCurrent = (donor.entries.at(-1)?.term ?? 0) >= (log.hardState?.term ?? Infinity);
   return isDonorCurrent ? Infinity : Math.max(shared, donor.hardState?.commit ?? 0);
 }

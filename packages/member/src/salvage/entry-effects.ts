@@ -12,7 +12,7 @@ export interface KeyRange {
   readonly rangeEnd: Uint8Array;
 }
 
-/** All byte arrays are views into the entry's data. */
+/** The keys that a WAL entry reads and may write. All byte arrays are views into the entry's data. */
 export interface EntryEffects {
   /** RaftOp.None for a membership change, and for the empty entry that starts a term. */
   readonly op: RaftOp;
@@ -71,7 +71,7 @@ export function isOpenEnd(rangeEnd: Uint8Array): boolean {
   return rangeEnd.length === 1 && rangeEnd[0] === 0;
 }
 
-/** Converts a key to the latin1 string that salvage uses, one character per byte. */
+/** Converts a key to a latin1 string, one character per byte. The data recovery code represents all keys that way. */
 export function keyText(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
 }

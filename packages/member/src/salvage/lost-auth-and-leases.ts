@@ -1,6 +1,6 @@
 /**
- * Makes a salvaged state safe to serve when rows of its auth or lease tables may be lost: no user gains access, and no
- * key outlives its lease forever.
+ * Makes a state that was recovered from corrupt files safe to serve, when rows of its auth or lease tables may be lost.
+ * It ensures that no user gains access, and that no key whose lease was lost lives forever.
  */
 import { type AuthStore, ROOT } from "@quorate/auth";
 import { RecordSpan, RecordView } from "@quorate/mvcc";

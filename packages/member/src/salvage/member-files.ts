@@ -1,6 +1,6 @@
 /**
- * Reads and verifies all files of a stopped member without modifying them: the database, the WAL and the key index
- * checkpoint.
+ * Reads and verifies all files of a stopped member without modifying them: the database, the WAL and the saved copy of
+ * the key index.
  */
 import { DatabaseFiles, readIndexCheckpoint } from "@quorate/mvcc/salvage";
 import { type Corruption, type Disk, silentLog } from "@quorate/platform";
@@ -24,8 +24,8 @@ export interface MemberPaths {
 }
 
 /**
- * Throws StorageVersionError or WalVersionError for files of another release, DataDirectoryError for another member's
- * WAL, and any disk error that does not indicate lost data.
+ * Reads and verifies the files of a stopped member. Throws StorageVersionError or WalVersionError for files of another
+ * release, and DataDirectoryError for another member's WAL. Rethrows any disk error that does not indicate lost data.
  */
 export function readMemberFiles(disk: Disk, { memberDirectory, walDirectory }: MemberPaths): MemberFiles {
   const database = readDatabaseFiles(disk, memberDirectory);

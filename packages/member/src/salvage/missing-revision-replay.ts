@@ -1,13 +1,15 @@
 /**
- * Rebuilds a database's missing revisions (holes) from the WAL when no manifest commit records which entries created
- * them. The manifest keeps old commits only until it is rewritten.
+ * Rebuilds revisions that are missing from a corrupt database (holes) by replaying the WAL. It is used when it is
+ * unknown which entries created those revisions. The manifest, the database's journal of commits, normally has that
+ * information, but it drops old commits when it is rewritten.
  *
  *     records   … │ before │ hole │ hole │ after │ …
- *     entries        └ an entry that could have created it ─▶ replay from there, up to the revision after the holes
+ *     entries        └ an entry that could have created `before` ─▶ replay from there, up to the revision `after`
  *
- * The records up to `before` give the keys at that time, unless a compaction has removed some. The leases and
- * permissions of that time are unknown, so they reject no write here. If the member did reject one, the revisions
- * shift, the records after the holes do not match, and the result is discarded.
+ * The replay starts from the keys as of revision `before`, unless a compaction has removed some of them. The leases and
+ * permissions of that time are unknown, so the replay accepts every write. If the member had rejected one of those
+ * writes, the replayed revision numbers shift. The records after the holes then do not match, and the result is
+ * discarded.
  */
 import { RaftOp } from "@quorate/api";
 import { revisionsOf, storedCompactions } from "@quorate/mvcc";
@@ -19,8 +21,8 @@ import { TaintTrackingReplay } from "./taint-tracking-replay.ts";
 import { candidateEntries, contiguousEntriesAfter } from "./wal-alignment.ts";
 
 /**
- * The most WAL entries to try as the entry that created the last revision before the missing revisions. Each attempt
- * costs a copy of the database.
+ * The maximum number of starting points to try for the WAL replay. A starting point is an entry that may have created
+ * the last revision before the missing ones. Each attempt costs a copy of the database.
  */
 const CANDIDATES_MAX = 4;
 const WRITING_OPS: readonly RaftOp[] = [RaftOp.Put, RaftOp.DeleteRange, RaftOp.Txn, RaftOp.LeaseRevoke];

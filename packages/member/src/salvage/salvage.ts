@@ -1,16 +1,17 @@
 /**
- * Builds a snapshot from everything that can be recovered from the corrupt files of a stopped member, and reports what
- * is lost. `cluster rescue` starts a new cluster from the snapshot. The member's files are only read.
+ * Salvages a stopped member's data: builds a snapshot from everything that can be recovered from its corrupt files, and
+ * reports what is lost. `cluster rescue` (recovery from quorum loss) starts a new cluster from the snapshot. The
+ * member's files are only read.
  *
- *   1. Replay the WAL onto a complete state: the database, the database at a commit before its first hole, a backup, or the empty
- *      state. If the WAL has no gap from there to its end, nothing is lost.
- *   2. Otherwise give each key its newest known value (missing-revision-replay.ts, mvcc/src/salvage/merged-keys.ts), bring the tables
- *      to the same entry, and replay the rest of the WAL onto both (taint-tracking-replay.ts).
+ *   1. Replay the WAL onto a state with no missing data: the database, the database as of a commit before its first missing
+ *      revision, a backup, or the empty state. If the WAL has no gap from there to its end, nothing is lost.
+ *   2. Otherwise give each key its newest known value (missing-revision-replay.ts, mvcc/src/salvage/merged-keys.ts). Bring the other
+ *      tables to the same Raft index, and replay the rest of the WAL onto keys and tables (taint-tracking-replay.ts).
  *
- * The corrupt files of other members, the donors, contribute entries to the WAL (donor-wal-merge.ts) and records to
- * step 2.
+ * The corrupt files of other members, called donors, can supply missing WAL entries (donor-wal-merge.ts) and records
+ * for step 2.
  *
- * As in every rescue, entries that the member did not know to be committed are applied too.
+ * As always with `cluster rescue`, entries that the member did not know to be committed are applied too.
  *
  * Invariants:
  * - the {@link Loss} covers every key that differs from what intact files would have produced;
@@ -49,7 +50,10 @@ export interface SalvageOptions extends ScratchPlatform {
   readonly files: MemberFiles;
   /** Snapshots in bbolt format that may belong to the same cluster. */
   readonly backupPaths: readonly string[];
-  /** The corrupt files of members that may belong to the same cluster, keyed by data directory. Default: none. */
+  /**
+   * The files of other members, keyed by data directory, from which missing data may be taken. They may be corrupt too,
+   * and may turn out to belong to another cluster. Default: none.
+   */
   readonly donors?: ReadonlyMap<string, MemberFiles>;
   /**
    * The hexadecimal IDs of the members that are known without reading the database. A backup is used only if it
@@ -72,18 +76,23 @@ export interface Salvage {
   readonly replayedCount: number;
   /** The `backupPaths` that were used for the result. */
   readonly usedBackups: readonly string[];
-  /** The data directories of those other members (`donors`) whose files share this member's history. */
+  /**
+   * The data directories of the other members (`donors`) that proved to be from the same cluster history, and so could
+   * supply missing data.
+   */
   readonly usedDonors: readonly string[];
   /** The `backupPaths` that belong to a different history. */
   readonly rejectedBackups: readonly string[];
 }
 
-/** Describes what a salvage could not recover. Keys are latin1 strings, one character per byte. */
+/**
+ * Describes what could not be recovered from a member's corrupt files. Keys are latin1 strings, one character per byte.
+ */
 export interface Loss {
   readonly keys: ReadonlyMap<string, KeyLoss>;
   /**
-   * Keys whose value in the salvaged snapshot may be wrong, because a write in the WAL may have had a different effect
-   * on the original member.
+   * Keys whose recovered value may be wrong, because replaying a write from the WAL may have had a different effect
+   * than the write had originally.
    */
   readonly uncertainKeys: readonly string[];
   /** Keys that are omitted, because their last known value is attached to a lease that no longer exists. */
@@ -92,17 +101,20 @@ export interface Loss {
   /** Entries missing from both the WAL and the database. They may have changed any key. */
   readonly entries: readonly LogGap[];
   /**
-   * True if the database's manifest file has lost commits. A compression dictionary may then lack its checksum, and the
-   * loss of the newest database file may go undetected.
+   * True if part of the manifest (the database's journal of commits) is lost. A compression dictionary may then have no
+   * checksum to verify it, and the loss of the newest database file may go undetected.
    */
   readonly isManifestIncomplete: boolean;
   /** True if changes to leases, users, roles or members may be lost. */
   readonly areRowsLost: boolean;
-  /** Leases that have attached keys but whose rows are lost. They were granted again (lost-auth-and-leases.ts). */
+  /**
+   * Leases that were lost to corruption although keys are still attached to them. They were granted again
+   * (lost-auth-and-leases.ts).
+   */
   readonly recreatedLeases: readonly bigint[];
   /**
-   * The roles that were revoked from users because auth changes may be lost; null if that was not necessary
-   * (lost-auth-and-leases.ts).
+   * The roles that were revoked from users as a precaution, because changes to permissions may have been lost
+   * (lost-auth-and-leases.ts). Null if that was not necessary.
    */
   readonly revokedRoles: RevokedRoles | null;
 }
@@ -229,7 +241,10 @@ class Salvager {
     return null;
   }
 
-  /** Writes the snapshot from what remains of the database. Returns null if nothing turns out to be lost. */
+  /**
+   * Writes the snapshot by giving each key its newest value that survives in any of `states`. Returns what was lost, or
+   * null if nothing was.
+   */
   #merge(states: readonly DatabaseState[]): Loss | null {
     const { database, log, checkpoint } = this.#files;
     const isCovered = database.holes.every((hole) => states.some(({ revision }) => revision >= revisionsOf(hole).last));
@@ -300,8 +315,8 @@ class Salvager {
   }
 
   /**
-   * Applies to the tables, such as leases and users, the changes of the entries after `fromIndex`, up to `untilIndex`.
-   * The entries' changes to keys are already in the salvaged records.
+   * Returns the non-key tables, such as leases and users, brought forward from Raft index `fromIndex` to `untilIndex`
+   * by replaying the WAL. Changes to keys are ignored, because the recovered records already include them.
    */
   #tablesAt(tables: Tables, fromIndex: number, untilIndex: number): Tables {
     const entries = this.#files.log.entries.filter(({ index }) => index > fromIndex && index <= untilIndex);
@@ -328,9 +343,9 @@ class Salvager {
         later.reduce((most, entry) => Math.max(most, effectsOf(entry).authRevision), 0) === auth.revision
       );
     }
-    // With auth enabled, an unauthenticated write is rejected and creates no revision. So a revision created by such a
-    // write proves that auth was off at the time. But if user records are lost, auth could have been enabled
-    // afterwards.
+    // Look for proof that auth was off: an unauthenticated write that created a revision. With auth enabled, that write
+    // would have been rejected. The proof holds only for that moment: if user records are lost, auth could have been
+    // enabled afterwards.
     const isAnonymous = (entry: Entry): boolean =>
       isLater(entry) && effectsOf(entry).user === "" && effectsOf(entry).op !== RaftOp.LeaseRevoke;
     const enablesAt =
@@ -356,9 +371,9 @@ function areInOrder(one: DatabaseState, other: DatabaseState): boolean {
 }
 
 /**
- * True if `donor`, another member's files, comes from the same cluster history as `own`. If a WAL has lost its IDs,
- * both sets of files must list a common member. Separate clusters started with the same flags have the same IDs, so
- * both must also contain a common request or record.
+ * True if `donor`, the files of another member, comes from the same cluster history as `own`. If a WAL has lost its
+ * cluster and member IDs, both sets of files must list a common member. Matching IDs are not enough, because separate
+ * clusters started with the same flags have the same IDs. So both sets must also contain a common request or record.
  */
 function isSameHistory(own: MemberFiles, donor: MemberFiles): boolean {
   const [ownId, donorId] = [own, donor].map(({ log }) => log.metadata && decodeIdentity(log.metadata).clusterId);
@@ -383,8 +398,9 @@ function flushedOf(base: DatabaseState, database: DatabaseFiles): number {
 }
 
 /**
- * True if both sets of tables store the same auth revision. This matters after a database commit was lost: if a later
- * commit changed the auth revision, the revision no longer reveals whether other auth rows are missing.
+ * True if both sets of tables store the same auth revision. Used after a database commit was lost. An outdated auth
+ * revision would show that auth rows were lost with that commit, but not if a later commit has changed the auth
+ * revision again.
  */
 function hasSameAuthRevision(one: Tables, other: Tables): boolean {
   const revisionIn = (tables: Tables): string =>

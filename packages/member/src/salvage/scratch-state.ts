@@ -1,6 +1,6 @@
 /**
- * A state in a scratch directory, to which salvage applies entries synchronously, using the same applier as a running
- * member.
+ * A temporary database in a scratch directory, used while recovering data from corrupt files. WAL entries are applied
+ * to it synchronously, by the same code as in a running member.
  */
 import type { ErrorKind } from "@quorate/api";
 import { RevisionStorage, singleThreadPlatform } from "@quorate/mvcc";
@@ -16,10 +16,14 @@ export interface ScratchPlatform {
   readonly clock: Clock;
 }
 
-/** Salvage does not limit the number of learners, because the rescued cluster gets different members anyway. */
+/**
+ * Data recovery does not limit the number of learners, because the cluster that starts from the recovered data gets
+ * different members anyway.
+ */
 const LEARNERS_MAX = Number.MAX_SAFE_INTEGER;
 /**
- * No lease expires during a salvage. These values only determine the minimum lease TTL, and match a member's defaults.
+ * Timing settings for the replay of WAL entries during data recovery. No lease expires in the replay, so these values
+ * only determine the minimum lease TTL. They match a member's defaults.
  */
 const TIMES = { electionTicks: 10, heartbeatMs: 100, leaseCheckpointMs: null } as const;
 

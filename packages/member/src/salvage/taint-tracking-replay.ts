@@ -2,9 +2,10 @@
  * Replays the WAL's last entries onto a state that has lost data, and tracks which keys are tainted, meaning that their
  * values may be wrong.
  *
- * A plain put has the same effect whatever was lost. A transaction that compares a tainted key may take a different
- * branch than it did on the member. From then on, and after any entry that may have created a revision on the member
- * but not here, revision numbers may differ too, so every later condition is tainted.
+ * A plain put has the same effect whatever was lost. But a transaction that compares a tainted key may take a different
+ * branch than it originally did. Revision numbers may then differ from the original ones too. They may also differ
+ * after any entry that may have created a revision originally but creates none in the replay. From that point on, every
+ * transaction's condition counts as tainted.
  */
 import { RaftOp } from "@quorate/api";
 import { isSingleKey } from "@quorate/mvcc";
@@ -25,8 +26,8 @@ export class TaintTrackingReplay {
   /** Keys that a conditional write may have changed differently in this replay than on the original member. */
   readonly uncertainKeys: Set<string> = new Set();
   /**
-   * Keys whose writes this replay allowed or denied using permissions that may differ from those on the original
-   * member.
+   * Keys that may be wrong because permissions were lost: the replay may have allowed a write that the original member
+   * denied, or the reverse.
    */
   readonly unauthorizedKeys: Set<string> = new Set();
   /** Keys whose value is certain because of a later plain put or delete. */
@@ -78,8 +79,9 @@ export class TaintTrackingReplay {
     const isDoubtful = (range: KeyRange): boolean => this.#isTainted(range);
     const lacksLease = this.#areRowsLost && this.#provideLeases(effects);
     const isConditionTainted = conditions.length > 0 && (this.#hasDiverged || conditions.some(isDoubtful));
-    // If lease or auth rows are lost, the outcome of a put with a lease is uncertain: with auth enabled, such a put
-    // needs permission for the lease's other keys.
+    // Decide whether the entry may have had a different outcome on the original member. If lease or auth rows are lost,
+    // that includes any put with a lease: with auth enabled, such a put needs permission for the lease's other keys
+    // too.
     const isUncertain =
       isConditionTainted || lacksLease || (this.#areRowsLost && puts.some(({ lease }) => lease !== 0n));
     const mayShiftRevisions = deletes.some(isDoubtful) || (op === RaftOp.LeaseRevoke && this.#hasTaintedKeys);

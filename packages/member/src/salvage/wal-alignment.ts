@@ -1,4 +1,7 @@
-/** Matches the entries of a WAL, which may have gaps, against states of a database. */
+/**
+ * Relates the entries of a WAL, which may have gaps, to the contents of a database: which entries come after a database
+ * state, and which entry may have created a record.
+ */
 import { RaftOp } from "@quorate/api";
 import { RecordView } from "@quorate/mvcc";
 import type { DatabaseState, StoredRecord } from "@quorate/mvcc/salvage";
@@ -44,8 +47,8 @@ export function contradicts(log: LogReading, { appliedIndex, appliedTerm }: Data
 }
 
 /**
- * Returns the WAL entries that could have created these records, which share one revision. Only the database's manifest
- * file can identify the entry for certain.
+ * Returns the WAL entries that could have created these records, which all have the same revision. There may be
+ * several. Only the manifest (the database's journal of commits) can identify the entry for certain.
  */
 export function candidateEntries(log: LogReading, records: readonly StoredRecord[]): Entry[] {
   const changes = records.map(({ main, sub, isTombstone, bytes }) => {

@@ -31,8 +31,8 @@ export interface ServiceOptions extends AdmissionOptions {
   /** Lists the backups at the backup destination. Absent if the member makes no backups. */
   readonly listBackups?: ListBackups | undefined;
   /**
-   * Dismisses the records of an earlier cluster's writes that were never merged into this cluster. Absent if the member
-   * keeps no such records.
+   * Stops the health warning about writes that an earlier cluster accepted and that this cluster lacks. Absent if the
+   * member does not track such writes.
    */
   readonly dismissUnmerged?: DismissUnmerged;
   readonly leaderLink: LeaderLink;
@@ -78,9 +78,9 @@ const AUTHENTICATE = "/etcdserverpb.Auth/Authenticate";
  * Returns the methods that only the HTTP gateway may call:
  * - the list of a key's versions, which is not part of etcd's API;
  * - a Put that reports whether it created the key;
- * - an Authenticate that learners also serve, for the console and for serializable reads by URL;
- * - a RangeStream that learners also serve, for lists by URL. The gateway opens it only after the learner has admitted
- *   a Range.
+ * - an Authenticate that also works on learners, for the web console and for serializable reads over plain HTTP;
+ * - a RangeStream that also works on learners, for key listings over plain HTTP. The gateway opens it only after the
+ *   learner has accepted a Range request.
  *
  * The last three replace the public methods with the same path, and are counted and traced as those methods.
  */

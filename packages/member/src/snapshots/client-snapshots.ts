@@ -25,13 +25,13 @@ import type { Databases, OutgoingFile } from "../state-machine/databases.ts";
  */
 export const CLIENT_SNAPSHOT_FILES_MAX = 16;
 /**
- * Up to this many snapshot files are created whenever they fit on the disk. Further files are created only if the free
- * disk space is twice the size of all snapshot files.
+ * Up to this many snapshot files may exist as long as they fit on the disk. Beyond this number, a file is created only
+ * if the free disk space is twice the size of all snapshot files.
  */
 export const CLIENT_SNAPSHOT_FILES_USUAL = 4;
 /**
  * If a client has read nothing for this long, its snapshot file may be deleted to make space for another client's. The
- * storage to which a healthy client writes the snapshot may well stall for half this time.
+ * timeout is generous, because a healthy client can stall for half this time on its own slow storage.
  */
 export const CLIENT_SNAPSHOT_IDLE_MS = 60_000;
 

@@ -13,15 +13,17 @@ const REVISIONS_MAX = 1000;
 const RECORDS_MAX = 64;
 
 /**
- * True if `received`, the snapshot's history, provably lacks writes that `own` has applied, although the snapshot has
- * applied more entries. False if the records that would prove the loss are compacted or corrupt.
+ * True if installing a snapshot would provably lose writes: `received`, the snapshot's history, has applied more
+ * entries than `own`, yet lacks some of the writes in `own`. False if the records that would prove the loss are
+ * compacted or corrupt.
  */
 export function lacksWritesOf(own: History, received: History): boolean {
   const { revision, compactRevision } = own.store;
   if (received.store.revision < revision) return true;
   try {
-    // Compare the last revision first, then reach further back. In an uncompacted history, only the last revision is
-    // certain to lie after the point where the histories diverged.
+    // Compare the two histories from up to three starting points: the last revision, then further back. The last
+    // revision goes first because, in an uncompacted history, only that revision is certain to be newer than the point
+    // of divergence.
     return [0, RECORDS_MAX - 1, REVISIONS_MAX].some((back) =>
       differFrom(Math.max(compactRevision + 1, revision - back), own, received),
     );

@@ -62,8 +62,8 @@ export interface SnapshotInstallationCallbacks {
   /** Called when the new state is installed. `old` is the previous membership. */
   stateReplaced(old: Membership): void;
   /**
-   * Called when the snapshot is rejected because it lacks writes that are committed here. Null for an observer, which
-   * accepts any snapshot.
+   * Called when the snapshot is rejected because it lacks writes that are committed here. Null for an observer (a read
+   * replica), which accepts any snapshot.
    */
   readonly diverged: ((error: HistoryDiverged) => void) | null;
 }
@@ -96,10 +96,10 @@ export class SnapshotInstallation {
   }
 
   /**
-   * Takes ownership of the file at `path`, which holds the snapshot that `message` announces, and removes it when it is
-   * no longer needed. Calls `done(null)` once Raft has the message, whether or not it accepts the snapshot, or
-   * `done(error)` if the snapshot is unusable. `checkpoint` is the sender's key index checkpoint, which is used if it
-   * matches.
+   * Loads a received snapshot and passes `message` to Raft. Takes ownership of the snapshot file at `path`, and removes
+   * it when it is no longer needed. Calls `done(null)` once Raft has the message, whether or not it accepts the
+   * snapshot, or `done(error)` if the snapshot is unusable. `checkpoint` is a saved copy of the sender's key index,
+   * which speeds up loading if it matches the snapshot.
    */
   receive(message: Message, path: string, done: (error: Error | null) => void, checkpoint?: Uint8Array): void {
     const { databases, consensus } = this.#deps;
@@ -110,8 +110,8 @@ export class SnapshotInstallation {
     }
     const metadata = message.snapshot?.metadata;
     if (metadata !== undefined && metadata.index <= consensus.commitIndex && !this.#isStopped) {
-      // The snapshot is a duplicate or out of date, so discard the file. Raft only responds to the leader with this
-      // member's log position.
+      // The snapshot is a duplicate or out of date, so discard the file. Raft will ignore the snapshot, and just report
+      // this member's log position to the leader.
       databases.removeFile(path);
       const divergence = this.#callbacks.diverged && consensus.divergenceIn(message);
       if (divergence !== null) {

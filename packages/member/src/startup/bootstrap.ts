@@ -17,9 +17,11 @@ export interface Bootstrap {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   /**
-   * All members, including this member, by ascending ID. For "new" they come from the configuration. For "join" the
-   * running cluster supplies the list, so that this member can respond to its peers before its Raft log names them. For
-   * "observer" the cluster also supplies the list, which does not include the observer.
+   * The cluster's members, by ascending ID. The source depends on `kind`:
+   * - "new": the configuration. The list includes this member.
+   * - "join": the running cluster. The list includes this member, and lets it respond to its peers before its Raft log
+   *   names them.
+   * - "observer": the running cluster. The list does not include the observer, a read replica, itself.
    */
   readonly members: readonly Member[];
   readonly token: string;

@@ -1,19 +1,21 @@
 /**
- * Replaces a member's corrupt database with an intact copy from a peer, the donor. The member keeps its identity,
- * because its WAL, with all acknowledged entries and its vote, is intact. The member is stopped during the repair.
- * Fetching only the corrupt records would not work, because the peers may have compacted records that this member still
- * needs. server/src/recovery/database-repair.ts runs this over sockets, and the simulator over its network.
+ * Replaces a member's corrupt database with an intact copy from a peer, called the donor. The member keeps its
+ * identity, because its WAL is intact and has all acknowledged entries and its vote. The member is stopped during the
+ * repair. Fetching only the corrupt records would not work, because the peers may have compacted records that this
+ * member still needs. server/src/recovery/database-repair.ts runs this over sockets, and the simulator over its
+ * network.
  *
  *   in member/
- *          damaged     marker: a running member found corruption; it keeps running and polls its peers until {@link mayStopToRepair}
- *          mending/    the donor's database is downloaded and checked here; discarded after a crash
- *          mended/     the same, complete and durable. From here on, every start performs the remaining steps:
- *                      the WAL adopts the database ─▶ the corrupt one is moved in here ─▶ the new one out ─▶ this is removed
+ *     damaged    marker file: a running member found corruption. The member keeps running and polls its peers until {@link mayStopToRepair}
+ *     mending/   the donor's database is downloaded and checked here; discarded after a crash
+ *     mended/    the same database, complete and durable. Once this directory exists, every start performs the remaining steps:
+ *                  adjust the WAL to the new database ─▶ move the corrupt one into mended/ ─▶ move the new one out ─▶ remove mended/
  *
  * Invariants:
- * - the corrupt database is untouched until an intact one, from which the WAL can continue, is durable next to it;
- * - a member that knows its database is corrupt never donates it, and one that does not know finds out while writing
- *   the snapshot. So no data is lost even if all members are corrupt.
+ * - the corrupt database is untouched until an intact database is durable next to it, and the WAL can continue from
+ *   that database;
+ * - a corrupt database is never passed on. A member that knows of its corruption declines to be a donor, and any other
+ *   member notices the corruption while writing the snapshot. So no data is lost even if all members are corrupt.
  */
 
 import { corruptionIn } from "@quorate/health";
@@ -31,7 +33,10 @@ import { isDatabaseCorruption, type Platform } from "./open-member.ts";
  */
 export type DatabaseOffer = { readonly kind: "offered" } | { readonly kind: "behind" } | Failed | Unreachable;
 
-/** A peer that is asked for a database which has applied the entry at `leastIndex`. */
+/**
+ * A peer that can be asked for a copy of its database, to replace this member's corrupt one. The copy must have applied
+ * at least the Raft index `leastIndex`.
+ */
 export interface Donor {
   readonly peerUrls: readonly string[];
   offer(leastIndex: number): Promise<DatabaseOffer>;
@@ -65,10 +70,10 @@ const TIMEOUT_MS = 10_000;
 const WARN_INTERVAL_MS = 30_000;
 
 /**
- * True if a member that can run despite its corrupt database should stop for a repair: a peer offers its database, and
- * the remaining voters form a quorum. If several members are corrupt, the member with the lowest ID repairs first. In a
- * cluster of one or two voters the remaining voters never form a quorum, so the cluster has to pause. `answers` are the
- * responses of the connected peers.
+ * True if a member that is still running with a corrupt database should stop now to repair it. That requires a peer
+ * that offers its database, and enough other voters to form a quorum. If several members are corrupt, the one with the
+ * lowest ID goes first. A cluster of one or two voters has no quorum without this member, so it has to pause for the
+ * repair. `answers` are the responses of the connected peers.
  */
 export function mayStopToRepair(
   memberId: bigint,
@@ -171,7 +176,10 @@ export class DatabaseRepair {
     return true;
   }
 
-  /** Downloads the donor's database into `mended/`. Resolves with null, or with an error message. */
+  /**
+   * Downloads the database of the peer `donor` into the directory `mended/`. Resolves with null on success, or with an
+   * error message.
+   */
   async #fetchFrom(donor: Donor): Promise<string | null> {
     const { wal, platform, databasesAt } = this.#options;
     const disk = this.#disk;
@@ -201,8 +209,8 @@ export class DatabaseRepair {
   #swapIn(intact: string): void {
     const disk = this.#disk;
     const nameOf = (path: string): string => path.slice(path.lastIndexOf("/") + 1);
-    // Also remove the key index checkpoint. It belongs to the corrupt database, which may have been compacted
-    // differently than the new database.
+    // Also remove `index`, the saved copy of the key index. It belongs to the corrupt database, which may have been
+    // compacted differently than the new database.
     for (const name of ["index", "damaged"]) removeTree(disk, `${this.#member}/${name}`);
     for (const old of databasesIn(disk, this.#member)) {
       const quarantined = `${this.#readyDirectory}/damaged-${nameOf(old)}`;
@@ -214,7 +222,10 @@ export class DatabaseRepair {
     for (const directory of [this.#member, this.#readyDirectory]) disk.syncDirectory(directory);
   }
 
-  /** Removes `mended/` by an atomic, durable rename, so that no start finds it partly deleted. */
+  /**
+   * Removes `mended/`, the directory of the downloaded replacement database. It is first renamed atomically and
+   * durably, so that a start after a crash never finds it partly deleted.
+   */
   #removeReadyDirectory(): void {
     this.#disk.rename(this.#readyDirectory, this.#stagingDirectory);
     this.#disk.syncDirectory(this.#member);

@@ -183,8 +183,8 @@ async function rejectIfPeersRun(others: readonly Member[], options: ForceOptions
     const name = member.name || idText(member.id);
     return `${name} at ${url}, ${revision === null ? "which does not report its revision" : `with revision ${revision}`}`;
   });
-  // After a crash, the newest writes are only in the WAL. Each such write adds one revision to the database's revision,
-  // if it changed a key.
+  // Estimate this member's revision. After a crash, the newest writes are only in the WAL, and each of them that
+  // changed a key adds one to the revision in the database.
   const { revision } = state.store;
   const writeCount = replay.entries.filter(
     ({ index, type, data }) => index > state.backend.flushedIndex && type === EntryType.Normal && data.length > 0,

@@ -1,10 +1,10 @@
 /**
- * The WAL of a stopped member whose corrupt database is being replaced with a peer's (database-repair.ts). The WAL
- * adopts that database the way Raft installs a snapshot:
+ * Opens the WAL of a stopped member whose corrupt database is being replaced with a peer's (database-repair.ts). The
+ * WAL is adjusted to the new database by Raft's rules for installing a snapshot:
  *
- *   the WAL has the database's last entry   it is unchanged; the later entries are applied at the next start
- *   otherwise                               it restarts after that entry. Its earlier entries are in the database or were never
- *                                           committed, and entries after one with a conflicting term can never be committed
+ * - If the WAL has the database's last entry, the WAL is unchanged. Its later entries are applied at the next start.
+ * - Otherwise the WAL is emptied, and restarts after that entry. Its earlier entries are in the database or were never
+ *   committed. Its later entries follow an entry with a conflicting term, so they can never be committed.
  *
  * So the member loses no acknowledged entry that can still be committed. Its term never decreases, and it keeps its
  * vote unless the term increases.

@@ -56,7 +56,9 @@ export interface Platform {
    * reached constantly.
    */
   readonly raftLimits?: Partial<RaftLimits>;
-  /** Overrides how often the key index checkpoint is written, and how much of it is written per event-loop turn. */
+  /**
+   * Overrides how often the in-memory key index is saved to a file, and how much of it is written per event-loop turn.
+   */
   readonly checkpointSchedule?: CheckpointSchedule | undefined;
   /**
    * Overrides the size of the memory that holds recent records. The simulator sets a tiny size, so that records are
@@ -75,7 +77,7 @@ export type RaftLimits = Pick<
 /** The opened resources from which a Member is constructed. */
 export interface MemberResources {
   readonly id: bigint;
-  /** True if the WAL belongs to an observer. */
+  /** True if the WAL belongs to an observer (a read replica) instead of a cluster member. */
   readonly isObserver: boolean;
   readonly raft: RawNode;
   readonly logStorage: RaftLogStorage;
@@ -85,7 +87,10 @@ export interface MemberResources {
   readonly volumePaths: VolumePaths;
   readonly ids: RequestIds;
   readonly indexCheckpoint: IndexCheckpoint;
-  /** The index of the newest snapshot marker in the WAL; 0 if there is none. */
+  /**
+   * The Raft index of the WAL's newest snapshot marker, the record of how far the database is durable; 0 if there is
+   * none.
+   */
   readonly markerIndex: number;
   /** True if the WAL had entries before this start. */
   readonly isInitialized: boolean;
@@ -110,7 +115,7 @@ export interface OpenOptions {
   /** All complete databases that were found. Startup uses one database and discards the rest. */
   readonly storages: readonly Storage[];
   readonly databases: Databases;
-  /** The directory of the database, the key index checkpoint and the member ID file. */
+  /** The directory that holds the database, the saved key index and the member ID file. */
   readonly memberDirectory: string;
   readonly platform: Platform;
   /** The identity from which this start created the WAL; null at a restart. */
@@ -138,8 +143,8 @@ const SMALL_VOLUME_BYTES = 1024 ** 3;
 const SMALL_SEGMENT_BYTES = 4 * 1024 * 1024;
 const IDENTITY_BYTES = 16;
 /**
- * For a joining member or an observer, one of these bytes follows the IDs in the WAL metadata. A member that
- * bootstrapped its cluster has no such byte.
+ * The byte that follows the IDs in the WAL metadata, and records that the WAL belongs to a member that joined an
+ * existing cluster or to an observer (a read replica). A founding member of a cluster has no such byte.
  */
 const KIND_BYTES = { join: 1, observer: 2 } as const;
 
@@ -215,8 +220,8 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
   const used = candidates.find((each) => (replay.snapshotMark?.index ?? 0) <= each.flushedIndex)!;
   resources.wal = wal;
   if (used !== least && termAt(replay, used.flushedIndex) !== used.flushedTerm) {
-    // Corruption has rolled the member's database back to before the WAL's snapshot marker. The only other database
-    // cannot be used either: it is from a snapshot that was never installed.
+    // No database is usable. Corruption has rolled the member's database back to before the last snapshot recorded in
+    // the WAL. The only other database is from a received snapshot that was never installed.
     throw new WalSnapshotMissingError(settings.walDirectory, least.flushedIndex, replay.snapshotMark!.index);
   }
   for (const { storage } of candidates) if (storage !== used.storage) databases.discard(storage);
@@ -266,8 +271,8 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
   if (!settings.forceNewCluster) marker.remove();
   let initialPeers: readonly ClusterMember[] = [];
   if (replay.lastIndex === 0) {
-    // The Raft log is empty, so --force-new-cluster has no members to remove. Write its marker file anyway, so that a
-    // forgotten flag does not remove members at a later start.
+    // The Raft log is empty, so --force-new-cluster has no members to remove. Still write the file that marks the flag
+    // as used. Otherwise a flag left in the configuration would remove members at a later start.
     if (settings.forceNewCluster) marker.write();
     const bootstrap = options.created ?? (await options.identify(identity));
     // The initial entries list all members and must be identical everywhere. A different member list would conflict

@@ -29,10 +29,7 @@ export interface AlarmTable {
 
 const MEMBER_ID = 0x08;
 const ALARM = 0x10;
-/**
- * The protobuf tag of the field that records who raised an alarm (field 1000, a varint). The field's values are defined
- * next.
- */
+/** The protobuf tag of the extra AlarmRequest field that records who raised an alarm: field 1000, a varint. */
 const ORIGIN = 1000 << 3;
 const BY_MEMBER = 1;
 const BY_OPERATOR = 2;

@@ -40,7 +40,10 @@ export class AppliedState {
   /** The Raft configuration at the applied index; empty before the first change is applied. Set by the applier. */
   confState: ConfState;
 
-  /** Loads everything from `storage` synchronously. With a matching key index checkpoint, only newer keys are read. */
+  /**
+   * Loads the whole state from `storage` synchronously. `checkpoint` is a saved copy of the key index; if it matches
+   * the database, only the keys written after it are read.
+   */
   static open(storage: Storage, options: AppliedStateOptions, checkpoint?: CheckpointReader): AppliedState {
     const state = new AppliedState(storage, options, checkpoint);
     while (state.opening.step(Number.MAX_SAFE_INTEGER)) {

@@ -80,8 +80,8 @@ const CHECKPOINTS_PERSIST_FROM = parseVersion("3.6.0")!;
 /** A lease with at most this many keys is revoked within one event-loop turn. */
 const REVOKED_PER_TURN_MAX = 256;
 /**
- * How many units of the work budget each key of a revoked lease costs. Finding, deleting and detaching such a key takes
- * twice as long as deleting a key in a range.
+ * The cost of deleting one key of a revoked lease, counted against the work allowed per event-loop turn. Finding,
+ * deleting and detaching such a key takes twice as long as deleting a key in a range.
  */
 const REVOKED_KEY_COST = 2;
 
@@ -140,7 +140,10 @@ export class Applier {
     return this.#work !== null;
   }
 
-  /** Applies an entry. Returns false if the work budget ran out before it was complete. */
+  /**
+   * Applies an entry. Returns false if the entry is only partly applied, because the work allowed in this event-loop
+   * turn ran out; {@link resume} then continues it.
+   */
   apply(entry: Entry): boolean {
     assert(this.#work === null, "entries are applied one after the other");
     if (entry.type === EntryType.ConfChange) {
@@ -195,8 +198,9 @@ export class Applier {
     this.#term = term;
     this.#outcome.revision = store.revision;
     if (store.revision > this.#revision) this.#metadataRecorder.stamp(store.revision, this.#request);
-    // Charge the work budget for the listed users, roles and permissions, because auth listings also go through Raft.
-    // Also charge for merging a user's permissions, which any entry may trigger.
+    // Subtract this entry's extra costs from the work allowed in this event-loop turn. One cost is the users, roles and
+    // permissions that it listed, because auth listings go through Raft too. Another is combining the permissions of a
+    // user's roles, which any entry may trigger.
     this.#budget.left -= names.length + permissions.length + auth.takeSteps() + store.takeCopied();
     backend.applied(index, term);
     this.#callbacks.entryApplied(this.#request.idHigh, this.#request.idLow, this.#outcome);
@@ -211,8 +215,8 @@ export class Applier {
   }
 
   /**
-   * Executes the entry's operation and returns null. An operation that may take longer than one event-loop turn is
-   * instead returned as work to run in time slices.
+   * Executes the entry's operation and returns null. If the operation may take longer than one event-loop turn, it is
+   * not executed here but returned as a task, which the caller runs in steps.
    */
   #operate(index: number): SlicedWork<void> | null {
     const { buffer, start, end, op } = this.#request;
@@ -368,8 +372,8 @@ export class Applier {
   }
 
   /**
-   * Revokes a lease with many keys in time slices. The lease is removed after its keys, so that no reader sees keys of
-   * a lease that does not exist.
+   * Revokes a lease with many keys, in steps over several event-loop turns. The lease is removed after its keys, so
+   * that no reader sees keys of a lease that does not exist.
    */
   *#revokeLong(id: bigint): SlicedWork<void> {
     const { lessor, store } = this.#state;

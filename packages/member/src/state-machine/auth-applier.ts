@@ -62,8 +62,8 @@ export class AuthApplier {
   }
 
   /**
-   * Deletes a role and revokes it from all users. Unlike the operations in {@link apply}, this runs in time slices,
-   * because there may be very many users.
+   * Deletes a role and revokes it from all users. Unlike the operations in {@link apply}, this is spread over several
+   * event-loop turns, because there may be very many users.
    */
   *deleteRole(request: RaftRequestView, outcome: ApplyResult, budget: WorkBudget): SlicedWork<void> {
     outcome.error = this.#auth.authorizeAdmin(this.callerOf(request));

@@ -1,29 +1,29 @@
 /**
- * Runs scheduled compactions in time slices with pauses between them, so that no event-loop turn is long.
+ * Runs scheduled compactions in short steps with pauses between them, so that they never block the event loop for long.
  *
  * Compaction must remove old records faster than clients write new ones, or the database grows without bound. etcd's
  * batches of 1,000 records with 10 ms pauses would keep up with about 50,000 writes per second at most, and fewer on a
- * busy event loop. So under load the pauses shrink and the slices grow: three records are visited for each one written,
- * where one and a half plus a share of the keys would suffice.
+ * busy event loop. So under load the pauses shrink and the steps grow, until compaction visits three records for each
+ * record written. That leaves a margin: one and a half records, plus a share of the keys, would be enough.
  */
 import { StorageCorruptError, type Store } from "@quorate/mvcc";
 import type { Log, Timers } from "@quorate/platform";
 import type { CompactionTimes } from "../counters/member-counters.ts";
 
 export interface CompactionOptions {
-  /** The number of records that a compaction visits per time slice under light write load. */
+  /** The number of records that a compaction visits in one step under light write load. */
   readonly batchLimit: number;
-  /** The pause between two time slices under light write load, if no other compaction is queued. */
+  /** The pause between two steps of a compaction under light write load, if no other compaction is queued. */
   readonly sleepMs: number;
   readonly timers: Timers;
   readonly log: Log;
   readonly times: CompactionTimes;
   /**
-   * Returns false if compaction must pause: while the removals of earlier time slices are still waiting to be flushed,
-   * or while an entry is partially applied.
+   * Returns false if compaction must pause: while the records that its earlier steps removed are not yet flushed to
+   * storage, or while an entry is partially applied.
    */
   readonly mayContinue: () => boolean;
-  /** Called after each time slice of compaction, because the records that it removed must be flushed. */
+  /** Called after each step of a compaction, so that the removal of its records gets flushed to storage. */
   readonly stepped: () => void;
   /** Called when the compaction needs records that are unreadable. The next scheduled compaction retries. */
   readonly stuck: (error: StorageCorruptError) => void;
@@ -35,7 +35,7 @@ export interface CompactionOptions {
 const RETRY_MS = 20;
 
 const RECORDS_PER_WRITE = 3;
-/** Under heavy write load, a time slice of compaction visits at most this many times `batchLimit` records. */
+/** Under heavy write load, one step of a compaction may grow to this many times the normal `batchLimit`. */
 const LIMITS_MAX = 5;
 
 export class CompactionDriver {

@@ -52,7 +52,7 @@ export class CorruptionTracker {
     return this.#text;
   }
 
-  /** Restores the {@link text} of a corruption that an earlier run found in this database. */
+  /** Marks the database as corrupt, with the description that was saved before the member restarted. */
   recall(text: string): void {
     this.#text ??= text;
   }
@@ -78,9 +78,9 @@ export class CorruptionTracker {
   }
 
   /**
-   * Wraps the store for the watch hub. The hub reads once for many watchers and cannot recover from an exception, so
-   * corrupt records are presented as missing. All watch streams in {@link readers} are closed first, so that no stream
-   * receives events with a gap.
+   * Returns a wrapper around the store for the watch hub, which dispatches events to all watchers. The hub cannot
+   * recover from an exception, so the wrapper reports corrupt records as missing instead of throwing. Before that, it
+   * closes all watch streams in {@link readers}, so that no client receives events with a gap.
    */
   guard(store: Store): WatchSource {
     const lose = (error: unknown, revision: (corruption: StorageCorruptError) => number): void => {

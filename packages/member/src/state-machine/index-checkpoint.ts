@@ -14,13 +14,13 @@ export interface IndexCheckpointOptions {
   readonly timers: Timers;
   readonly log: Log;
   /**
-   * A running member rewrites the checkpoint file after this many key changes (puts and deletes); one transaction may
-   * make many. Default 500000.
+   * A running member saves its key index to the checkpoint file again after this many key changes (puts and deletes).
+   * One transaction may make many changes. Default 500000.
    */
   readonly dueRevisions?: number;
   /**
-   * A nearly idle member rewrites the checkpoint file after only this many key changes, provided that they are at least
-   * a tenth of the key count. Default 50000.
+   * A nearly idle member saves its key index earlier: after this many key changes, if they also amount to at least a
+   * tenth of the number of keys. Default 50000.
    */
   readonly quietRevisions?: number;
   /** The number of keys and revisions written per event-loop turn. Default 20000, about 2 ms. */
@@ -28,8 +28,8 @@ export interface IndexCheckpointOptions {
 }
 
 /**
- * The default number of key changes between two checkpoints. Startup after a crash reads the checkpoint file and at
- * most about this many newer records.
+ * The default number of key changes after which the key index is saved again. After a crash, startup reads the saved
+ * index and at most about this many newer records.
  */
 const DUE_REVISIONS = 500_000;
 const QUIET_REVISIONS = 50_000;
@@ -37,8 +37,7 @@ const QUIET_REVISIONS = 50_000;
 const QUIET_CHANGES_MAX = 500;
 const SLICE = 20_000;
 /**
- * When a checkpoint is written early because the member is nearly idle, the amount written per event-loop turn is
- * divided by this number.
+ * A nearly idle member saves its key index more gently: it writes this many times less per event-loop turn than usual.
  */
 const QUIET_SLICES = 8;
 const BUFFER_BYTES = 1024 * 1024;
@@ -46,7 +45,7 @@ const BUFFER_BYTES = 1024 * 1024;
 export interface IndexCheckpointCallbacks {
   /** Calls back when everything applied so far is durable in storage. */
   whenFlushed(done: () => void): void;
-  /** Called when the checkpoint being written no longer blocks compaction. */
+  /** Called when saving the key index no longer blocks compaction. */
   released(): void;
 }
 
@@ -87,13 +86,16 @@ export class IndexCheckpointWriter {
   readonly #options: IndexCheckpointOptions;
   readonly #store: Store;
   readonly #callbacks: IndexCheckpointCallbacks;
-  /** The revision of the newest checkpoint, which may still be being written. */
+  /**
+   * The store's revision in the newest checkpoint (saved copy of the key index), even if that checkpoint is still being
+   * written.
+   */
   #savedRevision: number;
   /** The store's count of puts and deletes at the newest checkpoint. */
   #savedChanges: number;
   /**
-   * The store's count of puts and deletes at the last call of {@link saveIfQuiet}. `#triedChanges` is the count when
-   * that method last tried to write a checkpoint.
+   * The store's count of puts and deletes at the last call of {@link saveIfQuiet}. The next field, `#triedChanges`,
+   * holds the count at that method's last attempt to save the key index.
    */
   #checkedChanges: number;
   #triedChanges = -1;
@@ -115,15 +117,16 @@ export class IndexCheckpointWriter {
   }
 
   /**
-   * The number of key changes since the last checkpoint. Changes from before the store was opened can only be counted
-   * as one per revision.
+   * The number of key changes since the key index was last saved. For changes from before the store was opened, the
+   * exact number is unknown, so each revision counts as one.
    */
   get #unsaved(): number {
     return Math.max(this.#store.revision - this.#savedRevision, this.#changes - this.#savedChanges);
   }
 
   /**
-   * Starts writing a checkpoint, one part per event-loop turn, if enough keys have changed since the last checkpoint.
+   * Starts saving the key index to its file, one part per event-loop turn, if enough keys have changed since the last
+   * save.
    */
   saveIfDue(): void {
     const { dueRevisions = DUE_REVISIONS, slice = SLICE } = this.#options;
@@ -131,8 +134,8 @@ export class IndexCheckpointWriter {
   }
 
   /**
-   * Starts writing a checkpoint, one part per event-loop turn. A checkpoint that is already being written is abandoned,
-   * because it may be at an older revision.
+   * Starts saving the key index to its file, one part per event-loop turn. A save that is already in progress is
+   * abandoned, because it may be at an older revision.
    */
   save(): void {
     const wasWriting = this.#writing !== null;
@@ -142,8 +145,9 @@ export class IndexCheckpointWriter {
   }
 
   /**
-   * Call about twice a second. A nearly idle member writes checkpoints more often, which speeds up its own crash
-   * recovery and the startup of an observer that fetches the checkpoint (bench/observers.ts, join).
+   * Saves the key index early if the member is nearly idle. Call about twice a second. A recent copy speeds up the
+   * member's own crash recovery, and the startup of an observer (a read replica) that downloads the copy
+   * (bench/observers.ts, join).
    */
   saveIfQuiet(): void {
     const { quietRevisions = QUIET_REVISIONS, slice = SLICE } = this.#options;
@@ -246,7 +250,10 @@ class CheckpointWrite {
     return this.#task !== null;
   }
 
-  /** Writes the next part of the checkpoint file, within the work budget. Returns false when the file is complete. */
+  /**
+   * Writes the next part of the key index to the file; `budget` limits the size of the part. Returns false when the
+   * file is complete.
+   */
   step(budget: number): boolean {
     try {
       if (this.#failure === null && this.#task!.step(budget)) return true;
@@ -314,7 +321,7 @@ class CheckpointWrite {
   }
 }
 
-/** Returns a reader of an in-memory checkpoint that was received from another member. */
+/** Returns a reader for a saved key index that was received from another member and is held in memory. */
 export function readerOver(checkpoint: Uint8Array): CheckpointReader {
   let at = 0;
   return (length) => {

@@ -58,7 +58,7 @@ export type StateMachineOptions = Pick<
 
 /** Extends the applier's callbacks with those that storage and the WAL need. */
 export interface StateMachineCallbacks extends ApplierCallbacks {
-  /** Returns the hard state to write with a snapshot marker. */
+  /** Returns the Raft hard state to write with a snapshot marker, the WAL record of how far the database is durable. */
   hardStateForMarker(): HardState;
   /**
    * Returns the Raft index after which followers still need entries, so that those entries stay in memory. Infinity if
@@ -76,7 +76,7 @@ export interface StateMachineCallbacks extends ApplierCallbacks {
    * space.
    */
   windowBytes(): number;
-  /** False while the volume has no spare space for the key index checkpoint. */
+  /** False while the volume is too full to save a copy of the key index, which only speeds up startup. */
   hasSpaceForCaches(): boolean;
   /** Called when a flush failed because the volume is full. Returns true if space was freed. */
   flushRejected(error: StorageFullError): boolean;
@@ -121,8 +121,8 @@ export class StateMachine {
   /** Null unless a corrupt database is being rechecked. */
   #corruptionRecheck: CorruptionRecheck | null = null;
   /**
-   * The time of the last flush before the member was most recently reported as idle. It keeps one idle period from
-   * being reported twice.
+   * Identifies the idle period that was last reported, by the time of the last flush before it. This keeps one idle
+   * period from being reported twice.
    */
   #idleSinceMs = -1;
   #isStopped = false;
@@ -147,8 +147,8 @@ export class StateMachine {
       if (storage !== this.backend.storage) return;
       // Cancel a rescan of the database that is in progress: it may already have passed the newly found corrupt record.
       this.#corruptionRecheck?.cancel();
-      // On the first corruption, save a key index checkpoint, so that the next startup does not need to read the
-      // corrupt records.
+      // When corruption is first found, save the in-memory key index to a file. The next startup can then load that
+      // file instead of reading the corrupt records.
       if (this.corruption.text === null) options.timers.after(0, () => this.#writeBehind.saveIndex());
       this.corruption.found(error);
     });
@@ -223,7 +223,7 @@ export class StateMachine {
   }
 
   /**
-   * Applies committed entries starting at `entries[first]`, until the work budget of this event-loop turn is spent.
+   * Applies committed entries starting at `entries[first]`, until the work allowed in one event-loop turn is used up.
    * Returns how many of `entries` are applied so far. The next call continues from there, in the middle of an entry if
    * necessary. Every entry must be passed once, in order.
    */
@@ -390,8 +390,8 @@ export class StateMachine {
   }
 
   /**
-   * Flushes the applied state, writes a snapshot marker, and closes storage and the WAL. Must not be called between
-   * {@link abandon} and {@link replace}.
+   * Flushes the applied state, records in the WAL how far the database is durable, and closes storage and the WAL. Must
+   * not be called between {@link abandon} and {@link replace}.
    */
   close(done: (error: Error | null) => void): void {
     this.#writeBehind.close(done);
@@ -448,7 +448,7 @@ export class StateMachine {
         this.#compactionError = error;
         for (const done of this.#compactionWaits) done(error);
         this.#compactionWaits.clear();
-        // Save a new key index checkpoint, because startup ignores a checkpoint that is older than the compacted
+        // Save the key index to its file again, because startup ignores a saved index that is older than the compacted
         // revision.
         this.#writeBehind.saveIndex();
       },

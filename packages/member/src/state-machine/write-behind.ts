@@ -49,7 +49,7 @@ export interface WriteBehindDeps {
 export interface WriteBehindCallbacks {
   /** Returns the Raft configuration at the applied index. */
   confState(): ConfState;
-  /** Returns the hard state to write with a snapshot marker. */
+  /** Returns the Raft hard state to write with a snapshot marker, the WAL record of how far the database is durable. */
   hardStateForMarker(): HardState;
   /** Returns the Raft index after which followers still need entries; Infinity if no follower needs any. */
   neededIndex(): number;
@@ -69,8 +69,8 @@ export interface WriteBehindCallbacks {
   /** Called when a flush has completed, with the index up to which storage is durable. */
   flushed(tookMs: number, marker: SnapshotMetadata): void;
   /**
-   * Called when a snapshot marker is durable. `encodeMs` is the time to encode it, `tookMs` the time until it was
-   * durable.
+   * Called when a snapshot marker (the WAL record of how far the database is durable) is on disk. `encodeMs` is the
+   * time to encode it, `tookMs` the time until it was durable.
    */
   markerWritten(encodeMs: number, tookMs: number): void;
   failed(error: Error): void;
@@ -79,17 +79,17 @@ export interface WriteBehindCallbacks {
 /** A flush starts immediately when this much state is unflushed. */
 const FLUSH_BYTES = 16 * 1024 * 1024;
 /**
- * The backpressure limits on unflushed state. Beyond them, no entries are appended until a flush completes, and
- * compactions pause. The limits bound memory use, the WAL's size, and how long a database commit blocks the event loop.
- * A commit blocks for one event-loop turn to pass storage the changed keys of small tables and the dropped records, and
- * for another turn to enter them into storage's catalog.
+ * The limits on state that is applied but not yet flushed. Beyond them, no entries are appended until a flush
+ * completes, and compactions pause. The limits bound memory use, the WAL's size, and how long a database commit blocks
+ * the event loop. A commit blocks twice: once to pass storage the changed rows of small tables and the compacted
+ * records, and once to enter them into storage's catalog.
  */
 const LAG_BYTES = 64 * 1024 * 1024;
 const LAG_CHANGES = 24_000;
 const LAG_DROPS = 48_000;
 /**
- * The limit on unflushed bytes while the volume is full. The limit exceeds what a member can have accumulated when its
- * volume fills up, so that an entry that requests a compaction can still be appended.
+ * The limit on unflushed bytes while the volume is full. It is higher than what can already be unflushed when the
+ * volume fills up. That leaves space to append a compaction request, which frees disk space.
  */
 const FULL_LAG_BYTES = 512 * 1024 * 1024;
 /**
@@ -98,12 +98,15 @@ const FULL_LAG_BYTES = 512 * 1024 * 1024;
  */
 const LAG_WINDOWS = 2;
 /**
- * A snapshot marker is written after this many bytes of entries, whatever their count, so that the WAL's size and
- * replay time do not grow with the size of values. The threshold is below {@link FLUSH_BYTES}, so that under load every
- * flush lets a WAL segment be deleted.
+ * After this many bytes of entries, whatever their count, the WAL gets a snapshot marker (the record that lets older
+ * segments be deleted). So the WAL's size and replay time do not grow with the size of values. The threshold is below
+ * {@link FLUSH_BYTES}, so that under load every flush lets a WAL segment be deleted.
  */
 const MARKER_BYTES = 8 * 1024 * 1024;
-/** The bytes of entries kept in memory in case this member becomes the leader of a slightly lagging follower. */
+/**
+ * The bytes of recent entries that always stay in memory. If this member becomes the leader, it can send them to a
+ * slightly lagging follower instead of a snapshot.
+ */
 const TAIL_BYTES = 8 * 1024 * 1024;
 /** The bytes of entries that a leader keeps in memory while a follower is inactive. */
 const CATCH_UP_BYTES = 64 * 1024 * 1024;
@@ -124,7 +127,9 @@ export class WriteBehind {
   /** The Raft configuration at the flushed index. */
   #flushedConfState: ConfState;
   #startedMs = 0;
-  /** The bytes of entries applied since the last snapshot marker. */
+  /**
+   * The bytes of entries applied since the last snapshot marker, the WAL record that lets older segments be deleted.
+   */
   #unmarkedBytes = 0;
   /**
    * The bytes of entries applied since the last flush began. The next field counts the bytes of entries in the flush in
@@ -163,7 +168,10 @@ export class WriteBehind {
     return unflushedBytes - largeEntryBytes > LAG_BYTES || unflushedChanges > LAG_CHANGES;
   }
 
-  /** True if the next flush can take the record removals of one more time slice of compaction. */
+  /**
+   * True if compaction may run another step, because the record removals waiting for the next flush are still below
+   * their limit.
+   */
   get acceptsDrops(): boolean {
     return this.#isFull || this.#deps.backend.pendingDrops <= LAG_DROPS;
   }
@@ -209,7 +217,7 @@ export class WriteBehind {
     if (!this.#isFull && this.#hasWindow()) this.#flush();
   }
 
-  /** Starts writing the key index checkpoint, however little has changed. */
+  /** Starts saving the key index to its file, however little has changed. */
   saveIndex(): void {
     if (!this.#isClosing) this.#deps.indexCheckpoint.save();
   }
@@ -228,8 +236,8 @@ export class WriteBehind {
   }
 
   /**
-   * Flushes everything, writes a snapshot marker and the checkpoint, and closes storage and the WAL. Nothing else may
-   * write to the WAL meanwhile.
+   * Flushes everything, records in the WAL how far the database is durable, saves the key index, and closes storage and
+   * the WAL. Nothing else may write to the WAL meanwhile.
    */
   close(done: (error: Error | null) => void): void {
     this.#isClosing = true;
@@ -336,7 +344,10 @@ export class WriteBehind {
     if (this.#callbacks.hasSpaceForCaches()) indexCheckpoint.saveIfDue();
   }
 
-  /** True if the volume is low on space and a snapshot marker would free a WAL segment. */
+  /**
+   * True if the volume is low on space, and recording the database's flushed index in the WAL now (a snapshot marker)
+   * would let a WAL segment be deleted.
+   */
   #mayReleaseEarly(): boolean {
     const { backend, walWriter, wal } = this.#deps;
     if (!Number.isFinite(this.#callbacks.windowBytes()) || backend.flushedIndex <= walWriter.markerIndex) return false;

@@ -14,8 +14,8 @@ const NO_SOCKET = new PassThrough();
 export class FakeCall implements ServerCall {
   readonly path: string;
   /**
-   * The minimum size of a message tail that is shared instead of copied. It is about the same as for gRPC calls, so
-   * that services take the same code paths.
+   * If many responses end in the same bytes, that tail is shared instead of copied when it has at least this size. The
+   * value is about the same as for real gRPC calls, so that services take the same code paths.
    */
   readonly sharedTailBytesMin = 4096;
   /** The test may set `peerCommonName`, the name in the client's certificate. */
@@ -52,7 +52,8 @@ export class FakeCall implements ServerCall {
   #isOwnerWaiting = false;
   #isGone = false;
   /**
-   * What the last {@link pull} still has to read, because the large response had no more data available at the time.
+   * The unfinished part of the last {@link pull}: how many chunks are still to be read once the response has more data,
+   * and their maximum size.
    */
   #wanted = { count: 0, maxBytes: 0 };
   #source: { readonly body: BodySource; left: number; readonly pieces: Buffer[] } | null = null;

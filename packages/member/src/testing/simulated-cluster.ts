@@ -38,13 +38,16 @@ export class ClusterMachine extends SimulatedMachine {
   serverVersion = "3.7.1";
   /** The time since which this machine has been reachable by its peers. */
   connectedSinceMs = 0;
-  /** For an observer: the members that its replication streams cannot reach. */
+  /** If this machine is an observer (a read replica): the members that it cannot reach. */
   readonly unreached: Set<ClusterMachine> = new Set();
-  /** For an observer: the bandwidth limit of each replication stream that it opens from now on. */
+  /**
+   * If this machine is an observer (a read replica): the bandwidth limit of each replication stream that it opens from
+   * now on.
+   */
   streamBytesPerSecond: number = Number.POSITIVE_INFINITY;
   /** See {@link UpstreamLink.seeds}. */
   seeds: readonly string[] = [];
-  /** For an observer: the number of databases that it has fetched. */
+  /** If this machine is an observer (a read replica): the number of databases that it has downloaded from members. */
   fetchCount = 0;
 
   get id(): bigint {
@@ -60,7 +63,10 @@ export class SimulatedCluster {
    * turn.
    */
   latencyMs = 0;
-  /** How long observers started from now on take to load a fetched database. */
+  /**
+   * The simulated time that an observer (a read replica) takes to load a downloaded database. Applies to observers
+   * started from now on.
+   */
   readingMs = 0;
   /** Selects the Raft messages to drop. Their sender is notified, as when a connection breaks. */
   isLost: (message: Message) => boolean = () => false;
@@ -258,8 +264,8 @@ export class SimulatedCluster {
   }
 
   /**
-   * Creates an observer's link to the members. A stream that has lost a frame delivers nothing more, and neither end is
-   * notified.
+   * Creates the simulated network between an observer (a read replica) and the members. Once a stream has lost a frame,
+   * it delivers nothing more, and neither end is notified.
    */
   #upstreamOf(observer: ClusterMachine): UpstreamLink {
     const reachedAt = (urls: readonly string[]): ClusterMachine | null => {

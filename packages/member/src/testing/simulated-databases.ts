@@ -38,7 +38,10 @@ export class SimulatedDatabases implements Databases {
   #found: (storage: Storage, error: StorageCorruptError) => void = () => {};
   #outgoingCount = 0;
 
-  /** `fileBytes` is the size at which storage seals a file, and also the size of its cache. */
+  /**
+   * `fileBytes` is the size at which storage closes a database file and starts the next. It is also the size of
+   * storage's cache.
+   */
   constructor(disk: SimDisk, directory: string, fileBytes: number) {
     this.#disk = disk;
     this.#directory = directory;
@@ -126,8 +129,8 @@ export class SimulatedDatabases implements Databases {
   }
 
   /**
-   * Returns the activity of the writer whose database contains this path; null if it is idle, or if no database
-   * contains the path.
+   * Returns what the database that contains this path is doing in the background: a commit, or reclaiming disk space
+   * ("tidying"). Returns null if it is idle, or if no database contains the path.
    */
   workAt(path: string): "commit" | "tidying" | null {
     for (const [directory, work] of this.#work) if (`${path}/`.startsWith(`${directory}/`)) return work;
@@ -170,8 +173,9 @@ export class SimulatedDatabases implements Databases {
           this.#work.set(setup.directory, request.kind === "commit" ? "commit" : "tidying");
           const steps = this.reclaimSteps.get(setup.directory) ?? 0;
           if (request.kind !== "commit") this.reclaimSteps.set(setup.directory, steps + 1);
-          // The simulation writes a snapshot in a single step. A real worker thread reads the database files for a long
-          // time, and reclaiming space meanwhile would delete files that the thread still needs.
+          // Check that no space is reclaimed while a snapshot is being written. The simulation writes a snapshot in a
+          // single step, but a real worker thread reads the database files for a long time, and reclaiming space would
+          // delete files that it still needs.
           assert(
             request.kind === "commit" || !copied.has(setup.directory),
             "no space is reclaimed while a snapshot is written",

@@ -54,11 +54,14 @@ export interface SimulatedMachineOptions {
   readonly segmentBytes?: number;
   /** Default: the limits of a real member. */
   readonly raftLimits?: Partial<RaftLimits>;
-  /** The size at which storage seals a file. Default 64 KiB, so that tests cover many files. */
+  /**
+   * The size at which storage closes a database file and starts the next. Default 64 KiB, so that tests cover many
+   * files.
+   */
   readonly fileBytes?: number;
   /** The size of the memory that holds recent records. Default: the same as for a real member. */
   readonly recordMemory?: RecordMemory;
-  /** When the key index checkpoint is written. Default: the same as for a real member. */
+  /** When the key index is saved to its checkpoint file. Default: the same as for a real member. */
   readonly checkpointSchedule?: Platform["checkpointSchedule"];
   /** Called with the function that completes each durable write. By default, `disk.runPending` completes them. */
   readonly defer?: (run: () => void) => void;
@@ -66,7 +69,7 @@ export interface SimulatedMachineOptions {
 
 export type MachineSizes = Pick<SimulatedMachineOptions, "fileBytes" | "recordMemory" | "segmentBytes">;
 
-/** The dependencies of one run of the simulated process. */
+/** The dependencies of the simulated process, from one start until it exits. */
 export interface ProcessPlatform {
   readonly clock: Clock;
   readonly timers: Timers;
@@ -109,14 +112,14 @@ export class SimulatedMachine {
   readonly #segmentBytes: number;
   readonly #raftLimits: Partial<RaftLimits>;
   readonly #sizes: Pick<Platform, "checkpointSchedule" | "recordMemory">;
-  /** The member and resources that the latest run of the simulated process has opened; null before the first run. */
+  /** The member and resources that were opened when the simulated process last started; null before the first start. */
   #opened: { readonly member: Member; readonly resources: MemberResources } | null = null;
   /** The fatal error that the member has reported, if any. */
   failure: Error | null = null;
   isReady = false;
   /** True once the member has learned that it was removed from the cluster. */
   isRemoved = false;
-  /** Counts the runs of the process, so that late callbacks of an earlier run can be ignored. */
+  /** Counts the starts of the simulated process, so that late callbacks from before a restart can be ignored. */
   #run = 0;
   /** The member's RPC methods by path. */
   methods: ReadonlyMap<string, Method> = new Map();

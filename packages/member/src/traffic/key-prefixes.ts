@@ -14,7 +14,10 @@ import { Sampler } from "./sampler.ts";
 const SLASH = 0x2f;
 
 export class Prefix {
-  /** A unique number among the prefixes in use. An evicted prefix gets a new number when it is seen again. */
+  /**
+   * A number that identifies this prefix among the prefixes in use. A prefix that was evicted from the cache gets a new
+   * number when it is seen again.
+   */
   readonly number: number;
   readonly bytes: Uint8Array;
   readonly label: string;
@@ -47,9 +50,9 @@ const NEW_PREFIXES_MAX = 256;
 const SAMPLED_ONE_IN = 128;
 
 /**
- * Finds the prefixes of keys, without allocating for known prefixes. Adding a prefix costs as much as a whole call, so
- * in a flood of new prefixes only a sample is added ("sample and hold"), and the rest are counted as "others". A
- * frequently used prefix is sampled soon.
+ * Finds the prefix under which a key's traffic is counted. Looking up a known prefix allocates nothing, but adding a
+ * new one costs as much as serving a call. So in a flood of new prefixes only a sample is added ("sample and hold"),
+ * and the rest are counted as "others". A frequently used prefix soon gets into the sample.
  */
 export class Prefixes {
   /** A direct-mapped cache by hash: a new prefix evicts the one in its slot. */

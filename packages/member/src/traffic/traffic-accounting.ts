@@ -28,8 +28,8 @@ import { Sampler } from "./sampler.ts";
 import { UsageHistory } from "./usage-history.ts";
 
 /**
- * The maximum number of accounts (usage counters per client, method and key prefix) before they are moved to the usage
- * history. Moving this many blocks the event loop for a few milliseconds.
+ * Usage is first collected in accounts: one set of counters per client, method and key prefix. When there are this many
+ * accounts, they are moved to the usage history. Moving this many blocks the event loop for a few milliseconds.
  */
 const ACCOUNTS_MAX = 2048;
 /** Longer user and program names are truncated. */
@@ -170,8 +170,8 @@ export class Traffic {
 
   #methodOf(path: string): CountedMethod | undefined {
     if (path !== this.#lastPath) this.#lastMethod = this.#methods.get(path);
-    // Store the path even if it equals the cached path: V8 compares two references to the same string much faster than
-    // two equal strings.
+    // Update the cached path even if the text is equal. The next call then probably passes the very same string object,
+    // which V8 compares much faster than two equal strings.
     this.#lastPath = path;
     return this.#lastMethod;
   }
@@ -338,7 +338,8 @@ class OpenStream {
 }
 
 /**
- * The accounting state of a sampled read, stored in `call.usage`. The read is counted with the weight of several reads.
+ * The accounting state of a read that was picked as a sample, stored in `call.usage`. The read is counted several times
+ * over, to stand in for the reads that were skipped.
  */
 class SampledRead {
   readonly prefix: Prefix;

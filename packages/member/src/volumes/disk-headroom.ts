@@ -1,6 +1,7 @@
 /**
  * Computes a member's headroom: how much it may still write before it must raise the NOSPACE alarm. The rest of the
- * volume is what it needs to recover from the alarm:
+ * volume is kept free so that the member can recover from the alarm. Part of that space may be held by the reserve
+ * file, a ballast file that is shrunk in an emergency:
  *
  *     │ other programs │ database │ WAL │ not flushed yet │ headroom │ WAL's growth │ rewriting one file │ slack │
  *                                                                     └─ up to three ┘└─ may be held by ──┘
@@ -24,7 +25,7 @@ export interface DiskUsage {
 
 /** The most WAL segments, including preallocated ones, on a volume that is low on space. */
 export const WAL_SEGMENTS = 3;
-/** Disk space margins are multiples of this unit. A very small volume uses a smaller unit. */
+/** The unit in which safety margins of disk space are expressed. A very small volume uses a smaller unit. */
 const UNIT_BYTES = 4 * 1024 * 1024;
 const UNITS_PER_VOLUME_MIN = 32;
 /** One database file holds at most a fifth of the database, between 8 and 128 MiB (mvcc/src/storage/file-writer.ts). */
@@ -32,8 +33,8 @@ const FILE_SHARE = 1 / 5;
 const FILE_UNITS_MIN = 2;
 const FILE_UNITS_MAX = 32;
 /**
- * The disk space kept free for deletes, the database's manifest file and entries in flight, in multiples of
- * {@link UNIT_BYTES}.
+ * The disk space kept free for deletes, for entries in flight and for the manifest (the database's journal of commits),
+ * in multiples of {@link UNIT_BYTES}.
  */
 const SLACK_UNITS = 2;
 /**
@@ -49,8 +50,8 @@ export function unitBytesOf({ totalBytes }: VolumeSpace, { segmentBytes }: Pick<
 }
 
 /**
- * Returns the most disk space needed to rewrite one database file. The reserve file, a ballast file, is grown to this
- * size.
+ * Returns the most disk space needed to rewrite one database file. The member keeps that much space available by
+ * filling it with a ballast file, the reserve file.
  */
 export function rewriteBytesOf(space: VolumeSpace, usage: DiskUsage): number {
   const unitBytes = unitBytesOf(space, usage);

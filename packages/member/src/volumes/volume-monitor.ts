@@ -43,8 +43,8 @@ interface UsageSample extends DiskUsage {
 
 export const LOW_HEADROOM_BYTES: number = 1024 ** 3;
 /**
- * With less usable disk space than this, the WAL's size is restricted. The threshold exceeds what an unrestricted WAL
- * can use for uncommitted entries, unflushed entries and spare segments.
+ * With less usable disk space than this, the WAL's size is restricted. The threshold is more than an unrestricted WAL
+ * can take up with uncommitted entries, unflushed entries and spare segments.
  */
 const SHORT_HEADROOM_BYTES = 512 * 1024 * 1024;
 const WINDOWS_PER_SEGMENT = 4;
@@ -70,16 +70,16 @@ export class VolumeMonitor {
   #unitBytes = 0;
   #isWalSeparate = false;
   /**
-   * The value of the WAL's `writtenBytes` at which free disk space must be measured again. `#walFullAtBytes` is the
-   * value at which the WAL's volume would be full.
+   * Free disk space is measured again when the WAL's total written bytes (`writtenBytes`) reach this value. The next
+   * field, `#walFullAtBytes`, is the total at which the WAL's volume would be full.
    */
   #dueAtBytes: number = Number.POSITIVE_INFINITY;
   #walFullAtBytes: number = Number.POSITIVE_INFINITY;
   /** The free disk space that the WAL could grow into at the last measurement, excluding preallocated segments. */
   #walGrowthBytes = 0;
   /**
-   * The size of the member's files when a file system quota rejected a commit. Measuring the volume does not reveal
-   * such a quota.
+   * The file system quota, inferred from the size of the member's files when a commit was rejected for exceeding it.
+   * Measuring the volume's free space does not reveal such a quota.
    */
   #quotaBytes: number = Number.POSITIVE_INFINITY;
   #isMeasuring = false;
@@ -115,15 +115,15 @@ export class VolumeMonitor {
 
   /**
    * Measures free disk space synchronously, and frees space for the first entries if necessary. Call before the WAL is
-   * written, with the index of the WAL's newest snapshot marker.
+   * written. `markerIndex` is the index of the WAL's newest snapshot marker; the segments before it may be deleted.
    */
   start(markerIndex: number): void {
     const { disk, memberDirectory, walDirectory, wal } = this.#deps;
     const measure = (): void => this.#take(this.#sample(), disk.spaceOf(memberDirectory), disk.spaceOf(walDirectory));
     try {
       measure();
-      // The process may have crashed after writing a snapshot marker but before deleting the WAL segments that the
-      // marker made obsolete. Those segments may be the only space left to free.
+      // Delete WAL segments that the database no longer needs. They remain if the process crashed between recording a
+      // snapshot in the WAL and deleting them, and they may be the only space left to free.
       if (Number.isFinite(this.windowBytes) && wal.canRelease(markerIndex)) wal.release(index(markerIndex));
       // A reopened WAL does not know which parts of its files are sparse, so its preallocated space cannot be relied
       // on. Only the volume's free space is certain to hold an entry.
@@ -179,7 +179,7 @@ export class VolumeMonitor {
     return isFreed;
   }
 
-  /** Like Storage.defragment, but releases space from the reserve file if necessary. */
+  /** Like Storage.defragment, but if space is short, it first frees part of the reserve file (a ballast file). */
   defragment(done: (error: Error | null) => void): void {
     const { storage } = this.#deps.state.backend;
     storage.defragment((error) => {
@@ -272,7 +272,10 @@ export class VolumeMonitor {
     else if (wantedBytes - reserve.sizeBytes >= this.#unitBytes / 4) reserve.growTo(wantedBytes);
   }
 
-  /** Frees a piece of the reserve file, or else the WAL's spare segments. Returns false if nothing was freed. */
+  /**
+   * Frees disk space by shrinking the reserve file (a ballast file), or else by deleting the WAL's spare segments.
+   * Returns false if nothing was freed.
+   */
   #releaseSpace(): boolean {
     if (this.#reserve.releasePiece(this.#unitBytes / WINDOWS_PER_SEGMENT)) return true;
     if (this.#isWalSeparate) return false;

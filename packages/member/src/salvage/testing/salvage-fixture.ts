@@ -1,6 +1,6 @@
 /**
- * A single member on a simulated disk, whose files a test corrupts and salvages, with a record of the expected
- * contents.
+ * A test fixture for data recovery: a single member on a simulated disk. A test corrupts the member's files, recovers
+ * the data, and compares the result with the contents that the fixture has recorded.
  */
 import * as messages from "@quorate/api/messages";
 import { BboltStorage, RecordSpan, RecordView, StorageVersionError } from "@quorate/mvcc";
@@ -23,7 +23,7 @@ export interface Contents {
     { value: string; lease: bigint; modRevision: number; createRevision: number; version: number }
   >;
   readonly leases: bigint[];
-  /** `grants` has "user password: roles" for each user that has a role. */
+  /** The auth state. `grants` has one string "<user> <password>: <roles>" for each user that has a role. */
   readonly auth: { readonly isEnabled: boolean; readonly grants: string[] };
 }
 
@@ -53,8 +53,8 @@ export class SalvageFixture {
   }
 
   /**
-   * Starts a member with small WAL segments, so that a few hundred writes cause old segments to be deleted. With a
-   * small `fileBytes`, those writes also cause database files and the manifest to be rewritten.
+   * Starts a member with small WAL segments, so that a few hundred writes are enough to make it delete old segments.
+   * With a small `fileBytes`, it also rewrites database files and the manifest (the database's journal of commits).
    */
   static async start(
     seed: number,
@@ -140,7 +140,7 @@ export class SalvageFixture {
     this.simulated.settle();
   }
 
-  /** Restarts the member, which leaves a key index checkpoint. */
+  /** Restarts the member. The shutdown saves the key index to a file (the checkpoint). */
   async restart(): Promise<void> {
     this.simulated.stop();
     await this.simulated.boot();
@@ -207,7 +207,10 @@ export class SalvageFixture {
     return readMemberFiles(this.disk, { memberDirectory, walDirectory });
   }
 
-  /** Runs a salvage. Throws if it modifies one of the member's files or leaves a file open. */
+  /**
+   * Recovers the data from the member's files. Throws if the recovery modifies one of those files or leaves a file
+   * open.
+   */
   salvage(
     backupPaths: readonly string[] = this.backupPaths,
     others: Partial<Pick<SalvageOptions, "files" | "donors">> = {},
@@ -257,8 +260,8 @@ export class SalvageFixture {
   }
 
   /**
-   * Runs a salvage. Returns null if the injected corruption has changed a file's format number to that of a later
-   * release, because salvage rejects such files.
+   * Recovers the data from the member's files. Returns null if the injected corruption happens to make a file's format
+   * version look like a later release's, because recovery rejects such files.
    */
   salvageUnlessNewer(): ReturnType<SalvageFixture["salvage"]> | null {
     try {

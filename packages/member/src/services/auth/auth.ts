@@ -218,7 +218,7 @@ function changePassword(
   else hash(member, call, password, change);
 }
 
-/** Hashes a password. `done` gets the hash as the Raft log stores it: the bcrypt string in base64. */
+/** Hashes a password. `done` gets the hash in the form used in the Raft log: the bcrypt string, encoded as base64. */
 function hash(
   member: Pick<MemberView, "flush" | "options">,
   call: ServerCall,
@@ -250,8 +250,8 @@ type LoginAttemptMember = Pick<
 >;
 
 /**
- * One Authenticate request. The request may be queued for a long time, so a huge name or password is truncated to save
- * memory.
+ * The state of one Authenticate request. Only a truncated copy of a huge name or password is kept, because the request
+ * may be queued for a long time.
  */
 class LoginAttempt {
   readonly #member: LoginAttemptMember;

@@ -273,7 +273,8 @@ export class Reconfiguration {
     const learner = progress.find((each) => each.id === id);
     return checkReady({
       match: learner?.match ?? null,
-      // A leader that is being removed is no longer in its own Raft configuration, and must not promote a learner.
+      // If the leader is being removed, it has no progress entry of its own. Use Infinity then, so that no learner
+      // counts as caught up and none is promoted.
       leaderMatch: own?.match ?? Number.POSITIVE_INFINITY,
       isLearner: learner?.isLearner ?? false,
       isConnected: network.activeSinceMs(id) !== null,

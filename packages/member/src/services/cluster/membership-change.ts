@@ -1,7 +1,7 @@
 /**
- * Lets the leader carry out a membership change unattended, such as for a machine that joined with a join token. It
- * follows the same plan as the CLI (health/src/membership-plan.ts). It is stateless: the requester polls until the
- * change is done, and polls the new leader after an election.
+ * Lets the leader carry out a multi-step membership change without an operator, for example for a new machine that
+ * presented a join token. It follows the same plan as the CLI (health/src/membership-plan.ts). The leader keeps no
+ * state for this: the requester polls until the change is done, and polls the new leader after an election.
  */
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import { type Change, FAR_BEHIND_ENTRIES, type MemberState, nextStep, stepText } from "@quorate/health";
@@ -32,8 +32,8 @@ type LeaderMember = Pick<
 >;
 
 /**
- * Performs all steps of the membership change that need no waiting, then calls `done` once. Adding learners is left to
- * the caller, which knows their IDs.
+ * Performs all steps of the membership change that are possible right now, then calls `done` once. It does not add
+ * learners; the caller does that, because it knows their IDs.
  */
 export function advanceMembershipChange(
   member: LeaderMember,

@@ -133,9 +133,9 @@ type KeepAliveMember = Pick<
 >;
 
 /**
- * Renews a lease for a keep-alive forwarded by a follower. The follower checks nothing itself, so even a known lease is
- * renewed only after all committed entries are applied, in case an entry revokes the lease. The renewal does not wait
- * for an entry that takes many event-loop turns to apply, because that could take longer than the lease's TTL.
+ * Renews a lease for a keep-alive forwarded by a follower. The renewal first waits until all committed entries are
+ * applied, because one of them may revoke the lease and the follower has checked nothing. As an exception, it does not
+ * wait for a very slow entry, which could take longer than the lease's TTL.
  */
 function respondKeepAlive(member: KeepAliveMember, id: bigint, done: (outcome: KeepAliveOutcome) => void): void {
   const renewal = new LeaseRenewal(member, id, true, {

@@ -68,7 +68,8 @@ function respondVersions(member: Deps, call: ServerCall, { key, revision, limit 
 }
 
 /**
- * Returns revision metadata. Every user may see the timestamps; only root sees the names and addresses of other users.
+ * Responds with the time and author of each of these revisions. Every user may see the timestamps; only root sees the
+ * names and addresses of other users.
  */
 function respondStamps(member: Deps, call: ServerCall, revisions: readonly number[]): void {
   const { auth, backend } = member.state;

@@ -53,8 +53,8 @@ type ServedMember = Pick<
 >;
 
 /**
- * Copying a value of this size takes longer than the lookup, so such a read counts against the time budget of the
- * event-loop turn.
+ * A single-key read of a value this large counts against the time that reads may use per event-loop turn, because
+ * copying the value takes longer than the lookup.
  */
 const LARGE_RECORD_BYTES = 16 * 1024;
 
@@ -205,8 +205,8 @@ export class KvReads {
   }
 
   /**
-   * Continues a range scan in later event-loop turns. The scan's latency is measured from its second time slice on,
-   * including the waits between time slices.
+   * Continues a range scan that did not finish in its first event-loop turn. The recorded latency excludes that first
+   * turn, and includes the waits between the later turns.
    */
   #serveScanLater(call: ServerCall, scan: RangeScan): void {
     const { counters, options } = this.#member;

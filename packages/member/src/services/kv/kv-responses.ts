@@ -97,8 +97,8 @@ export function respondDeleted(
 }
 
 /**
- * Returns `revision`, or the compact revision if that is higher. Every record returned by an entry that was just
- * applied is still readable at the returned revision.
+ * Returns `revision`, or the compact revision if that is higher. The result is a revision at which the records in the
+ * response of the entry just applied can still be read.
  */
 function readableNow(member: ServedMember, revision: number): number {
   return Math.max(revision, member.state.store.compactRevision);
@@ -162,7 +162,10 @@ function withNested(result: TxnResult): readonly TxnResult[] {
   return results;
 }
 
-/** The position in an outer TxnResponse where encoding resumes after a nested response, which began at byte `start`. */
+/**
+ * Where to resume encoding an outer TxnResponse once its nested response is complete. `start` is the byte offset at
+ * which the nested response began.
+ */
 interface OuterResponse {
   readonly ops: readonly OpResult[];
   readonly at: number;

@@ -95,8 +95,8 @@ type ServedMember = Pick<MemberView, "responseHeader" | "longReads" | "options" 
 const PUT_OVERHEAD_BYTES = 256;
 
 /**
- * Returns the keys to which traffic accounting attributes a transaction: those of its first operation, or else of its
- * first comparison.
+ * Returns the key or range under which a transaction is counted in the per-client traffic statistics: that of its first
+ * operation, or else of its first comparison.
  */
 function firstKeysOf(txn: TxnRequest): { readonly key: Uint8Array; readonly rangeEnd?: Uint8Array } | undefined {
   const op = txn.success[0] ?? txn.failure[0];

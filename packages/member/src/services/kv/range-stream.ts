@@ -1,8 +1,8 @@
 /**
  * Implements KV.RangeStream (etcd 3.7), which returns a range in chunks, each a RangeStreamResponse {range_response=1}.
  * The first chunk has few keys, to keep the time to first byte low; later chunks approach the maximum request size. All
- * chunks are read at one pinned revision. Only the last has `header`, `more` and `count`, so merging all messages
- * yields Range's response.
+ * chunks are read at one revision, which is protected from compaction meanwhile. Only the last chunk has `header`,
+ * `more` and `count`, so merging all messages yields Range's response.
  *
  * If permissions change during the stream, the stream fails. With the metadata "hasrights" its permissions are
  * rechecked instead (interceptors/permission-recheck.ts), and it fails only if the caller may no longer read the
@@ -61,21 +61,21 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
   /** The maximum number of keys in the next chunk. */
   #chunkLimit = RANGE_STREAM_FIRST_LIMIT;
   readonly #chunkBytes: number;
-  /** The scan for the next part of the range, while that scan spans several time slices. */
+  /** The scan that reads the next part of the range, if it takes several event-loop turns; otherwise null. */
   #scan: RangeScan | null = null;
   /** The part of the range that is being sent. Its first `#nextRecord` records have been sent. */
   #part: RangeResult | null = null;
   #nextRecord = 0;
   /** How many more records may be copied in this event-loop turn; see {@link copyingCost}. */
   #recordsLeft = TURN_RECORDS;
-  /** True while the stream is queued in the LongReads scheduler for its next time slice. */
+  /** True while the stream waits for the scheduler of long reads to resume it in a later event-loop turn. */
   #isWaiting = false;
   /** The number of keys in the earlier parts of the range, which were already sent. */
   #sentBefore = 0;
   readonly #pin: ReadPin;
   /**
-   * The auth revision at which the read was authorized; any later revision fails the stream. Null if auth was off, or
-   * if `#caller` is rechecked instead.
+   * The auth revision at which the read was authorized. The stream fails if the auth revision changes. Null if auth was
+   * off, or if the client asked to have its permissions rechecked instead (see `#caller`).
    */
   readonly #authRevision: number | null;
   /** The caller whose permissions are rechecked after auth changes; null if the client did not request that. */
@@ -164,7 +164,8 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
   }
 
   /**
-   * Sends chunks until backpressure applies, the work budget of this event-loop turn is used up, or the stream ends.
+   * Sends chunks until the client stops reading, the stream has copied as many records as one event-loop turn allows,
+   * or the stream ends.
    */
   pump(): void {
     this.#isDue = this.#isHeld;
@@ -213,12 +214,12 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     const start = writer.begin(RANGE_RESPONSE);
     if (isLast) this.#member.responseHeader.write(writer, this.#revision, this.#member.state.appliedTerm);
     writeSomeRecords(writer, KVS, records, from, to);
-    // The range is scanned in parts, and each part's `count` covers the keys from that part's first key to the end of
-    // the range. So add the keys of the earlier parts.
+    // Compute the total key count for the last message. The range was scanned in several parts, and `count` covers only
+    // the keys from the start of the current part, so add the keys already sent from earlier parts.
     if (isLast) writeRangeTail(writer, more, this.#sentBefore + count);
     writer.finish(start);
-    // The scan of the last part also counted all remaining keys of the range, including keys beyond the request's limit
-    // that are not sent.
+    // Work out how many keys were scanned for this chunk. For the last chunk that includes the keys beyond the
+    // request's limit, which were counted but are not sent.
     const scannedKeys = isLast ? Math.max(count, records.length) - from : to - from;
     this.#member.options.traffic?.charge(this.#call, "scannedKeys", scannedKeys);
     const mayContinue = sendWith(this.#call, writer);

@@ -160,7 +160,8 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
   /** Renews a lease synchronously if possible, and otherwise starts an asynchronous renewal. */
   #renew(id: bigint): void {
     const { revision } = this.#member.state.store;
-    // Committed but unapplied entries may grant the missing permission, so a rejected caller is checked again later.
+    // Check the caller's permission, but do not treat a rejection as final. A committed entry that is not applied yet
+    // may grant the permission, so the check is repeated later.
     const isRejected = this.#refusalOf(id) !== null;
     const ttlSeconds = isRejected ? null : renewNow(this.#member, id, !this.#member.options.fastLeaseKeepAlive);
     if (ttlSeconds !== null) {
@@ -282,8 +283,8 @@ type ServedMember = Pick<
 
 /**
  * Renews a lease if that is possible without waiting. Returns the lease's TTL in seconds, 0 for an unknown lease, or
- * null if the caller must start an asynchronous {@link LeaseRenewal}. See that class for the meaning of
- * `waitsForApplied`.
+ * null if the caller must start an asynchronous {@link LeaseRenewal}. With `waitsForApplied`, even a known lease is
+ * renewed only after all committed entries are applied.
  */
 function renewNow(member: ServedMember, id: bigint, waitsForApplied: boolean): number | null {
   if (!member.leaderLease.mayRenew()) return null;
@@ -341,8 +342,8 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
    */
   #awaiting: Lessor | null = null;
   /**
-   * A callback that tells the lessor that the entry which clears the lease's TTL checkpoint was applied. Null until
-   * this renewal has proposed such an entry.
+   * The callback to call once the entry that clears the lease's checkpoint (its saved remaining TTL) is applied. It
+   * notifies the lessor. Null unless this renewal has proposed such an entry.
    */
   #cleared: (() => void) | null = null;
   #isOver = false;

@@ -88,8 +88,8 @@ export function leaseMethods(member: LeaseServiceMember, leaderLink: LeaderLink)
 }
 
 /**
- * Lists a very large number of leases in time slices, unsorted: sorting by expiry could not be spread over several
- * event-loop turns.
+ * Responds with a very long list of leases, encoded over several event-loop turns. The list is unsorted, because
+ * sorting by expiry would block the event loop.
  */
 function listLeases(member: Pick<MemberView, "id" | "longReads" | "options" | "state">, call: ServerCall): void {
   const head = LeaseLeasesResponse.encode({ header: headerOf(member) });

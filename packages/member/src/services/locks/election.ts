@@ -63,7 +63,7 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
         },
       },
     ],
-    // For a Resign request that has no lease, etcd also grants a lease, but never uses that lease.
+    // Do not grant a lease for a Resign request that has none. etcd grants one in that case, but never uses it.
     unary("/v3electionpb.Election/Resign", ResignRequest, (call, { leader }) => {
       if (leader === undefined) return failWith(call, "LeaderFieldMissing");
       const { key, rev } = leader;

@@ -156,8 +156,9 @@ interface CallTracing {
 const HIGH_WATER_BYTES = DEFAULT_LIMITS.streamHighWaterBytes;
 const PIECE_BYTES = 64 * 1024;
 /**
- * The metadata key `hasleader` is not passed on to in-process calls, because the client's own call was already checked
- * for a leader. As in etcd, an in-process watch continues without a leader unless `requiresLeader` is set.
+ * The gRPC metadata key with which a client requires a leader. It is not passed on to in-process calls, because the
+ * client's own call was already checked. As in etcd, an in-process watch continues without a leader unless
+ * `requiresLeader` is set.
  */
 const REQUIRE_LEADER = "hasleader";
 
@@ -381,8 +382,8 @@ export class LocalCall implements ServerCall, ObservedCall {
   }
 
   /**
-   * No-op. The client's own call already counts against its connection's limit on concurrent calls, until all
-   * in-process calls made for it have finished.
+   * No-op. An in-process call needs no slot under the connection's limit on concurrent calls. The client's own call
+   * keeps its slot until all in-process calls made for it have finished.
    */
   holdSlot(): void {}
   releaseSlot(): void {}

@@ -93,8 +93,8 @@ export class LockQueueWait implements CallOwner {
   /** Null until the key is in the queue. */
   #position: QueuePosition | null = null;
   /**
-   * True if this call created the session's key or is waiting with it. The call must then delete the key if it leaves
-   * the lock queue.
+   * True if this call is responsible for the session's key, because it created the key or is waiting in the lock queue
+   * with it. If the call then gives up, it must delete the key.
    */
   #isOurs = false;
   #isEntering = false;

@@ -1,7 +1,7 @@
 /**
- * Implements Diagnosis.DismissUnmerged. After the call, this member stops reporting writes of an earlier cluster that
- * were never merged into the current cluster. The server package keeps the records of those writes, because they are
- * stored in a file.
+ * Implements Diagnosis.DismissUnmerged, which silences a health warning about unmerged writes. Those are writes that an
+ * earlier cluster accepted and that the current cluster, its successor, does not contain. After the call, this member
+ * stops reporting them. The server package manages the list of such writes, because it is stored in a file.
  */
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
 import type { Method } from "@quorate/rpc";
@@ -9,8 +9,8 @@ import { headerOf, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 
 /**
- * Drops the unmerged-write records of cluster `clusterId` (hexadecimal) up to `revision`. `peerUrl` and `leftAtMs`
- * narrow the selection; "" and 0 match all records.
+ * Stops reporting the writes, up to `revision`, that the earlier cluster `clusterId` (hexadecimal) accepted and that
+ * the current cluster lacks. `peerUrl` and `leftAtMs` narrow the selection; "" and 0 match all.
  */
 export type DismissUnmerged = (clusterId: string, revision: number, peerUrl: string, leftAtMs: number) => void;
 

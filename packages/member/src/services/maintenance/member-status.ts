@@ -35,7 +35,8 @@ export function memberStatusOf(
    * The /metrics text, cached for one event-loop turn, because an HTTP/2 client can send a thousand requests at once.
    */
   let metricsText: string | null = null;
-  // A partitioned observer fails its health checks immediately, so that a load balancer does not have to wait.
+  // An observer (a read replica) with no member to replicate from fails its health checks immediately, so that a load
+  // balancer does not have to wait.
   const isPartitioned = (): boolean => member.upstream?.sourceId === NO_NODE;
   return {
     ...versionsOf(member),

@@ -8,7 +8,7 @@
  * memory use may be lower.
  */
 const BUDGET_BYTES: number = 64 * 1024 * 1024;
-/** One stream may queue at most the unused part of the shared send-queue budget, divided by this number. */
+/** One watch stream may queue at most 1/SHARE of the bytes that are still unused in the budget of all streams. */
 const SHARE = 8;
 /**
  * No progress notification is sent while more bytes than this are queued on the stream, because a notification is
@@ -58,12 +58,13 @@ export class WatchBacklog {
 }
 
 /**
- * Estimates how many of the bytes queued on a watch stream are responses to the client's requests. The send queue only
- * knows its total size, including events. But it is FIFO, so everything sent before a mark has left the queue once the
- * queue is no longer than the bytes sent since the mark:
+ * Estimates how many of the bytes queued on a watch stream are responses to the client's requests, as opposed to
+ * events. The send queue only knows its total size, but it is FIFO. So this class sets a mark at a position in the
+ * stream. Once the queue holds no more bytes than were sent after the mark, everything before the mark has left the
+ * queue:
  *
  *     sent      ··· ─ older ─│─ newer ─▶
- *     queued           ▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒      until it is shorter than "newer": then the mark moves to the end
+ *     queued           ▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒      once the queue is shorter than "newer", the mark moves to the end
  *
  * Responses sent before the mark are counted until the last of them has left. So the estimate is never too low, and is
  * too high by at most the queue's size when the mark was set. A client that always lags slightly is never mistaken for
@@ -71,8 +72,8 @@ export class WatchBacklog {
  */
 export class UnreadResponses {
   /**
-   * The total bytes sent on the stream at the last mark, a position in the stream that separates older responses from
-   * newer responses.
+   * A byte position in the stream that divides the responses into an older and a newer group. The older group counts as
+   * read once the send queue has drained past this position.
    */
   #mark = 0;
   /**

@@ -180,7 +180,10 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     return this.#unreadBytes === 0 || this.#unreadBytes <= this.#responses.shareBytes;
   }
 
-  /** Resumes event deliveries from the watch hub, if they were blocked and the send queue has drained enough. */
+  /**
+   * Lets the watch hub (which dispatches events to all watchers) deliver to this stream again, if a full send queue had
+   * blocked deliveries and has drained enough.
+   */
   #resume(): void {
     if (this.#isHeld || !this.#stream.isBlocked || this.#queuedBytes > this.#backlog.shareBytes / 2) return;
     this.#member.state.hub.drained(this.#stream);
@@ -188,8 +191,8 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   }
 
   /**
-   * Creates a watcher and responds. A watcher that starts at a past revision then gets its events through
-   * `watchReplay`.
+   * Creates a watcher and responds. If the watcher starts at a past revision, the background task `watchReplay` then
+   * sends it the past events.
    */
   #create(request: CreateRequest): void {
     if (request.startRevision < 0) {
@@ -302,7 +305,8 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
         return true;
       }
       if (rejection !== null) this.#cancel(next.value.id, reasonOf(rejection));
-      // Charge the work budget for this watcher, and for the work of merging the permissions of the user's roles.
+      // Subtract this check's cost from the work allowed in this event-loop turn: one unit for the watcher, plus the
+      // steps spent on combining the permissions of the user's roles.
       pace.left -= 1 + auth.takeSteps();
       if (pace.left <= 0) return false;
     }
