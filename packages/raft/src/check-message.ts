@@ -40,7 +40,8 @@ export function checkMessage(m: Message): void {
     case MessageType.ReadIndexResp:
     case MessageType.PreVote:
     case MessageType.PreVoteResp:
-      // Without a term, the message would bypass the check that ignores messages from earlier terms.
+      // Reject a message whose type requires a term but whose term is 0. It would bypass the check that ignores
+      // messages from earlier terms.
       if (m.term === 0) throw new MalformedMessage("a message that belongs to a term has none");
       return;
     case MessageType.Snap:

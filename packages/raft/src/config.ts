@@ -18,9 +18,9 @@ export interface RaftConfig {
   readonly heartbeatTicks: number;
   readonly storage: LogStorage;
   /**
-   * The last index applied before the restart, or 0. Entries up to it are not delivered again. Must not exceed the
-   * stored commit index: if the state machine was persisted after the hard state, the caller first raises the hard
-   * state's commit index.
+   * The last index applied before the restart, or 0. Entries up to this index are not delivered again. It must not
+   * exceed the stored commit index. If the state machine was persisted later than the hard state, the caller must first
+   * raise the hard state's commit index.
    */
   readonly applied: Index;
   /**
@@ -50,9 +50,9 @@ export interface RaftConfig {
   /** If true, a node runs a pre-vote before each election, and increments its term only if it could win. */
   readonly preVote: boolean;
   /**
-   * If true, ties between concurrent pre-candidates are broken by ID: a pre-candidate that grants a pre-vote to a node
-   * with a smaller ID withdraws until its next timeout. Otherwise, as in etcd, they may split the vote and leave the
-   * group without a leader for an election timeout.
+   * If true, ties between concurrent pre-candidates are broken by node ID. When a pre-candidate grants a pre-vote to a
+   * node with a smaller ID, it withdraws until its next timeout. If false, as in etcd, the pre-candidates may split the
+   * vote and leave the group without a leader for an election timeout.
    */
   readonly giveWay: boolean;
   /** How linearizable reads are confirmed. "lease" requires checkQuorum. */
@@ -60,14 +60,15 @@ export interface RaftConfig {
   /** If true, a follower drops proposals instead of forwarding them to the leader. */
   readonly disableProposalForwarding: boolean;
   /**
-   * If true, a follower that forwards its normal proposals tags them with its current term, and a leader of any other
-   * term rejects them. So once an entry of a later term is applied, a forwarded proposal that has not been applied
-   * never will be, and is safe to propose again. etcd members accept such tagged messages, but forward their own
-   * proposals without a term.
+   * If true, a follower tags the normal proposals that it forwards with its current term, and a leader of any other
+   * term rejects them. This makes retries safe: once the follower has applied an entry of a later term, a forwarded
+   * proposal that is still unapplied can never be committed. etcd members accept such tagged messages, but forward
+   * their own proposals without a term.
    */
   readonly forwardInTerm: boolean;
   /**
-   * True for an observer: a node that is never part of the configuration but still accepts snapshots. Default false.
+   * True for an observer (a read replica outside the Raft membership). Such a node accepts snapshots even though their
+   * configuration does not list it. Default false.
    */
   readonly isObserver?: boolean;
   /**

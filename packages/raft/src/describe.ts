@@ -1,6 +1,6 @@
 /**
- * Renders entries, messages and Readies as text, for people and for scenario files. The texts are etcd's. Nothing on a hot
- * path uses it.
+ * Formats entries, messages and Ready objects as text, in etcd's format, for debugging and for scripted test scenarios.
+ * Not used on any hot path.
  */
 
 import { quoted } from "@quorate/platform";

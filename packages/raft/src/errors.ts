@@ -6,7 +6,8 @@ import { BrokenInvariant } from "@quorate/platform";
 import type { Index, NodeId } from "./types.ts";
 
 /**
- * Thrown when the leader's commit index covers entries that this node acknowledged but that are missing from its log.
+ * Thrown when this node's Raft log has lost entries that the node had acknowledged. The loss is detected when the
+ * leader sends a commit index beyond the end of the log.
  */
 export class LogRollbackDetected extends BrokenInvariant {
   constructor() {
@@ -15,8 +16,8 @@ export class LogRollbackDetected extends BrokenInvariant {
 }
 
 /**
- * The leader lacks entries that are committed on this node. Such a leader can only have been elected by a voter that
- * lost entries or votes, for example through a disk rollback.
+ * The error for a leader that lacks entries that are committed on this node. This is possible only if a voter lost
+ * entries or votes before it elected that leader, for example through a disk rollback.
  */
 export class HistoryDiverged extends Error {
   readonly kind = "HistoryDiverged";
@@ -78,8 +79,8 @@ export class MalformedMessage extends Error {
 }
 
 /**
- * Thrown on the leader when a follower acknowledges a commit index beyond the end of the leader's log. This is the
- * leader's counterpart of {@link HistoryDiverged}.
+ * Thrown on the leader when a follower acknowledges a commit index beyond the end of the leader's log, which means that
+ * the leader lacks committed entries. A follower reports the same situation as {@link HistoryDiverged}.
  */
 export class FollowerAhead extends MalformedMessage {
   constructor() {

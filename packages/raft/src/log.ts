@@ -5,9 +5,11 @@
  *   ──────────┼─────────────┼──────────────┼───────────────┼──▶ index
  *          applied       applying      committed        lastIndex
  *
- * Invariants: applied <= applying <= committed <= lastIndex; all but lastIndex never decrease; entries are contiguous
- * and their terms never decrease. The term of an index outside [firstIndex - 1, lastIndex] is unknown, not 0: if it were 0,
- * a MsgApp of term 0 would match a compacted entry, and could commit entries that the log does not have.
+ * Invariants: applied <= applying <= committed <= lastIndex. Of these four, only lastIndex can decrease. Entries are
+ * contiguous, and their terms never decrease.
+ *
+ * The term of an index outside [firstIndex - 1, lastIndex] is unknown, not 0. Otherwise a MsgApp with log term 0 would
+ * match a compacted entry, and could commit entries that the log does not have.
  */
 import { assert, type Log } from "@quorate/platform";
 import { entrySizeBytes } from "./codec.ts";
@@ -243,8 +245,8 @@ export class RaftLog {
   }
 
   /**
-   * Returns the highest entry at or below `index` whose term is at most `term`. No later entry can match a log that has
-   * `term` at `index`. The returned term is 0 if unknown.
+   * Finds the last point at which this log can match another log, whose entry at `index` has `term`. Returns this log's
+   * highest entry at or below `index` whose term is at most `term`. The returned term is 0 if unknown.
    */
   findConflictByTerm(index: Index, term: Term): EntryId {
     for (; index > 0; index--) {
@@ -289,8 +291,8 @@ export class RaftLog {
   }
 
   /**
-   * True if this log has a different term at the given index. The term of a compacted entry is unknown, so it counts as
-   * different only if the given term is later than the term at the commit index.
+   * True if this log's entry at `index` has a term other than `term`. If that entry is compacted, its term is unknown.
+   * The result is then true only if `term` is later than the term at the commit index, which no compacted entry can be.
    */
   #contradicts({ term, index }: EntryId): boolean {
     if (index === 0) return false;
@@ -388,7 +390,10 @@ export class RaftLog {
     this.#unstable.stableSnapshotTo(index);
   }
 
-  /** The committed entries to apply next. With `allowUnstable` they may be durable on a quorum but not yet on this node. */
+  /**
+   * Returns the committed entries to apply next. If `allowUnstable` is true, they may include entries that are durable
+   * on a quorum but not yet on this node.
+   */
   nextCommittedEntries(allowUnstable: boolean): Entry[] {
     if (!this.hasNextCommittedEntries(allowUnstable)) return [];
     const lo = (this.#applying + 1) as Index;
@@ -454,8 +459,8 @@ export class RaftLog {
     const size = entriesSizeBytes(entries);
     if (size >= maxSizeBytes) return entries;
     const rest = shorten(this.#unstable.slice(offset, hi), maxSizeBytes - size);
-    // `shorten` always keeps at least one entry. Here even that entry must fit the size limit, because the result
-    // already has other entries.
+    // Drop the additional entry if it exceeds the size limit. `shorten` always keeps at least one entry, even an
+    // oversized one, but here the result already has other entries.
     if (rest.length === 1 && size + entrySizeBytes(rest[0]!) > maxSizeBytes) return entries;
     for (let i = 0; i < rest.length; i++) entries.push(rest[i]!);
     return entries;

@@ -5,13 +5,13 @@
  *   ───────┼────────────────────┼──────────▶ index      match < next, always
  *    known │      in flight     │ not sent
  *
- *              reject, unreachable                      needs compacted entries
- *   REPLICATE ─────────────────────▶ PROBE ──────────────────────────────▶ SNAPSHOT
- *       ▲   stream, bounded by         │ one message at a time               │  nothing is sent
- *       └───  inflights                ◀─────────────────────────────────────┘  until the member responds
- *                  accepted
+ * Replication to a member is in one of three states:
+ * - Probe: one message is sent at a time. An accepted message leads to Replicate.
+ * - Replicate: entries are streamed, up to the in-flight limit. A rejection or an unreachable member leads to Probe.
+ * - Snapshot: entered when the member needs compacted entries. Nothing is sent until the member responds, which leads
+ *   to Probe.
  *
- * Only a leader uses it; every change of role resets it.
+ * Only a leader uses this state, and every change of role resets it.
  */
 import { assert } from "@quorate/platform";
 import type { Index, NodeId } from "./types.ts";
@@ -151,8 +151,8 @@ export class Progress {
   }
 
   /**
-   * Resets the progress after a role change. `match` is 0 except for the node itself; `next` follows the node's last
-   * index.
+   * Resets a member's replication progress after this node changes its role. The caller passes `match` = 0 for other
+   * members, and `next` = this node's last index + 1.
    */
   reset(match: Index, next: Index): void {
     this.match = match;
@@ -198,8 +198,8 @@ export class Progress {
   }
 
   /**
-   * True if sending this commit index would let the member commit more entries than the commit index that was already
-   * sent to it.
+   * True if the leader should send this commit index to the member, because the member could then commit more entries
+   * than with the last commit index sent.
    */
   canBumpCommit(committed: Index): boolean {
     return committed > this.sentCommit && this.sentCommit < this.next - 1;
@@ -215,8 +215,9 @@ export class Progress {
   }
 
   /**
-   * Records that the member rejected the MsgApp that follows index `rejected`, and suggested `hint`. Returns false and
-   * changes nothing if the rejection is stale, which is common when messages are reordered.
+   * Handles a rejected MsgApp by lowering `next`. `rejected` is the index that preceded the message's entries, and
+   * `hint` is the index that the member suggests. Returns false and changes nothing if the rejection is stale, which is
+   * common when messages are reordered.
    */
   maybeDecrease(rejected: Index, hint: Index): boolean {
     if (this.state === ProgressState.Replicate) {

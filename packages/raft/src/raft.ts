@@ -1,6 +1,6 @@
 /**
- * The Raft state machine: one node's term, role and log, changed only by `tick` and `step`. It matches etcd-io/raft
- * v3.7 in its messages and log lines. RawNode is the only caller and collects the output.
+ * The Raft state machine: one node's term, role and log, changed only by `tick` and `step`. Its messages and log lines
+ * match etcd-io/raft v3.7. RawNode is the only caller and collects the output.
  *
  *                    timeout                    wins the pre-vote
  *     FOLLOWER ───────────────▶ PRE-CANDIDATE ───────────────▶ CANDIDATE ───────▶ LEADER
@@ -8,9 +8,10 @@
  *        └─────────────────────────────────────────────────────────┴──── votes ──────┘
  *                 a message of a higher term, a leader of this term, no active quorum, an election lost
  *
- * `messages` may be sent immediately; `messagesAfterAppend` only after all currently unstable state is durable. Votes
- * and acknowledgements are of the second kind, including those that a node sends to itself: if one were counted and
- * then lost in a crash, a term could have two leaders or a committed entry could be lost.
+ * There are two output queues. `messages` may be sent immediately. `messagesAfterAppend` may be sent only after all
+ * currently unstable state is durable. It holds votes and acknowledgements, including those that a node sends to
+ * itself. If a vote or acknowledgement were counted and then lost in a crash, a term could have two leaders or a
+ * committed entry could be lost.
  *
  * Invariants: the term never decreases; a node votes once per term; at most one leader per term; a leader never
  * replaces entries in its own log; only entries of the leader's term are committed by counting replicas.
@@ -56,7 +57,8 @@ export interface ReadState {
 type Campaign = "pre-election" | "election" | "transfer";
 
 /**
- * A vote request with this context is granted even if the leader is alive, because the leader requested the election.
+ * The context of the vote requests in a leadership transfer. Nodes grant such a request even if they have a live
+ * leader, because that leader requested the election.
  */
 const CAMPAIGN_TRANSFER = "CampaignTransfer";
 const CAMPAIGN_TRANSFER_BYTES: Uint8Array = new TextEncoder().encode(CAMPAIGN_TRANSFER);
@@ -78,11 +80,13 @@ export class Raft {
    */
   messagesAfterAppend: Message[] = [];
   readStates: ReadState[] = [];
-  /** Incremented when this node enters a term or grants a vote or pre-vote. Each signals a possible leader change. */
+  /**
+   * Counts signs of a possible leader change. Incremented when this node enters a term, or grants a vote or pre-vote.
+   */
   electionsSeen = 0;
   /**
-   * The candidate that this node votes for even if the candidate's log is shorter, or 0. See
-   * {@link RawNode.trustLogOf}.
+   * A candidate that gets this node's vote even if the candidate's log is shorter, or 0 for none. Used when this node's
+   * removal leaves that candidate as the only voter; see {@link RawNode.trustLogOf}.
    */
   trusted: NodeId = NO_NODE;
 
@@ -306,7 +310,8 @@ export class Raft {
       this.#log.warn(`${hex(this.id)} is unpromotable and can not campaign`);
       return;
     }
-    // A committed but unapplied change may remove this node, or add voters whose votes it would need.
+    // Do not campaign while a committed configuration change is unapplied. The change may remove this node, or add
+    // voters whose votes it would need.
     if (this.#hasUnappliedConfChange()) {
       this.#log.warn(
         `${hex(this.id)} cannot campaign at term ${this.term} since there are still pending configuration changes to apply`,
@@ -319,8 +324,8 @@ export class Raft {
 
   #hasUnappliedConfChange(): boolean {
     const end = (this.raftLog.committed + 1) as Index;
-    // Start no earlier than the log's first index. The caller reports a batch of entries as applied only when the whole
-    // batch is done, and may already have compacted the batch's applied part.
+    // Start no earlier than the log's first index, which can be ahead of `applied`. The caller reports entries as
+    // applied only after a whole batch, but may compact the log in the middle of the batch.
     let at = Math.max(this.raftLog.applied + 1, this.raftLog.firstIndex()) as Index;
     // Read in pages, because the unapplied tail may be long.
     while (at < end) {
@@ -398,8 +403,8 @@ export class Raft {
       response.reject = true;
     }
     this.#send(response);
-    // A pre-candidate withdraws after granting a pre-vote to a node with a smaller ID. That node's log is at least as
-    // up to date as this node's, so every node that would vote for this node can vote for that node.
+    // Break ties between pre-candidates: withdraw after granting a pre-vote to a node with a smaller ID. That node's
+    // log is at least as up to date as this node's, so it can win every vote that this node could.
     const givesWay = this.#giveWay && granted && this.role === Role.PreCandidate && m.from < this.id;
     if (givesWay && m.type === MessageType.PreVote) this.#becomeFollower(this.term, NO_NODE);
   }
@@ -510,8 +515,8 @@ export class Raft {
         return false;
       }
     }
-    // A pre-vote request or grant carries the term of an election that may never start. A rejection carries the
-    // sender's real term.
+    // Do not adopt the term of a pre-vote request or of a granted pre-vote, because that election may never start. A
+    // rejected pre-vote is different: it carries the sender's real term.
     const isHypothetical = m.type === MessageType.PreVote || (m.type === MessageType.PreVoteResp && !m.reject);
     if (isHypothetical) return true;
     this.#log.info(
@@ -525,14 +530,15 @@ export class Raft {
 
   #handleLowerTerm(m: Message): void {
     if ((this.#checkQuorum || this.#preVote) && (m.type === MessageType.Heartbeat || m.type === MessageType.App)) {
-      // The sender is a leader of an earlier term. With pre-vote or checkQuorum, the other nodes deny this node their
-      // votes while that leader is alive. This response makes the leader learn the higher term and step down; otherwise
-      // this node would stay isolated. The response has no index, since nothing was appended.
+      // The sender is a leader of an earlier term. Respond, so that it learns this node's higher term and steps down.
+      // Otherwise this node would stay isolated: with pre-vote or checkQuorum, the other nodes deny it their votes
+      // while that leader is alive. The response has no index, since nothing was appended.
       this.#send(new Message(MessageType.AppResp, m.from, NO_NODE));
       return;
     }
-    // Also respond to a candidate that this node does not know, because it joined while this node was lagging. This
-    // node sends no vote requests to such a candidate, so the candidate has no other way to learn this node's term.
+    // Also respond to an outdated vote request from a candidate that is missing from this node's configuration. Such a
+    // candidate joined while this node was lagging. It gets no vote requests from this node, so it has no other way to
+    // learn this node's term.
     const isFromUnknownNode = m.type === MessageType.Vote && this.tracker.progress(m.from) === undefined;
     if (m.type === MessageType.PreVote || isFromUnknownNode) {
       // The rejection carries this node's term to the candidate. Without it, a group in which only some nodes use
@@ -545,8 +551,9 @@ export class Raft {
       return;
     }
     if (m.type === MessageType.StorageAppendResp) {
-      // Ignore a storage response for entries written in an earlier term, because other entries may since have replaced
-      // them at the same indexes. A persisted snapshot cannot be replaced that way, so it still counts.
+      // This response confirms a disk write from an earlier term. Do not mark its entries as durable, because other
+      // entries may since have replaced them at the same indexes. A written snapshot cannot be replaced that way, so
+      // its confirmation still counts.
       if (m.index !== 0) {
         this.#log.info(
           `${hex(this.id)} [term: ${this.term}] ignored entry appends from a ${messageTypeName(m.type)} message with ` +
@@ -575,8 +582,8 @@ export class Raft {
           );
           return "forwarding is disabled";
         }
-        // A proposal that carries a term is meant only for that term's leader. The sender took this node for that
-        // leader, but another node leads the term, so drop the proposal instead of forwarding it.
+        // Drop a proposal that is tagged with a term, instead of forwarding it. The sender meant it only for this node
+        // as the leader of that term, but this node is a follower.
         if (m.term !== 0) return "meant for another leader";
         this.#forward(m);
         return null;
@@ -909,8 +916,8 @@ export class Raft {
         entry.index = index;
         continue;
       }
-      // The entry is already in a log, because a message was delivered twice within this process. It must not be
-      // modified, so copy it.
+      // This entry object is already in a log, which happens if a message is delivered twice within one process. Copy
+      // the entry, because an entry in a log must not be modified.
       if (stamped === entries) stamped = entries.slice();
       (stamped as Entry[])[i] = new Entry(entry.type, this.term, index, entry.data);
     }
@@ -989,9 +996,9 @@ export class Raft {
   }
 
   #handleReadIndex(m: Message): void {
-    // Until an entry of this term is committed, the leader does not know the latest commit index, and could return a
-    // read index that precedes an acknowledged write. This also applies to a single-node group, whose stored commit
-    // index may lag behind the writes that it acknowledged before a crash.
+    // Postpone the read until an entry of this term is committed. Before that, the leader does not know the latest
+    // commit index, and could return a read index that precedes an acknowledged write. Even a single-node group must
+    // wait: after a crash, its stored commit index may lag behind the writes that it acknowledged.
     if (this.raftLog.term(this.raftLog.committed) !== this.term) {
       this.#earlyReads.push(m);
       return;
@@ -1052,8 +1059,8 @@ export class Raft {
         break;
       case MessageType.Prop:
       case MessageType.ReadIndex:
-        // Proposals and ReadIndex requests carry no term, so that whichever node is the leader when they arrive accepts
-        // them. The exception is a proposal meant for one specific leader, which already has its term set.
+        // Proposals and ReadIndex requests are sent without a term, so that any node that is the leader on arrival
+        // accepts them. A proposal that is meant for one specific leader keeps the term that it already has.
         break;
       default:
         m.term = this.term;
@@ -1099,9 +1106,9 @@ export class Raft {
    * Applies a committed configuration change. Throws InvalidConfChange, with no state change, if the change is illegal.
    */
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
-    // Ignore the change if a snapshot is waiting to be persisted. No entries are delivered during that wait, so this
-    // change was delivered before the snapshot arrived. The snapshot's configuration therefore includes the change, and
-    // is already in effect.
+    // Ignore the change if a snapshot is waiting to be persisted, because the snapshot's configuration includes the
+    // change and is already in effect. The change must be older than the snapshot, since no entries are delivered for
+    // applying during that wait.
     if (this.raftLog.hasUnstableSnapshot()) return this.tracker.config;
     const progress = new Map<NodeId, Progress>();
     for (const member of this.tracker.members) progress.set(member.id, member);
@@ -1131,8 +1138,8 @@ export class Raft {
     if (this.role !== Role.Leader || next.config.voters.length === 0) return next.config;
 
     if (this.#maybeCommit()) {
-      // The new configuration may need fewer acknowledgements, and the commit index has advanced, so send it to all
-      // members.
+      // The new configuration needs fewer acknowledgements for some entries, so the commit index has advanced. Send the
+      // new commit index to all members.
       this.#replication.sendToAll();
     } else {
       // Probe new members now instead of at the next heartbeat.

@@ -18,9 +18,11 @@
  *   (a node that has removed itself rejects its own responses with UnknownPeer)
  *
  * In asynchronous mode several Readies may be in flight. The log writer and the state machine must each process their
- * messages in order and lose none. The writer must make a MsgStorageAppend's snapshot, hard state (if its term is not
- * 0) and entries durable before its responses are delivered. A leader's appends to its followers need not wait for its
- * own write, but synchronous mode does not distinguish them from the messages that must, so there all messages wait.
+ * messages in order and lose none. Before the responses of a MsgStorageAppend are delivered, the writer must make its
+ * contents durable: the snapshot, the hard state (if its term is not 0) and the entries.
+ *
+ * In asynchronous mode, a leader sends entries to its followers in parallel with its own disk write. In synchronous
+ * mode, all messages wait for the write, because a Ready does not mark which of them could be sent earlier.
  *
  * When the caller applies a committed configuration entry, it calls `applyConfChange` to accept the change, or skips
  * the call to reject it.
@@ -309,7 +311,10 @@ export class RawNode {
     this.#raft.step(new Message(MessageType.Unreachable, NO_NODE, id));
   }
 
-  /** Reports the outcome of sending a snapshot to `id`. Until then, or until `id` acknowledges it, `id` gets no entries. */
+  /**
+   * Reports whether a snapshot reached node `id`. The leader sends that node no entries until this report arrives, or
+   * until the node acknowledges the snapshot.
+   */
   reportSnapshot(id: NodeId, status: "finished" | "failed"): void {
     const message = new Message(MessageType.SnapStatus, NO_NODE, id);
     message.reject = status === "failed";
@@ -318,8 +323,8 @@ export class RawNode {
 
   /**
    * Makes this node vote for node `id` even if this node's log is longer. Call this only when this node's own removal
-   * is committed and has left `id` as the only voter. Node `id` then has every committed entry, but without this vote
-   * it may never learn that the removal is committed.
+   * is committed and has left `id` as the only voter. Node `id` then has every committed entry, but may not know that
+   * the removal is committed. In that case it still needs this node's vote to become leader.
    */
   trustLogOf(id: NodeId): void {
     this.#raft.trusted = id;
@@ -386,8 +391,8 @@ export class RawNode {
     const ready = new Ready({
       softState,
       hardState,
-      // If there are no read states, the Raft node keeps and reuses its empty array. The Ready must therefore get a
-      // separate, shared empty array.
+      // If there are no read states, give the Ready a constant empty array. It cannot take the Raft node's own empty
+      // array, because the node keeps that array and appends to it later.
       readStates: raft.readStates.length === 0 ? NO_READ_STATES : raft.readStates,
       entries,
       snapshot,
@@ -502,9 +507,10 @@ export class RawNode {
   }
 
   /**
-   * Creates the storage response that marks this node's log as durable up to its current end. The response is created
-   * whenever any entry is unstable, even if this write contains no entries. The reason is that the response to an
-   * earlier write is ignored after a term change, and this response then takes its place.
+   * Creates the MsgStorageAppendResp that marks this node's log as durable up to its current end. It is created
+   * whenever any entry is unstable, even if this write contains no entries. That is needed after a term change: the
+   * node ignores the responses to writes from the earlier term, so only this response can mark their entries as
+   * durable.
    */
   #appendResponse(snapshot: Ready["snapshot"]): Message | null {
     const raft = this.#raft;

@@ -2,9 +2,9 @@
  * ReadIndex: linearizable reads without a log write. The leader records its commit index when a read arrives, confirms
  * its leadership with one round of heartbeats, and then returns that index.
  *
- * Reads are numbered from 1 in each term. A heartbeat carries the newest read's number (u64, little-endian), the
- * response echoes it, and the (joint) quorum index over the responses is the number of confirmed reads. So a response
- * only confirms reads that arrived before its heartbeat was sent. If a delayed response could confirm a later read, a
+ * Reads are numbered from 1 in each term. A heartbeat carries the newest read's number (u64, little-endian), and the
+ * response echoes it. All reads are confirmed up to the highest number that a quorum has echoed. A response therefore
+ * confirms only reads that arrived before its heartbeat was sent. If a delayed response could confirm a later read, a
  * leader that was paused and replaced would return a stale index.
  *
  *   confirmed            confirmed + pending.length

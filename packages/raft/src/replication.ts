@@ -128,8 +128,8 @@ export class Replication {
 
   /** Handles a member's acknowledgement of all entries up to `index`. False if the leader knew of it already. */
   acknowledged(from: Progress, index: Index): boolean {
-    // A response without an index was sent in reply to a message of an earlier term. Treating the response as an
-    // acknowledgement would trigger a needless snapshot.
+    // Ignore a response without an index. A follower sends one only to report its term to a leader of an earlier term.
+    // Treating it as an acknowledgement would trigger a needless snapshot.
     if (index === 0) return false;
     // While probing, a duplicate acknowledgement still counts: it shows that the logs agree up to `match`.
     const isUpdated = from.maybeUpdate(index) || (from.match === index && from.state === ProgressState.Probe);
@@ -139,8 +139,8 @@ export class Replication {
     } else if (from.state === ProgressState.Replicate) {
       from.inflights.freeUpTo(index);
     } else if (from.match + 1 >= this.#raftLog.firstIndex()) {
-      // The member's log now reaches the leader's first retained entry, through this snapshot or another, so
-      // replication can continue with entries. Call becomeProbe first, because it takes the snapshot's index into
+      // The member's log now reaches the leader's first retained entry, so replication can switch from the snapshot
+      // back to entries. The switch goes through becomeProbe, because that method takes the snapshot's index into
       // account.
       if (this.#log.isEnabled("debug")) {
         this.#log.debug(
@@ -161,9 +161,9 @@ export class Replication {
           `${hex(m.from)} for index ${m.index}`,
       );
     }
-    // The follower's entries above the hint cannot match the leader's log. Neither can the leader's entries at or below
-    // the hint that have a later term than the follower's entry at the hint. Skip both ranges at once instead of
-    // probing entry by entry.
+    // Use the follower's rejection hint to skip two ranges of entries that cannot match, instead of probing entry by
+    // entry. The first range is everything above the hint. The second is the leader's entries at or below the hint
+    // whose term is later than the follower's term at the hint.
     const hint = m.logTerm > 0 ? this.#raftLog.findConflictByTerm(m.rejectHint, m.logTerm).index : m.rejectHint;
     if (!from.maybeDecrease(m.index, hint)) return;
     if (this.#log.isEnabled("debug")) {
@@ -177,9 +177,9 @@ export class Replication {
   heartbeatAcknowledged(from: Progress): void {
     from.recentActive = true;
     from.appendPaused = false;
-    // Send a MsgApp even if the in-flight window is full: all in-flight messages may have been lost, which the response
-    // to an empty MsgApp reveals. A member in the probe state needs a MsgApp even if it has caught up, in order to
-    // return to the replicate state.
+    // Send a MsgApp to a lagging member even if the in-flight window is full. All in-flight messages may have been
+    // lost, and the response to an empty MsgApp would show that. Also send one to a caught-up member in the probe
+    // state, so that it can return to the replicate state.
     if (from.match < this.#raftLog.lastIndex() || from.state === ProgressState.Probe) this.sendNext(from, true);
   }
 

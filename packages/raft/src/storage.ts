@@ -21,7 +21,10 @@ export interface LogStorage {
    * if `lo` is compacted. `hi` is at most lastIndex + 1. The array is the caller's; the entries are shared, immutable.
    */
   entries(lo: Index, hi: Index, maxSizeBytes: number): Entry[] | undefined;
-  /** The term of an entry in [firstIndex - 1, lastIndex]; undefined outside. A compacted index is never term 0. */
+  /**
+   * Returns the term of the entry at `index`, which can be in [firstIndex - 1, lastIndex]. For any other index,
+   * including a compacted one, returns undefined and never 0.
+   */
   term(index: Index): Term | undefined;
   firstIndex(): Index;
   lastIndex(): Index;
@@ -121,7 +124,7 @@ export class MemoryLogStorage implements LogStorage {
     }
   }
 
-  /** Returns the lowest index that is followed by at most `sizeBytes` of entry data. */
+  /** Returns the lowest index to which the log must be compacted so that at most `sizeBytes` of entry data remain. */
   indexBefore(sizeBytes: number): Index {
     let at = this.#entries.length;
     for (let size = 0; at > 0; at--) {

@@ -11,12 +11,12 @@ import { Inflights, type Progress } from "./progress.ts";
 import { type ConfState, EMPTY_CONF_STATE, type Index, type NodeId } from "./types.ts";
 
 /**
- * Decides, from votes and acknowledged indexes, whether an election is won and what is committed. A configuration has two
- * sorted lists of voters, its halves. The second is empty except in a joint configuration, where a majority of each half
+ * Quorum calculations: whether an election is won, and which index is committed. A configuration has two sorted lists
+ * of voters, called its halves. The second half is empty except in a joint configuration, where a majority of each half
  * must agree.
  *
- * An empty half agrees with everything: it has won every vote and committed every index. So a configuration with one empty
- * half behaves exactly as the other half alone.
+ * An empty half counts as agreeing to every vote and every index. So outside a joint configuration, the first half
+ * alone decides.
  */
 export type VoteResult = "pending" | "lost" | "won";
 
@@ -63,7 +63,10 @@ export function majorityCommittedIndex(voters: readonly NodeId[], acked: AckedIn
   return sorted[count - (Math.floor(count / 2) + 1)]! as Index;
 }
 
-/** Returns the outcome of a vote that both halves must win. Voters that have not responded are absent from `votes`. */
+/**
+ * Returns the outcome of an election in a joint configuration, which needs a majority of both the old and the new
+ * voters. Voters that have not responded are absent from `votes`.
+ */
 export function jointVoteResult(
   incoming: readonly NodeId[],
   outgoing: readonly NodeId[],

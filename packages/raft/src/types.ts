@@ -1,13 +1,14 @@
 /**
  * Terms, indexes, node IDs, entries and configurations: the types shared by Raft, the WAL and the member.
  *
- * Terms and indexes are numbers below 2^53. That lasts 285 years at a million entries per second, and a number costs a
- * sixth of a bigint. Decoders reject larger values. Node IDs are opaque 64-bit hashes, so they are bigints; Raft only
- * compares and sorts them.
+ * Terms and indexes are JavaScript numbers below 2^53, and decoders reject larger values. That range lasts 285 years at
+ * a million entries per second, and a number costs a sixth as much as a bigint. Node IDs are opaque 64-bit hashes, so
+ * they are bigints; Raft only compares and sorts them.
  *
- * The log holds configuration changes in both raftpb formats. The node converts each to V2: a V1 change is a V2 change
- * with one step. conf-changer.ts decides whether a change is legal. A V2 change enters a joint configuration if it has
- * several steps or requests it; an empty change with transition Auto leaves the joint configuration.
+ * The log holds configuration changes in both raftpb formats, V1 and V2. The node converts a V1 change to a V2 change
+ * with one step. A V2 change enters a joint configuration if it has several steps, or if its `transition` requests one.
+ * An empty change with transition Auto leaves the joint configuration. conf-changer.ts decides whether a change is
+ * legal.
  */
 
 declare const brand: unique symbol;

@@ -1,7 +1,7 @@
 /**
- * Checks Raft's safety properties over the whole run of a simulated group: election safety, log matching, leader
- * completeness, state machine safety, one vote per term, and linearizable reads. The group reports what its nodes do,
- * and a report that contradicts an earlier one throws.
+ * Checks Raft's safety properties throughout a randomized test of a simulated group: election safety, log matching,
+ * leader completeness, state machine safety, one vote per term, and linearizable reads. The group reports what its
+ * nodes do, and the checker throws if a report contradicts an earlier one.
  */
 import { Role } from "../raft.ts";
 import type { RawNode } from "../raw-node.ts";
@@ -87,8 +87,8 @@ export class SafetyChecker {
   }
 
   /**
-   * Checks that a proposal is committed in the term in which it was made, or never. This lets a member that has applied
-   * an entry of a later term retry its unapplied proposal without the risk of applying it twice.
+   * Checks that a proposal is committed only in the term in which it was made. Retries rely on this: once a member has
+   * applied an entry of a later term, it can repeat an unapplied proposal without the risk of applying it twice.
    */
   #checkTerm({ type, term, index, data }: Entry): void {
     if (type !== EntryType.Normal || data.length === 0) return;

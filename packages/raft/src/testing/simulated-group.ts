@@ -126,8 +126,8 @@ export class SimulatedGroup {
   }
 
   /**
-   * Drives progress as a real member would: proposes a write, takes a snapshot, and reports the status of sent
-   * snapshots.
+   * Helps the simulated group to converge, by doing what a real leader's server would: proposes a write, takes a
+   * snapshot, and reports the status of sent snapshots.
    */
   #nudge(leader: SimulatedNode): void {
     const { config, progress } = leader.raw.status();
@@ -310,7 +310,7 @@ export class SimulatedGroup {
 
   #repartition(): void {
     const farSide = new Set<NodeId>();
-    // Half of the time, heal the network. Otherwise partition it, in half of those cases by isolating the leader.
+    // Half of the time, heal the network. Otherwise partition it. Half of the partitions isolate the leader.
     if (this.#random.oneIn(2)) {
       const leader = this.#leader();
       if (leader !== undefined && this.#random.oneIn(2)) farSide.add(leader.id);
@@ -319,7 +319,10 @@ export class SimulatedGroup {
     this.#farSide = farSide;
   }
 
-  /** Chooses this seed's event weights. Most seeds make some event far more frequent than usual. */
+  /**
+   * Chooses how often each kind of random event occurs in this simulation. For most seeds, one kind is far more
+   * frequent than usual.
+   */
   #chooseWeights(): Readonly<Record<Event, number>> {
     const weights = { ...ORDINARY_WEIGHTS };
     if (this.#random.oneIn(2)) weights.confChange = this.#random.pick([10, 60]);

@@ -1,7 +1,7 @@
 /**
- * A member for randomized tests: a RawNode, a disk that loses unsynced writes, and a state machine that hashes all
- * applied entries. It follows the contract in raw-node.ts and defers work as long as that allows: writes and applies
- * are queued until the schedule picks them.
+ * A simulated member for randomized tests. It consists of a RawNode, a disk that loses unsynced writes, and a state
+ * machine that hashes all applied entries. It defers work as long as the contract in raw-node.ts allows: disk writes
+ * and applies stay queued until the test randomly picks them.
  */
 import { NO_BYTES, silentLog } from "@quorate/platform";
 import type { SeededRandom } from "@quorate/platform/simulated";
@@ -42,7 +42,10 @@ interface Applied {
   readonly confState: ConfState;
 }
 
-/** A log storage that starts from the state machine's configuration instead of the last snapshot's. */
+/**
+ * A simulated log storage. On a restart it reports the membership configuration of the persisted state machine, instead
+ * of that of the last snapshot.
+ */
 class SimulatedStorage extends MemoryLogStorage {
   confState: ConfState;
 
@@ -107,7 +110,8 @@ export class SimulatedNode {
     this.#applyWork.length = 0;
     this.#applied = this.#checkpoint;
     const stored = this.#random.oneIn(2) ? this.#syncedState : this.#storage.initialState().hardState;
-    // Applied entries were committed, whether or not the commit index was stored.
+    // Raise the commit index to the applied index. Applied entries must have been committed, even if the crash lost the
+    // stored commit index.
     const commit = Math.max(stored.commit, this.#applied.index) as Index;
     this.#storage.setHardState({ ...stored, commit });
     this.#storage.confState = this.#applied.confState;
@@ -165,8 +169,8 @@ export class SimulatedNode {
       for (const message of ready.messages) this.#route(message);
       return;
     }
-    // A crash between the following steps need not be simulated. It would have the same effect as a crash before this
-    // Ready, or before a checkpoint of the state machine.
+    // The simulation never crashes a node between the following steps. Such a crash would have the same effect as a
+    // crash before this Ready, or before the state machine is next persisted.
     this.#persist(ready.hardState, ready.entries, ready.snapshot, ready.mustSync);
     for (const message of ready.messages) this.#route(message);
     this.#applyAll(ready.committedEntries);
@@ -222,7 +226,8 @@ export class SimulatedNode {
 
   #applyAll(entries: readonly Entry[]): void {
     for (const entry of entries) {
-      // Skip an entry that is already covered by a snapshot that was applied after the entry was delivered.
+      // Skip the entry if a snapshot already covers it. A snapshot can be applied while the entry is waiting in the
+      // apply queue.
       if (entry.index <= this.#applied.index) continue;
       let confState = this.#applied.confState;
       if (entry.type !== EntryType.Normal) confState = this.#applyConfChange(entry, confState);
