@@ -140,7 +140,10 @@ export abstract class RequestRejection extends Rejection {
   abstract readonly kind: ErrorKind;
 }
 
-/** A rejection whose message is the table's text. Details belong in `cause`, which is never sent to the client. */
+/**
+ * An error that rejects a request with the standard message for its kind, from {@link ERRORS}. Details belong in
+ * `cause`, which is never sent to the client.
+ */
 export class ApiError extends RequestRejection {
   readonly kind: ErrorKind;
   readonly code: StatusCode;

@@ -198,7 +198,7 @@ export const METHODS_BY_PATH: ReadonlyMap<string, MethodRow> = new Map(
 );
 
 /**
- * An internal path, not served to clients. The gateway uses it to request a key's retained versions from its local
- * member.
+ * The path of an internal RPC that lists the retained versions of a key. Only the HTTP gateway calls it, on its local
+ * member; it is not served to clients.
  */
 export const KEY_VERSIONS = "/quorate.KV/Versions";

@@ -1,7 +1,7 @@
 /**
- * Bounded staleness for reads: the gRPC metadata keys that set a bound and report a response's age, and the parsers for
- * their values. This is a Quorate extension that etcd ignores. Members, the gateway and the CLI all parse the values
- * here.
+ * Bounded staleness for reads, a Quorate extension that etcd ignores. A client uses gRPC metadata to limit how stale a
+ * response may be, and the response reports its age. This file defines the metadata keys, and the parsers for their
+ * values that members, the HTTP gateway and the CLI share.
  */
 import { formatDuration, parseDurationMs } from "@quorate/platform";
 
@@ -13,11 +13,14 @@ export const MAX_AGE = "quorate-max-age";
 /** Minimum revision: the response reflects this revision or a later one. */
 export const MIN_REVISION = "quorate-min-revision";
 /**
- * The response header of a bounded read: an upper bound on its staleness, measured as for {@link MAX_AGE}, or
- * "unknown".
+ * The response header that reports how stale a read may be, if the client set a staleness limit. Its value is an upper
+ * bound, measured as for {@link MAX_AGE}, or "unknown".
  */
 export const AGE = "quorate-age";
-/** The prefix of the error message when the member lags too far to meet a bound. The status is Unavailable. */
+/**
+ * The start of the error message for a read that the member cannot serve within the client's staleness limit, because
+ * it lags too far. The gRPC status is Unavailable.
+ */
 export const BEHIND = "etcdserver: member is behind";
 
 export interface Bound {
@@ -27,7 +30,10 @@ export interface Bound {
   readonly minRevision: number;
 }
 
-/** Parses a maximum age. Returns milliseconds, or an error text to append to the name of the option or header. */
+/**
+ * Parses a read's staleness limit, a Go duration such as `2s`, into milliseconds. For invalid input, returns an error
+ * text, which the caller appends to the name of the flag or header.
+ */
 export function parseMaxAge(text: string): number | string {
   const typed = text.replaceAll(" ", "").toLowerCase();
   const ms = parseDurationMs(typed);

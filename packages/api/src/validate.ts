@@ -11,9 +11,9 @@ import type { ErrorKind } from "./errors.ts";
 import type { DeleteRangeView, PutView, RangeView } from "./fast-codecs/kv-requests.ts";
 
 /**
- * The maximum total number of compares and operations in a txn and its nested txns; --max-txn-ops does not bound this
- * total. Decoding and checking this many takes about 50 ms. If three times --max-txn-ops is larger, that value is the
- * limit instead.
+ * The default limit on the total number of compares and operations in a txn, including its nested txns. --max-txn-ops
+ * does not bound this total. Decoding and checking this many takes about 50 ms. If three times --max-txn-ops is larger,
+ * that value is the limit instead.
  */
 export const TXN_PARTS_MAX = 32_768;
 
@@ -84,7 +84,10 @@ export function checkRangeStreamView(range: RangeView): ErrorKind | null {
   return null;
 }
 
-/** Whether the client wants plain key order: order NONE, with any target, or ascending keys. */
+/**
+ * True if the range request needs no sorting: its sort order is NONE (with any sort target), or it sorts by key in
+ * ascending order.
+ */
 function isKeyOrder(options: SortFields): boolean {
   return (
     options.sortOrder === SortOrder.NONE ||

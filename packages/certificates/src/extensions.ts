@@ -22,8 +22,8 @@ export interface Extensions {
   /** The certificate's policies, as object identifiers. */
   readonly policies: readonly string[];
   /**
-   * requireExplicitPolicy: if at least this many certificates are below this one in a chain, the chain must share a
-   * policy. Null if not required.
+   * The requireExplicitPolicy constraint, or null if the certificate has none. If a chain has at least this many
+   * certificates below this one, the chain's certificates must have a policy in common.
    */
   readonly policyDemandedFrom: number | null;
   /** True if {@link ANY_POLICY} does not match other policies in a chain with this certificate. */

@@ -1,7 +1,7 @@
 /**
- * Parses the trust settings that follow a certificate in OpenSSL's TRUSTED CERTIFICATE format. Systems use it for CAs
- * that are distrusted or trusted only for email: Fedora's ca-bundle.trust.crt is in the same directory as the TLS
- * bundle. Go does not read this format.
+ * Parses the trust settings that follow a certificate in OpenSSL's TRUSTED CERTIFICATE format, which Go does not read.
+ * Systems use this format for CAs that are distrusted or trusted only for email. Such files can be in the system's CA
+ * directory: Fedora keeps ca-bundle.trust.crt next to the TLS bundle.
  *
  *   certificate │ SEQUENCE { trusted for: SEQUENCE of OBJECT IDENTIFIER?, rejected for: [0] the same?, ... }
  */

@@ -46,8 +46,8 @@ export type RefusalCode =
   | "CERT_REJECTED";
 
 /**
- * The maximum number of signature checks per verification, as in Go. Without a limit, many certificates with the same
- * name would cost a check for every possible chain.
+ * The maximum number of signature checks per verification, as in Go. Without a limit, a peer could send many
+ * certificates with the same name, and force a check of every possible chain through them.
  */
 const SIGNATURE_CHECKS_MAX = 100;
 const MIN_RSA_BITS = 1024;
@@ -68,7 +68,10 @@ class Search {
   #signatureChecks = 0;
   /** The last reason for rejecting a chain whose signatures were valid. */
   #refusal: Refusal | null = null;
-  /** Why the signature check failed for the first candidate issuer with a matching name. */
+  /**
+   * Why the signature check failed for the first CA whose name matched the certificate's issuer. Used as a hint in the
+   * error message.
+   */
   #hint: string | null = null;
 
   constructor(intermediates: readonly Certificate[], options: VerifyOptions) {

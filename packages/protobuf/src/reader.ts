@@ -1,25 +1,28 @@
 /**
- * Reads protobuf out of `buffer[position, end)`, checking every byte's bounds.
+ * Reads protobuf from `buffer[position, end)`, with a bounds check for every byte.
  *
- * It copies nothing: a caller that keeps bytes for longer than the buffer is valid must copy them. A Reader is meant to be
- * reused: `reset`, then read.
+ * The reader copies nothing: a caller that keeps bytes for longer than the buffer is valid must copy them. A Reader is
+ * meant to be reused: call `reset`, then read.
  *
  *     while (reader.position < reader.end) {
  *       const tag = reader.tag();
  *       if (tag === 0x0a) ... else reader.skip(tag);
  *     }
  *
- * It reads exactly what Go's decoder reads: more would put entries into the log that an etcd member cannot read, less would
- * refuse entries that etcd wrote. {@link MalformedMessage} is thrown for a varint of more than 64 bits, a length beyond the end
- * of the enclosing message, nesting deeper than {@link DEPTH_MAX}, field number 0, wire types 6 and 7, and a group without its
- * end. Unknown fields, groups among them, and known fields of an unexpected wire type are skipped.
+ * The reader accepts exactly the input that Go's decoder accepts. Accepting more would put entries into the Raft log
+ * that an etcd member cannot read. Accepting less would reject entries that etcd wrote. Unknown fields (including
+ * groups) and known fields with an unexpected wire type are skipped. {@link MalformedMessage} is thrown for:
+ * - a varint of more than 64 bits;
+ * - a length beyond the end of the enclosing message;
+ * - nesting deeper than {@link DEPTH_MAX};
+ * - field number 0, wire types 6 and 7, and an unterminated group.
  *
- * Messages and groups may be nested deeper than the stack allows. The decoder of a message that can contain itself must work
- * without recursion ({@link Reader.moveTo}) or set a lower limit by {@link Reader.depth}.
+ * The nesting limit is deeper than the call stack allows. The decoder of a recursive message type must therefore either
+ * avoid recursion ({@link Reader.moveTo}), or check {@link Reader.depth} against a lower limit.
  *
- * `isCanonical` starts true and turns false at a varint that is longer than necessary and at a skipped field. Message decoders
- * clear it for what only they can see: zero values, fields out of order or given twice. If it is still true at the end, the
- * bytes are the one canonical encoding of the message.
+ * `isCanonical` tracks whether the bytes are the message's one canonical encoding. It starts as true. The reader clears
+ * it when it skips a field, or reads a varint that is longer than necessary. Message decoders clear it for explicit
+ * zero values, and for fields that are out of order or duplicated.
  */
 
 import { assert, NO_BYTES } from "@quorate/platform";
@@ -31,7 +34,7 @@ export const DEPTH_MAX = 10_000;
 
 export const WireType = { Varint: 0, Fixed64: 1, LengthDelimited: 2, GroupStart: 3, GroupEnd: 4, Fixed32: 5 } as const;
 
-/** The largest field number inside a group; elsewhere field numbers have 29 bits. */
+/** The largest field number accepted inside a protobuf group. Outside groups, field numbers are limited to 29 bits. */
 const GROUP_FIELD_MAX = 0x7fff_ffff;
 
 const TWO_32 = 0x1_0000_0000;
@@ -76,7 +79,10 @@ export class Reader {
     return this.#depth;
   }
 
-  /** Returns to a skipped message, whose bytes are `[start, end)` and whose {@link depth} was `depth`. */
+  /**
+   * Moves the reader back to an embedded message that was skipped earlier. `[start, end)` are the message's bytes, and
+   * `depth` is its nesting {@link depth}.
+   */
   moveTo(start: number, end: number, depth: number): void {
     this.position = start;
     this.end = end;
@@ -232,9 +238,9 @@ export class Reader {
   }
 
   /**
-   * Reads an int64 with saturation, for values that are only compared with revisions, counts or times. Those never
-   * exceed BOUND_MAX (2^53 - 1), so anything beyond ±BOUND_MAX is clamped. Clients do send max-int64: etcd's STM in
-   * `mod_revision <`, and its proxy as a watch's start revision.
+   * Reads an int64 and clamps it to ±BOUND_MAX (2^53 - 1). Use it for values that are only compared with revisions,
+   * counts or times. Those never exceed BOUND_MAX, so clamping does not change the comparison. Clients do send the
+   * largest int64: etcd's STM in `mod_revision <` comparisons, and etcd's proxy as a watch's start revision.
    */
   bound(): number {
     this.#load();

@@ -13,7 +13,7 @@
 
 import { InexactInteger } from "./errors.ts";
 
-/** The value at which {@link Reader.bound} saturates. */
+/** The largest magnitude that {@link Reader.bound} returns. It clamps larger int64 values to this. */
 export const BOUND_MAX: number = Number.MAX_SAFE_INTEGER;
 
 export const VARINT_SIZE_MAX = 10;
@@ -106,7 +106,10 @@ export function int64FromHalves(high: number, low: number): bigint {
   return cell.getBigInt64(0, true);
 }
 
-/** Writes a saturating int64: a value at or beyond ±BOUND_MAX is written as the largest or smallest int64. */
+/**
+ * Writes an int64 that may have been clamped by {@link Reader.bound}. A value at or beyond ±BOUND_MAX is written as the
+ * largest or smallest int64.
+ */
 export function writeBound(into: Uint8Array, at: number, value: number): number {
   if (value >= BOUND_MAX) return writeVarintHalves(into, at, 0x7fff_ffff, 0xffff_ffff);
   if (value <= -BOUND_MAX) return writeVarintHalves(into, at, 0x8000_0000, 0);

@@ -11,11 +11,11 @@ export interface BackupFile {
    */
   readonly name: string;
   readonly sizeBytes: number;
-  /** True if the member has a record that its own cluster wrote this backup. Earlier releases always send false. */
+  /** True if the responding member knows that its own cluster wrote this backup. Earlier releases always send false. */
   readonly isOwn: boolean;
   /**
-   * Eight hexadecimal digits that identify the cluster that wrote the backup, even among clusters with the same cluster
-   * ID. They come from the backup's owner marker. "" if unknown.
+   * A random ID (eight hexadecimal digits) of the cluster that wrote the backup. It distinguishes clusters that have
+   * the same cluster ID, such as clones. It is read from the name of a marker file next to the backup. "" if unknown.
    */
   readonly series: string;
 }

@@ -15,7 +15,9 @@ export const ReportRequest: MessageType<ReportRequest> = message("quorate.Report
 
 export interface ReportResponse {
   readonly header: ResponseHeader | undefined;
-  /** A SelfReport (packages/health) as JSON, in the format that members exchange. */
+  /**
+   * The member's diagnostic report (`SelfReport` in packages/health), as the same JSON that members send to each other.
+   */
   readonly json: string;
   /**
    * True if the report is unredacted, because the caller is root or auth is disabled. Otherwise keys, users and
@@ -30,19 +32,24 @@ export const ReportResponse: MessageType<ReportResponse> = message("quorate.Repo
 });
 
 export interface DismissUnmergedRequest {
-  /** The hexadecimal ID of the cluster that `cluster rescue` replaced. */
+  /**
+   * The hexadecimal ID of the old cluster, which `cluster rescue` (recovery from quorum loss) replaced with this one.
+   */
   readonly clusterId: string;
   /**
-   * The revision up to which the old cluster's unmerged writes are dismissed. Members of the old cluster that have a
-   * higher revision are still reported.
+   * After disaster recovery, members of the old cluster may hold writes that the new cluster lacks. This request stops
+   * the warning about such writes up to this revision. Old members with a higher revision are still reported.
    */
   readonly revision: number;
   /**
-   * If set, only the record of unmerged writes of the old member with this peer URL is dismissed. If empty, the records
-   * of all members are dismissed.
+   * Selects one member of the cluster that disaster recovery replaced, by its peer URL. Only the warning about that
+   * member's lost writes is dismissed. Empty selects all members.
    */
   readonly peerUrl: string;
-  /** If nonzero, only the record of unmerged writes from the cluster split that ended at this time is dismissed. */
+  /**
+   * Selects one split-brain incident, by the time at which it was resolved. Only the warning about the writes lost in
+   * that incident is dismissed. 0 selects all incidents.
+   */
   readonly leftAtMs: number;
 }
 export const DismissUnmergedRequest: MessageType<DismissUnmergedRequest> = message("quorate.DismissUnmergedRequest", {

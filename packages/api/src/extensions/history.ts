@@ -50,7 +50,10 @@ export const Stamp: MessageType<Stamp> = message("quorate.Stamp", {
 
 export interface StampsResponse {
   readonly header: ResponseHeader | undefined;
-  /** The revision metadata, in ascending order. Revisions that the member has no metadata for are omitted. */
+  /**
+   * The time and author of each requested revision, in ascending order. A revision is omitted if the member has no such
+   * record for it.
+   */
   readonly stamps: readonly Stamp[];
 }
 export const StampsResponse: MessageType<StampsResponse> = message("quorate.StampsResponse", {
@@ -67,8 +70,8 @@ export const MomentRequest: MessageType<MomentRequest> = message("quorate.Moment
 });
 
 /**
- * The revisions around a requested point in time. The response has several boundary revisions rather than one, because
- * members' clocks differ and some revisions have no timestamp.
+ * The response to a query for the revision at a given point in time. It gives several revisions around that time rather
+ * than one, because members' clocks differ and some revisions have no timestamp.
  */
 export interface MomentResponse {
   readonly header: ResponseHeader | undefined;
@@ -77,7 +80,7 @@ export interface MomentResponse {
    * there is none.
    */
   readonly revisionBefore: number;
-  /** Every change since the requested time has this revision or a higher revision. */
+  /** A lower bound for the revisions of all changes made since the requested time. */
   readonly firstRevisionSince: number;
   /** Revisions below this one cannot be read or watched any more; 0 if nothing was compacted. */
   readonly compactRevision: number;

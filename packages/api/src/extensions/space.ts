@@ -11,12 +11,18 @@ export const SpaceUsageRequest: MessageType<SpaceUsageRequest> = message("quorat
  */
 export interface SpaceUsageResponse {
   readonly header: ResponseHeader | undefined;
-  /** The size of the newest record of each key, plus leases, users and a base of 20 kB. */
+  /**
+   * The size of the current data, without history: the newest version of each key, plus leases, users and a fixed 20
+   * kB.
+   */
   readonly liveBytes: number;
   readonly quotaBytes: number;
   readonly historyBytes: number;
   readonly historyLimitBytes: number;
-  /** True if this member, as leader, compacts automatically when the history nears its limit. */
+  /**
+   * True if this member, while it is the leader, compacts automatically when the size of old key versions nears
+   * `historyLimitBytes`.
+   */
   readonly compactsForSpace: boolean;
   /** Revisions below this one cannot be read any more; 0 if nothing was compacted. */
   readonly compactRevision: number;
@@ -53,15 +59,18 @@ export const SpaceByPrefixRequest: MessageType<SpaceByPrefixRequest> = message("
 
 export interface PrefixSpace {
   readonly prefix: Uint8Array;
-  /** True if the row covers only this exact key, and not other keys with it as a prefix. */
+  /** True if this row reports the space used by one exact key. False if it covers all keys with a prefix. */
   readonly isKey: boolean;
   /** The number of live keys. */
   readonly keyCount: number;
   readonly liveBytes: number;
   readonly historyBytes: number;
-  /** The live bytes at `sinceRevision`. */
+  /** The size of the then-current key versions at `sinceRevision`, the revision from which growth is measured. */
   readonly earlierLiveBytes: number;
-  /** The bytes written after `sinceRevision`, whether or not they are still live. */
+  /**
+   * The bytes written after `sinceRevision` (from which growth is measured), including data that has since been
+   * overwritten or deleted.
+   */
   readonly writtenBytes: number;
 }
 export const PrefixSpace: MessageType<PrefixSpace> = message("quorate.PrefixSpace", {

@@ -1,13 +1,13 @@
 /**
- * The messages of quorate.Traffic, which reports one member's traffic per client, and the aggregation that members and
- * `quorate top` share.
+ * The messages of quorate.Traffic, which reports one member's traffic per client. Also the code that sums traffic rows,
+ * which both members and the `quorate top` command use.
  */
 import { ResponseHeader } from "../messages/cluster.ts";
 import { bound, embedded, int64, type MessageType, message, repeated, string } from "../messages/message-type.ts";
 
 /**
- * The labels of a row in a traffic table (client, method and key prefix), as printable text with Go's escapes. A label
- * is "" if the table does not group by it.
+ * The labels that identify one row of traffic statistics: client, method and key prefix. Each is printable text with
+ * Go's escapes. A label is "" if the row's table is not grouped by that label.
  */
 export interface UsageNames {
   /** The user, or "" if unauthenticated. */
@@ -27,7 +27,7 @@ export interface UsageFigures {
   calls: number;
   /** The total duration of the calls. Calls that block on other clients, such as watches and locks, count as zero. */
   timeMicros: number;
-  /** Request and response sizes in protobuf bytes, regardless of the front end that was used. */
+  /** The sizes of requests and responses in protobuf encoding, even if the client used another format, such as JSON. */
   bytesIn: number;
   bytesOut: number;
   /** The number of keys that range reads scanned, including keys that were only counted. */
@@ -52,12 +52,15 @@ export const Usage: MessageType<Usage> = message("quorate.Usage", {
 });
 
 export interface TopRequest {
-  /** The length of the reporting window. A duration is used so that the clocks of member and client need not agree. */
+  /**
+   * How far back the traffic report should reach, in milliseconds. It is a duration rather than a start time, so the
+   * clocks of member and client need not agree.
+   */
   readonly lastMs: number;
 }
 export const TopRequest: MessageType<TopRequest> = message("quorate.TopRequest", { lastMs: bound(1, "last_ms") });
 
-/** The labels by which each table groups its rows. */
+/** The tables of a traffic report, each with the labels (such as user or method) by which it groups calls into rows. */
 export const USAGE_TABLES = {
   details: ["user", "address", "program", "method", "prefix"],
   clients: ["user", "address", "program"],
@@ -72,8 +75,8 @@ export type UsageTables = Readonly<Record<UsageTable, readonly Usage[]>>;
 export interface TopResponse extends UsageTables {
   readonly header: ResponseHeader | undefined;
   /**
-   * The time span that the traffic tables cover. It is slightly longer than requested, because time buckets are not
-   * split, but at most `knownMs`.
+   * The time span that the traffic report covers. It can be slightly longer than requested, because traffic is recorded
+   * in fixed intervals. It never exceeds the member's recorded history (`knownMs`).
    */
   readonly coveredMs: number;
   /** The length of the traffic history that the member has. */
@@ -89,10 +92,13 @@ export const TopResponse: MessageType<TopResponse> = message("quorate.TopRespons
   prefixes: repeated(embedded(7, () => Usage)),
 });
 
-/** The value of every label in the overflow row, which sums the rows beyond a table's limit. */
+/** The label of the last row of a traffic table. That row sums all rows that exceed the table's row limit. */
 export const OTHERS = "(others)";
 
-/** Returns the grouping key of `row` in `table`. */
+/**
+ * Returns a string that identifies the group to which a row of traffic statistics belongs in `table`. Rows with the
+ * same string are summed.
+ */
 export function usageIdOf(row: UsageNames, table: UsageTable): string {
   if (table === "methods") return row.method;
   if (table === "prefixes") return row.prefix;
@@ -101,10 +107,11 @@ export function usageIdOf(row: UsageNames, table: UsageTable): string {
 }
 
 /**
- * Groups `rows` by the labels of `table`. Returns new rows: the `limit` heaviest in descending order, then one
- * {@link OTHERS} row for any remainder. A row's weight is the sum of its fractions of each metric's total (calls, bytes
- * and so on), so that a row that stands out in any metric is kept. If `by` is given, rows are ranked by that metric
- * alone.
+ * Sums rows of traffic statistics, grouped by the labels of `table`. Returns new rows: the top `limit` in descending
+ * order, then one {@link OTHERS} row for any remainder.
+ *
+ * If `by` is given, rows are ranked by that metric. Otherwise a row's score is its share of all calls, plus its share
+ * of all bytes, and so on for each metric. That keeps any row that stands out in a single metric.
  */
 export function summedUsage(rows: Iterable<Usage>, table: UsageTable, limit: number, by?: keyof UsageFigures): Usage[] {
   const others = emptyRow(ALL_OTHERS, table);
@@ -158,8 +165,9 @@ function add(sum: UsageFigures, row: UsageFigures): void {
 }
 
 /**
- * Returns a traffic row's weight: the sum of its fractions of each metric's total. Each total has a lower bound, so
- * that the only put in a quiet minute does not outweigh a gigabyte of reads.
+ * Returns the score by which a row of traffic statistics is ranked: its share of all calls, plus its share of all
+ * bytes, and so on for each metric. Small totals are raised to a minimum first. Otherwise the only put in a quiet
+ * minute would outrank a gigabyte of reads.
  */
 function weightOf(row: UsageFigures, total: UsageFigures): number {
   return (

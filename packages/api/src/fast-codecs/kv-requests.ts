@@ -1,6 +1,7 @@
 /**
- * The requests of the KV service as views. A view holds offsets into the caller's buffer instead of slices, and is reused for the
- * next request, so decoding allocates nothing but a bigint if a lease is given. A view is valid as long as the buffer is unchanged.
+ * Decodes the requests of the KV service into views. A view is an object that holds offsets into the caller's buffer
+ * instead of copies, and is reused for the next request. Decoding therefore allocates nothing, except a bigint for a
+ * lease ID. A view is valid as long as the buffer is unchanged.
  *
  *     PutRequest          key=1, value=2, lease=3, prev_kv=4, ignore_value=5, ignore_lease=6
  *     RangeRequest        key=1, range_end=2, limit=3, revision=4, sort_order=5, sort_target=6, serializable=7, keys_only=8,
@@ -11,7 +12,10 @@
 import { copyBytes, NO_BYTES } from "@quorate/platform";
 import { Reader, varintSize, varintSizeBig, writeVarint, writeVarintBig } from "@quorate/protobuf";
 
-/** A reusable view of a PutRequest. Hot path: see "decode PutRequest" in bench/codec.ts. */
+/**
+ * A decoded PutRequest that holds offsets into the request's buffer, and is reused for each request. Hot path: see
+ * "decode PutRequest" in bench/codec.ts.
+ */
 export class PutView {
   buffer: Uint8Array = NO_BYTES;
   keyStart = 0;
@@ -24,14 +28,17 @@ export class PutView {
   ignoreValue = false;
   ignoreLease = false;
   /**
-   * True if the bytes are exactly the canonical encoding of this view. Only canonical bytes may be copied into the Raft
-   * log; others are re-encoded by {@link encodePutRequest}, because members of other versions interpret an explicit
-   * zero or an unknown field differently.
+   * True if the request's bytes are in canonical encoding: fields in order, no explicit zeros and no unknown fields.
+   * Only such bytes may be copied into the Raft log, because members of other versions may interpret explicit zeros or
+   * unknown fields differently. Other requests are re-encoded by {@link encodePutRequest}.
    */
   isCanonical = true;
   readonly #reader = new Reader();
 
-  /** Decodes `buffer[start, end)`, which is borrowed. Throws MalformedMessage, after which the view is invalid. */
+  /**
+   * Decodes `buffer[start, end)` into this object, which keeps referring to the buffer. Throws MalformedMessage, after
+   * which the object's fields are invalid.
+   */
   decode(buffer: Uint8Array, start: number, end: number): void {
     const reader = this.#reader;
     reader.reset(buffer, start, end);
@@ -128,8 +135,8 @@ function writeTrue(out: Uint8Array, at: number, tag: number): number {
 }
 
 /**
- * A reusable view of a RangeRequest. Integers saturate at ±(2^53 - 1): see {@link Reader.bound}. Hot path: see "decode
- * RangeRequest" in bench/codec.ts.
+ * A decoded RangeRequest that holds offsets into the request's buffer, and is reused for each request. Integers are
+ * clamped to ±(2^53 - 1): see {@link Reader.bound}. Hot path: see "decode RangeRequest" in bench/codec.ts.
  */
 export class RangeView {
   buffer: Uint8Array = NO_BYTES;
@@ -150,7 +157,10 @@ export class RangeView {
   maxCreateRevision = 0;
   readonly #reader = new Reader();
 
-  /** Decodes `buffer[start, end)`, which is borrowed. Throws MalformedMessage, after which the view is invalid. */
+  /**
+   * Decodes `buffer[start, end)` into this object, which keeps referring to the buffer. Throws MalformedMessage, after
+   * which the object's fields are invalid.
+   */
   decode(buffer: Uint8Array, start: number, end: number): void {
     const reader = this.#reader;
     reader.reset(buffer, start, end);
@@ -225,7 +235,10 @@ export class DeleteRangeView {
   isCanonical = true;
   readonly #reader = new Reader();
 
-  /** Decodes `buffer[start, end)`, which is borrowed. Throws MalformedMessage, after which the view is invalid. */
+  /**
+   * Decodes `buffer[start, end)` into this object, which keeps referring to the buffer. Throws MalformedMessage, after
+   * which the object's fields are invalid.
+   */
   decode(buffer: Uint8Array, start: number, end: number): void {
     const reader = this.#reader;
     reader.reset(buffer, start, end);

@@ -1,17 +1,18 @@
 /**
- * InternalRaftRequest, the data of every normal Raft entry: one operation, plus the request's ID and user.
+ * Encodes and decodes InternalRaftRequest, the data of every normal Raft entry: one operation, plus the request's ID
+ * and user.
  *
  *     ID=1 (legacy) · one operation = its number in RaftOp · header=100 { ID=1, username=2, auth_revision=3, stamp=2000 }
  *
- * The stamp is revision metadata, a Quorate extension that etcd skips: the proposal's Unix time in ms (6 bytes,
- * big-endian), then the client's address as text, if there is a client.
+ * The `stamp` field is a Quorate extension, which etcd skips. It records when and from where a write was made: the
+ * proposal's Unix time in ms (6 bytes, big-endian), then the client's address as text, if there is a client.
  *
  * Fields are written in ascending order, so operations numbered below 100 precede the header and the others follow it.
- * The operation's bytes are copied unchanged, so the caller must ensure that they are canonical (a view's isCanonical,
- * or one of this package's encoders).
+ * The operation's bytes are copied unchanged, so the caller must ensure that they are in canonical encoding. That is
+ * true if the request's decoder set `isCanonical`, or if one of this package's encoders produced them.
  *
- * A request ID has 64 bits: the low 16 bits of the proposing member's ID, then a 48-bit counter. Every write creates
- * and looks up an ID, so it is passed as two numbers, `idHigh` (16 bits) and `idLow` (48 bits), to avoid a bigint.
+ * A request ID has 64 bits: the low 16 bits of the proposing member's ID, then a 48-bit counter. It is passed as two
+ * numbers, `idHigh` (16 bits) and `idLow` (48 bits). This avoids allocating a bigint for every write.
  */
 
 import { assert, copyBytes, NO_BYTES } from "@quorate/platform";
@@ -73,8 +74,8 @@ const TIME_BYTES = 6;
 /** The maximum length of a client address. Enough for an IPv6 address with a zone. */
 export const ADDRESS_BYTES_MAX = 64;
 /**
- * The maximum number of bytes that revision metadata adds to a Raft entry. This includes the field's tag and length,
- * and one byte by which the request header's length prefix may grow.
+ * The maximum number of bytes that the `stamp` field (the write's time and client address) adds to a Raft entry. This
+ * includes the field's tag and length, and one byte by which the request header's length prefix may grow.
  */
 export const STAMP_BYTES_MAX: number = 4 + TIME_BYTES + ADDRESS_BYTES_MAX;
 
@@ -85,8 +86,8 @@ const TWO_32 = 0x1_0000_0000;
 const OPERATIONS: ReadonlySet<number> = new Set(Object.values(RaftOp).filter((op) => op !== RaftOp.None));
 
 /**
- * Returns the size of the entry's data without revision metadata, as etcd would compute it, for the max-request-bytes
- * check. `usernameLength` is in UTF-8 bytes.
+ * Returns the size of a Raft entry's data as etcd would compute it, for the max-request-bytes check. The time and
+ * client address that Quorate adds to an entry are not counted. `usernameLength` is in UTF-8 bytes.
  */
 export function raftRequestSize(
   idHigh: number,
@@ -108,9 +109,9 @@ export function raftRequestSize(
 }
 
 /**
- * Encodes an entry's data into a new buffer of exactly the required size, copying `operation[start, end)`. `username`
- * is UTF-8, and empty for an anonymous caller. If `timeMs` (an integer) is above 0, the entry includes revision
- * metadata with the client's `address`, of at most {@link ADDRESS_BYTES_MAX} bytes.
+ * Encodes a Raft entry's data into a new buffer of exactly the required size, copying `operation[start, end)`.
+ * `username` is UTF-8, and empty for an anonymous caller. If `timeMs` (an integer) is above 0, the entry also records
+ * that time and the client's `address`, of at most {@link ADDRESS_BYTES_MAX} bytes.
  *
  * Hot path: see "encode InternalRaftRequest" in bench/codec.ts.
  */
@@ -153,7 +154,10 @@ export function encodeRaftRequest(
   return out;
 }
 
-/** A log entry's data as offsets into its buffer; reused from entry to entry, and valid as long as the buffer is unchanged. */
+/**
+ * A decoded InternalRaftRequest that holds offsets into the Raft entry's buffer. The object is reused for each entry,
+ * and is valid as long as the buffer is unchanged.
+ */
 export class RaftRequestView {
   buffer: Uint8Array = NO_BYTES;
   /**
@@ -174,9 +178,9 @@ export class RaftRequestView {
   usernameStart = 0;
   usernameEnd = 0;
   authRevision = 0;
-  /** The proposal's time from the revision metadata; 0 if the entry has none. */
+  /** The Unix time in ms at which the entry was proposed; 0 if the entry does not record it. */
   timeMs = 0;
-  /** The client's address from the revision metadata is at [addressStart, addressEnd) in the entry's buffer. */
+  /** The address of the client that made the request is at [addressStart, addressEnd) in the entry's buffer. */
   addressStart = 0;
   addressEnd = 0;
   readonly #reader = new Reader();
@@ -247,8 +251,8 @@ export class RaftRequestView {
   }
 
   /**
-   * Reads the revision metadata. A value that is too short is ignored rather than rejected, because members that do not
-   * know this field accept any bytes in it.
+   * Reads the `stamp` field, which holds the proposal's time and the client's address. A value that is too short is
+   * ignored rather than rejected, because members that do not know this field accept any bytes in it.
    */
   #stamp(reader: Reader): void {
     const length = reader.length();

@@ -78,8 +78,8 @@ export function beginResponseOp(writer: Writer, tag: ResponseOpTag): number {
 
 export function finishResponseOp(writer: Writer, start: number): void {
   writer.finish(start);
-  // Close the enclosing ResponseOp too. Its contents begin two bytes earlier, at the tag and length byte of its only
-  // field.
+  // Also finish the enclosing ResponseOp message. Its contents begin two bytes before the inner response, because the
+  // inner response's tag and length take one byte each.
   writer.finish(start - 2);
 }
 
@@ -100,8 +100,8 @@ const HEADER_TAG = 0x0a;
 const HEADER_SIZE_MAX = 42;
 
 /**
- * Writes response headers: cluster_id=1, member_id=2, revision=3, raft_term=4. A member has one encoder, whose two ids never
- * change. So they are encoded once and copied in front of the two numbers that do change:
+ * Writes response headers: cluster_id=1, member_id=2, revision=3, raft_term=4. A member's cluster ID and member ID
+ * never change, so they are encoded once. Those bytes are copied in front of the revision and term of each header:
  *
  *     0a length │ 08 cluster_id 10 member_id │ 18 revision 20 raft_term       (zero values left out)
  *                 └ prefix, prepared ────────┘
@@ -176,7 +176,7 @@ function numberFieldSize(value: number): number {
   return value === 0 ? 0 : 1 + varintSize(value);
 }
 
-/** LeaseKeepAliveRequest: ID=1. Reused from request to request. */
+/** A decoded LeaseKeepAliveRequest, whose only field is ID=1. The object is reused for each request. */
 export class LeaseKeepAliveView {
   id = 0n;
   readonly #reader = new Reader();

@@ -1,7 +1,7 @@
 /**
- * Decodes and encodes TxnRequest as plain objects, because offset-based views do not suit an arbitrary tree. Keys and
- * values are views of the caller's buffer, valid while it is unchanged. Integers that are only compared are read with
- * {@link Reader.bound}.
+ * Decodes and encodes TxnRequest. Unlike other KV requests, a txn is an arbitrary tree, so it is decoded into new
+ * objects instead of one reusable object. Keys and values share memory with the caller's buffer, and are valid while it
+ * is unchanged. Integers that are only compared are clamped to ±(2^53 - 1) by {@link Reader.bound}.
  *
  *     TxnRequest  compare=1, success=2, failure=3 (all repeated)
  *     Compare     result=1, target=2, key=3, (version=4 | create_revision=5 | mod_revision=6 | value=7 | lease=8), range_end=64
@@ -112,16 +112,16 @@ interface NestedTxn {
 }
 
 /**
- * The `depth` to pass to {@link decodeTxnRequest} for a txn that will be proposed to Raft. Go's decoder counts the
- * enclosing Raft request as a nesting level too. An etcd member crashes on every start if its log has an entry that is
- * nested too deeply.
+ * The initial nesting `depth` to pass to {@link decodeTxnRequest} for a txn that will be proposed to Raft. It is 2
+ * because Go's decoder counts the enclosing Raft request as a level too. The count must match Go's: an etcd member
+ * crashes on every start if its log has an entry that is nested too deeply.
  */
 export const DEPTH_IN_ENTRY = 2;
 
 /**
- * Decodes `buffer[start, end)`, which is borrowed. Throws MalformedMessage, also for nesting beyond DEPTH_MAX with the
- * txn itself at level `depth`. Throws TooManyValues for more than `partsMax` compares and operations, including those
- * of nested txns.
+ * Decodes the TxnRequest in `buffer[start, end)`. The result shares memory with the buffer. `depth` is the nesting
+ * level of the txn itself. Throws MalformedMessage for invalid bytes or nesting beyond DEPTH_MAX. Throws TooManyValues
+ * for more than `partsMax` compares and operations, including those of nested txns.
  */
 export function decodeTxnRequest(
   buffer: Uint8Array,
@@ -137,8 +137,8 @@ export function decodeTxnRequest(
   const txn = new TxnRequest();
   const nested: NestedTxn[] = [];
   readTxn(reader, txn, nested);
-  // The list of nested txns grows during this loop. If a nested txn's field occurs twice, the txn is listed twice, in
-  // order, so that the second occurrence is merged into the first.
+  // Decode the nested txns; decoding one may append more to this list. If the same protobuf field occurs twice, its txn
+  // is in the list twice. Decoding both in order combines them, as protobuf requires.
   for (const each of nested) {
     reader.moveTo(each.start, each.end, each.depth);
     readTxn(reader, each.request, nested);

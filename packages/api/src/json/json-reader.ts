@@ -243,8 +243,8 @@ export class JsonReader {
     out.ensure(sizeMax + 2 * VARINT_SIZE_MAX);
     const { buffer } = out;
     const lengthAt = writeVarint(buffer, out.position, field.tag);
-    // Guess the size of the length prefix before decoding. Only base64 padding makes the decoded length uncertain, and
-    // the difference rarely changes the size of the prefix.
+    // Reserve space for the length prefix before decoding the base64, based on the maximum decoded size. Padding can
+    // make the actual size slightly smaller, but that rarely changes the size of the prefix.
     const guess = varintSize(sizeMax);
     const from = lengthAt + guess;
     const to = readBase64(text, start, end, buffer, from);
@@ -403,8 +403,8 @@ export class JsonReader {
   }
 
   /**
-   * Returns the position of the next value. If the value is a malformed string, throws that error first, even where no
-   * string is expected.
+   * Returns the position of the next JSON value, for use in an error message. If that value is a malformed string,
+   * throws the error for the string instead, even if the field does not expect a string.
    */
   #checked(): number {
     const at = this.#at;
@@ -439,11 +439,12 @@ function isInNumber(byte: number | undefined): boolean {
 }
 
 /**
- * Tracks the length prefixes of embedded messages, which precede their contents but are known only afterwards. All are
- * inserted in one final pass, because inserting each separately would move the innermost bytes once per nesting level.
+ * Tracks the length prefixes of embedded protobuf messages. A length precedes its message, but is known only after the
+ * message has been written. All lengths are inserted in one final pass, because inserting each separately would move
+ * the innermost bytes once per nesting level.
  *
- *     written     tag │ fields ... tag │ fields
- *     put in      tag │ length │ fields ... tag │ length │ fields
+ *     as written         tag │ fields ... tag │ fields
+ *     after the pass     tag │ length │ fields ... tag │ length │ fields
  */
 class EmbeddedLengths {
   /** The start offset of each embedded message's contents in the output, ascending. */
@@ -462,7 +463,8 @@ class EmbeddedLengths {
   begin(out: Writer, tag: number): number {
     out.varint(tag);
     this.#starts.push(out.position);
-    // Until `finish`, this slot holds the total size of the length prefixes known at this point.
+    // Temporarily store the total size of all length prefixes so far in this message's slot. `finish` uses it to
+    // compute the message's length, which then replaces it.
     return this.#lengths.push(this.#sizeBytes) - 1;
   }
 

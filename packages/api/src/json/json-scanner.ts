@@ -1,12 +1,12 @@
 /**
- * An incremental JSON scanner: validates syntax and finds where values end, in text that arrives in chunks. Text after
- * a value is not examined.
+ * An incremental JSON scanner for text that arrives in chunks. It validates syntax and finds where each value ends.
+ * Text after a value is not examined.
  *
- * Its syntax errors have the texts of Go's encoding/json, as etcd sends them. {@link JsonReader} parses without it and
- * uses it to diagnose invalid input. It also splits a stream into separate requests.
+ * The scanner has two uses. It splits a stream into separate requests. It also produces the error message after
+ * {@link JsonReader} has failed to parse a request. Those messages match Go's encoding/json, as etcd sends them.
  *
- * The functions at the end of this file create the errors for valid JSON that does not match the message type. `start`
- * is the start of the outermost value, from which lines and columns are counted.
+ * The functions at the end of this file create the errors for valid JSON that does not match the message type. Their
+ * `start` parameter is the offset of the outermost value, from which lines and columns are counted.
  */
 
 /** The text is not valid JSON, or does not match the expected message. The error text matches etcd's. */
@@ -19,8 +19,8 @@ export class MalformedJson extends Error {
 }
 
 /**
- * The scanner's states. Most are named after what is expected next; those inside numbers and strings, after what was
- * read last.
+ * The states of the JSON scanner. Most are named after the token that is expected next. The states inside numbers and
+ * strings are named after the character that was read last.
  */
 const State = {
   Value: 0,

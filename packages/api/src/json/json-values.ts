@@ -42,8 +42,8 @@ function withoutTrailingZeros(digits: string): string {
  */
 const TWO_32 = 0x1_0000_0000;
 /**
- * A 64-bit integer's low decimal digits are split off in groups of six, because (10^6 - 1) * 2^32 is still exact as a
- * JavaScript number.
+ * To format a 64-bit integer, its low decimal digits are split off in groups of six. Six is safe because (10^6 - 1) *
+ * 2^32 is still exact as a JavaScript number.
  */
 const GROUP = 1_000_000;
 const GROUP_DIGITS = 6;

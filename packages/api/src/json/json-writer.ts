@@ -297,8 +297,8 @@ export class SharedJson {
   }
 
   /**
-   * Returns the JSON members for the complete protobuf fields in `tail`, for JsonWriter.copyMembers. `tail` may be
-   * split into chunks anywhere.
+   * Converts `tail`, the protobuf bytes that many messages share, to JSON "name":value pairs for
+   * JsonWriter.copyMembers. `tail` must consist of complete fields, but may be given as chunks that are split anywhere.
    */
   membersOf(type: MessageType<object>, tail: Uint8Array | readonly Uint8Array[]): Uint8Array {
     let json = this.#known.get(tail);

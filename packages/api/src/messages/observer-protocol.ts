@@ -1,7 +1,7 @@
 /**
- * The messages, other than Raft's, on the replication stream between an observer and a member
- * (member/src/observer/replication-stream.ts). They are not part of the client API. The two ends may run different
- * releases, so fields may only be added.
+ * The messages between a member and an observer (a read replica outside the Raft membership). They are sent on the
+ * replication stream (member/src/observer/replication-stream.ts), in addition to Raft's own messages, and are not part
+ * of the client API. The two ends may run different releases, so fields may only be added.
  */
 import {
   bool,
@@ -16,17 +16,22 @@ import {
   uint64,
 } from "./message-type.ts";
 
-/** The end of an observer's log, with enough detail to detect that its history has diverged. */
+/**
+ * The position at which the Raft log of an observer (read replica) ends. It has enough detail for a member to detect
+ * that the observer's log has diverged from its own.
+ */
 export interface LogPosition {
-  /** The index of the observer's last entry; 0 if its log is empty. */
+  /** The index of the last Raft entry on the observer (read replica); 0 if its log is empty. */
   readonly index: number;
   readonly term: number;
-  /** The first bytes of the observer's last Raft entry. Empty if a snapshot has replaced that entry. */
+  /**
+   * The first bytes of the last Raft entry on the observer (read replica). Empty if a snapshot has replaced that entry.
+   */
   readonly head: Uint8Array;
-  /** The observer's last applied revision, and that revision's timestamp (0 if unknown). */
+  /** The last revision that the observer (read replica) has applied, and that revision's timestamp (0 if unknown). */
   readonly revision: number;
   readonly revisionTimeMs: number;
-  /** The observer's applied Raft index at `revision`, or 0 if there is none. */
+  /** The Raft index that the observer (read replica) had applied at `revision`, or 0 if there is none. */
   readonly appliedIndex: number;
 }
 export const LogPosition: MessageType<LogPosition> = message("quorate.LogPosition", {
@@ -38,17 +43,23 @@ export const LogPosition: MessageType<LogPosition> = message("quorate.LogPositio
   appliedIndex: uint64(6, "applied_index"),
 });
 
-/** The observer's first message. */
+/** The first message that an observer (read replica) sends to a member after connecting. */
 export interface ObserverHello {
   readonly id: bigint;
   readonly name: string;
   readonly clientUrls: readonly string[];
   readonly position: LogPosition | undefined;
-  /** The observer's Quorate version. */
+  /** The Quorate version that the observer (read replica) runs. */
   readonly version: string;
-  /** The ID of the history that the observer's data belongs to; 0 if unknown. */
+  /**
+   * The history ID of the data on the observer (read replica); 0 if unknown. A history ID is like a cluster ID, but
+   * changes with every restore or other disaster recovery.
+   */
   readonly historyId: bigint;
-  /** A random ID chosen at each start, to detect a cloned observer. Earlier releases send 0. */
+  /**
+   * A random ID that the observer (read replica) chooses at each start, so that a member can detect two running copies
+   * of one observer. Earlier releases send 0.
+   */
   readonly process: bigint;
 }
 export const ObserverHello: MessageType<ObserverHello> = message("quorate.ObserverHello", {
@@ -62,29 +73,36 @@ export const ObserverHello: MessageType<ObserverHello> = message("quorate.Observ
 });
 
 /**
- * The observer's status message. The observer sends it to every member several times per election timeout. It also
- * sends the message to its upstream member whenever it has persisted a large amount of entry data.
+ * The status message of an observer (read replica). The observer sends it to every member several times per election
+ * timeout. It also sends it to the member that it replicates from, whenever it has persisted a large amount of entry
+ * data.
  */
 export interface ObserverProgress {
-  /** The upstream member that the observer replicates from, or 0. Any other member stops sending entries. */
+  /**
+   * The ID of the member that the observer (read replica) replicates from, or 0. Any other member that receives this
+   * message stops sending entries.
+   */
   readonly source: bigint;
-  /** The observer's last durable index. */
+  /** The last Raft index that is durable on the observer (read replica). */
   readonly storedIndex: number;
   /**
-   * The last index of the database snapshot that the observer is loading from this member, or 0. The observer will
-   * request the entries after it.
+   * The last Raft index covered by the database snapshot that the observer (read replica) is downloading from this
+   * member, or 0. The observer will request the entries after that index.
    */
   readonly fetchedIndex: number;
   readonly appliedIndex: number;
   /**
-   * `entriesBehind`, `behindMs`, `isFetching` and `unreached` report the observer's replication state for diagnostics.
-   * See `ObserverState` in packages/health.
+   * `entriesBehind`, `behindMs`, `isFetching` and `unreached` describe the replication lag and state of the observer
+   * (read replica), for diagnostics. See `ObserverState` in packages/health.
    */
   readonly entriesBehind: number;
   readonly behindMs: number;
   readonly isFetching: boolean;
   readonly unreached: readonly bigint[];
-  /** True if the observer is shutting down gracefully, so closing this stream is not a failure. */
+  /**
+   * True if the observer (read replica) is shutting down gracefully. The member then does not treat the closing of this
+   * stream as a failure.
+   */
   readonly isLeaving: boolean;
 }
 export const ObserverProgress: MessageType<ObserverProgress> = message("quorate.ObserverProgress", {
@@ -99,14 +117,17 @@ export const ObserverProgress: MessageType<ObserverProgress> = message("quorate.
   fetchedIndex: uint64(9, "fetched_index"),
 });
 
-/** A ReadIndex request: asks which index the observer must apply before it can serve its pending linearizable reads. */
+/**
+ * A ReadIndex request from an observer (read replica). It asks which index the observer must apply before it can serve
+ * its pending linearizable reads.
+ */
 export interface ObserverRead {
   /** Echoed in the response. */
   readonly context: Uint8Array;
-  /** The observer's last index, and the term of the newest leader that it knows of. */
+  /** The last Raft index of the observer (read replica), and the term of the newest leader that it knows of. */
   readonly index: number;
   readonly term: number;
-  /** The upstream member that the observer replicates from, or 0, as in {@link ObserverProgress}. */
+  /** The ID of the member that the observer (read replica) replicates from, or 0, as in {@link ObserverProgress}. */
   readonly source: bigint;
 }
 export const ObserverRead: MessageType<ObserverRead> = message("quorate.ObserverRead", {
@@ -126,8 +147,8 @@ export const ObserverReadIndex: MessageType<ObserverReadIndex> = message("quorat
 });
 
 /**
- * A member's status. It is sent to each observer several times per election timeout, and immediately when the leader
- * changes.
+ * The status message that a member sends to each observer (read replica). It is sent several times per election
+ * timeout, and immediately when the leader changes.
  */
 export interface MemberStanding {
   readonly id: bigint;
@@ -137,20 +158,33 @@ export interface MemberStanding {
   /** The member can send the entries from `firstIndex` to `appliedIndex`. */
   readonly firstIndex: number;
   readonly appliedIndex: number;
-  /** True if the member is replicating entries to this observer. */
+  /** True if the member is replicating entries to the observer (read replica) that receives this message. */
   readonly isFeeding: boolean;
-  /** True if the observer has a large backlog of unpersisted entries, so this message may be stale when it is read. */
+  /**
+   * True if the observer (read replica) has not yet persisted many of the entries sent to it. This message waits behind
+   * those entries, so it may be stale when the observer reads it.
+   */
   readonly isQueued: boolean;
-  /** True if the observer has entries that are not in this member's history. The stream carries no further data. */
+  /**
+   * True if the observer (read replica) has Raft entries that differ from this member's. The member then sends no
+   * further data on the stream.
+   */
   readonly hasDiverged: boolean;
   readonly electionTimeoutMs: number;
   /**
-   * The member's learner limit. It affects how membership changes are applied, so the observer must use the same value.
+   * The member's limit on the number of learners. The limit affects how membership changes are applied, so the observer
+   * (read replica) must use the same value.
    */
   readonly maxLearners: number;
-  /** The ID of the member's history; 0 if unknown. */
+  /**
+   * The member's history ID; 0 if unknown. A history ID is like a cluster ID, but changes with every restore or other
+   * disaster recovery.
+   */
   readonly historyId: bigint;
-  /** True if another process with this observer's ID connected earlier and is still running. */
+  /**
+   * True if the observer (read replica) is a duplicate: another process with the same observer ID connected earlier and
+   * is still running.
+   */
   readonly isDuplicate: boolean;
 }
 export const MemberStanding: MessageType<MemberStanding> = message("quorate.MemberStanding", {

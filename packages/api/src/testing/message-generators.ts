@@ -36,7 +36,10 @@ const someSigned: fc.Arbitrary<number> = fc.oneof(
   someNumber.map((value) => (value === 0 ? 0 : -value)),
 );
 
-/** A saturating integer (see Reader.bound): the extremes represent the limits of int64. */
+/**
+ * Generates values for int64 fields that are clamped to ±(2^53 - 1) when decoded (see Reader.bound). Those two extremes
+ * stand for the limits of int64.
+ */
 const someBound: fc.Arbitrary<number> = fc.oneof(someSigned, fc.constantFrom(SAFE_MAX, -SAFE_MAX));
 
 export const someId: fc.Arbitrary<bigint> = fc.oneof(

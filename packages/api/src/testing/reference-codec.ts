@@ -203,8 +203,8 @@ function fromReference(field: Field, value: unknown): unknown {
 export { ScalarType };
 
 /**
- * Copies a range of a view's buffer. The functions below convert views to the plain objects of ../messages for
- * comparison.
+ * Copies a range of the buffer that a decoded request (a view, from ../fast-codecs) refers to. The functions below use
+ * it to convert views to the plain objects of ../messages, so that tests can compare them.
  */
 function slice(view: { buffer: Uint8Array }, start: number, end: number): Buffer {
   return Buffer.from(view.buffer.subarray(start, end));
@@ -308,7 +308,10 @@ function rangeOptions(range: RangeView | RangeRequest): object {
   };
 }
 
-/** Returns the decoded value, or the error's kind if the bytes were rejected. Rethrows any other error. */
+/**
+ * Runs `decode` and returns its value. If the decoder rejects the bytes, returns the error's `kind` instead. Rethrows
+ * any other error.
+ */
 export function attempt<T>(decode: () => T): { value: T } | { refused: string } {
   try {
     return { value: decode() };

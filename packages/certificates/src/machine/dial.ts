@@ -22,8 +22,8 @@ import { verifyPeer } from "../verify-peer.ts";
 export const SECURITY_LEVEL = "@SECLEVEL=1";
 
 /**
- * {@link SECURITY_LEVEL} would also allow smaller Diffie-Hellman groups, which are breakable and which Go does not
- * support.
+ * The minimum size of a Diffie-Hellman group, in bits. It is set explicitly because our lowered OpenSSL
+ * {@link SECURITY_LEVEL} would allow smaller groups, which are breakable and which Go does not support.
  */
 const MIN_DH_BITS = 2048;
 /**
@@ -113,8 +113,8 @@ export function connectVerified(
   });
   // Buffer writes until verification, and discard them if it fails.
   secure.cork();
-  // This listener runs first, synchronously at the end of the handshake, so that even data flushed by `end` is not sent
-  // before verification.
+  // Verify the certificate in the first "secureConnect" listener, which runs synchronously at the end of the handshake.
+  // That way no data is sent before verification, even if the caller has already called `end`.
   secure.once("secureConnect", () => {
     const refusal = refusalOf(serverCertificates(secure));
     if (refusal === null) secure.uncork();
@@ -137,8 +137,9 @@ export function peerCertificates(secure: TLSSocket): X509Certificate[] {
 }
 
 /**
- * Like {@link peerCertificates}, but also works on Deno, where X509Certificate links only to the next certificate and
- * the legacy objects hold the full chain. On Node the legacy objects are empty by this point.
+ * Returns the server's certificates, like {@link peerCertificates}, but also works on Deno. Deno's X509Certificate
+ * links only to the next certificate, so the full chain is read from the legacy objects of `getPeerCertificate`. On
+ * Node those objects are empty by this point.
  */
 function serverCertificates(secure: TLSSocket): readonly X509Certificate[] {
   const presented = peerCertificates(secure);

@@ -17,7 +17,7 @@ export interface CaLocations {
 }
 
 export const DEFAULT_CA_LOCATIONS: CaLocations = {
-  /** The bundles of Debian and Alpine, Fedora, openSUSE, OpenELEC, RHEL, and old Alpine. */
+  /** The paths of the CA bundle on Debian and Alpine, Fedora, openSUSE, OpenELEC, RHEL, and old Alpine. */
   files: [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
