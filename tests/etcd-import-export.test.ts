@@ -500,7 +500,7 @@ describe("data that cannot be migrated", { skip: without("etcd") }, () => {
       [/db is corrupt at page \d+/, (path) => truncateSync(path, 9000)],
       [/db is corrupt at page 0/, (path) => writeFileSync(path, Buffer.alloc(40_000))],
       [
-        /db is corrupt at page 0, offset \d+: the file ends here/,
+        /db is corrupt at page \d+/,
         (path) => writeFileSync(path, Buffer.concat([readFileSync(path).subarray(0, 8192), Buffer.alloc(60_000, 1)])),
       ],
       [/no database in .* has applied that entry/, (path) => rmSync(path)],

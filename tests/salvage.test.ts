@@ -238,7 +238,7 @@ test("a member is healthy again once the keys named in its log output are overwr
     );
     assert.equal((await compact()).code, 0);
     await until("the gauge is 0", async () => (await gauge()) === "0");
-    assert.doesNotMatch((await runQuorate(["cluster", "status", `--endpoints=${member.clientUrl}`])).stdout, /damaged/);
+    assert.doesNotMatch((await runQuorate(["cluster", "status", `--endpoints=${member.clientUrl}`])).stdout, /corrupt/);
     await member.end("SIGKILL");
     assert.equal((await utl(member, "verify")).code, 0);
     await member.start();

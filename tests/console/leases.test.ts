@@ -80,7 +80,7 @@ describe("the page about leases and locks", { skip: without("chromium") }, () =>
       await api.put("reports/leader", "17");
       await program("late", { reports: "" });
       await page.open(`${url}/lock/reports`);
-      await page.untilText(/Lock reports[\s\S]*reports\/leader has no lease\. Whoever comes after it waits/);
+      await page.untilText(/Lock reports[\s\S]*reports\/leader has no lease\. Later contenders wait/);
     }));
 
   it("links from a lease to its keys, and says when the lease is gone", () =>
