@@ -2,9 +2,9 @@
 import type { X509Certificate } from "node:crypto";
 
 /**
- * Decodes a PEM file to text, and removes byte order marks (U+FEFF) and any whitespace before BEGIN lines. Otherwise
- * such a line would be missed, and its certificate silently dropped. Windows tools save UTF-16 with a byte order mark,
- * and concatenated files have marks in the middle too.
+ * Decodes a PEM file to text, and removes byte order marks (U+FEFF) and whitespace from the start of each line.
+ * Otherwise a BEGIN line could be missed, and its certificate silently dropped. Windows tools save UTF-16 with a byte
+ * order mark, and concatenated files have marks in the middle too.
  */
 export function pemText(file: Uint8Array | string): string {
   return (typeof file === "string" ? file : decoded(file)).replace(/^[\ufeff \t]+/gm, "");

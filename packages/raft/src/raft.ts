@@ -1138,7 +1138,7 @@ export class Raft {
     if (this.role !== Role.Leader || next.config.voters.length === 0) return next.config;
 
     if (this.#maybeCommit()) {
-      // The new configuration needs fewer acknowledgements for some entries, so the commit index has advanced. Send the
+      // The commit index has advanced, which can happen if the new configuration needs fewer acknowledgements. Send the
       // new commit index to all members.
       this.#replication.sendToAll();
     } else {
