@@ -55,7 +55,7 @@ onBothStores({ size: 1 }, (clusters) => {
     assert.deepEqual(previous[0]?.value, { n: 2 });
   });
 
-  testStore("random reads and writes are as on a map, and stay in their namespace", async (store, whole) => {
+  testStore("random reads and writes match a Map, and stay in their namespace", async (store, whole) => {
     const random = new SeededRandom(7);
     const letters = ["a", "b", "\0", "\u{7f}", "ü", "\u{ffff}", "\u{10ffff}"];
     const name = (): string => Array.from({ length: 1 + random.below(3) }, () => random.pick(letters)).join("");
@@ -182,7 +182,7 @@ onBothStores({ size: 1 }, (clusters) => {
     assert.equal(count, 128);
   });
 
-  testStore("a list whose revision is compacted says so", async (store) => {
+  testStore("a list fails clearly when its revision is compacted", async (store) => {
     await store.putAll(Array.from({ length: 200 }, (_, i) => [`big/${i}`, "x"] as const));
     const pages = store.list("big/", { pageSize: 10 });
     await pages.next();
@@ -196,7 +196,7 @@ onBothStores({ size: 1 }, (clusters) => {
     );
   });
 
-  testStore("updates by many at once are all made, each once", async (store) => {
+  testStore("concurrent updates are all applied, each exactly once", async (store) => {
     const counter = store.key("counter", json<number>());
     await Promise.all(
       Array.from({ length: 20 }, async () => {
@@ -209,7 +209,7 @@ onBothStores({ size: 1 }, (clusters) => {
     assert.deepEqual({ value, version }, { value: 100, version: 100 });
   });
 
-  testStore("an update ends with its change, its time and its signal", async (store) => {
+  testStore("an update stops on an error in its callback, on its timeout and on its abort signal", async (store) => {
     const key = store.key("key");
     await assert.rejects(
       key.update((current) => current),
@@ -258,7 +258,7 @@ onBothStores({ size: 1 }, (clusters) => {
     assert.equal((await key.get()).lease, 0n);
   });
 
-  testStore("a transaction compares what it likes, and may have others inside", async (store) => {
+  testStore("a transaction takes any comparisons, and can nest transactions", async (store) => {
     const config = store.key("config", json<{ a: number }>());
     await config.put({ a: 1 });
     await store.put("jobs/1", "x");
@@ -292,7 +292,7 @@ onBothStores({ size: 1 }, (clusters) => {
     assert.deepEqual([empty.succeeded, empty.results], [false, []]);
   });
 
-  testStore("a write that the member refuses says what is wrong", async (store) => {
+  testStore("a write that the member rejects fails with the cause", async (store) => {
     const puts = Array.from({ length: 129 }, (_, i) => put(String(i), "x"));
     await assert.rejects(
       store

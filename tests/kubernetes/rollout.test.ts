@@ -128,7 +128,7 @@ describe("a rollout", { skip: withoutKubernetes() || withoutReleases(UNGUARDED),
     assert.equal(second.deadlineMs, null, "quorate-1 is not deleted");
   });
 
-  step("waits for a member that is down, and goes on when that member's pod is deleted", async () => {
+  step("waits for a member that is down, and continues when that member's pod is deleted", async () => {
     await crash(0);
     await type(
       `echo bundle > ca.pem; ${shown("kubectl create configmap s3-ca --from-file ca.pem")}

@@ -178,7 +178,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     assert.doesNotMatch(await type("kubectl get pods,serviceaccounts,roles,rolebindings"), /quorate[.-]replicas/);
   });
 
-  scenario("takes a pod back that was killed, at another address", 3, [], () =>
+  scenario("readmits a killed pod at another address", 3, [], () =>
     replacing(["quorate-1"], async () => {
       kubernetes.kubelet.pod("quorate-1").container.kill();
       await type("kubectl delete --wait=false pod/quorate-1");
@@ -188,7 +188,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
   scenario("replaces a member whose volume is lost", 3, [2], () =>
     replacing(["quorate-2"], () => type(shown(loss("quorate-2")))),
   );
-  scenario("does so for the first pod too, which begins no second cluster", 3, [0], () =>
+  scenario("replaces the first pod's member too, without bootstrapping a second cluster", 3, [0], () =>
     replacing(["quorate-0"], () => type(loss("quorate-0"))),
   );
 
@@ -196,14 +196,14 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     type(`helm upgrade quorate ${CHART} --reuse-values --set env.ETCD_AUTO_COMPACTION_RETENTION=1h`),
   );
 
-  scenario("rests with no replicas, and wakes with the same members", 3, [], async () => {
+  scenario("scales to zero replicas, and resumes with the same members", 3, [], async () => {
     await scale(0);
     await kubernetes.untilSettled("quorate");
     await scale(3);
   });
 
   // A rescue may lose writes that only the other members had, so writes are paused meanwhile.
-  scenario("waits when most volumes are lost, and goes on after a rescue", 3, [0, 1, 2], () =>
+  scenario("waits when most volumes are lost, and resumes after a rescue", 3, [0, 1, 2], () =>
     writer.whilePaused(async () => {
       const keys = "kubectl exec quorate-2 -- quorate ctl get --prefix --keys-only load/";
       const before = await type(keys);

@@ -89,7 +89,7 @@ describe("addresses", { skip: withoutNamespaces(), timeout: 240_000, concurrency
   });
 
   scene(
-    "status and replace tell of a member with etcd's flags that has moved, until the list is updated",
+    "status and replace report a member with etcd's flags that has moved, until the member list is updated",
     async (machines) => {
       const flagsOf = ({ address }: Machine): string[] =>
         ["--listen-peer-urls", "--initial-advertise-peer-urls"].flatMap((flag) => [flag, `http://${address}:2380`]);

@@ -56,7 +56,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 3
     await machines.dispose();
   });
 
-  scene("lets commands on another machine in by a flag or a variable", async () => {
+  scene("authenticates commands on another machine, by a flag or an environment variable", async () => {
     assert.equal(await app.run("put greeting hello --client-file app.pem"), "OK\n");
     // The flag wins over ETCDCTL_ENDPOINTS, and its file may be a pipe, which can be read only once.
     const piped = "cat app.pem | ETCDCTL_ENDPOINTS=http://127.0.0.1:1 quorate get greeting --client-file /dev/stdin";
@@ -76,7 +76,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 3
     assert.match(await app.run(replace, 1), /join tokens are created on the machine of a voter/);
   });
 
-  scene("lets a program in, by import and by require", async () => {
+  scene("authenticates a program, with import and with require", async () => {
     const isCompiled = MAIN.endsWith(".js");
     const client = join(
       import.meta.dirname,
@@ -98,7 +98,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 3
 
   const withoutEtcdctl = without("etcdctl");
   scene(
-    "lets etcdctl in by what --split prints",
+    "authenticates etcdctl with the files that --split writes",
     async () => {
       assert.equal(
         await shell(app, `eval "$(quorate cluster client --split app.pem)" && "${pathOf("etcdctl")}" put k v`),
@@ -128,7 +128,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 3
     await writer.untilWritten();
   });
 
-  scene("writes a client file anew in its place, with today's addresses, and none of another cluster", async () => {
+  scene("renews a client file in place with the current endpoints, and rejects another cluster's file", async () => {
     const path = fileOn(a, "early.pem");
     chmodSync(path, 0o640);
     const old = readFileSync(path, "latin1");
@@ -149,7 +149,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 3
     assert.equal(statSync(path).mode & 0o777, 0o640);
   });
 
-  scene("mends the night on which all have ended by two commands", async () => {
+  scene("recovers with two commands after all certificates have expired", async () => {
     const own = authorityOf(a).identify("app", 365 * DAY_MS, LAST_YEAR);
     const file = {
       ...decodeClientFile(readFileSync(fileOn(app))),
@@ -175,14 +175,17 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 3
     assert.equal(await app.run("put morning good --client-file app.pem"), "OK\n");
   });
 
-  scene("finds the others by the roster when the member here is down, and clients go on without it", async () => {
-    await a.kill();
-    const shown = await a.run("cluster certificates", 1);
-    assert.equal(shown.match(/the member itself/g)?.length, 4, shown);
-    assert.match(shown, new RegExp(`No certificate was received from https://${a.address}:2380`));
-    assert.match(await a.run("cluster client late"), /^Wrote late.pem/);
-    assert.match(await a.run("snapshot save backup.db --client-file late.pem"), /^Snapshot saved/);
-  });
+  scene(
+    "finds the other members by the cached member list when the local member is down, and clients fail over",
+    async () => {
+      await a.kill();
+      const shown = await a.run("cluster certificates", 1);
+      assert.equal(shown.match(/the member itself/g)?.length, 4, shown);
+      assert.match(shown, new RegExp(`No certificate was received from https://${a.address}:2380`));
+      assert.match(await a.run("cluster client late"), /^Wrote late.pem/);
+      assert.match(await a.run("snapshot save backup.db --client-file late.pem"), /^Snapshot saved/);
+    },
+  );
 });
 
 for (const kind of ["Quorate", "etcd"] as const) {

@@ -139,50 +139,44 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     assert.doesNotMatch(observer.member.log, /this observer is a clone/);
   });
 
-  scene(
-    "one member moves, and its old copy finds no quorum, even beside a member that is cut off",
-    async (machines, t) => {
-      const [a, b, c] = await cluster(machines, SHORT_LOG);
-      const before = await idsAt(a);
-      const writer = await writerAt(t, [a]);
-      const c2 = await machines.add();
-      await c.kill();
-      cpSync(c.directory, c2.directory, { recursive: true });
-      await writer.untilWritten(100);
+  scene("one member moves, and its old copy finds no quorum, even with a partitioned member", async (machines, t) => {
+    const [a, b, c] = await cluster(machines, SHORT_LOG);
+    const before = await idsAt(a);
+    const writer = await writerAt(t, [a]);
+    const c2 = await machines.add();
+    await c.kill();
+    cpSync(c.directory, c2.directory, { recursive: true });
+    await writer.untilWritten(100);
 
-      // Without b, the old copy and b could become a second quorum.
-      machines.network.cutBothWays(c2.host, b.host);
-      await c2.serve(c.flags).untilLogged(/waits for 1 more of the voters .* add --new-addresses/);
-      machines.network.heal();
-      await c2.untilLogged(READY);
-      assert.match(
-        await c2.run("ctl member list"),
-        new RegExp(`https://${c2.address}:2380, https://${c2.address}:2379`),
-      );
-      assert.deepEqual((await untilHealthy(c2)).voters, addressesOf([a, b, c2]));
-      assert.match(await a.run(`cluster replace ${c.address} --with ${c2.address} --yes`), /no member .* it has moved/);
+    // Without b, the old copy and b could become a second quorum.
+    machines.network.cutBothWays(c2.host, b.host);
+    await c2.serve(c.flags).untilLogged(/waits for 1 more of the voters .* add --new-addresses/);
+    machines.network.heal();
+    await c2.untilLogged(READY);
+    assert.match(await c2.run("ctl member list"), new RegExp(`https://${c2.address}:2380, https://${c2.address}:2379`));
+    assert.deepEqual((await untilHealthy(c2)).voters, addressesOf([a, b, c2]));
+    assert.match(await a.run(`cluster replace ${c.address} --with ${c2.address} --yes`), /no member .* it has moved/);
 
-      await b.kill();
-      for (const near of [b, c]) for (const far of [a, c2]) machines.network.cutBothWays(near.host, far.host);
-      b.serve();
-      const log = await c.serve().untilExited();
-      assert.match(log, new RegExp(`runs at .*${c2.address}:2380`));
-      assert.doesNotMatch(log, READY);
-      machines.network.heal();
-      assert.deepEqual(await idsAt(a), before);
-      await writer.verify(t);
+    await b.kill();
+    for (const near of [b, c]) for (const far of [a, c2]) machines.network.cutBothWays(near.host, far.host);
+    b.serve();
+    const log = await c.serve().untilExited();
+    assert.match(log, new RegExp(`runs at .*${c2.address}:2380`));
+    assert.doesNotMatch(log, READY);
+    machines.network.heal();
+    assert.deepEqual(await idsAt(a), before);
+    await writer.verify(t);
 
-      // A voter is down, so the operator must confirm the next move as the log output instructs.
-      await Promise.all([b.kill(), c2.kill()]);
-      const c3 = await machines.add();
-      move(c2, c3);
-      await c3.serve(c.flags).untilLogged(/add --new-addresses/);
-      const advised = /--new-addresses [\d.:]+/.exec(c3.member.log)![0].split(" ");
-      await c3.kill();
-      await c3.serve([...c.flags, ...advised]).untilLogged(READY);
-      await writer.verify(t);
-    },
-  );
+    // A voter is down, so the operator must confirm the next move as the log output instructs.
+    await Promise.all([b.kill(), c2.kill()]);
+    const c3 = await machines.add();
+    move(c2, c3);
+    await c3.serve(c.flags).untilLogged(/add --new-addresses/);
+    const advised = /--new-addresses [\d.:]+/.exec(c3.member.log)![0].split(" ");
+    await c3.kill();
+    await c3.serve([...c.flags, ...advised]).untilLogged(READY);
+    await writer.verify(t);
+  });
 
   scene("all members move with one command on each, even to each other's addresses", async (machines, t) => {
     const [a, b, c] = await cluster(machines);
@@ -220,7 +214,7 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
   });
 
   scene(
-    "of two restores on stopped members one goes on, and names what the other has acknowledged",
+    "of two restores on stopped members one survives, and reports the writes that the other acknowledged",
     async (machines) => {
       const [a, b, c] = await cluster(machines);
       await a.run("put greeting hello");

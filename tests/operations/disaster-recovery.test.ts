@@ -87,7 +87,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
     }));
 
   scenario(
-    "tells the first machine that it has lost its disk, and takes it back by an invitation",
+    "detects that the first machine has lost its disk, and readmits it with a join token",
     () => b,
     () => [a, b, c],
     1,
@@ -102,7 +102,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
   );
 
   scenario(
-    "replaces a burnt machine, also if the command is interrupted",
+    "replaces a lost machine, even if the command is interrupted",
     () => b,
     () => [b, c, d],
     1,
@@ -126,7 +126,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
   );
 
   scenario(
-    "has a member with a damaged log keep it aside, and get its data from the others",
+    "makes a member with a corrupt WAL quarantine it and resync from the other members",
     () => b,
     () => [b, c, d],
     1,
@@ -142,7 +142,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
   );
 
   scenario(
-    "lets no member vote that was put back from an old copy, and heals it",
+    "does not let a member vote that was reverted to an old copy, and repairs it",
     () => b,
     () => [b, c, d],
     1,
@@ -169,7 +169,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
   );
 
   scenario(
-    "renews certificates that ended last night by itself",
+    "automatically renews certificates that have just expired",
     () => b,
     () => [b, c, d],
     0,
@@ -191,7 +191,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
 
   // covers: MB-20
   scenario(
-    "goes on when two are gone for good, turns them away when they return, and grows to three again",
+    "recovers when two members are permanently lost, fences them when they return, and grows to three again",
     () => b,
     () => [b, c, e],
     Infinity,
@@ -232,7 +232,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
   );
 
   scenario(
-    "goes back to yesterday on all machines, and has old watches read anew",
+    "restores a backup on all machines, and makes old watches resync",
     () => c,
     () => [b, c, e],
     Infinity,
@@ -253,7 +253,7 @@ describe("a cluster with a built-in CA", { skip: withoutNamespaces(), timeout: 4
   );
 
   scenario(
-    "shrinks to one machine, whoever leads",
+    "shrinks to one machine, whichever member is the leader",
     () => e,
     () => [e],
     1,

@@ -41,7 +41,7 @@ describe("an observer of a cluster with a built-in CA", {
       return stdout.trim() === value;
     });
 
-  scenario("waits for the cluster of its secret, and does not begin one", async () => {
+  scenario("waits for the cluster of its join secret, and does not bootstrap one", async () => {
     const joining = ["--join", voter.address, SECRET, "--join-count=1"];
     await other.serve([...joining, "--observer"]).untilLogged(/waiting to be let in: no cluster is found/);
     await voter.serve([...joining, "--address", voter.address]).untilLogged(READY);
@@ -49,7 +49,7 @@ describe("an observer of a cluster with a built-in CA", {
     await other.run("ctl put key first");
   });
 
-  scenario("comes by the line that invite prints, and changes nothing in the cluster", async () => {
+  scenario("joins with the command that invite prints, and changes nothing in the cluster", async () => {
     const line = await voter.run("cluster invite --observer --for 8760h");
     assert.match(line, /^On any number of machines, within 8760 hours: .* serve --join q1-\S+ --observer\n$/);
     code = /q1-\S+/.exec(line)![0];
@@ -71,7 +71,7 @@ describe("an observer of a cluster with a built-in CA", {
     );
   });
 
-  scenario("gets neither the authority's key nor a hearing from raft, even with a voter's address", async () => {
+  scenario("can neither fetch the CA key nor send Raft messages, even from a voter's address", async () => {
     const own = new BuiltInCa(fileOf(observer, ""));
     const clock = { wallMs: () => Date.now(), monotonicMs: () => 0 };
     const cert = new BuiltInCa(fileOf(voter, "")).certifyObserver(
@@ -95,7 +95,7 @@ describe("an observer of a cluster with a built-in CA", {
     }
   });
 
-  scenario("comes back after two years with a damaged log, without its flag and its code", async () => {
+  scenario("rejoins after two years with a corrupt WAL, without its flag and its join token", async () => {
     await observer.kill();
     const own = new BuiltInCa(fileOf(observer, ""));
     const then = { wallMs: () => Date.now() - 730 * DAY_MS, monotonicMs: () => 0 };
@@ -115,7 +115,7 @@ describe("an observer of a cluster with a built-in CA", {
     await untilReads(observer, "first");
   });
 
-  scenario("follows a restored cluster by itself, and keeps its files", async () => {
+  scenario("follows a restored cluster automatically, and keeps its files", async () => {
     await observer.run("ctl snapshot save backup.db");
     await observer.run("ctl put key second");
     await voter.run(`cluster restore ${join(observer.directory, "backup.db")} --yes`);
@@ -130,20 +130,17 @@ describe("an observer of a cluster with a built-in CA", {
     );
   });
 
-  scenario(
-    "is refused the data directory of a voter, and does not stand in the way of a new cluster there",
-    async () => {
-      await voter.kill();
-      const { flags } = voter;
-      assert.match(
-        await voter.serve([...flags, "--observer"]).untilExited(),
-        /is the data directory of a member that votes/,
-      );
-      await voter.loseDisk();
-      await voter.serve(flags).untilLogged(READY);
-      await other.untilLogged(/the names of --join lead to a new cluster with the same secret/);
-      await voter.run("ctl put key third");
-      await untilReads(other, "third");
-    },
-  );
+  scenario("is rejected on a voter's data directory, and does not block a new cluster there", async () => {
+    await voter.kill();
+    const { flags } = voter;
+    assert.match(
+      await voter.serve([...flags, "--observer"]).untilExited(),
+      /is the data directory of a member that votes/,
+    );
+    await voter.loseDisk();
+    await voter.serve(flags).untilLogged(READY);
+    await other.untilLogged(/the names of --join lead to a new cluster with the same secret/);
+    await voter.run("ctl put key third");
+    await untilReads(other, "third");
+  });
 });

@@ -42,7 +42,7 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
     assert.equal(await until("a read", () => pods.run(0, "ctl", "get", "greeting")), "greeting\nhello\n");
   }
 
-  scenario("wait alive until they are three, and then are one cluster", async () => {
+  scenario("stay live while they wait for all three, and then form one cluster", async () => {
     await pods.start(1, 2);
     await pods.untilLogged(1, /2 of the 3 machines that begin a cluster are there/);
     assert.deepEqual([await statusOf(1, 2381, "/livez"), await statusOf(1, 2381, "/readyz")], [200, 503]);
@@ -58,7 +58,7 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
     assert.ok(!pods.at(1).process.log.includes(SECRET));
   });
 
-  scenario("begin no second cluster while those with data are away, and heal a lost volume", async () => {
+  scenario("bootstrap no second cluster while the pods with data are down, and replace a lost volume", async () => {
     pods.replicas = 0;
     await pods.end("SIGTERM", 0, 1, 2);
     rmSync(pods.volumeOf(0), { recursive: true });
@@ -70,7 +70,7 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
     await assertMembers(0, 1, 2, 3, 4);
   });
 
-  scenario("leave when they are scaled away, several at once, and are removed if they were killed", async () => {
+  scenario("leave the cluster on a scale-down, several at a time, and are removed if they were killed", async () => {
     pods.replicas = 1;
     await pods.end("SIGKILL", 4);
     await assertMembers(0, 1, 2, 3);
@@ -86,7 +86,7 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
     await assertMembers(0);
   });
 
-  scenario("stay away while they are not wanted, and return with their old volumes", async () => {
+  scenario("stay out of the cluster while scaled down, and rejoin with their old volumes", async () => {
     await pods.start(1, 4);
     for (const ordinal of [1, 4]) await pods.untilLogged(ordinal, /has 1 replicas, and this pod is none of them/);
     await pods.end("SIGTERM", 4);
@@ -96,7 +96,7 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
     assert.match(readdirSync(`${pods.volumeOf(1)}/aside`).join(), /^[^,]+-removed$/);
   });
 
-  scenario("do not leave on the word of an API that fails", async () => {
+  scenario("do not leave when the Kubernetes API fails", async () => {
     pods.replicas = null;
     await pods.end("SIGTERM", 1);
     assert.match(pods.at(1).process.log, /cannot read the replicas of the StatefulSet, so no member leaves/);

@@ -87,7 +87,7 @@ function scenario(
 }
 
 scenario(
-  "a first start a year ahead locks nobody out, and another cluster's client file is not good",
+  "a first start with the clock a year ahead locks nobody out, and another cluster's client file is not valid",
   false,
   async (t, a, b) => {
     const token = await beginWrongly(a, MAIN, 365 * DAY_MS);
@@ -117,7 +117,7 @@ scenario(
 );
 
 scenario(
-  "an earlier release's first start three days ahead is named, and an upgrade repairs it",
+  "an earlier release's first start with the clock three days ahead is reported, and an upgrade repairs it",
   withoutReleases(EARLIER),
   async (t, a, b) => {
     const earlier = release(EARLIER);
