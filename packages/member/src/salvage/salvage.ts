@@ -242,8 +242,8 @@ class Salvager {
   }
 
   /**
-   * Writes the snapshot by giving each key its newest value that survives in any of `states`. Returns what was lost, or
-   * null if nothing was.
+   * Writes the snapshot from what remains of the corrupt database, giving each key its newest value that can be
+   * recovered. Returns what was lost, or null if nothing was.
    */
   #merge(states: readonly DatabaseState[]): Loss | null {
     const { database, log, checkpoint } = this.#files;

@@ -104,8 +104,8 @@ const LAG_WINDOWS = 2;
  */
 const MARKER_BYTES = 8 * 1024 * 1024;
 /**
- * The bytes of recent entries that always stay in memory. If this member becomes the leader, it can send them to a
- * slightly lagging follower instead of a snapshot.
+ * The most bytes of already flushed entries that normally stay in memory. If this member becomes the leader, it can
+ * send them to a slightly lagging follower instead of a snapshot.
  */
 const TAIL_BYTES = 8 * 1024 * 1024;
 /** The bytes of entries that a leader keeps in memory while a follower is inactive. */
