@@ -1,8 +1,10 @@
 /**
- * Performs all writes to an open database. It is synchronous and meant to run on its own thread.
+ * Performs all writes to an open database. It is synchronous and meant to run on its own thread. The manifest is the
+ * database's journal, and each of its entries is an edit to the catalog (the list of files and blocks, plus the
+ * metadata tables). There are two main requests:
  *
  *     commit   append the records, fsync ──▶ mark the dropped records ──▶ append the edit to the manifest, fsync
- *     tidy     reclaim space: delete files that were removed from the manifest, and then
+ *     tidy     reclaim space: delete files that were removed from the manifest, and then do
  *              the first that applies:  continue the current rewrite; when done, swap the files in the manifest
  *                                       remove files with no live records from the manifest
  *                                       start rewriting files with few live records (file-rewrite.ts)
@@ -10,14 +12,14 @@
  *
  * Invariants:
  * - Files that an edit references are durable, including their directory entries, before the edit is written.
- * - A file is deleted in a later request than the one that removed it from the manifest, so the reader has closed it by
- *   then. The last close frees a file's space, which is too slow for the event loop.
- * - After an error the catalog may be ahead of the manifest, so the writer gets no more requests. Only a reclamation
- *   step may abort without failing the writer, on a resource shortage or corrupt input, and only before it has changed
- *   anything.
- * - A full volume is recoverable if a write reports it, but not if an fsync does. The writer then removes what the
- *   request wrote and reloads its catalog from the manifest, as after a crash, so a retried commit writes its whole
- *   batch again.
+ * - A file is deleted in a later request than the one that removed it from the manifest, so the reading thread has
+ *   closed it by then. This matters because the last close frees a file's space, which is too slow for the event loop.
+ * - After an error the catalog may be ahead of the manifest, so the writer gets no more requests. The exception is a
+ *   reclamation step that meets a resource shortage or corrupt input before it has changed anything. Such a step
+ *   aborts, and the writer stays usable.
+ * - A full volume is recoverable if a write reports it, but not if an fsync does. To recover, the writer removes what
+ *   the request wrote and reloads its catalog from the manifest, as after a crash. A retried commit therefore writes
+ *   its whole batch again.
  */
 import type { DiskFile } from "@quorate/platform";
 import { CompactedRevisionList } from "../backend/compacted-revision-list.ts";
@@ -52,8 +54,9 @@ import {
 } from "./thread-protocol.ts";
 
 /**
- * Sizes as fractions of a full revision file: the bytes copied per step of space reclamation (2 MiB by default), the
- * manifest growth tolerated before the manifest is rewritten (256 KiB), and the disk space to leave free (4 MiB).
+ * The bytes copied per step of space reclamation, as a fraction of a full revision file: 2 MiB by default. The next two
+ * constants are such fractions too: how much the manifest (the database's journal) may grow before it is rewritten (256
+ * KiB), and the disk space to leave free (4 MiB).
  */
 const STEP_SHARE = 1 / 64;
 const MANIFEST_GROWTH_SHARE = 1 / 512;
@@ -64,13 +67,14 @@ const MANIFEST_GROWTH_SHARE = 1 / 512;
 const RESERVE_SHARE = 1 / 32;
 /**
  * The size limit of a small commit, as a fraction of a full revision file: 1 MiB by default. A larger commit must leave
- * this much disk space free for the WAL, and rechecks the free space each time it has used half of the space available
- * to it.
+ * this much disk space free for the WAL. While it writes, it rechecks the free space each time it has used half of the
+ * space that was available.
  */
 const SMALL_COMMIT_SHARE = 1 / 128;
 /**
- * A commit that was rejected for lack of disk space is attempted again when its batch has shrunk or space was freed. It
- * is also attempted again after this many commit requests, because disk quotas do not show in the free space.
+ * The number of commit requests after which a commit that was rejected for lack of disk space is attempted again
+ * regardless. Normally it is retried only when its batch has shrunk or space was freed. But a change in a disk quota
+ * does not show in the free space.
  */
 const BLIND_RETRY_REQUESTS = 30;
 /** The error codes for resource exhaustion, after which a retry may succeed. */
@@ -171,16 +175,19 @@ class WritableDatabase {
   readonly #appender: Appender;
   #manifest: DiskFile;
   #manifestBytes: number;
-  /** The size of the manifest when it was last written from scratch, before any further edits were appended. */
+  /**
+   * The size of the manifest (the database's journal) when it was last written from scratch, before any commits were
+   * appended.
+   */
   #baseManifestBytes: number;
   #rewrite: Rewrite | null = null;
-  /** Files that were removed from the manifest and are waiting to be deleted. */
+  /** Files that are no longer part of the database and are waiting to be deleted from the disk. */
   readonly #obsolete: RevisionFile[] = [];
   /** The revision files that could not be read. Space reclamation leaves these files untouched. */
   readonly #corruptFiles = new Set<RevisionFile>();
   /**
-   * The running defragmentation rewrites only files with IDs below this, so that it terminates even while compactions
-   * keep dropping records. 0 if no defragmentation is running.
+   * The running defragmentation rewrites only files with IDs below this one. The bound lets it terminate even while
+   * compactions keep dropping records. 0 if no defragmentation is running.
    */
   #defragmentedId = 0;
   /** True if reclamation ran out of disk space or another resource, and is paused until the next commit. */
@@ -213,12 +220,12 @@ class WritableDatabase {
   }
 
   /**
-   * Recovers from {@link OutOfSpace}: closes this instance and reopens the database from its manifest. Space
+   * Recovers from {@link OutOfSpace}: closes this instance and reopens the database at its last durable commit. Space
    * reclamation continues afterwards, unless reclamation itself ran out of space.
    */
   rollBack(isCommit: boolean): WritableDatabase {
-    // First durably cut the partly written edit off the manifest, because that edit references files that are deleted
-    // below.
+    // First durably remove the partly written entry from the end of the manifest (the database's journal). That entry
+    // references files that are deleted below.
     this.#manifest.truncate(this.#manifestBytes);
     this.close();
     const setup = { directory: this.#directory, manifestBytes: this.#manifestBytes, fileBytes: this.#fileBytes };
@@ -249,7 +256,8 @@ class WritableDatabase {
     this.#appender.close();
     this.#reader.close();
     try {
-      // Fsync the manifest's header, which records the offset up to which commits are known to be durable.
+      // Fsync the header of the manifest (the database's journal). The header stores the offset up to which commits are
+      // known to be durable.
       this.#manifest.sync();
     } finally {
       this.#manifest.close();
@@ -309,7 +317,7 @@ class WritableDatabase {
   #dropUnreadable({ path, records }: UnreadableDrop): void {
     const file = this.#catalog.files.find(({ name }) => path === `${this.#directory}/${name}`);
     if (file === undefined) {
-      // The corrupt file is no longer in the catalog: its records were copied to a new file before they became corrupt.
+      // The corrupt file has already been replaced: its records were copied to a new file before they became corrupt.
       // In the new file they share blocks with other records, so drop them one by one instead of dropping whole blocks.
       const drops: number[] = [];
       this.#reader.scan(records.from.main, records.from.sub, {
@@ -327,8 +335,8 @@ class WritableDatabase {
   }
 
   /**
-   * Appends the catalog's changes to the manifest durably. `removed` are the files that the caller took out of the
-   * catalog.
+   * Durably appends the pending changes of the catalog (the list of files and blocks) to the manifest (the database's
+   * journal). `removed` are the files that the caller took out of the catalog.
    */
   #persistEdit(removed: readonly RevisionFile[], section?: Uint8Array): Change {
     const edit = this.#catalog.takeEdit(removed, section);
@@ -439,7 +447,8 @@ class WritableDatabase {
   }
 
   /**
-   * Writes a new manifest if the current one is long, or as the last step of a defragmentation. Returns null otherwise.
+   * Writes a new manifest (the database's journal) if the current one has grown long, or as the last step of a
+   * defragmentation. Returns null otherwise.
    */
   #writeNewManifest(): NewManifest | null {
     const isDue = this.#defragmentedId > 0 || this.#isManifestLong();
@@ -482,8 +491,8 @@ class WritableDatabase {
 }
 
 /**
- * Visits a batch's new records, skipping those that a compaction in the same batch drops. A compaction can thus shrink
- * a batch that is too large for the free disk space.
+ * Visits the new records in a batch to be committed, skipping those that a compaction in the same batch drops. Because
+ * of this, a compaction can shrink a batch that is too large for the free disk space.
  */
 function forKeptRecords({ regions, drops }: StorageBatch, visit: (frames: FrameView, at: number) => void): void {
   let dropped: CompactedRevisionList | null = null;

@@ -59,9 +59,10 @@ export interface WriterSetup {
    */
   readonly fileBytes: number;
   /**
-   * True if the caller retries a commit that ran out of disk space, which the writer reports with `obstacle` set and
-   * nothing committed. A member of an earlier release would not understand that report, and may start this writer after
-   * an in-place upgrade. So if this field is unset, a commit that runs out of space fails permanently.
+   * True if the main thread retries a commit that ran out of disk space. The writer then commits nothing and reports
+   * the shortage in the response's `obstacle` field. If this field is unset, such a commit fails permanently. The field
+   * exists because a member of an earlier release may start this writer after an in-place upgrade, and would not
+   * understand that report.
    */
   readonly retriesCommits?: boolean;
 }
@@ -69,13 +70,13 @@ export interface WriterSetup {
 export type WriterRequest =
   | { readonly kind: "commit"; readonly batch: StorageBatch }
   /**
-   * Runs one step of disk space reclamation. The step may delete files and replace the manifest, so no snapshot may be
-   * in progress.
+   * Runs one step of disk space reclamation. The step may delete files and replace the manifest (the database's
+   * journal), so no snapshot may be in progress.
    */
   | { readonly kind: "tidy" }
   /**
-   * Starts a defragmentation: the "tidy" requests that follow reclaim the space of all compacted records, even in files
-   * that normal reclamation would skip.
+   * Starts a defragmentation. The space reclamation ("tidy") requests that follow then free the space of all compacted
+   * records, even in files that normal reclamation would skip.
    */
   | { readonly kind: "defragment" };
 
@@ -83,9 +84,15 @@ export type WriterResponse = WriterReport | { readonly kind: "failed"; readonly 
 
 export interface WriterReport {
   readonly kind: "done";
-  /** The catalog edit appended to the manifest (file-catalog.ts), or null if there was none. */
+  /**
+   * The encoded changes that this request appended to the manifest (the database's journal), or null if there were
+   * none. file-catalog.ts defines the format.
+   */
   readonly edit: Uint8Array | null;
-  /** The complete tables (metadata-tables.ts) if the manifest was replaced, otherwise null. */
+  /**
+   * All metadata tables in encoded form (metadata-tables.ts) if this request replaced the manifest (the database's
+   * journal); otherwise null.
+   */
   readonly section: Uint8Array | null;
   readonly manifestBytes: number;
   /** True if space reclamation has work to do. */
@@ -168,7 +175,7 @@ export function checkSpace(
 
 /**
  * A write failed because the volume is full. The error is recoverable: no fsync has failed, and the change being
- * written has not been recorded in the manifest.
+ * written has not been committed.
  */
 export class OutOfSpace extends Error {
   readonly code: string;

@@ -1,5 +1,6 @@
 /**
- * Compaction: reads of old revisions are rejected immediately, and their records are removed in the background.
+ * Implements compaction. Reads of old revisions are rejected immediately, and their records are removed in the
+ * background.
  *
  *     accept(c) ──▶ compactRevision = c, "scheduledCompactRev" written ──▶ queue
  *     step ──▶ scan the records up to c, oldest first: hash all, drop those that c does not keep
@@ -12,14 +13,15 @@
  * - The effect of `accept` is part of the Raft entry that requested the compaction, and is durable with it. A
  *   compaction interrupted by a crash restarts when the store is opened. The store's revision is then at least the
  *   scheduled revision, even if the newest records were removed.
- * - Jobs run one at a time, in order, and none starts while a reader has pinned an older revision.
+ * - Compactions run one at a time, in order. None starts while a read in progress has pinned (reserved) an older
+ *   revision.
  * - A compaction hash is computed only if the previous compaction had finished and this one runs without a restart.
  *   Otherwise the hash would cover fewer records than on other members, and identical members would appear to differ.
- * - A compaction that must keep an unreadable record is stuck, and drops no later records, since it might otherwise
+ * - A compaction that must keep an unreadable record stops there and drops no later records. If it continued, it might
  *   drop the tombstone of a put that remains. The next compaction replaces it and starts from the beginning.
  *
- * A step never changes readable data. Steps are not part of any Raft entry: each seals its work by repeating the
- * applied index to the backend, so steps must run between entries.
+ * A step never changes readable data. Steps are not part of any Raft entry. Each step marks its own changes as ready to
+ * flush, by reporting the current applied index to the backend again. Steps must therefore run between entries.
  */
 import { assert, quoted } from "@quorate/platform";
 import { REVISION_KEY_BYTES, type Revision, readRevisionKey, writeRevisionKey } from "../backend/revision-key.ts";
@@ -36,7 +38,10 @@ import { NEVER_COMPACTED, type StoreState } from "./state.ts";
 const SCHEDULED = Buffer.from("scheduledCompactRev");
 const FINISHED = Buffer.from("finishedCompactRev");
 
-/** Notified once, when all compactions that were queued at the time of its registration have finished. */
+/**
+ * A listener for the end of compaction. It is notified once, when all compactions that were queued at the time of its
+ * registration have finished.
+ */
 export interface CompactionWaiter {
   compacted(): void;
 }
@@ -48,7 +53,7 @@ export class Compactor {
   /** The revisions of the last accepted and the last finished compaction; NEVER_COMPACTED if there was none. */
   #scheduled: number = NEVER_COMPACTED;
   #finished: number = NEVER_COMPACTED;
-  /** For each revision that readers have pinned against compaction, the number of pins. */
+  /** The revisions that reads in progress have pinned (protected from compaction), each with its reference count. */
   readonly #pins = new Map<number, number>();
 
   constructor(state: StoreState, hashes: CompactionHashes) {
@@ -215,13 +220,13 @@ export function storedCompactions(storage: Pick<Storage, "get">): { scheduled: n
 class Job {
   readonly revision: number;
   /**
-   * The revision of the previous compaction. Null if this compaction must not compute a hash, for example because the
-   * previous compaction had not finished.
+   * The revision of the previous compaction, which the compaction hash needs. Null if this compaction must not compute
+   * a hash, for example because the previous compaction had not finished.
    */
   readonly previous: number | null;
   readonly waiters: CompactionWaiter[] = [];
   sweep: RecordSweep | null = null;
-  /** Where compaction of the key index resumes: 0 before the first time slice, -1 after the last. */
+  /** The position at which compaction of the key index resumes: 0 before it starts, -1 once it is complete. */
   cursor = 0;
   isStuck = false;
 
@@ -247,8 +252,8 @@ function decodeRevision(bytes: Uint8Array): number {
 }
 
 /**
- * Cost model: processing one small record takes as long as traversing this many index nodes, or processing this many
- * bytes.
+ * Processing one small record takes as long as traversing this many revision nodes in the key index. The next constant
+ * gives the equivalent number of bytes. These ratios limit how much work one compaction step does.
  */
 const NODES_PER_RECORD = 4;
 const BYTES_PER_RECORD = 4096;
@@ -276,8 +281,8 @@ class RecordSweep implements RecordVisitor {
   readonly #metadataSweep: MetadataSweep;
   readonly #view = new RecordView();
   /**
-   * The records to drop once the current time slice has finished scanning, as flat triples: main, sub, and 1 for a
-   * tombstone.
+   * The records to drop once the current step has finished scanning. Each takes three numbers: main revision, sub
+   * revision, and 1 for a tombstone.
    */
   readonly #toDelete: number[] = [];
   #nextMain = 0;
@@ -300,15 +305,17 @@ class RecordSweep implements RecordVisitor {
     if (this.hashing?.prepare(budget)) return true;
     const { backend, counts } = this.#state;
     const kept = this.#kept;
-    // `walked` counts the index nodes traversed since the compaction began. Add their cost to the work budget, so that
-    // this call pays only for the nodes that it traverses itself.
+    // `#left` limits the work that this call may do. `walked` counts all index nodes traversed since the compaction
+    // began, including in earlier calls. Raise the limit by their cost, so that only the nodes traversed in this call
+    // count against it.
     this.#left = budget + kept.walked / NODES_PER_RECORD;
     this.#scan();
     const toDelete = this.#toDelete;
     for (let i = 0; i < toDelete.length; i += 3) backend.drop(toDelete[i]!, toDelete[i + 1]!, toDelete[i + 2] === 1);
     counts.compactedRecords += toDelete.length / 3;
     toDelete.length = 0;
-    // If the scan stopped with work budget left, it has reached the last record or passed the compact revision.
+    // If the scan stopped before using up this step's work limit, it has reached the last record or passed the compact
+    // revision.
     this.#isDone = this.#hasTime() && this.#corrupt === null && this.blockingError === null;
     if (this.#isDone) this.#metadataSweep.finish();
     return !this.#isDone;
@@ -373,9 +380,9 @@ class RecordSweep implements RecordVisitor {
     const view = this.#view;
     view.parse(bytes, start, end, main, sub);
     const slot = this.#state.index.find(view.buffer, view.keyStart, view.keyEnd);
-    // Skip a record whose key is not in the index, and which readers therefore cannot see. This can happen if the
-    // database came from a snapshot with a record that another member's compaction left behind, and the index was
-    // loaded from a checkpoint.
+    // Skip a record whose key is not in the index. Readers cannot see such a record. It can exist if two things
+    // coincide: the database came from another member's snapshot, in which a compaction had left the record behind, and
+    // the index was loaded from a saved copy instead of being rebuilt from the records.
     if (slot === NONE) return true;
     return this.#kept.keeps(slot, main, sub);
   }

@@ -24,8 +24,8 @@ export class CompareScan extends RangeWalk {
   readBytes = 0;
 
   /**
-   * `revision` must be readable. If the scan spans several event-loop turns, the caller must pin `revision` against
-   * compaction. `compare` is borrowed until the last call to `step` returns.
+   * `revision` must be readable. If the scan spans several event-loop turns, the caller must protect `revision` from
+   * compaction with `Store.pin`. `compare` must stay unchanged until the last call to `step` returns.
    */
   constructor(state: StoreState, revision: number, compare: CompareInput) {
     super(state.index, compare.key, compare.rangeEnd);
@@ -93,14 +93,17 @@ export class CompareScan extends RangeWalk {
 const KEYS_PER_RECORD = 64;
 const BYTES_PER_KEY = 256;
 
-/** Returns the work budget to charge for reading a record of this size, where visiting one index key costs 1. */
+/**
+ * Returns the estimated cost of reading a record of this size, in units where visiting one index key costs 1. Long
+ * scans add up these costs to decide when to yield to the event loop.
+ */
 export function readingCost(sizeBytes: number): number {
   return KEYS_PER_RECORD + Math.floor(sizeBytes / BYTES_PER_KEY);
 }
 
 /**
- * Evaluates a compare on an absent key. A value compare always fails. The other fields count as 0, so `create_revision
- * = 0` succeeds.
+ * Evaluates a txn compare on a key that does not exist. A value compare always fails. The other fields count as 0, so
+ * `create_revision = 0` succeeds.
  */
 function absentHolds(compare: CompareInput): boolean {
   switch (compare.target) {

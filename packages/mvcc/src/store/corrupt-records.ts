@@ -11,8 +11,8 @@ import type { StoreState } from "./state.ts";
 const NAMED_KEYS_MAX = 100;
 
 /**
- * Incrementally scans all keys for changes in the corrupt range that the compaction must keep. Keys may be written
- * meanwhile.
+ * Finds out whether a compaction must keep any record in a range of corrupt records, by scanning all keys of the index
+ * in short steps. Keys may be written between steps.
  */
 export class NeededRecordSearch {
   readonly range: RecordRange;

@@ -1,13 +1,14 @@
 /**
- * Caches the keys under a prefix in create-revision order ({@link CreationOrder}). It serves ranges for the first or
- * last key created under a prefix, which is how locks and elections find the owner or a waiter's predecessor.
+ * Caches the keys under a prefix, sorted by create revision ({@link CreationOrder}). The cache serves range requests
+ * for the first or last key created under a prefix. Locks and elections send such requests to find the owner, or a
+ * waiter's predecessor.
  *
  *     range under "l/", one key by create revision ─┬─ hit ───▶ served from the cache
- *                                                   └─ miss ──▶ scan all keys ─▶ if many: as much work again to build the order
- *     put or delete of "l/5" ─▶ updates the order of "l/", and of any other cached prefix of the key
+ *                                                   └─ miss ──▶ scan all keys ─▶ if many: as much work again to cache them
+ *     put or delete of "l/5" ─▶ updates the cached keys of "l/", and of any other cached prefix of the key
  *
- * The cache affects only speed, never results. Only prefixes that end in a slash are cached, so a changed key finds its
- * orders in one pass over its bytes, by looking up the running hash at each slash.
+ * The cache affects only speed, never results. Only prefixes that end in a slash are cached. The cached prefixes of a
+ * changed key can therefore be found in one pass over its bytes, by looking up the running hash at each slash.
  */
 import { SortOrder, SortTarget } from "@quorate/api";
 import type { KeyIndex } from "../key-index/key-index.ts";
@@ -111,7 +112,10 @@ export class CreateRevisionCache {
     this.#changed(key, NONE, created, revision);
   }
 
-  /** Applies a key's creation or deletion to every cached prefix of the key. `slot` is NONE for a deletion. */
+  /**
+   * Applies a key's creation or deletion to every cached prefix of the key. `slot` is the key's ID in the index, or
+   * NONE for a deletion.
+   */
   #changed(key: Uint8Array, slot: number, created: number, revision: number): void {
     const length = Math.min(key.length, PREFIX_BYTES_MAX);
     let hash = HASH_START;
@@ -194,9 +198,9 @@ function isPrefixOf(prefix: Uint8Array, key: Uint8Array, length: number): boolea
 }
 
 interface FoundByCreation {
-  /** The key's slot; NONE if there is no such key. */
+  /** The found key's ID (slot) in the key index; NONE if no key was found. */
   readonly slot: number;
-  /** True if other keys also satisfy the maximum create revision. */
+  /** True if other keys under the prefix also pass the request's max_create_revision filter. */
   readonly more: boolean;
   /** The total number of keys under the prefix, regardless of create revision. */
   readonly count: number;
@@ -223,8 +227,8 @@ const PRUNED_MIN = 64;
 class CreationOrder {
   readonly prefix: Uint8Array;
   /**
-   * The oldest revision at which this cached key list can serve reads: no key under the prefix has been created or
-   * deleted since.
+   * The oldest revision at which this cached key list can serve reads. No key under the prefix has been created or
+   * deleted since that revision.
    */
   #validFrom: number;
   /** The incremental scan and sort that fills this key list; null once the list is complete. */
@@ -233,8 +237,8 @@ class CreationOrder {
   // Parallel arrays with one entry for each revision at which keys under the prefix were created.
   #created: number[] = [];
   /**
-   * For each entry, the index slot of the key created at the entry's revision; NONE if that revision created several
-   * keys.
+   * For each entry, the ID (slot) in the key index of the key that was created at the entry's revision; NONE if that
+   * revision created several keys.
    */
   #slots: number[] = [];
   #keyCounts: number[] = [];
@@ -343,8 +347,8 @@ class CreationOrder {
   }
 
   /**
-   * Returns the last entry with a create revision up to `maxCreated`, even if its keys are deleted; -1 if there is
-   * none.
+   * Returns the position of the last list entry whose create revision is at most `maxCreated`, even if that entry's
+   * keys have been deleted. Returns -1 if there is none.
    */
   #lastUpTo(maxCreated: number): number {
     let low = 0;
@@ -388,7 +392,10 @@ class CreationOrder {
   }
 }
 
-/** Builds a CreationOrder incrementally: scans all keys under the prefix, then sorts them by create revision. */
+/**
+ * Builds the cached list of a prefix's keys (CreationOrder) in short steps: scans all keys under the prefix, then sorts
+ * them by create revision.
+ */
 class OrderBuilder extends RangeWalk {
   /**
    * The keys, sorted by create revision once the build is done. Keys created after the scan are appended, which

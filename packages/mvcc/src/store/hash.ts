@@ -7,18 +7,18 @@
  *     revisions     1 ───────── C ────────────── R ─────── current
  *     included         kept at R   everything      nothing
  *
- * C is the compact revision and R the requested revision. Up to C, only the records that a compaction at R would keep
- * are included, so the hash is the same before, during and after the compaction at C removes its records. A tombstone
- * exactly at C is excluded, because older etcd versions remove it. QUIRK, as in etcd: if a compaction at R would keep
- * no key at all, the records kept by the compaction at C are included. (etcd includes the records still stored, which
- * are the same once that compaction has finished.)
+ * C is the compact revision and R the requested revision. Up to C, the hash includes only the records that a compaction
+ * at R would keep. The hash is therefore the same before, during and after the compaction at C removes its records. A
+ * tombstone exactly at C is excluded, because older etcd versions remove it.
  *
- * During the scan, the index decides whether each record is kept. Newer writes, and removals up to R, do not change
- * that, so the hash can be computed incrementally while the store is in use. Only compactions beyond C must wait (Store
- * pins C).
+ * QUIRK, as in etcd: if a compaction at R would keep no key at all, the records kept by the compaction at C are
+ * included. (etcd includes the records still stored, which are the same once that compaction has finished.) This case
+ * must be detected before the first record is hashed. {@link KeptSearch} does that: it scans keys until it finds a kept
+ * one, and may have to skip millions of deleted keys.
  *
- * Whether a compaction at R would keep any key must be known before the first record. {@link KeptSearch} scans keys
- * until it finds a kept one, and may have to skip millions of deleted keys.
+ * During the scan, the key index decides whether each record is kept. Newer writes, and removals up to R, do not change
+ * that decision. So the hash can be computed incrementally while the store is in use. Only compactions beyond C must
+ * wait, and Store holds them back.
  */
 import { crc32c } from "@quorate/crc32c";
 import { REVISION_KEY_BYTES, writeRevisionKey } from "../backend/revision-key.ts";
@@ -38,7 +38,10 @@ export interface KvHash {
   readonly revision: number;
 }
 
-/** The revisions that a hash covers. R and C refer to the diagram at the top of this file. */
+/**
+ * The range of revisions that a HashKV hash covers, given by the hashed revision (R in this file's header) and the
+ * compact revision (C).
+ */
 interface HashRange {
   /** R: the revision that is hashed. */
   readonly revision: number;
@@ -58,7 +61,8 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   readonly #revisionKey = new Uint8Array(REVISION_KEY_BYTES + 1);
   #hash: number;
   /**
-   * The remaining work budget for traversing keys' older revisions, where visiting one key costs 1 ({@link ChainWalk}).
+   * How much work the current step may still spend on traversing keys' older revisions, where visiting one key costs 1
+   * ({@link ChainWalk}).
    */
   left = 0;
   reached: number = NONE;
@@ -84,9 +88,9 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   }
 
   /**
-   * True if this hash may be stored as the compaction hash, for comparison with other members. It may not if no key
-   * exists at the hashed revision: etcd's compaction hash then differs from etcd's own HashKV just before the
-   * compaction, which would make a slightly lagging member appear corrupt.
+   * True if this hash may be stored as the compaction hash, for comparison with other members. False if no key exists
+   * at the hashed revision. In that case etcd's compaction hash differs from etcd's own HashKV just before the
+   * compaction, so a slightly lagging member would appear corrupt.
    */
   get isComparable(): boolean {
     return this.#isFiltering || this.compactRevision < 0;
@@ -98,7 +102,8 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
     if (this.prepare(budget)) return true;
     this.#budget = budget;
     this.#state.backend.scanRecords(this.#nextMain, this.#nextSub, this);
-    // If the scan stopped with work budget left, it has reached the last record or passed the hashed revision.
+    // If the scan stopped before using up this step's work limit, it has reached the last record or passed the hashed
+    // revision.
     if (this.#budget > 0) this.#isDone = true;
     return !this.#isDone;
   }
@@ -106,8 +111,8 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   /** Hashes one record. Called by the record scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     if (main > this.revision) return false;
-    // Hashing may have paused partway through looking up a record in its key's revisions. If a compaction has since
-    // removed that record, the scan resumes at a different record, so discard the saved lookup position.
+    // The previous step may have paused while searching a key's revisions for one record. If a compaction has since
+    // removed that record, this step starts at a different record. In that case, discard the saved search position.
     if (main !== this.#nextMain || sub !== this.#nextSub) this.reached = NONE;
     this.left = this.#budget * KEYS_PER_RECORD;
     const isTaken = this.#take(main, sub, isTombstone, bytes, start, end);
@@ -118,8 +123,8 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   }
 
   /**
-   * Continues the search that precedes hashing, for any key that exists at the hashed revision. Runs for about as long
-   * as hashing `budget` records takes. Returns true if the search is not finished.
+   * Continues checking whether any key exists at the hashed revision, which must be known before hashing starts. Runs
+   * for about as long as hashing `budget` records takes. Returns true if the check is not finished.
    */
   prepare(budget: number): boolean {
     if (this.#search === null) return false;
@@ -130,9 +135,9 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   }
 
   /**
-   * Hashes the next record, for a caller that runs its own record scan up to the hashed revision instead of calling
-   * `step`. `prepare` must have returned false. Returns the cost of looking the record up in its key's revisions, where
-   * hashing one record costs 1.
+   * Hashes the next record. This is for a caller that scans the records itself instead of calling `step`. Before the
+   * first record, the caller must call `prepare` until it returns false. Returns the cost of looking the record up
+   * among its key's revisions, where hashing one record costs 1.
    */
   take(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): number {
     this.left = Number.MAX_SAFE_INTEGER;
@@ -141,8 +146,8 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   }
 
   /**
-   * Adds the record to the hash, unless HashKV excludes the record. Returns false if the work budget ran out before
-   * that was decided.
+   * Adds the record to the hash, unless HashKV excludes the record. Returns false if the current step reached its work
+   * limit before that was decided.
    */
   #take(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     const counts = this.#counts(main, sub, isTombstone, bytes, start, end);
@@ -171,7 +176,10 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
 /** Cost model: hashing this many bytes takes as long as the fixed work per record. */
 const BYTES_PER_RECORD = 512;
 
-/** Returns the work budget to charge for hashing a record of this size, where a small record costs 1. */
+/**
+ * Returns the estimated cost of hashing a record of this size, where a small record costs 1. The costs limit how much
+ * is hashed in one step.
+ */
 function hashingCost(sizeBytes: number): number {
   return 1 + Math.floor(sizeBytes / BYTES_PER_RECORD);
 }
@@ -303,8 +311,8 @@ export class TablesHashing implements RecordVisitor {
     this.#storage.scan(table, (key, value) => {
       if (table === "meta" && EXCLUDED_META_KEYS.includes(Buffer.from(key).toString())) return;
       this.#hash = crc32c(key, this.#hash);
-      // Hash only the keys of the table "alarm". Quorate stores an alarm's origin in the value, and other members may
-      // not have that value.
+      // For the table "alarm", hash only the keys. Quorate stores an alarm's origin in the row's value, and other
+      // members may not have that value.
       if (table !== "alarm") this.#hash = crc32c(value, this.#hash);
     });
   }

@@ -1,8 +1,8 @@
 /**
- * A stable, resumable merge sort for the rows of a range. Sorting ten million rows takes seconds, so the sort can pause
- * at any point, and the rows are typed arrays outside the JavaScript heap.
+ * A stable, resumable merge sort for the results of a range request, with one row per key. Sorting ten million rows
+ * takes seconds, so the sort can pause at any point. The rows are stored in typed arrays, outside the JavaScript heap.
  *
- *     order   the numeric sort key, ascending          node, slot   identify the record
+ *     order   the numeric sort key, ascending          node, slot   the IDs of the revision and the key in the index
  *     4.0                                              17, 3
  *     7.0                                              5, 9
  */
@@ -54,14 +54,14 @@ const BLOCK_ROWS = 16;
  */
 export class RowSort {
   readonly #rows: Rows;
-  /** The scratch copy of a merge's left run. Its capacity is reused across merges. */
+  /** A scratch copy of the left one of the two sorted sequences being merged. Its capacity is reused across merges. */
   readonly #left = new Rows();
   #from = 0;
   #to = 0;
   #stage: "looking" | "reversing" | "blocks" | "merging" | "done" = "done";
   /** The index of the next row that the sort's current stage processes. */
   #at = 0;
-  /** The length of the runs being merged. */
+  /** The length of the sorted sequences that the current pass of the merge sort merges in pairs. */
   #width = 0;
   /**
    * The state of the merge of two sorted runs: how many rows of the left run have been copied to scratch space, whether

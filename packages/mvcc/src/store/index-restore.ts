@@ -1,12 +1,12 @@
 /**
  * Rebuilds the in-memory state from the stored records: the key index, and the attachment of keys to leases. Startup
- * and snapshot installation share this code, so that neither can miss a step. It starts from an empty index or from a
- * checkpoint.
+ * and snapshot installation share this code, so that neither can miss a step. The rebuild starts from an empty index or
+ * from a checkpoint (a saved copy of the index).
  *
  * Records are read in ascending order. Each carries its own create revision and version, so it does not matter where
  * compaction truncated the history. A tombstone that is a key's only remaining record is indexed too, or a watch from
- * its revision would miss the deletion. The work runs in time slices, so that a member installing a snapshot keeps
- * responding to its peers. The result does not depend on the slice boundaries.
+ * its revision would miss the deletion. The work runs in short steps, so that a member installing a snapshot keeps
+ * responding to its peers. The result does not depend on where the steps end.
  */
 
 import { crc32c } from "@quorate/crc32c";
@@ -19,7 +19,10 @@ import { type Compactor, storedCompactions } from "./compactor.ts";
 import { RecordView } from "./key-value.ts";
 import { NEVER_COMPACTED, type StoreState } from "./state.ts";
 
-/** The default number of records added to the key index per time slice, the same as etcd's restore chunk size. */
+/**
+ * The default number of records added to the key index in one step of rebuilding it, the same as etcd's restore chunk
+ * size.
+ */
 export const RESTORE_CHUNK_RECORDS = 10_000;
 
 const ON_DISK = -1;
@@ -95,8 +98,8 @@ export class LeaseAttachment {
   }
 
   /**
-   * Visits `budget` more keys and attaches them to their leases. Returns false when no keys are left. Hot path: see
-   * "join" in bench/observers.ts.
+   * Visits `budget` more keys and attaches them to their leases. Returns false when no keys are left. Hot path: see the
+   * "join" benchmark in bench/observers.ts.
    */
   step(budget: number): boolean {
     const { index } = this.#state;
@@ -121,16 +124,20 @@ export class LeaseAttachment {
 }
 
 /**
- * Reads a checkpoint: returns its next `length` bytes, or fewer at its end. The bytes are borrowed until the next call.
+ * A callback that reads a checkpoint (a saved copy of the key index). Returns the next `length` bytes, or fewer at the
+ * end. The bytes are valid until the next call.
  */
 export type CheckpointReader = (length: number) => Uint8Array;
 
-/** Writes the next bytes of a checkpoint. `chunk` is borrowed until the call returns. */
+/**
+ * A callback that writes the next bytes of a checkpoint (a saved copy of the key index). `chunk` is valid only until
+ * the call returns.
+ */
 export type CheckpointWriter = (chunk: Uint8Array) => void;
 
 /**
- * Thrown for an index checkpoint that does not match the records in storage. A checkpoint lets startup skip the scan of
- * all records. It is only a cache: without it the store just opens more slowly.
+ * Thrown for a checkpoint that does not match the records in storage. A checkpoint is a saved copy of the key index,
+ * which lets startup skip the scan of all records. It is only a cache: without it the store just opens more slowly.
  *
  *     "QRTINDEX" │ format u32 │ last main f64 │ last sub u32 │ is tombstone u32 │ crc of last record u32 │
  *     compacted f64 │ crc of the header u32 │ the index, as KeyIndex.save writes it
@@ -158,19 +165,19 @@ const MAGIC = Buffer.from("QRTINDEX");
 const FORMAT = 1;
 const HEADER_BYTES = 8 + 4 + 8 + 4 + 4 + 4 + 8 + 4;
 
-/** The fields of a checkpoint's header. */
+/** The header fields of a checkpoint (a saved copy of the key index). */
 interface CheckpointHeader {
-  /** The revision of the newest record in the checkpoint. */
+  /** The revision of the newest record that the saved key index covers. */
   readonly lastMain: number;
   readonly lastSub: number;
   readonly isTombstone: boolean;
-  /** The CRC-32C of the newest record in the checkpoint. */
+  /** The CRC-32C of the newest record that the saved key index covers. */
   readonly recordChecksum: number;
   /** The revision of the last compaction fully applied to the index: Compactor.finishedRevision. */
   readonly compacted: number;
 }
 
-/** A loaded checkpoint, to which startup then adds the newer records. */
+/** A key index that was loaded from a checkpoint file. Startup then adds the records that are newer than the file. */
 export interface Checkpoint {
   readonly index: KeyIndex;
   /** The revision of the newest record in the index. */
@@ -178,7 +185,10 @@ export interface Checkpoint {
   readonly lastSub: number;
 }
 
-/** Returns the header for a checkpoint of the current state, or null if the store has no records. */
+/**
+ * Returns the header for a checkpoint (a saved copy of the key index) of the current state, or null if the store has no
+ * records.
+ */
 export function checkpointHeader(state: StoreState, compacted: number): CheckpointHeader | null {
   const { revision, lastSub } = state;
   const newest = newestRecordFrom(state, revision, lastSub, compacted);
@@ -206,7 +216,10 @@ function newestRecordFrom(
   return header;
 }
 
-/** Writes a checkpoint incrementally: call `step` until it returns false. Compactions are blocked until then. */
+/**
+ * Writes a checkpoint (a saved copy of the key index) incrementally: call `step` until it returns false. Compactions
+ * are blocked until then.
+ */
 export class CheckpointTask {
   readonly #save: CheckpointSave;
   readonly #compactor: Compactor;
@@ -221,14 +234,17 @@ export class CheckpointTask {
     this.#save = state.index.startSave(header.lastMain, write);
   }
 
-  /** Writes about `budget` keys and revisions. Returns false when the checkpoint is complete. */
+  /**
+   * Writes about `budget` more keys and revisions of the key index. Returns false when the whole index has been
+   * written.
+   */
   step(budget: number): boolean {
     if (this.#isDone) return false;
     if (this.#save.slice(budget)) this.cancel();
     return !this.#isDone;
   }
 
-  /** Abandons the checkpoint, whose partial output must be discarded. Not needed after completion. */
+  /** Stops saving the key index. The caller must discard the partial output. Not needed after completion. */
   cancel(): void {
     if (this.#isDone) return;
     this.#isDone = true;
@@ -250,8 +266,8 @@ function encodeHeader(header: CheckpointHeader): Uint8Array {
 }
 
 /**
- * Reads a checkpoint and verifies that it matches `storage`. Throws {@link CheckpointMismatchError}, or the error of
- * KeyIndex.load if the checkpoint is corrupt.
+ * Reads a checkpoint (a saved copy of the key index) and verifies that it matches `storage`. Throws
+ * {@link CheckpointMismatchError}, or the error of KeyIndex.load if the checkpoint is corrupt.
  */
 export function readCheckpoint(storage: Storage, reader: CheckpointReader): Checkpoint {
   const read = orMismatch(reader);
@@ -278,7 +294,10 @@ export function readCheckpoint(storage: Storage, reader: CheckpointReader): Chec
   return { index, lastMain, lastSub };
 }
 
-/** Reads a checkpoint without checking it against a storage, for salvage. Throws like {@link readCheckpoint}. */
+/**
+ * Reads a checkpoint (a saved copy of the key index) without checking it against the stored records. Used when
+ * recovering data from a corrupt database. Throws like {@link readCheckpoint}.
+ */
 export function readCheckpointAlone(reader: CheckpointReader): Checkpoint {
   const read = orMismatch(reader);
   const { lastMain, lastSub } = readHeader(read);
@@ -286,8 +305,8 @@ export function readCheckpointAlone(reader: CheckpointReader): Checkpoint {
 }
 
 /**
- * Wraps a checkpoint reader so that read errors become CheckpointMismatchError. A checkpoint is only a cache, so
- * failing to read it must not prevent startup.
+ * Wraps the reader of a checkpoint (a saved copy of the key index) so that read errors become CheckpointMismatchError.
+ * A checkpoint is only a cache, so failing to read it must not prevent startup.
  */
 function orMismatch(read: CheckpointReader): CheckpointReader {
   return (length) => {
@@ -300,7 +319,10 @@ function orMismatch(read: CheckpointReader): CheckpointReader {
   };
 }
 
-/** Applies to the index any compaction that storage has finished since the checkpoint was taken. */
+/**
+ * Brings a key index that was loaded from a saved copy up to date with compaction: applies any compaction that storage
+ * has finished since the copy was saved.
+ */
 function removeCompacted(index: KeyIndex, finished: number): void {
   let cursor = 0;
   while (finished > NEVER_COMPACTED && cursor !== -1) {

@@ -53,7 +53,10 @@ export class RangeSorter {
     return this.rows.length * SORTED_ROW_BYTES;
   }
 
-  /** Returns the work budget to charge for adding this revision node to the sorter, where visiting one key costs 1. */
+  /**
+   * Returns the estimated cost of adding this revision of a key to the sorter, where visiting one key costs 1. The scan
+   * adds up these costs to decide when to yield to the event loop.
+   */
   costOf(node: number): number {
     return this.#values === null ? 1 : readingCost(this.#state.index.sizeBytes(node));
   }
@@ -119,8 +122,8 @@ const BYTES_PER_ROW = 64;
 
 const HEAD_BYTES = 6;
 /**
- * A value's numeric sort key is (its next six bytes as a number) × LENGTHS + (its remaining length). The remaining
- * length is capped at 7 (IS_LONGER).
+ * The multiplier that packs two things into a value's numeric sort key: (its next six bytes as a number) × LENGTHS +
+ * (its remaining length). The remaining length is capped at 7 (IS_LONGER).
  */
 const LENGTHS = 8;
 const IS_LONGER = 7;
@@ -263,14 +266,17 @@ class ValueOrder {
     return cost;
   }
 
-  /** Returns the work budget to charge for reading a node's record, where moving one row costs 1. */
+  /**
+   * Returns the estimated cost of reading the record of one key revision, where moving one row costs 1. The sort adds
+   * up these costs to decide when to pause.
+   */
   #costOf(node: number): number {
     return readingCost(this.#state.index.sizeBytes(node)) * ROWS_PER_KEY;
   }
 
   /**
-   * Finds the next run of rows with equal sort keys, and pushes a recursion level to sort that run. If no run is left,
-   * returns to the parent level.
+   * Finds the next group of adjacent rows with equal sort keys, and pushes a recursion level to sort that group. If no
+   * group is left, returns to the parent level.
    */
   #search(level: Level): number {
     const { orders } = this.#rows;

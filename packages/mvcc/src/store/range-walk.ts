@@ -9,7 +9,10 @@ import { NONE } from "../key-index/limits.ts";
 import type { ChainWalk } from "../key-index/old-revision-cache.ts";
 import { compareKeys, isSingleKey, upperBound } from "./requests.ts";
 
-/** An effectively unlimited work budget. The value fits V8's small integer type (Smi), which V8 decrements fastest. */
+/**
+ * A work limit so large that a scan effectively never pauses. The value fits V8's small integer type (Smi), which V8
+ * decrements fastest.
+ */
 export const UNLIMITED_BUDGET: number = 2 ** 30;
 
 /** The default key and range end, which together cover all keys. */
@@ -17,13 +20,14 @@ const FIRST_KEY = NO_BYTES;
 const NO_END = Uint8Array.of(0);
 
 /**
- * The base class for incremental range scans. A subclass implements `visit`, which is called for each key. `visit`
- * subtracts its cost from the work budget `left`, and pauses the scan when `left` reaches 0.
+ * The base class for range scans that run in short steps. A subclass implements `visit`, which is called for each key.
+ * The field `left` holds how much work the current step may still do. `visit` subtracts its cost from `left`, and
+ * pauses the scan when `left` reaches 0.
  */
 export abstract class RangeWalk implements SlotVisitor, ChainWalk {
   /**
-   * The work budget left in the current time slice, where visiting one key costs 1. Negative if the time slice overran
-   * its budget.
+   * How much work the current step of the scan may still do, where visiting one key costs 1. Negative if the step
+   * exceeded its limit.
    */
   left = 0;
   /**
@@ -48,8 +52,8 @@ export abstract class RangeWalk implements SlotVisitor, ChainWalk {
   }
 
   /**
-   * Sets the work budget of the next time slice to about `budget` keys. After the time slice, `left` holds the unused
-   * budget.
+   * Lets the next step of the scan do as much work as visiting about `budget` keys. After the step, `left` holds the
+   * unused amount.
    */
   protected allow(budget: number): void {
     this.left = budget >= UNLIMITED_BUDGET ? UNLIMITED_BUDGET : Math.ceil(budget) | 0;
@@ -75,8 +79,8 @@ export abstract class RangeWalk implements SlotVisitor, ChainWalk {
   }
 
   /**
-   * Pauses the iteration so that it later resumes at this key. A `visit` that has not processed the key calls `return
-   * this.pause(slot)`.
+   * Pauses the iteration so that it later resumes at this key. To pause, `visit` calls `return this.pause(slot)`
+   * without processing the key.
    */
   protected pause(slot: number): false {
     this.#next = new Uint8Array(this.index.keyLength(slot));

@@ -5,12 +5,13 @@
  *                                                                  └──▶ any other order  RangeSorter sorts, then truncates
  *
  * The steps run in etcd's order: fetch limit, revision filters, sort, limit. `count` covers the whole range, regardless
- * of filters and limit. The filters and all sort targets except VALUE need only the index. A request for the oldest or
- * newest of many keys under a prefix, which every lock waiter sends, is served without a scan
+ * of filters and limit. The filters and all sort targets except VALUE need only the index. Every lock waiter requests
+ * the oldest or newest key under a prefix. If the prefix has many keys, that request is served without a scan
  * (create-revision-cache.ts).
  *
- * A range may cover ten million keys, so a long one is evaluated in time slices. The store may change between slices,
- * but the result does not, because the caller pins the read revision (`Store.pin`).
+ * A range may cover ten million keys, so a long one is evaluated in short steps over several event-loop turns. The
+ * store may change between steps. The result does not, because the caller protects the read revision from compaction
+ * (`Store.pin`).
  */
 import { SortOrder, SortTarget } from "@quorate/api";
 import { NONE } from "../key-index/limits.ts";
@@ -49,7 +50,7 @@ export class RangeResult {
 export function evaluateRange(state: StoreState, current: number, range: RangeInput): RangeResult {
   const scan = new RangeScan(state, current, readRevision(state, current, range.revision), range);
   while (scan.step(UNLIMITED_BUDGET)) {
-    // Even with an unlimited work budget, `step` returns early when it is time to sort, so call it until the scan is
+    // Even without a work limit, `step` returns early when it is time to sort. So keep calling it until the scan is
     // complete.
   }
   return scan.result;
@@ -70,8 +71,8 @@ export function checkRevision(revision: number, current: number, compactRevision
 
 /**
  * Evaluates a range request incrementally: call `step` until it returns false, then read `result`. If the scan spans
- * several event-loop turns, the caller must pin `readRevision` against compaction. The request's bytes are borrowed
- * until the first call to `step` returns.
+ * several event-loop turns, the caller must protect `readRevision` from compaction with `Store.pin`. The request's
+ * bytes must stay unchanged until the first call to `step` returns.
  */
 export class RangeScan extends RangeWalk {
   /** The revision at which the range is read. */
@@ -85,11 +86,14 @@ export class RangeScan extends RangeWalk {
   /** The maximum number of keys to collect, in index order, before sorting. */
   readonly #keptMax: number;
   readonly #nodes: NodeList;
-  /** The key slot for each node, for a keys_only response; null if whole records are returned. */
+  /** For a keys_only response, the ID (slot) in the key index of each key found. Null if whole records are returned. */
   readonly #slots: NodeList | null;
   /** Sorts the result; null if the response is in index order. */
   readonly #sorter: RangeSorter | null;
-  /** A copy of the range's prefix if the range is cacheable ({@link isCacheableRange}); otherwise null. */
+  /**
+   * A copy of the range's prefix if the create-revision cache can serve this kind of request
+   * ({@link isCacheableRange}); otherwise null.
+   */
   readonly #prefix: Uint8Array | null;
   #isBegun = false;
   #isWalking = true;
@@ -102,8 +106,8 @@ export class RangeScan extends RangeWalk {
 
   /**
    * Reads the range at `revision`, which {@link readRevision} has validated. `current` is the revision for the response
-   * header. If `isCounted` is false, the scan may stop as soon as it has found more keys than the limit, so the
-   * result's `count` is exact only if its `more` is false.
+   * header. If `isCounted` is false, the scan may stop as soon as it has found more keys than the limit. The result's
+   * `count` is then exact only if the result's `more` flag is false.
    */
   constructor(state: StoreState, current: number, revision: number, range: RangeInput, isCounted = true) {
     super(state.index, range.key, range.rangeEnd);
@@ -153,8 +157,9 @@ export class RangeScan extends RangeWalk {
   }
 
   /**
-   * Does part of the work of caching the prefix's keys in create-revision order, so that later requests of this kind
-   * need no scan. Spends at most `work`, which is the work that the current time slice spent on the scan itself.
+   * Continues caching the prefix's keys in create-revision order, so that later requests for the prefix's oldest or
+   * newest key need no scan. Does at most as much work as the current step spent on the scan itself, which is given as
+   * `work`.
    */
   #buildOrder(prefix: Uint8Array, work: number, hasMore: boolean): void {
     const { backend, createRevisionCache: creations, revision } = this.#state;
@@ -232,8 +237,9 @@ export class RangeScan extends RangeWalk {
   }
 
   /**
-   * Reads the node's lease ID into the key index during the scan, where the record read is charged to the work budget.
-   * A keys_only response can then be encoded from the index alone.
+   * Reads the lease ID of this revision of a key from its record, and caches the ID in the key index. A keys_only
+   * response can then be encoded from the index alone. The read happens during the scan because the scan counts its
+   * cost and can pause.
    */
   #cacheLease(node: number): void {
     if (this.index.cachedLease(node) !== 0n) return;

@@ -1,6 +1,6 @@
 /**
- * Evaluates a read-only transaction, in time slices if necessary. All results reflect the state when the transaction
- * began, regardless of later writes and compactions.
+ * Evaluates a read-only transaction, over several event-loop turns if necessary. All results reflect the state when the
+ * transaction began, regardless of later writes and compactions.
  *
  *     compares, until one fails ──▶ revision checks of every chosen range ──▶ ranges in order
  *
@@ -17,7 +17,7 @@ import { walkOps } from "./txn-check.ts";
 
 /**
  * Evaluates a read-only txn incrementally: call `step` until it returns false, then read `result`. If the txn spans
- * several event-loop turns, the caller must pin `readRevision` against compaction.
+ * several event-loop turns, the caller must protect `readRevision` from compaction with `Store.pin`.
  */
 export class ReadTxn {
   readonly #state: StoreState;

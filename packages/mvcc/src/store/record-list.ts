@@ -1,15 +1,15 @@
 /**
- * The records of a response, held as index nodes in response order without copying their bytes. An encoder first
- * measures the total size and then copies one record at a time, so a response with millions of keys can be streamed
- * without ever being in memory in full.
+ * The list of records in a response, in response order. The list holds only references into the key index (revision
+ * nodes), not the records' bytes. An encoder first measures the total size and then copies one record at a time. So a
+ * response with millions of keys can be streamed without ever being in memory in full.
  *
- * A list is valid until a compaction step passes the revision at which it was read. A response encoded in the same
- * event-loop turn needs no pin; a slower one must pin the revision (`Store.pin`).
+ * A list is valid until compaction passes the revision at which it was read. If a response takes more than one
+ * event-loop turn to encode, the caller must protect that revision with `Store.pin`.
  *
  * A list has two forms, because keys_only records are not stored anywhere:
  *
- *     whole records        nodes                    copied unchanged
- *     keys only            nodes, slots             {key, create, mod, version, lease} encoded from the index
+ *     whole records        revision nodes                     copied unchanged
+ *     keys only            revision nodes, key IDs (slots)    {key, create, mod, version, lease} encoded from the index
  */
 
 import { NO_BYTES } from "@quorate/platform";
@@ -18,7 +18,10 @@ import type { NodeList } from "../key-index/revision-nodes.ts";
 import { recordSize, writeRecord } from "./key-value.ts";
 import type { StoreState } from "./state.ts";
 
-/** The size of one node or slot in a list, in bytes. */
+/**
+ * The size of one list element, in bytes. An element is the ID of a revision (node) or of a key (slot) in the key
+ * index.
+ */
 export const NODE_BYTES = 4;
 
 export class RecordList {
@@ -31,7 +34,10 @@ export class RecordList {
   /** A scratch buffer for copying each key from the index into the response. */
   #key: Uint8Array = NO_BYTES;
 
-  /** If `slots` is given, the records are encoded without their values (keys_only). */
+  /**
+   * `nodes` identify the records in the key index. If `slots` (the IDs of their keys) is given, the records are encoded
+   * without their values, for a keys_only response.
+   */
   constructor(state: StoreState, nodes: NodeList, slots: NodeList | null = null) {
     this.#state = state;
     this.#nodes = nodes;

@@ -8,7 +8,8 @@ import { RequestRejection } from "@quorate/api";
 export interface RangeInput {
   readonly key: Uint8Array;
   /**
-   * Empty: the range is `key` alone. One zero byte: all keys from `key` on. Otherwise: the first key past the range.
+   * The request's range_end. If it is empty, the range is `key` alone. If it is one zero byte, the range is all keys
+   * from `key` on. Otherwise it is the first key past the range.
    */
   readonly rangeEnd: Uint8Array;
   /** The maximum number of keys to return; 0 or less means no limit. */

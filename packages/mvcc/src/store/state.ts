@@ -31,8 +31,7 @@ export class OperationCounts {
   ranges = 0;
   txns = 0;
   /**
-   * The number of time slices that compactions have spent scanning records, and the number spent scanning the key
-   * index.
+   * The number of compaction steps that scanned records. The next field counts the steps that scanned the key index.
    */
   recordSlices = 0;
   indexSlices = 0;
@@ -67,7 +66,8 @@ export class StoreState {
   }
 
   /**
-   * Points `span` at the record of a put or tombstone node, borrowed until the next call of any method of the backend.
+   * Reads the record of one revision of a key (a put or tombstone), and sets `span` to the location of its bytes. The
+   * bytes are valid until the next call to the backend.
    */
   read(node: number, span: RecordSpan): void {
     const index = this.index;
@@ -94,8 +94,9 @@ export class StoreState {
   }
 
   /**
-   * Returns the lease ID of a put's revision node, or 0n if the put has no lease. The ID is normally cached in the key
-   * index. Only for an old revision loaded from an index checkpoint is the record read, and only the first time.
+   * Returns the lease ID of one put in the key index, or 0n if the put has no lease. The ID is normally cached in the
+   * index. It is missing only for an old revision that was loaded from a saved copy of the index. In that case the
+   * record is read once, and the ID is cached.
    */
   leaseAt(node: number): bigint {
     const { index } = this;
@@ -159,14 +160,17 @@ class RevisionBumps {
   }
 
   /**
-   * Returns the newest revision bump up to `revision`, which is the bump that a compaction at `revision` keeps. Returns
-   * -1 if there is none.
+   * Returns the newest revision, up to `revision`, to which a snapshot restore bumped the store. A compaction at
+   * `revision` keeps the empty record that marks this bump. Returns -1 if there is none.
    */
   keptAt(revision: number): number {
     return this.#mains.findLast((main) => main <= revision) ?? -1;
   }
 
-  /** Removes the bumps that a compaction at `revision` does not keep, and calls `removed` for each. */
+  /**
+   * Forgets the revision bumps (by snapshot restores) whose marker records a compaction at `revision` discards, and
+   * calls `removed` for each.
+   */
   compact(revision: number, removed: (main: number) => void): void {
     const kept = this.keptAt(revision);
     while (this.#mains.length > 0 && this.#mains[0]! < kept) removed(this.#mains.shift()!);

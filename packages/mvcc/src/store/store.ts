@@ -72,8 +72,8 @@ export interface StoreOptions {
   leases: LeaseRegistry;
   log: Log;
   /**
-   * Reads an index checkpoint. Default: none, and the index is rebuilt from all records. A checkpoint that does not
-   * match the records is logged and ignored.
+   * Reads a checkpoint: a saved copy of the key index. Default: none, and the index is rebuilt from all records. A
+   * checkpoint that does not match the records is logged and ignored.
    */
   checkpoint?: CheckpointReader;
   /** The number of records indexed per scan. Default 10000. */
@@ -109,7 +109,7 @@ export class Store {
   /**
    * An incremental {@link open}: call `step` on the result until it returns false, then read its `store`. Nothing else
    * may use the backend or the lease registry meanwhile. The operation can be abandoned at any time without cleanup.
-   * The checkpoint is read in full within this call.
+   * The checkpoint (the saved copy of the key index), if any, is read in full within this call.
    */
   static startOpening(options: StoreOptions): StoreOpening {
     const { backend, leases, log } = options;
@@ -171,8 +171,8 @@ export class Store {
   }
 
   /**
-   * A {@link put} that runs in time slices, for values longer than LONG_VALUE_BYTES. The caller must follow the same
-   * rules as for {@link deleteRangeIncrementally}.
+   * A {@link put} that is spread over several event-loop turns, for values longer than LONG_VALUE_BYTES. The caller
+   * must follow the same rules as for {@link deleteRangeIncrementally}.
    */
   putIncrementally(put: PutInput, respond: boolean, budget: WorkBudget): SlicedWork<PutResult> {
     return this.#executor.putIncrementally(put, respond, budget);
@@ -184,9 +184,9 @@ export class Store {
   }
 
   /**
-   * A {@link deleteRange} that runs in time slices. Between time slices, reads see the previous revision, and the
-   * caller must not write, compact or call `Backend.applied`. The caller must run the delete to completion, or discard
-   * the whole store.
+   * A {@link deleteRange} that is spread over several event-loop turns. While it is paused, reads see the previous
+   * revision, and the caller must not write, compact or call `Backend.applied`. The caller must run the delete to
+   * completion, or discard the whole store.
    */
   deleteRangeIncrementally(
     deleteRange: DeleteRangeInput,
@@ -197,23 +197,28 @@ export class Store {
   }
 
   /**
-   * Executes a txn that passed `checkTxn`, which may be read-only. Throws LeaseNotFoundError, KeyNotFoundError,
-   * CompactedError or FutureRevisionError before changing anything. `respond` controls only whether ranges are
-   * evaluated and records returned: all members must apply and reject exactly the same requests.
+   * Executes a txn that passed `checkTxn`. The txn may be read-only. Throws LeaseNotFoundError, KeyNotFoundError,
+   * CompactedError or FutureRevisionError before changing anything. `respond` is false if no client of this member is
+   * waiting, and ranges are then not evaluated and no records returned. `respond` affects nothing else, because all
+   * members must apply and reject exactly the same requests.
    */
   txn(txn: TxnInput, respond = true): TxnResult {
     return this.#executor.txn(txn, respond);
   }
 
   /**
-   * A {@link txn} that runs in time slices, for any txn for which `isShortTxn` is false. The caller must follow the
-   * same rules as for {@link deleteRangeIncrementally}. Any rejection is thrown before the first change.
+   * A {@link txn} that is spread over several event-loop turns, for any txn for which `isShortTxn` is false. The caller
+   * must follow the same rules as for {@link deleteRangeIncrementally}. Any rejection is thrown before the first
+   * change.
    */
   txnIncrementally(txn: TxnInput, respond: boolean, budget: WorkBudget): SlicedWork<TxnResult> {
     return this.#executor.txnIncrementally(txn, respond, budget);
   }
 
-  /** Returns and resets the cost of the bytes that writes have read and copied. See {@link WriteTxn.takeCopied}. */
+  /**
+   * Returns the estimated cost of the bytes that writes have read and copied since the last call, where changing one
+   * key costs 1. See {@link WriteTxn.takeCopied}.
+   */
   takeCopied(): number {
     return this.#write.takeCopied();
   }
@@ -223,13 +228,13 @@ export class Store {
     return this.#write.isOpen;
   }
 
-  // Read methods. The records that they return are valid only until compaction next runs, unless the caller pins their
-  // revision.
+  // Read methods. The records that they return are valid only until compaction next runs, unless the caller protects
+  // their revision with `pin`.
 
   /**
-   * Looks up one key at `revision` (0 or less means the current one) and points `span` at its record, borrowed until
-   * the next call to the store. Returns false if the key does not exist. Throws CompactedError or FutureRevisionError.
-   * Hot path: see bench/store.ts.
+   * Looks up one key at `revision` (0 or less means the current one), and sets `span` to the location of the key's
+   * record. The bytes are valid until the next call to the store. Returns false if the key does not exist. Throws
+   * CompactedError or FutureRevisionError. Hot path: see bench/store.ts.
    */
   get(key: Uint8Array, keyStart: number, keyEnd: number, revision: number, span: RecordSpan): boolean {
     const state = this.#state;
@@ -266,9 +271,9 @@ export class Store {
 
   /**
    * An incremental {@link range}: call `step` on the returned scan until it returns false. If the first call does not
-   * finish the scan, pin the scan's `readRevision` in the same event-loop turn. If `isCounted` is false, the scan may
-   * stop as soon as it has found more keys than the limit, so the result's `count` is exact only if its `more` is
-   * false. Throws CompactedError or FutureRevisionError.
+   * finish the scan, protect the scan's `readRevision` from compaction by calling {@link pin} in the same event-loop
+   * turn. If `isCounted` is false, the scan may stop as soon as it has found more keys than the limit. The result's
+   * `count` is then exact only if its `more` flag is false. Throws CompactedError or FutureRevisionError.
    */
   startRange(range: RangeInput, isCounted = true): RangeScan {
     const { revision } = this.#state;
@@ -276,8 +281,9 @@ export class Store {
   }
 
   /**
-   * Like {@link startRange}, for the next part of a read whose revision the caller has pinned. Works even if that
-   * revision has been compacted since.
+   * Like {@link startRange}, for the next part of a read that is served in parts. The caller must have protected the
+   * read's revision from compaction with {@link pin}. Works even if a compaction beyond that revision has been accepted
+   * since.
    */
   startNextRange(range: RangeInput, isCounted: boolean): RangeScan {
     assert(this.#compactor.isPinned(range.revision), "the revision is pinned");
@@ -313,8 +319,8 @@ export class Store {
   }
 
   /**
-   * Points `span` at the record of an index node, which may be a tombstone. The bytes are borrowed until the next call
-   * to the store.
+   * Reads the record of one revision of a key (a node in the key index), and sets `span` to the location of its bytes.
+   * The record may be a tombstone. The bytes are valid until the next call to the store.
    */
   read(node: number, span: RecordSpan): void {
     this.#state.read(node, span);
@@ -323,8 +329,8 @@ export class Store {
   /**
    * Visits every stored change from (revision, sub) on, in ascending order, until the visitor returns false. `sub` lets
    * a reader resume in the middle of a revision. The visitor may read the index but must not call the store. The
-   * history is complete from the compact revision on. Throws CompactedError for an earlier revision, unless it is
-   * pinned.
+   * history is complete from the compact revision on. Throws CompactedError for an earlier revision, unless {@link pin}
+   * has protected that revision from compaction.
    */
   changesFrom(revision: number, visitor: RecordVisitor, sub = 0): void {
     const { compactRevision } = this.#state;
@@ -337,8 +343,8 @@ export class Store {
   }
 
   /**
-   * Points `span` at the key's record as of `revision - 1`, the prev_kv of a change at `revision`. Returns false if the
-   * key did not exist then or that revision is compacted.
+   * Looks up the prev_kv of a change at `revision`: sets `span` to the location of the key's record as of `revision -
+   * 1`. Returns false if the key did not exist then or that revision is compacted.
    */
   previous(key: Uint8Array, keyStart: number, keyEnd: number, revision: number, span: RecordSpan): boolean {
     const state = this.#state;
@@ -374,10 +380,10 @@ export class Store {
   }
 
   /**
-   * Continues the pending compaction, for about as long as processing `budget` small records takes. Call this only
-   * between Raft entries, because it marks all changes so far as ready to flush, under the current applied index.
-   * Returns true if more work can be done now, and false if the compaction is finished or is blocked by a reader's
-   * pinned revision.
+   * Continues the pending compaction, for about as long as processing `budget` small records takes. Returns true if
+   * more work can be done now. Returns false if the compaction is finished, or must wait for a read in progress at an
+   * older revision. Call this only between Raft entries, because it marks all changes so far as ready to flush, under
+   * the current applied index.
    */
   compactionStep(budget: number): boolean {
     assert(!this.#write.isOpen, "compaction steps come between transactions");
@@ -406,8 +412,9 @@ export class Store {
 
   /**
    * Starts HashKV at `revision` (0 means the current one): call `step` on the result until it returns false, or cancel
-   * it. If a compaction hash is cached for that revision, it is returned with the compact revision at which it was
-   * computed. Later compactions are blocked until the hash is complete. Throws CompactedError or FutureRevisionError.
+   * it. If a compaction at that revision has already computed a hash, the result is that hash, with the compact
+   * revision that applied then. Later compactions are blocked until the hash is complete. Throws CompactedError or
+   * FutureRevisionError.
    */
   startHash(revision: number): HashTask {
     const state = this.#state;
@@ -431,15 +438,18 @@ export class Store {
     return new TablesHashing(this.#state.backend.storage);
   }
 
-  // Checkpoint.
+  // Saving the key index as a checkpoint file.
 
   /**
-   * Starts writing an index checkpoint, so that the next startup need not read every record: call `step` on the result
-   * until it returns false, or cancel it. The checkpoint reflects this moment, regardless of later writes. It is usable
-   * only once storage has everything applied so far, so rename the file into place after the next flush.
+   * Starts writing a checkpoint: a saved copy of the key index, which spares the next startup from reading every
+   * record. Call `step` on the result until it returns false, or cancel it. The checkpoint reflects this moment,
+   * regardless of later writes. It is usable only once storage has everything applied so far, so rename the file into
+   * place after the next flush.
    *
-   * Returns null if a compaction is pending and not stuck (it takes priority), if nothing was ever written, or if a
-   * snapshot restore has bumped the revision, which a checkpoint cannot represent.
+   * Returns null in three cases:
+   * - A compaction is pending, which takes priority. A compaction that is stuck on unreadable records does not count.
+   * - Nothing was ever written.
+   * - A snapshot restore has bumped the revision, which a checkpoint cannot represent.
    */
   startCheckpoint(write: CheckpointWriter): CheckpointTask | null {
     const isCompacting = this.#compactor.jobCount > 0 && !this.#compactor.isStuck;
@@ -499,8 +509,8 @@ export class HashTask {
   readonly #result: KvHash;
   readonly #hashing: KvHashing | null;
   /**
-   * The compactor in which this task has pinned a revision, to hold off later compactions; null once the revision is
-   * unpinned.
+   * The compactor that this task has told to hold back later compactions until the hash is complete; null once the task
+   * has released that hold.
    */
   #pinned: Compactor | null;
 
@@ -518,7 +528,7 @@ export class HashTask {
     return false;
   }
 
-  /** Abandons the hash and unpins its revision, so that compactions can proceed. Not needed after completion. */
+  /** Abandons the hash, so that the compactions that it was holding back can proceed. Not needed after completion. */
   cancel(): void {
     this.#pinned?.unpin(this.#result.compactRevision);
     this.#pinned = null;
@@ -540,7 +550,10 @@ export class HashTask {
   }
 }
 
-/** Wraps a visitor so that it stops after `revision`, which hides the records of an open transaction. */
+/**
+ * Wraps a record visitor so that the scan stops after `revision`. This hides the records of a write transaction that is
+ * still open.
+ */
 function upTo(revision: number, visitor: RecordVisitor): RecordVisitor {
   return {
     visit: (main, sub, isTombstone, bytes, start, end) =>

@@ -228,8 +228,8 @@ export function writesTwice(branch: readonly OpInput[]): boolean {
   if (isTrivial(branch)) return false;
   const { writes, swappedPositions } = inOrder(branch);
   /**
-   * The position of each key's last put and first delete, in the traversal order that visits failure branches before
-   * success branches (the "swapped" position).
+   * The position of each key's last put (and, in the next map, of its first delete) among the txn's writes. Positions
+   * are counted in the traversal order that visits failure branches before success branches.
    */
   const puts = new Map<string, number>();
   const deletes = new Map<string, number>();
@@ -289,7 +289,10 @@ interface BranchPosition {
   middle: number;
 }
 
-/** Returns all writes in success-first order, and the swapped position of each. */
+/**
+ * Returns all writes of a branch, including those in nested txns, with success branches before failure branches. Also
+ * returns the position that each write would have if failure branches came first.
+ */
 function inOrder(root: readonly OpInput[]): {
   readonly writes: readonly Write[];
   readonly swappedPositions: Int32Array;
@@ -346,9 +349,9 @@ function swapped(count: number, txns: readonly Branches[]): Int32Array {
 }
 
 /**
- * True if a put writes a key in a range that the txn deleted before that put. `keys` are the sorted keys of all puts,
- * and form the leaves of a segment tree (`firstDelete`). Each tree node holds the earliest position, in failure-first
- * traversal order, of a delete that covers all keys below the node.
+ * True if a txn puts a key that lies in a range which the same txn deleted earlier. `keys` are the sorted keys of all
+ * puts, and form the leaves of a segment tree (`firstDelete`). Each tree node holds the position of the earliest delete
+ * that covers all keys below the node. Positions are counted with failure branches before success branches.
  */
 function putsIntoRanges(writes: readonly Write[], swappedPositions: Int32Array, keys: readonly string[]): boolean {
   const count = keys.length;

@@ -1,13 +1,13 @@
 /**
  * Executes puts, deletes and txns. All checks run before the first change, so an error never leaves a partial
  * transaction. Every member executes the same steps. `respond` indicates only whether a client of this member is
- * waiting for the response, and never affects what is accepted or written, since members would otherwise diverge.
+ * waiting for the response. It never affects what is accepted or written, since members would otherwise diverge.
  *
- *     compares of the whole chosen tree ──▶ checks of every chosen operation ──▶ execution in order
- *     (on the previous state)               (nothing written yet)               (each sees the earlier ones)
+ *     compares, including nested ones ──▶ checks of every chosen operation ──▶ execution in order
+ *     (on the previous state)             (nothing written yet)               (each operation sees the earlier ones)
  *
- * A request that may touch more than a few keys is executed in time slices. Nothing else is written between slices, so
- * the checks and the chosen branches stay valid. Reads continue at the previous revision.
+ * A request that may touch more than a few keys is spread over several event-loop turns. Nothing else is written in
+ * between, so the checks and the chosen branches stay valid. Reads continue at the previous revision.
  *
  * The caller has already validated the request (txn-check.ts).
  */
@@ -81,8 +81,8 @@ export class Executor {
   }
 
   /**
-   * A put that runs in time slices, for values longer than LONG_VALUE_BYTES. Throws like {@link txn}, before its first
-   * change.
+   * A put that is spread over several event-loop turns, for values longer than LONG_VALUE_BYTES. Throws like
+   * {@link txn}, before its first change.
    */
   *putIncrementally(put: PutInput, respond: boolean, budget: WorkBudget): SlicedWork<PutResult> {
     this.#checkPut(put);
@@ -114,7 +114,7 @@ export class Executor {
     return { revision: this.#write.commit(), succeeded, responses };
   }
 
-  /** A time-sliced {@link txn}. Throws before its first change. */
+  /** A {@link txn} that is spread over several event-loop turns. Throws any rejection before its first change. */
   *txnIncrementally(txn: TxnInput, respond: boolean, budget: WorkBudget): SlicedWork<TxnResult> {
     this.#state.counts.txns++;
     const plan = yield* this.#plan(txn, budget);
@@ -237,8 +237,8 @@ export class Executor {
   }
 
   /**
-   * Executes a range inside the write transaction. The read revision need not be pinned, because no compaction runs
-   * while the transaction is open.
+   * Executes a range inside the write transaction. The read revision needs no protection from compaction, because no
+   * compaction runs while the transaction is open.
    */
   *#executeRange(range: RangeInput, budget: WorkBudget): SlicedWork<RangeResult> {
     const { revision } = this.#write;
@@ -274,7 +274,10 @@ export class Executor {
     return { revision: this.#write.revision, prevKv: put.prevKv && respond ? this.#listOf(node) : null };
   }
 
-  /** Returns the value and lease that a put sets, and the key's previous node if the request needs it. */
+  /**
+   * Returns the value and lease that a put sets. Also returns the key's previous revision (its node in the key index)
+   * if the request needs it.
+   */
   #resolve(put: PutInput): { node: number; value: Uint8Array; lease: bigint } {
     const node = keepsOld(put) || put.prevKv ? this.#liveNode(put.key) : NONE;
     let value = put.value;
@@ -332,8 +335,8 @@ export class Executor {
 }
 
 /**
- * True if a txn is cheap enough to execute without time slicing: it touches only a few single keys, and reads and
- * copies no more than one long value's worth of bytes.
+ * True if a txn is cheap enough to execute without yielding to the event loop. Such a txn touches only a few single
+ * keys, and reads and copies no more than about LONG_VALUE_BYTES.
  */
 export function isShortTxn({ compare, success, failure }: TxnInput): boolean {
   let recordsRead = 0;
@@ -346,8 +349,8 @@ export function isShortTxn({ compare, success, failure }: TxnInput): boolean {
 }
 
 /**
- * The maximum number of stored values that a txn may read and still run without time slicing. The limit is low because
- * even a small request can refer to values that are each as large as the maximum request size.
+ * The maximum number of stored values that a txn may read and still run in a single event-loop turn. The limit is low
+ * because even a small request can refer to values that are each as large as the maximum request size.
  */
 const SHORT_READS_MAX = 4;
 
@@ -358,8 +361,8 @@ const INLINE_RESPONSE_RECORDS_MAX = 1000;
 const VISITS_PER_KEY = 8;
 
 /**
- * The maximum number of operations in a branch of a txn that runs without time slicing. A limit is needed because a
- * request of the default maximum size can hold about 50,000 puts.
+ * The maximum number of operations that a txn's branch may have for the txn to run in a single event-loop turn. A limit
+ * is needed because a request of the default maximum size can hold about 50,000 puts.
  */
 const SHORT_OPS_MAX = 1024;
 
@@ -375,7 +378,8 @@ function areShort(ops: readonly OpInput[]): boolean {
       if (request.ignoreValue) valuesKept++;
     }
     if ((kind === "deleteRange" || kind === "range") && !isSingleKey(request.rangeEnd)) return false;
-    // A range at an explicit revision needs time slicing, because finding a key's value at an old revision can be slow.
+    // A range at an explicit revision may need several event-loop turns, because finding a key's value at an old
+    // revision can be slow.
     if (kind === "range" && request.revision > 0) return false;
   }
   return valueBytes <= LONG_VALUE_BYTES && valuesKept <= SHORT_READS_MAX;
@@ -410,10 +414,10 @@ function keepsOld(put: PutInput): boolean {
 }
 
 /**
- * Tracks the keys that a txn's earlier operations delete, while the txn is checked before execution. Request validation
- * rejects a put after a delete of the same key, unless the delete's range_end is `\0`. So a put with ignore_value can
- * still refer to a key that the txn has already deleted. etcd panics on that in the middle of the txn; Quorate rejects
- * the txn before it starts.
+ * Tracks the keys that a txn's earlier operations delete, so that the txn can be checked before execution. Request
+ * validation rejects a put after a delete of the same key, unless the delete's range_end is `\0`. So a put with
+ * ignore_value can still refer to a key that the txn has already deleted. etcd panics on that in the middle of the txn;
+ * Quorate rejects the txn before it starts.
  */
 interface EarlierWrites {
   /** All keys from this one on are deleted; null if no keys are. */

@@ -5,7 +5,7 @@
  *     begin ──▶ put / delete … ──▶ commit        without a change, the revision stays the same
  *
  * When millions of keys change, the transaction may stay open over many event-loop turns. Meanwhile, reads see the
- * previous revision, nothing is sealed for storage, and no other transaction is opened.
+ * previous revision, none of its changes is flushed to storage, and no other transaction is opened.
  *
  * There is no rollback: each change goes directly into the index and the record buffer. Callers must therefore run
  * every check that could reject a request before they execute it.
@@ -29,8 +29,8 @@ import type { StoreState } from "./state.ts";
 export const LISTED_CHANGES_MAX = 8192;
 
 /**
- * Longer values are copied over several event-loop turns, because copying a megabyte into untouched memory takes up to
- * 4 ms.
+ * The size above which a value is copied over several event-loop turns. Copying a megabyte into untouched memory takes
+ * up to 4 ms.
  */
 export const LONG_VALUE_BYTES: number = 1024 * 1024;
 /** Cost model: copying this many bytes takes as long as changing a key. */
@@ -123,16 +123,16 @@ export class WriteTxn {
   }
 
   /**
-   * Adds to the transaction's cost the bytes that were read or copied besides those that {@link put} writes, such as a
-   * key's previous value.
+   * Counts `sizeBytes` of extra reading or copying, such as a key's previous value, toward the transaction's estimated
+   * cost. The bytes that {@link put} writes are counted separately.
    */
   copied(sizeBytes: number): void {
     this.#copiedBytes += sizeBytes;
   }
 
   /**
-   * Returns and resets the cost of the bytes that writes have read and copied, where changing one key costs 1. The cost
-   * cannot be derived from request sizes, because a small request may refer to long values.
+   * Returns the estimated cost of the bytes that writes have read and copied since the last call, where changing one
+   * key costs 1. The cost cannot be derived from request sizes, because a small request may refer to long values.
    */
   takeCopied(): number {
     const cost = Math.floor(this.#copiedBytes / COPIED_PER_KEY_BYTES);
@@ -177,9 +177,9 @@ export class WriteTxn {
   }
 
   /**
-   * A {@link put} that runs in time slices, for a value that may be very long. Key and value are borrowed until the put
-   * finishes. The partly written record is never visible, because its revision is neither committed nor flushed
-   * meanwhile.
+   * A {@link put} that is spread over several event-loop turns, for a value that may be very long. Key and value must
+   * stay unchanged until the put finishes. The partly written record is never visible, because its revision is neither
+   * committed nor flushed meanwhile.
    */
   *putIncrementally(key: Uint8Array, value: Uint8Array, lease: bigint, budget: WorkBudget): SlicedWork<void> {
     if (value.length <= LONG_VALUE_BYTES) return this.put(key, 0, key.length, value, 0, value.length, lease);
@@ -221,8 +221,8 @@ export class WriteTxn {
     const span = backend.reserve(main, sub, false, size);
     const { position, buffer, start } = span;
     if (valueTarget === null) {
-      // Count the copied bytes as work, because one request or event-loop turn may contain many values just below
-      // LONG_VALUE_BYTES.
+      // Count the copied bytes toward the limit on work per event-loop turn. Each value here is short enough to copy in
+      // one go, but one request or turn may contain many such values.
       this.#copiedBytes += size;
       const end = writeRecord(
         buffer,
@@ -384,16 +384,15 @@ const DELETED_KEY = 8;
 const KEY_BYTES_PER_STEP = 128;
 
 /**
- * Finds the live keys of a range delete, one batch per time slice. Each batch of keys is deleted before the scan
- * continues.
+ * Finds the live keys of a range delete, one batch at a time. Each batch of keys is deleted before the scan continues.
  */
 class DeleteRangeScan extends RangeWalk {
-  /** The index slots of the live keys that the last call to `step` found, in ascending key order. */
+  /** The IDs (slots) in the key index of the live keys that the last call to `step` found, in ascending key order. */
   readonly slots: NodeList = new NodeList();
 
   /**
-   * Finds the next keys to delete, as many as the work budget allows, and charges the cost of deleting them to the
-   * budget. Returns false at the end of the range.
+   * Finds the next keys to delete. `budget` limits the work per event-loop turn: this method finds as many keys as it
+   * allows, and subtracts the cost of deleting them. Returns false at the end of the range.
    */
   step(budget: WorkBudget): boolean {
     this.slots.clear();

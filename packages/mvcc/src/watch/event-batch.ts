@@ -1,5 +1,5 @@
 /**
- * The events that one delivery pass has found for the watchers of one key or range. The events are encoded once per
+ * Holds the events that are about to be delivered to the watchers of one key or range. The events are encoded once per
  * variant, meaning a combination of watch filters and prev_kv (shared-events.ts). So ten thousand watchers cost one
  * encoding and ten thousand calls.
  */
@@ -50,13 +50,13 @@ export class EventBatch {
    */
   #packs: EventPack[] | null = null;
   /**
-   * The cached result of `compose` for each variant (combination of watch filters and prev_kv), and the first event
-   * that each result covers. That event is given as an index into `#events`, or as a revision if the events are in
+   * The encoded events that `compose` last returned for each combination of watch filters and prev_kv. The next field
+   * gives the first event that each result covers: as an index into `#events`, or as a revision if the events are in
    * `#packs`.
    */
   #composed: (SharedEvents | null)[] | null = null;
   #composedFrom: number[] | null = null;
-  /** An encoding of events that used up its work budget, which the next `compose` call resumes. */
+  /** An encoding of events that was paused to yield to the event loop. The next `compose` call resumes it. */
   #unfinished: Composition | null = null;
 
   constructor(first: ChangeEvent) {
@@ -71,8 +71,9 @@ export class EventBatch {
 
   /**
    * Encodes the events from `revision` on, for watchers with the filters and prev_kv option given by `variant`. The
-   * result is empty if the filters exclude all events. Returns null if the work budget runs out; the next call with the
-   * same arguments resumes the encoding. Hot path: repeated calls return the cached result.
+   * result is empty if the filters exclude all events. Returns null if `work` (the limit on work per event-loop turn)
+   * runs out; the next call with the same arguments resumes the encoding. Hot path: repeated calls return the cached
+   * result.
    */
   compose(revision: number, variant: number, source: WatchSource, work: WatchBudget): SharedEvents | null {
     const events = this.#events;
@@ -210,10 +211,10 @@ class EventPack {
 const scratchPrevious = new PreviousValue();
 
 /**
- * Encodes a very large delivery over several event-loop turns. A watcher receives all events of a revision in one
+ * Encodes a very large watch response over several event-loop turns. A watcher receives all events of a revision in one
  * response, and there may be a million of them.
  *
- *     packs ── encode for the variant ──▶ blocks: the bytes of one message
+ *     packed events ── apply the watcher's filters and prev_kv option ──▶ blocks: the bytes of one message
  */
 class Composition {
   readonly #packs: readonly EventPack[];
@@ -249,7 +250,10 @@ class Composition {
     return this.#from === from && this.#variant === variant;
   }
 
-  /** Continues encoding the events. Returns them once all are encoded, or null if the work budget runs out first. */
+  /**
+   * Continues encoding the events. Returns them once all are encoded, or null if `work` (the limit on work per
+   * event-loop turn) runs out first.
+   */
   step(source: WatchSource, work: WatchBudget): SharedEvents | null {
     if (!this.#encode(source, work)) return null;
     if (this.#count === 0) return NO_EVENTS;

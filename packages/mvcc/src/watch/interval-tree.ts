@@ -1,13 +1,16 @@
 /**
- * An interval tree that finds the ranges containing a key. It is an AVL tree ordered by (start, end), in which each
- * node stores the greatest end in its subtree, so that a search can skip subtrees that end too early. Updates take
+ * An interval tree that finds the ranges containing a key. It is an AVL tree ordered by (start, end). Each node stores
+ * the greatest end in its subtree ("max" below), so that a search can skip subtrees that end too early. Updates take
  * O(log n), and searches O(log n + hits).
  *
  *              [c, m)  max z
  *             ╱            ╲
- *     [a, d) max f      [k, z) max z          key e: goes left, because f, the greatest end there, is above e,
- *           ╲                                        and right only where starts are ≤ e
+ *     [a, d) max f      [k, z) max z
+ *           ╲
  *          [b, f)
+ *
+ * A search for the key e descends to the left, because the greatest end there, f, is above e. It descends to the right
+ * only from nodes whose start is ≤ e.
  *
  * A null end is unbounded and sorts after all others. Ranges are unique, and each has one value.
  */

@@ -19,12 +19,15 @@ export const REPLAY_EVENTS_SIZE_BYTES: number = 64 * 1024;
 /** The maximum number of watchers that share one history replay. */
 export const REPLAY_WATCHER_COUNT = 1000;
 
-/** The {@link WatchBudget} per event-loop turn: about 20 ms, enough to deliver a commit to ten thousand watchers. */
+/**
+ * How much work event delivery may do in one event-loop turn, in units of about a microsecond ({@link WatchBudget}).
+ * This is about 20 ms, enough to deliver a commit to ten thousand watchers.
+ */
 export const TURN_WORK = 20_000;
 
 /**
- * The work budget charged when event delivery moves on to a different watch stream, which means a write to another
- * connection.
+ * The estimated cost, in microseconds, of moving on to a different watch stream during event delivery, which means a
+ * write to another connection. Such costs limit the work per event-loop turn.
  */
 export const STREAM_WORK = 9;
 
@@ -34,37 +37,43 @@ export const STREAM_WORK = 9;
  */
 export const BLOCK_BYTES: number = 1024 * 1024;
 
-/** Copying this many bytes of events costs one unit of the watch work budget. */
+/**
+ * The number of event bytes that can be copied in one unit of work (about a microsecond). Used to limit event delivery
+ * per event-loop turn.
+ */
 export const BYTES_PER_WORK: number = 8 * 1024;
 
 /**
- * Copying this many bytes into newly allocated memory, which incurs page faults, costs one unit of the watch work
- * budget.
+ * The number of bytes that can be copied into newly allocated memory, which incurs page faults, in one unit of work
+ * (about a microsecond). Used to limit event delivery per event-loop turn.
  */
 export const FRESH_BYTES_PER_WORK: number = 2 * 1024;
 
 /**
- * The work budget charged for each watched key or range that a change matches. It covers finding the match, and holding
- * the event until the watchers have received it.
+ * The estimated cost, in microseconds, of each watched key or range that a change matches. It covers finding the match,
+ * and holding the event until the watchers have received it.
  */
 export const FOUND_WORK = 2;
 
-/** When a change matches many watched keys and ranges, the work budget is checked after every this many matches. */
+/**
+ * When one change matches many watched keys and ranges, they are processed in batches of this size. Matching can yield
+ * to the event loop between batches.
+ */
 export const GROUPS_AT_ONCE = 1000;
 
-/** The work budget charged when event delivery moves on to the watchers of another key or range. */
+/** The estimated cost, in microseconds, of moving on to the watchers of another key or range during event delivery. */
 export const GROUP_WORK = 1;
 
-/** The work budget charged for adding an event without prev_kv to a watch response. */
+/** The estimated cost, in microseconds, of adding an event without prev_kv to a watch response. */
 export const PLAIN_WORK = 0.1;
 
 /**
- * The work budget charged for adding an event with prev_kv to a watch response. The previous value must be found,
- * possibly read from the OS page cache, and copied.
+ * The estimated cost, in microseconds, of adding an event with prev_kv to a watch response. The previous value must be
+ * found, possibly read from the OS page cache, and copied.
  */
 export const PREVIOUS_WORK = 5;
 
-/** The additional work budget charged for each of a key's revisions that is traversed to find a prev_kv. */
+/** The estimated cost, in microseconds, of traversing one of a key's revisions to find a prev_kv. */
 export const STEP_BACK_WORK = 0.1;
 
 /**
@@ -78,12 +87,12 @@ export const STEPS_BACK_AT_ONCE_MAX = 20_000;
  */
 export const PACK_EVENT_COUNT = 1000;
 
-/** The work budget charged for removing a watcher whose stream has closed. */
+/** The estimated cost, in microseconds, of removing a watcher whose stream has closed. */
 export const REMOVE_WORK = 2;
 
 /**
- * The additional work budget charged for removing a range's last watcher, which removes the range from the interval
- * tree.
+ * The estimated extra cost, in microseconds, of removing a range's last watcher. The range itself must then be removed
+ * from the interval tree.
  */
 export const REMOVE_RANGE_WORK = 8;
 
@@ -94,8 +103,8 @@ export const REMOVE_RANGE_WORK = 8;
 export const WATCHER_COUNT: number = 1_000_000;
 
 /**
- * The work that the hub may still do in this event-loop turn before yielding. One unit is about a microsecond:
- * delivering one event to a watcher, or examining one record.
+ * The work budget of watch event delivery: how much work it may still do in this event-loop turn before yielding. One
+ * unit is about a microsecond: delivering one event to a watcher, or examining one record.
  */
 export class WatchBudget {
   #left = 0;

@@ -81,9 +81,9 @@ export function writeControl(writer: Writer, fields: ControlFields): void {
 export const FRAGMENT_OVERHEAD_SIZE_BYTES: number = 512 * 1024;
 
 /**
- * Splits one delivery into several responses for a watcher created with `fragment`. As in etcd, each response gets as
- * many events as fit, and at least one. Returns the end index of each response's events: `[3, 5]` means events 0 to 2,
- * flagged as a fragment, then 3 to 4. A single number means no fragmentation.
+ * Splits a watcher's events into several responses, for a watcher created with `fragment`. As in etcd, each response
+ * gets as many events as fit, and at least one. Returns the end index of each response's events: `[3, 5]` means events
+ * 0 to 2, flagged as a fragment, then 3 to 4. A single number means no fragmentation.
  *
  * @param headSizeBytes the size of the header and watch_id, without the fragment flag.
  * @param limitBytes max-request-bytes + 512 KiB. Responses stay below this unless a single event exceeds it.

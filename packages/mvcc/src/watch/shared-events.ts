@@ -177,8 +177,8 @@ export class ChangeEvent {
   }
 
   /**
-   * Encodes this single event for watchers with the options in `variant`, as `EventBatch.compose` does for a batch. Hot
-   * path.
+   * Encodes this single event for watchers with the filters and prev_kv option given by `variant`, as
+   * `EventBatch.compose` does for a batch. Hot path.
    */
   compose(revision: number, variant: number, source: WatchSource): SharedEvents {
     if (this.revision < revision || !isWanted(this.isDelete, variant)) return NO_EVENTS;
@@ -224,15 +224,18 @@ function encodePlain(revision: number, isDelete: boolean, record: Uint8Array, st
 }
 
 /**
- * Adds prev_kv to an encoded event. This object is reused, and the previous value that it finds is borrowed until the
- * next call to the store (WatchSource).
+ * Adds prev_kv to an encoded watch event. One instance is reused. The previous value that it finds is valid only until
+ * the next call to the store (WatchSource).
  */
 export class PreviousValue {
   /** Size of the event with prev_kv, after `find` has returned true. */
   eventSizeBytes = 0;
   readonly #span = new RecordSpan();
   #plain: Uint8Array = NO_BYTES;
-  /** The offsets of the contents of the event without prev_kv, after that event's tag and length. */
+  /**
+   * The start and end offsets of the original event, which has no prev_kv. The range excludes the event's protobuf tag
+   * and length.
+   */
   #plainStart = 0;
   #plainEnd = 0;
 

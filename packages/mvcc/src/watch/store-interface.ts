@@ -1,6 +1,6 @@
 /**
- * The interface to the store that the watch hub needs: newly committed changes, and history. `Store` and its
- * `ChangeList` implement it, and tests use their own implementation.
+ * The interface through which the watch subsystem reads the store: newly committed changes, and history. `Store` and
+ * its `ChangeList` implement it, and tests use their own implementation.
  */
 
 import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
@@ -8,7 +8,10 @@ import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
 export interface WatchSource {
   /** Newest committed revision. */
   readonly revision: number;
-  /** Revisions below this one are unreadable unless pinned; -1 if the store was never compacted. */
+  /**
+   * The compact revision, or -1 if the store was never compacted. Earlier revisions are unreadable, unless `pin` has
+   * protected them.
+   */
   readonly compactRevision: number;
   /**
    * Keeps `revision`, which must be readable, and all later revisions readable until `unpin`, regardless of
@@ -17,17 +20,20 @@ export interface WatchSource {
   pin(revision: number): void;
   unpin(revision: number): void;
   /**
-   * Points `span` at the record of a committed change. The bytes are borrowed until the next call to this WatchSource.
+   * Reads the record of a committed change, and sets `span` to the location of its bytes. The bytes are valid until the
+   * next call to this WatchSource.
    */
   read(node: number, span: RecordSpan): void;
   /**
    * Visits all changes from (revision, sub) on, in ascending order, until the visitor returns false. `revision` must
-   * not be below the compact revision, unless it is pinned. The visitor must not call the source.
+   * not be below the compact revision, unless `pin` has protected it from compaction. The visitor must not call this
+   * WatchSource.
    */
   changesFrom(revision: number, visitor: RecordVisitor, sub?: number): void;
   /**
-   * Points `span` at the key's record as of `revision - 1`, borrowed until the next call to this WatchSource. Returns
-   * false if the key had no record then or the record can no longer be read.
+   * Looks up the key's record as of `revision - 1`, and sets `span` to the location of its bytes. The bytes are valid
+   * until the next call to this WatchSource. Returns false if the key had no record then or the record can no longer be
+   * read.
    */
   previous(key: Uint8Array, keyStart: number, keyEnd: number, revision: number, span: RecordSpan): boolean;
   /**

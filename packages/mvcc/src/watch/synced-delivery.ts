@@ -1,19 +1,19 @@
 /**
- * Delivers committed changes to synced watchers, over several event-loop turns if necessary. Each pass over the
- * affected watchers is called a run.
+ * Delivers committed changes to synced watchers, over several event-loop turns if necessary. Delivery works in passes.
+ * Each pass serves all watchers that a range of revisions affects.
  *
- *     commit ──▶ groups of the changed keys ──▶ their synced watchers ──▶ WatcherRegistry.offer
- *                     ▲                             │ the budget runs out
- *     next turn: the commits since then,     ◀──────┘
- *     read from history as one run
+ *     commit ──▶ matching watched keys and ranges ──▶ their synced watchers ──▶ WatcherRegistry.offer
+ *                     ▲                                   │ this turn's work limit is reached
+ *     later: the commits made meanwhile,           ◀──────┘
+ *     read from history and delivered in one pass
  *
- *     revisions   … settled │ being delivered … revision │ to be read … newest
+ *     revisions   … `settled` │ being delivered … `revision` │ to be read … `newest`
  *
- * A delayed watcher therefore gets fewer, larger deliveries, and only one run is held in memory for all watchers. A
- * synced watcher either needs no events up to `revision`, or is served by the current run.
+ * A delayed watcher therefore gets fewer, larger deliveries, and only one pass's events are held in memory for all
+ * watchers. A synced watcher either needs no events up to `revision`, or is served by the current pass.
  *
- * A compaction neither waits for the run nor removes its data: history after `settled` stays pinned until it has been
- * delivered.
+ * A compaction is accepted without waiting for the pass, but does not remove its data. The history after `settled` is
+ * protected from compaction (pinned) until it has been delivered.
  */
 import { assert } from "@quorate/platform";
 import { RecordSpan, type RecordVisitor } from "../backend/storage.ts";
@@ -41,12 +41,12 @@ export class SyncedDelivery implements MatchListener {
   /** The revision pinned to protect undelivered changes from a compaction; 0 if none is pinned. */
   #pinned = 0;
   /**
-   * The watcher groups (one per watched key or range) that have events in the current delivery pass, and the index of
-   * the group being served.
+   * The watcher groups (one per watched key or range) that have events waiting to be delivered. The next field is the
+   * index of the group being served.
    */
   readonly #touched: WatchGroup[] = [];
   #at = 0;
-  // A reusable span for reading records. It holds no state between calls.
+  // A reusable holder for the location of a record's bytes. It holds no state between calls.
   readonly #span = new RecordSpan();
 
   constructor(registry: WatcherRegistry, limits: ScanLimits, work: WatchBudget, revision: number) {
@@ -96,8 +96,8 @@ export class SyncedDelivery implements MatchListener {
   }
 
   /**
-   * Continues delivering pending events, until the work budget runs out or the current pass over the watchers is
-   * complete.
+   * Continues delivering pending events, until this event-loop turn's work limit is reached or all watchers affected by
+   * the current batch of revisions have been served.
    */
   step(source: WatchSource): void {
     if (!this.hasPending) return;
@@ -111,8 +111,8 @@ export class SyncedDelivery implements MatchListener {
       if (!this.#scan.read(source)) return;
       this.#isReading = false;
       // The history scan may have stopped at a size limit before `revision`, so lower `revision` to the last revision
-      // read. No watcher has received later events yet, because replays for unsynced watchers never go beyond
-      // `settled`.
+      // read. This is safe because no watcher has received later events yet. Even unsynced watchers catch up only to
+      // `settled`, the last fully delivered revision.
       this.revision = this.#scan.reached;
       this.#begin();
     }
@@ -120,8 +120,8 @@ export class SyncedDelivery implements MatchListener {
   }
 
   /**
-   * Called before a compaction at `revision`. Pins the history that pending deliveries still need, including previous
-   * values.
+   * Called before a compaction at `revision`. Keeps the compaction from removing history that pending deliveries still
+   * need, including previous values.
    */
   compacting(revision: number, source: WatchSource): void {
     if (!this.hasPending || this.settled >= revision || this.#pinned !== 0) return;
@@ -153,8 +153,8 @@ export class SyncedDelivery implements MatchListener {
   }
 
   /**
-   * Matches a revision's changes against the watched keys and ranges. Returns false if the work budget runs out, in
-   * which case the whole revision is later read from the store's history instead.
+   * Matches a revision's changes against the watched keys and ranges. Returns false if this event-loop turn's work
+   * limit is reached first. In that case the whole revision is later read from the store's history instead.
    */
   #collect(revision: number, changes: CommittedChanges, source: WatchSource): boolean {
     const span = this.#span;
@@ -206,8 +206,8 @@ export class SyncedDelivery implements MatchListener {
   }
 
   /**
-   * Moves the pin that protects undelivered history up to the last delivered revision, or releases the pin, so that a
-   * waiting compaction can proceed.
+   * Releases the history that has been delivered, so that a waiting compaction can remove it. Moves the pin (the
+   * revision from which history is protected against compaction) up to the last delivered revision, or removes the pin.
    */
   #movePin(source: WatchSource): void {
     const before = this.#pinned;
@@ -280,7 +280,10 @@ export class HistoryScan implements RecordVisitor {
     return this.#main;
   }
 
-  /** Continues reading history. Returns true when all revisions have been read, or false if the work budget ran out. */
+  /**
+   * Continues reading history. Returns true when all revisions have been read, or false if this event-loop turn's work
+   * limit was reached first.
+   */
   read(source: WatchSource): boolean {
     this.#isPaused = false;
     source.changesFrom(this.#main, this, this.#sub);

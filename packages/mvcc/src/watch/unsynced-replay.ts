@@ -1,7 +1,7 @@
 /**
- * Catches up unsynced watchers from history. Each run selects watchers that need the same revisions, reads those once
- * for all of them, and advances the watchers. Events that a stream rejects are not buffered: the watcher keeps its
- * position, and the events are read again once the stream has drained.
+ * Catches up unsynced watchers from history. Each replay selects watchers that need the same revisions, reads those
+ * revisions once for all of them, and advances the watchers. Events that a full stream rejects are not buffered: the
+ * watcher keeps its position, and the events are read again once the stream has drained.
  */
 import { withEvent } from "./event-batch.ts";
 import type { WatchBudget } from "./limits.ts";
@@ -44,7 +44,8 @@ export class UnsyncedReplay implements MatchListener {
   }
 
   /**
-   * Continues the current history replay or starts a new one, until the work budget runs out or the replay is complete.
+   * Continues replaying history to unsynced watchers, starting a new replay if none is in progress. Returns when the
+   * replay is complete or this event-loop turn's work limit is reached.
    */
   step(source: WatchSource): void {
     if (this.#chosen.length === 0) this.#choose(source);

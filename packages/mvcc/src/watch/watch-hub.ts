@@ -1,15 +1,15 @@
 /**
- * Manages all watchers of one member. The hub delivers every matching change to each watcher through its stream's sink:
- * in order, exactly once, and never splitting a revision.
+ * Manages all watchers of one member. The hub delivers every matching change to each watcher in order, exactly once,
+ * and without splitting a revision. Events leave the hub through a sink: the callback object of the watcher's stream.
  *
  *     commit ──▶ committed() ─┬─▶ SyncedDelivery ─▶ synced watchers ───┐
  *                   step() ───┤                                        ├─▶ sink.deliver ──▶ stream
  *     history ────────────────┴─▶ UnsyncedReplay ─▶ unsynced watchers ─┘      │ rejected: the watcher keeps its position
  *                   drained() ◀───────────────────────────────────────────────┘
  *
- * No call exceeds the budget of one event-loop turn; `step` continues the remaining work. The hub has no timers. The
- * caller calls `turnEnded` after each turn in which it committed something or opened, closed or drained a stream, and
- * calls `step` once per turn while work remains. History is therefore read only as fast as the streams accept it.
+ * No call does more work than one event-loop turn allows; `step` continues the remaining work. The hub has no timers.
+ * The caller calls `turnEnded` after each turn in which it committed something or opened, closed or drained a stream,
+ * and calls `step` once per turn while work remains. History is therefore read only as fast as the streams accept it.
  *
  * Invariants, asserted by every method that does work:
  * - Every registered watcher is in exactly one of the states synced, unsynced and compacted, so none can be lost.
@@ -52,7 +52,10 @@ export interface WatchHubOptions {
   readonly replayEventsSizeBytes?: number;
   /** The maximum number of watchers served by one history read. Default 1000. */
   readonly replayWatcherCount?: number;
-  /** The work budget per event-loop turn, in events delivered to watchers. Default 20,000. */
+  /**
+   * How much work event delivery may do in one event-loop turn, where delivering one event to one watcher counts as 1.
+   * Default 20,000.
+   */
   readonly turnWork?: number;
   /** The maximum number of watchers. Default 1,000,000. */
   readonly maxWatchers?: number;
@@ -102,8 +105,9 @@ export class WatchHub {
   }
 
   /**
-   * The watch backlog: revisions not yet delivered to or scanned for watchers, counted once per unsynced watcher. An
-   * estimate if there are very many unsynced watchers.
+   * The watch backlog: the number of revisions that have not yet been checked for events and delivered. A revision
+   * counts once for each unsynced watcher that still needs it. The result is an estimate if there are very many
+   * unsynced watchers.
    */
   get undeliveredRevisions(): number {
     const { settled, newest } = this.#live;
@@ -139,7 +143,10 @@ export class WatchHub {
     return stream;
   }
 
-  /** Closes a stream and cancels its watchers. Its sink is not called again. Closing twice changes nothing. */
+  /**
+   * Closes a stream and cancels its watchers. The stream's callbacks (its sink) are not called again. Closing twice
+   * changes nothing.
+   */
   closeStream(stream: WatchStream): void {
     if (stream.isClosed) return;
     this.#enter();
@@ -153,7 +160,7 @@ export class WatchHub {
 
   /**
    * Adds a watcher. No event is delivered to the watcher before this call returns. A watcher that starts at a compacted
-   * revision is still created, and the next call to `step` reports the compaction to its sink. Throws
+   * revision is still created, and the next call to `step` reports the compaction to its stream. Throws
    * EmptyWatcherRangeError, DuplicateWatchIdError or TooManyWatchersError, checked in that order.
    */
   create(stream: WatchStream, options: WatcherOptions): Watcher {
@@ -175,8 +182,8 @@ export class WatchHub {
       startRevision,
       variantOf(options.filters, options.prevKv),
       this.#registry.index.groupOf(key, rangeEnd),
-      // A watcher that starts below the compact revision must be reported as compacted, even if that history is pinned
-      // for other watchers.
+      // A watcher that starts below the compact revision must be reported as compacted, even if that history is still
+      // being retained for other watchers.
       next > revision && next >= this.#source.compactRevision ? "synced" : "unsynced",
       next,
     );
@@ -186,7 +193,10 @@ export class WatchHub {
     return watcher;
   }
 
-  /** Cancels a watcher and frees its ID. Its sink is not called for it again. Cancelling twice has no effect. */
+  /**
+   * Cancels a watcher and frees its ID. Nothing more is delivered or reported for the watcher. Cancelling twice has no
+   * effect.
+   */
   cancel(watcher: Watcher): void {
     if (watcher.state === "cancelled" || watcher.stream.isClosed) return;
     this.#enter();
@@ -206,9 +216,9 @@ export class WatchHub {
 
   /**
    * Returns the revision up to which *every* watcher of the stream has received all events; 0 if any is lagging or
-   * there are none. A progress notification with this revision must be sent after everything that the sink has accepted
-   * so far, or it would overtake events. Progress counts scanned revisions, so a watcher that never matches an event
-   * also advances.
+   * there are none. A progress notification with this revision must be sent after all events that the stream has
+   * accepted so far, or it would overtake them. Revisions with no matching event count too, so even a watcher that
+   * never receives an event advances.
    */
   streamProgress(stream: WatchStream): number {
     this.#enter();
@@ -239,8 +249,8 @@ export class WatchHub {
 
   /**
    * Called before a compaction at `revision` removes earlier history, including the previous values of changes at
-   * `revision`. Pins that history in the store until all synced watchers have received their pending events. Otherwise
-   * a watcher that is only waiting for its turn could be reported as compacted or lose a prev_kv.
+   * `revision`. Makes the store retain that history until all synced watchers have received their pending events.
+   * Otherwise a watcher that is only waiting to be served could be reported as compacted or lose a prev_kv.
    */
   compacting(revision: number): void {
     this.#enter();
@@ -248,7 +258,10 @@ export class WatchHub {
     this.#leave();
   }
 
-  /** Resets the work budget for the next event-loop turn. Returns true if `step` has work to do. */
+  /**
+   * Resets the work budget (how much work one event-loop turn may do) for the next turn. Returns true if `step` has
+   * work to do.
+   */
   turnEnded(): boolean {
     this.#enter();
     this.#work.renew(this.#turnWork);
@@ -266,8 +279,8 @@ export class WatchHub {
     const work = this.#work;
     work.renew(this.#turnWork);
     this.#live.step(this.#source);
-    // Give each of the three phases of this method a minimum work budget, even if the previous phase has used up the
-    // whole budget.
+    // Let each of this method's three phases do a minimum amount of work, even if the previous phase has used up all
+    // the work allowed in this event-loop turn.
     if (work.isSpent) work.renew(this.#turnWork / 4);
     this.#replay.step(this.#source);
     if (work.isSpent) work.renew(this.#turnWork / 4);
@@ -277,7 +290,7 @@ export class WatchHub {
     return this.needsStep;
   }
 
-  /** Blocks the stream until {@link drained}, as if its sink had rejected a delivery. */
+  /** Stops deliveries to the stream until {@link drained} is called, as if the stream were full. */
   hold(stream: WatchStream): void {
     if (stream.isClosed || stream.isBlocked) return;
     this.#enter();
@@ -286,8 +299,8 @@ export class WatchHub {
   }
 
   /**
-   * Unblocks a stream whose sink can accept events again. The following calls to `step` deliver the events that the
-   * stream's watchers missed.
+   * Unblocks a stream that was full and can accept events again. The following calls to `step` deliver the events that
+   * the stream's watchers missed.
    */
   drained(stream: WatchStream): void {
     if (stream.isClosed || !stream.isBlocked) return;
@@ -332,7 +345,10 @@ export class WatchHub {
     return Math.max(startRevision, next - 1) <= this.#live.revision;
   }
 
-  /** Removes watchers until the work budget runs out. Returns true if all watchers have been removed. */
+  /**
+   * Removes watchers until this event-loop turn's work limit is reached. Returns true if all watchers have been
+   * removed.
+   */
   #removeWatchers(watchers: Iterator<Watcher>): boolean {
     while (!this.#work.isSpent) {
       const { done, value } = watchers.next();

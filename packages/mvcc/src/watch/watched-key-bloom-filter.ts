@@ -22,8 +22,8 @@ const COUNTER_BITS = 20;
 /** A counter saturates at this value and is never decremented afterwards. */
 const COUNT_MAX = 255;
 /**
- * At most this many bytes are hashed: the first bytes of a watched range's common prefix (its stem), or the last bytes
- * of a key.
+ * The maximum number of bytes that the filter hashes. For a watched range, these are the first bytes of the prefix that
+ * all its keys share. For a single key, they are the key's last bytes.
  */
 const HASHED_BYTES_MAX = 128;
 /**

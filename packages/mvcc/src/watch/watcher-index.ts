@@ -1,6 +1,6 @@
 /**
- * Finds the watch groups that match a changed key, using a map for single keys and an interval tree for ranges. Each is
- * skipped while it is empty.
+ * Finds the watch groups (the watchers of one key or range) that match a changed key. Uses a map for single keys and an
+ * interval tree for ranges, and skips whichever of the two is empty.
  */
 import { ShardedMap } from "@quorate/platform";
 import { IntervalTree } from "./interval-tree.ts";
@@ -15,7 +15,10 @@ export class WatcherIndex {
   readonly #ranges = new IntervalTree<WatchGroup>();
   readonly #filter: WatchedKeyBloomFilter | null;
 
-  /** `filter` must be empty. Pass null for a small, short-lived index, which is faster without a Bloom filter. */
+  /**
+   * `filter` is a Bloom filter that quickly rules out unwatched keys, and must be empty. Pass null for a small,
+   * short-lived index, which is faster without one.
+   */
   constructor(filter: WatchedKeyBloomFilter | null) {
     this.#filter = filter;
   }
@@ -24,7 +27,9 @@ export class WatcherIndex {
     return this.#keys.size + this.#ranges.size;
   }
 
-  /** Returns the group for exactly this key or range, creating it if necessary. The arguments are copied. */
+  /**
+   * Returns the group of watchers for exactly this key or range, creating it if necessary. The arguments are copied.
+   */
   groupOf(key: Uint8Array, rangeEnd: Uint8Array | "open" | null): WatchGroup {
     if (rangeEnd === null) {
       const text = keyText(key, 0, key.length);
@@ -45,7 +50,7 @@ export class WatcherIndex {
     return group;
   }
 
-  /** Adds an existing group, which may have been created by another index. */
+  /** Adds an existing group (the watchers of one key or range), which may have been created by another index. */
   add(group: WatchGroup): void {
     const { key, rangeEnd } = group;
     if (rangeEnd === null) this.#keys.set(keyText(key, 0, key.length), group);
@@ -68,8 +73,8 @@ export class WatcherIndex {
   }
 
   /**
-   * Fills the empty array `into` with at most `limit` groups that match the key. Pass null as `last` for a new search,
-   * or the last group found to continue a search that reached the limit.
+   * Fills the empty array `into` with at most `limit` watch groups (the watchers of one key or range) that match the
+   * key. Pass null as `last` for a new search, or the last group found to continue a search that reached the limit.
    */
   find(
     buffer: Uint8Array,
@@ -102,7 +107,10 @@ function copyOf(bytes: Uint8Array): Uint8Array {
 export interface MatchListener {
   /** True if some watcher in the group needs changes at this revision. */
   wants(group: WatchGroup, revision: number): boolean;
-  /** Called for each group that an event matches. All groups receive the same event object. */
+  /**
+   * Called for each group (the watchers of one key or range) that an event matches. All groups receive the same event
+   * object.
+   */
   found(group: WatchGroup, event: ChangeEvent): void;
 }
 
@@ -123,7 +131,7 @@ export class ChangeMatcher {
   #last: WatchGroup | null = null;
   /** The watch event for the change being matched; null until some watcher group needs the event. */
   #event: ChangeEvent | null = null;
-  /** The encoded size of the last change's event; 0 if no group needed it. */
+  /** The encoded size of the watch event for the last change matched; 0 if no watcher needed the event. */
   eventSizeBytes = 0;
 
   constructor(index: WatcherIndex, work: WatchBudget, listener: MatchListener) {
@@ -140,8 +148,8 @@ export class ChangeMatcher {
 
   /**
    * Reports a change to all watcher groups whose key or range matches. The record is borrowed until return. Returns
-   * false if the work budget runs out first; the next call with the same change resumes the matching. Hot path: see
-   * bench/watch.ts.
+   * false if this event-loop turn's work limit is reached first; the next call with the same change resumes the
+   * matching. Hot path: see bench/watch.ts.
    */
   match(revision: number, isDelete: boolean, record: Uint8Array, start: number, end: number): boolean {
     const key = this.#key;

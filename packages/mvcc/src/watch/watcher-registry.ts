@@ -1,7 +1,7 @@
 /**
- * Tracks the state of every registered watcher, which is exactly one of synced (in its group's list), unsynced (in its
- * stream's list) or compacted (in no list). State changes take constant time. Deliveries go through this class, because
- * a rejected delivery blocks the stream.
+ * Tracks the state of every registered watcher. A synced watcher is listed with the other watchers of its key or range,
+ * an unsynced watcher is listed in its stream, and a compacted watcher is in no list. State changes take constant time.
+ * Deliveries go through this class, because a rejected delivery blocks the stream.
  */
 import { assert } from "@quorate/platform";
 import type { WatchBudget } from "./limits.ts";
@@ -17,8 +17,8 @@ export class WatcherRegistry {
   /** The unblocked streams that have unsynced watchers, in the order in which they are served. */
   readonly ready: LinkedList<WatchStream> = new LinkedList();
   /**
-   * The next watcher to which `SyncedDelivery` delivers events in its current group. The registry advances this cursor
-   * if that watcher leaves the group's list of synced watchers.
+   * The next watcher that `SyncedDelivery` will serve, in the list of synced watchers of the current key or range. The
+   * registry advances this cursor if that watcher leaves the list.
    */
   cursor: Watcher | null = null;
   watcherCount = 0;

@@ -1,6 +1,6 @@
 /**
- * The data structures for a watcher, its stream, and a group of watchers on the same key or range. Only the hub
- * modifies them.
+ * The data structures for a watcher, its stream, and a group of watchers on the same key or range. Only WatchHub
+ * modifies them. A watcher has these states:
  *
  *      start in the past                       start now or later
  *            │                                         │
@@ -8,15 +8,15 @@
  *       │ unsynced │                              │ synced │
  *       └────┬─────┘◀─ the stream is full, ───────└────────┘
  *            │         or a snapshot was installed
- *            │ next is compacted
+ *            │ the next revision that the watcher needs is compacted
  *       ┌────▼──────┐
- *       │ compacted │                   any ── cancel, close ──▶ cancelled
+ *       │ compacted │                   any state ── cancel, close ──▶ cancelled
  *       └───────────┘
  *
- * No events are buffered for a slow watcher, only its position in history: `next`, the first undelivered revision. A
- * synced watcher has received everything up to `SyncedDelivery.settled`, so its `next` matters only while it is in the
- * future. `next` never decreases, and advances only after a delivery or past changes that the watcher does not match.
- * Otherwise a slow watcher would silently lose events.
+ * No events are buffered for a slow watcher. Only its position in history is kept: `next`, the first undelivered
+ * revision. A synced watcher has received everything up to `SyncedDelivery.settled`, so its `next` matters only while
+ * that revision is in the future. `next` never decreases, and advances only after a delivery or past changes that the
+ * watcher does not match. Otherwise a slow watcher would silently lose events.
  */
 import { ShardedMap } from "@quorate/platform";
 import type { FoundEvents } from "./event-batch.ts";
@@ -93,13 +93,14 @@ export interface WatcherOptions {
 }
 
 /**
- * Receives the deliveries for one watch stream. The server implements it, and must not call the hub from these methods.
+ * The callbacks that receive the events of one watch stream. The server implements them, and must not call WatchHub
+ * from within them.
  */
 export interface WatchSink {
   /**
    * Queues all of `events` for the watcher, after the events delivered earlier, with `revision` in the response header.
-   * The events are shared and immutable. Returns false, accepting nothing, if the sink is full; the server then calls
-   * `WatchHub.drained` once there is space. An empty sink must accept events of any size.
+   * The events are shared and immutable. Returns false, accepting nothing, if the stream's send queue is full; the
+   * server then calls `WatchHub.drained` once there is space. An empty queue must accept events of any size.
    */
   deliver(watcher: Watcher, revision: number, events: SharedEvents): boolean;
   /**
@@ -118,11 +119,15 @@ export class WatchStream implements Linked<WatchStream> {
   readonly waiting: Set<Watcher> = new Set();
   compactedCount = 0;
   /**
-   * The stream's most recently synced watcher, if it is still synced. The stream's next watcher in the same group is
-   * inserted beside it, so that a stream's watchers are adjacent in the group's list.
+   * The stream's most recently synced watcher, if it is still synced. When another of the stream's watchers on the same
+   * key or range becomes synced, it is inserted beside this one. That keeps a stream's watchers adjacent in the list of
+   * watchers for that key or range.
    */
   latestSynced: Watcher | null = null;
-  /** True if the sink rejected a delivery or `WatchHub.hold` was called, and the stream has not drained since. */
+  /**
+   * True if deliveries to this stream are paused, because the stream was full or `WatchHub.hold` was called. Cleared
+   * when the stream drains.
+   */
   isBlocked = false;
   isClosed = false;
   nextId = 0n;
@@ -178,19 +183,22 @@ export class Watcher implements Linked<Watcher> {
   readonly smallId: number;
   /** The start revision that the client requested. */
   readonly startRevision: number;
-  /** The watcher's filters and prev_kv option, encoded as a variant (shared-events.ts). */
+  /** The watcher's filters and prev_kv option, packed into one small number (see shared-events.ts). */
   readonly variant: number;
   readonly group: WatchGroup;
   state: WatcherState;
   next: number;
-  /** Flags for the sink's own use. The hub ignores them. */
+  /** Flags for use by the server code that receives the watcher's events (the WatchSink). WatchHub ignores them. */
   sinkFlags = 0;
   /**
-   * The revision of the newest event that the sink has accepted for this watcher. It is tracked separately from `next`
-   * so that an assertion can check the two fields against each other.
+   * The revision of the newest event delivered to this watcher. It is tracked separately from `next` (the first
+   * undelivered revision) so that an assertion can check the two fields against each other.
    */
   deliveredRevision = 0;
-  /** The links in the group's list while the watcher is synced, or in the stream's list while it is unsynced. */
+  /**
+   * The watcher's linked-list pointers. A synced watcher is in the list of its watched key or range, and an unsynced
+   * watcher is in its stream's list.
+   */
   before: Watcher | null = null;
   after: Watcher | null = null;
 
