@@ -19,9 +19,9 @@ const PAGE_BYTES_MIN = 1024;
 const PAGE_BYTES_MAX = 1024 << 14;
 
 /**
- * The maximum size of a page with its overflow pages. bbolt never splits a leaf of four pairs, and each pair may be as
- * large as a Raft entry, 512 MiB. A corrupt length cannot make the reader allocate more than this, or more than the
- * file's size.
+ * The maximum size of a page with its overflow pages. bbolt never splits a leaf of four key-value pairs, and each pair
+ * may be as large as a Raft entry, 512 MiB. A corrupt length cannot make the reader allocate more than this, or more
+ * than the file's size.
  */
 export const PAGE_RUN_BYTES_MAX: number = (4 * 512 + 16) * 1024 * 1024;
 

@@ -30,8 +30,8 @@ export const KEY_BYTES_MAX = 32_768;
 export const VALUE_BYTES_MAX: number = 2 ** 31 - 2;
 
 /**
- * A freelist page with this `count` has more IDs than the field can express. The first number in its list is the real
- * count.
+ * The value of a freelist page's `count` field that means that the page has more IDs than the field can express. The
+ * first number in the page's list is then the real count.
  */
 export const FREELIST_COUNT_ESCAPE = 0xffff;
 

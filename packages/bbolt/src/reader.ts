@@ -193,7 +193,10 @@ interface ElementVisitor {
   element(page: Page, isBucket: boolean, keyStart: number, keyEnd: number, valueEnd: number): boolean;
 }
 
-/** The location of a bucket's pairs: the tree at `root`, or `image` for an inline bucket. */
+/**
+ * The location of a bucket's key-value pairs: either the B+tree whose root page is `root` or, for an inline bucket, the
+ * single leaf in `image`.
+ */
 interface BucketLocation {
   /** The tree's root page; 0 for an inline bucket. */
   readonly root: number;

@@ -279,8 +279,8 @@ export class TreeWriter {
   }
 
   /**
-   * After a branch page has been written, adds the page as a child to the parent level, and removes the page's own
-   * children from the pending children in `branch`.
+   * Called after a branch page has been written. Adds that page as a child to the level above. Also removes the
+   * children that the page contains from `branch`, which holds the children not yet written.
    */
   #promoteBranch(level: number, branch: BranchLevel, written: { readonly id: number; readonly count: number }): void {
     this.#addChild(level, branch.keys, 0, branch.keyBytes(0), written.id);

@@ -193,8 +193,8 @@ class Segment {
 
   /**
    * True if the bad record at `endOffset` is corruption rather than a torn write. That is the case if only the record's
-   * length is wrong, or if valid data follows: a record that continues the running checksum, or two consecutive records
-   * whose checksums chain.
+   * length is wrong, or if valid data follows it. Valid data is either a record that continues the running checksum, or
+   * two consecutive records whose checksums are consistent with each other.
    */
   #isFollowed(chain: number): boolean {
     const bytes = this.#bytes;

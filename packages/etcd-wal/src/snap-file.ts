@@ -1,7 +1,7 @@
 /**
- * Reads and writes etcd's snapshot files. Each holds a raftpb.Snapshot and its checksum. The snapshot's data is the
- * membership in the form of etcd's old v2 store, which packages/membership writes; the keys are in the database. etcd
- * 3.7 starts without these files, older versions need one.
+ * Reads and writes etcd's snapshot files. Each holds a raftpb.Snapshot and its checksum. The snapshot's data is only
+ * the membership, in the form of etcd's old v2 store, which packages/membership writes. The key-value data is in the
+ * database instead. etcd 3.7 starts without these files, but older versions need one.
  *
  *   file  {1 crc, CRC-32C of data; 2 data}      data  {1 v2 store, JSON; 2 metadata {1 conf state, 2 index, 3 term}}
  */

@@ -1,11 +1,12 @@
 /**
- * Encodes one batch into a reused buffer, for `Wal` to write.
+ * Encodes one batch (the records of one durable WAL write) into a reused buffer, for `Wal` to write. The methods are
+ * called in this order, where `?` marks an optional call:
  *
  *   begin → head? → entries? → mark? → hardState? → finish → write ── next? ─▶ write …
  *
- * The writer owns the buffer, and the disk borrows it from `finish` until the write completes. The next batch starts
- * only after that, so one buffer is enough. Nothing is allocated per entry. A batch with one large entry is written in
- * chunks ({@link ChunkedBatch}).
+ * `head` adds the segment header, and `mark` a snapshot marker. The writer owns the buffer, and the disk borrows it
+ * from `finish` until the write completes. The next batch starts only after that, so one buffer is enough. Nothing is
+ * allocated per entry. A batch with one large entry is written in chunks ({@link ChunkedBatch}).
  */
 import { crc32 } from "node:zlib";
 import type { Entry, HardState } from "@quorate/raft";
@@ -25,8 +26,8 @@ import {
 import type { Head, SnapshotMark } from "./records.ts";
 
 /**
- * The byte ranges that make up a WAL batch that is written in chunks, in order. `data` is borrowed until the last chunk
- * is durable.
+ * The contents of a WAL write that holds one large entry and is written in chunks: the bytes before the entry's data,
+ * the data, and the bytes after it. `data` is borrowed until the last chunk is durable.
  */
 interface ChunkedBatchParts {
   /**
@@ -48,16 +49,16 @@ interface BatchLocation {
 }
 
 /**
- * Encodes a batch in chunks, because its single entry is too large to encode and write in one step. On disk it is an
- * ordinary batch, plus a record that flags it as chunked.
+ * Encodes a batch (one checksummed unit of the WAL) in chunks, because its single entry is too large to encode and
+ * write in one step. On disk it is an ordinary batch, plus a record that flags it as chunked.
  *
  *   batch    ┌ first ┬─ chunk ─┬─ chunk ─┬─ … ─┐        write order:  chunk, chunk, …, first
  *            └───────┴─────────┴─────────┴─────┘
  *
  * Each chunk is encoded after the previous one is durable, so the event loop is never blocked for long and only one
- * chunk is in memory. The first sectors are written last, because they hold the checksum, and because recovery treats
- * the batch as a torn write while they are missing. Once they are written the entry may have been acknowledged, so any
- * other missing sector is corruption and the batch is not discarded.
+ * chunk is in memory. The batch's first sectors are written last, for two reasons: they hold the checksum, and recovery
+ * treats the batch as a torn write while they are missing. Once they are written, the entry may have been acknowledged.
+ * From then on, any other missing sector is corruption, and the batch is not discarded.
  */
 class ChunkedBatch {
   readonly sectorCount: number;
@@ -173,11 +174,17 @@ export class BatchWriter {
 
   #at = 0;
   #headerAt = 0;
-  /** The data of a large entry. It belongs at offset `#largeAt` of the batch, but is not copied into the buffer. */
+  /**
+   * The data of a large entry that is written in chunks. The data belongs at offset `#largeAt` of the batch, but is not
+   * copied into the buffer.
+   */
   #large: Uint8Array | null = null;
   #largeAt = 0;
   #chunked: ChunkedBatch | null = null;
-  /** The reusable buffer, kept here while `buffer` points to a chunked batch's buffer. */
+  /**
+   * The normal write buffer. It is kept here for reuse while `buffer` points to the separate buffer of a large entry
+   * that is written in chunks.
+   */
   #reusedBuffer: Buffer = this.buffer;
 
   /** Begins a batch whose records take at most `logicalBytes`, headers included. */
@@ -244,7 +251,10 @@ export class BatchWriter {
     this.#at = at;
   }
 
-  /** Adds the single entry of a chunked batch. Its data is borrowed until the last chunk is durable. */
+  /**
+   * Adds an entry that is so large that it is written in chunks. It must be the batch's only entry. Its data is
+   * borrowed until the last chunk is durable.
+   */
   largeEntry({ index, term, type, data }: Entry): void {
     // Write an "entries" record with a count of 0, which tells recovery that this batch was written in chunks.
     this.#u32(RecordKind.Entries);
@@ -281,8 +291,8 @@ export class BatchWriter {
   }
 
   /**
-   * Completes the batch: adds the checksum and each sector's trailer (its stamp), and pads with zeroes to a page
-   * boundary.
+   * Completes the batch: adds the checksum, ends each sector with a trailer that identifies the batch, and pads with
+   * zeroes to a page boundary.
    */
   finish(salt: number, sequence: number, startSector: number, chain: number, chunkBytes: number): void {
     const buffer = this.buffer;

@@ -1,6 +1,6 @@
 /**
- * WAL errors. Each names the file or directory. Corruption errors also give the byte offset, so that the operator can
- * inspect the file or resync the member from its peers.
+ * WAL errors. Each names the file or directory. Corruption errors also give the byte offset. The operator can then
+ * inspect the file, or replace the member's data with a copy from its peers.
  */
 import { posix } from "node:path";
 import { isNoSpace, throwIfBroken } from "@quorate/platform";

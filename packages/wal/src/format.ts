@@ -73,7 +73,10 @@ export const ENTRY_FIXED_BYTES: number = 8 + 4 + 4;
 export const HARD_STATE_BYTES: number = 4 + 24;
 export const MARK_FIXED_BYTES: number = 4 + 4 + 8 + 8 + 4;
 
-/** The offset of the WAL's identity in sector 0. It is read first, because every integrity check depends on it. */
+/**
+ * The byte offset, in a segment's first sector, of the WAL's identity: a random number chosen when the WAL was created.
+ * The identity is read first, because every integrity check depends on it.
+ */
 export const IDENTITY_OFFSET: number = LABEL.length + BATCH_HEADER_BYTES + 8;
 
 /**
@@ -91,10 +94,10 @@ const SEGMENT_BYTES_MAX = 1_073_741_824;
 export const ENTRY_BYTES_MAX = 536_870_912;
 
 /**
- * Returns the size limit for the WAL's metadata and for a Raft conf state: 1/16 of a segment each. A segment header
- * with both at their limit, plus an entry of half a segment, then always fits in one segment: 1/16 + 1/16 + 1/2, plus
- * 1/80 for sector trailers and headers. A larger entry may get a dedicated segment of the required size; each segment's
- * header records the segment's size.
+ * Returns the size limit for the WAL's metadata and for a Raft conf state: 1/16 of a segment each. Both are stored in
+ * every segment's header. The limit guarantees that the header and an entry of half a segment fit in one segment: 1/16
+ * + 1/16 + 1/2, plus 1/80 for sector trailers and headers. A larger entry may get a dedicated segment of the required
+ * size. Each segment's size is stored in its header.
  */
 export function maxMetadataBytes(segmentBytes: number): number {
   return segmentBytes / 16;
@@ -160,7 +163,10 @@ export function checkSegmentBytes(segmentBytes: number): void {
   );
 }
 
-/** Returned by {@link classify} for a sector that this segment never wrote. */
+/**
+ * Returned by {@link classify} for a sector that has not been written since the file became this segment: it is blank,
+ * or left over from the file's previous use.
+ */
 export const UNWRITTEN = -1;
 /** Returned by {@link classify} for a corrupt sector. */
 export const CORRUPT = -2;
@@ -232,8 +238,8 @@ export function classify(buffer: Buffer, at: number, salt: number, sequence: num
 }
 
 /**
- * Recovers the WAL's hash salt from the trailer (stamp) of the sector at `buffer[at]`, by inverting the hash
- * {@link mix}. Returns null if the sector has no stamp.
+ * Recovers the salt (the per-WAL number that is mixed into every hash) from the trailer of the sector at `buffer[at]`,
+ * by inverting the hash {@link mix}. Returns null if the sector has no trailer.
  */
 export function saltOfStamp(buffer: Buffer, at: number, sector: number): number | null {
   const sequence = buffer.readUInt32LE(at + PAYLOAD_BYTES);
@@ -251,7 +257,10 @@ export function saltOfStamp(buffer: Buffer, at: number, sector: number): number 
   return (undo(hash, 15, 0x9e37_79b1) ^ sequence) >>> 0;
 }
 
-/** Folds the WAL's identity to the 32-bit salt that {@link mix} uses. */
+/**
+ * Reduces the WAL's identity (a random 64-bit number chosen at creation) to the 32-bit salt that the hash {@link mix}
+ * uses.
+ */
 export function saltOf(identity: bigint): number {
   return Number((identity ^ (identity >> 32n)) & 0xffff_ffffn);
 }

@@ -1,10 +1,12 @@
 /**
- * A read-only, best-effort reader for a WAL that may be corrupt. Used by `quorate utl verify`, `utl dump` and the
- * salvage step of `cluster rescue`. Startup uses open.ts, which rejects a corrupt WAL.
+ * A read-only, best-effort reader for a WAL that may be corrupt. Used by `quorate utl verify` and `utl dump`, and by
+ * `cluster rescue` (recovery from quorum loss) to recover data from corrupt files. Startup uses open.ts, which rejects
+ * a corrupt WAL.
  *
- * A batch is accepted if its checksum matches, after correcting at most one flipped bit. After a corrupt batch, the
- * sector stamps show where the next batch starts (format.ts). Each checksum is seeded with the previous one, so a batch
- * whose predecessor lost its first sector cannot be verified and is skipped too.
+ * A batch (one durable write) is accepted if its checksum matches, after correcting at most one flipped bit. After a
+ * corrupt batch, the sector trailers show where the next batch starts (format.ts). Each checksum is seeded with the
+ * previous batch's checksum, which is stored in that batch's first sector. If that sector is lost, the following batch
+ * cannot be verified and is skipped too.
  */
 import { crc32 } from "node:zlib";
 import { type Corruption, type Disk, findFlippedBit, flipBit, flippedBitText, readOrZeroes } from "@quorate/platform";
@@ -56,7 +58,10 @@ export interface LogGap {
   readonly batchCountMax: number;
 }
 
-/** The number of sectors per segment whose trailers (stamps) are sampled to recover the salt of the WAL's hashes. */
+/**
+ * The number of sectors sampled in each segment to recover the salt (the per-WAL number that is mixed into the hash in
+ * every sector's trailer).
+ */
 const SAMPLED_SECTORS = 256;
 
 /**
@@ -102,8 +107,9 @@ function contentsOf(disk: Disk, path: string, bytesMax: number = Number.POSITIVE
 }
 
 /**
- * Recovers the salt of the WAL's hashes by majority vote over the sampled sectors' trailers (stamps). The salt is
- * normally derived from the WAL's identity, but the single sector that stores the identity may be corrupt.
+ * Recovers the salt (the per-WAL number that is mixed into every hash) by majority vote over the sampled sectors'
+ * trailers. The salt is normally derived from the WAL's random ID, but the single sector that stores that ID may be
+ * corrupt.
  */
 function commonSalt(samples: readonly Buffer[]): number {
   const votes = new Map<number, number>();
@@ -126,7 +132,9 @@ class Segment {
   readonly #bytes: Buffer;
   readonly #salt: number;
   readonly #log: LogCollector;
-  /** For each sector: the start sector of its batch, UNWRITTEN or CORRUPT. */
+  /**
+   * For each sector of the segment: the sector at which its batch (one durable write) starts, or UNWRITTEN, or CORRUPT.
+   */
   readonly #owners: Int32Array;
 
   constructor(path: string, bytes: Buffer, sequence: number, salt: number, log: LogCollector) {
@@ -213,8 +221,9 @@ class Segment {
   }
 
   /**
-   * Returns the length of the batch at sector `start`, including the segment's label if it is the first batch. Corrects
-   * a single flipped bit in the length field, using the hash stored after that field.
+   * Returns the length of the batch at sector `start`. For a segment's first batch, the length includes the format
+   * label at the start of the file. Corrects a single flipped bit in the length field, using the hash stored after that
+   * field.
    */
   #lengthAt(start: number): number {
     const at = start * SECTOR_BYTES + headerAt(start);

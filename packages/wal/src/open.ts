@@ -1,10 +1,10 @@
 /**
- * Opens a WAL: finds its segments and reads them in order. It modifies nothing on disk until all checks pass, and then
- * discards a torn batch left by a crash.
+ * Opens a WAL: finds its segments and reads them in order. Nothing on disk is modified until all checks pass. After
+ * that, a batch (one durable write) that a crash left torn is discarded.
  *
- * The last segment is the newest one whose first batch is complete. Newer files are spares or hold a torn first batch.
- * Every earlier segment must end at exactly the offset and checksum recorded in the next segment's head, so no data can
- * be missing in between.
+ * The last segment is the newest one whose first batch is complete. Newer files are preallocated spares, or hold a torn
+ * first batch. Every earlier segment must end at exactly the offset and checksum recorded in the next segment's header,
+ * so no data can be missing in between.
  */
 
 import { type Disk, type DiskFile, isNoSpace, type Log } from "@quorate/platform";
@@ -56,7 +56,10 @@ export interface ClosedSegment {
   readonly lastIndex: number;
 }
 
-/** The number of copies of torn batches kept for an operator to inspect. Older copies are removed. */
+/**
+ * When startup discards a torn write at the end of the WAL, it saves a copy for an operator to inspect. This is the
+ * number of such copies kept; older ones are removed.
+ */
 const BROKEN_MAX = 8;
 /**
  * The maximum size of the copy of a torn batch that is saved for inspection: one default segment. Only a batch with a
@@ -311,9 +314,10 @@ class WalOpener {
   }
 
   /**
-   * Makes the recovered WAL durable. A killed process may have left its last batch, or a created or renamed file, only
-   * in the page cache, and after a failed fsync the kernel may consider those pages clean. So the last batch, the only
-   * batch that may not be on disk, is written again, and then its segment and the directory are fsynced.
+   * Makes the recovered WAL durable, by writing its last batch again and then fsyncing that segment and the directory.
+   * A killed process may have left that batch, or a created or renamed file, only in the page cache. No earlier batch
+   * can be affected. An fsync alone is not enough, because after a failed fsync the kernel may consider the unwritten
+   * pages clean.
    */
   #syncRecoveredState(reader: SegmentReader, lastBatch: number, position: number): void {
     if (this.#torn !== null) this.#discardTornBatch(this.#torn);
@@ -414,9 +418,9 @@ function forEachChunk(from: number, until: number, visit: (bytes: Buffer, at: nu
 }
 
 /**
- * Zeroes `buffer.length` bytes of a file starting at `at`, using `buffer` as scratch space. If a full volume
- * interrupted a batch, the file has sparse regions, which read as zeroes but cannot be written without free space. So
- * on a full volume only the nonzero sectors are overwritten.
+ * Zeroes `buffer.length` bytes of a file starting at `at`, using `buffer` as scratch space. On a full volume, only the
+ * nonzero sectors are overwritten. The reason is that a write interrupted by a full volume leaves sparse regions, which
+ * read as zeroes but cannot be written without free space.
  */
 function clear(file: DiskFile, buffer: Buffer, at: number): void {
   const before = Buffer.alloc(buffer.length);

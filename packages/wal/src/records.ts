@@ -16,8 +16,8 @@ export interface SnapshotMark {
 }
 
 /**
- * The segment header, which is the first record of every segment. It holds the state needed to replay from here once
- * earlier segments are released.
+ * The segment header, which is the first record of every segment. It holds the state needed to start replaying the WAL
+ * at this segment, once earlier segments have been removed.
  */
 export interface Head {
   /** The checksum of the previous segment's last batch; 0 in the WAL's first segment. */
@@ -35,7 +35,10 @@ export interface Head {
   readonly mark: SnapshotMark | null;
 }
 
-/** Receives the records of a batch in order. Byte arrays are views of the batch's buffer, which the visitor may keep. */
+/**
+ * Receives the records of a batch (one durable WAL write) in order. The byte arrays passed to it are views of the
+ * batch's buffer. The visitor may keep them.
+ */
 export interface RecordVisitor {
   onHead(head: Head): void;
   onEntry(type: EntryType, term: Term, index: Index, data: Uint8Array): void;
@@ -83,7 +86,10 @@ export function visitRecords(bytes: Buffer, start: number, end: number, visitor:
   }
 }
 
-/** True if a batch is flagged as written in chunks. `bytes[start, end)` are its first records, not yet verified. */
+/**
+ * True if a batch (one durable WAL write) is flagged as having been written in several chunks, as a very large entry
+ * is. `bytes[start, end)` are the batch's first records, whose checksum is not yet verified.
+ */
 export function isChunkedBatch(bytes: Buffer, start: number, end: number): boolean {
   const reader = new Reader(bytes, start, end);
   try {

@@ -118,9 +118,9 @@ export class ReplayBuilder implements RecordVisitor {
   }
 
   /**
-   * If entries are missing between the newest usable snapshot and the WAL's first entry, returns the first index after
-   * that gap; otherwise 0. Such a gap means that the missing entries were released because of a newer snapshot, which
-   * is now unusable.
+   * Checks for missing entries between the newest usable snapshot and the WAL's first entry. Returns the first index
+   * after that gap, or 0 if there is no gap. A gap means that the entries were removed because a newer snapshot covered
+   * them, and that snapshot is now unusable.
    */
   holeBefore(): number {
     const start = this.#usableMark?.index ?? 0;

@@ -71,7 +71,10 @@ export class SegmentReader {
     return this.#window.readBigUInt64LE(at + IDENTITY_OFFSET);
   }
 
-  /** Sets the salt with which the WAL's hashes are verified. Must be called before any batch or sector is read. */
+  /**
+   * Sets the salt (the per-WAL number that is mixed into every hash), which is needed to verify the hashes. Must be
+   * called before any batch or sector is read.
+   */
   setSalt(salt: number): void {
     this.#salt = salt;
   }
@@ -117,14 +120,14 @@ export class SegmentReader {
   }
 
   /**
-   * Scans from `start`, where no complete batch exists, to the end of the segment. Returns the number of sectors that a
-   * torn batch spans, or 0 if there is none. Throws WalCorruptError if a later batch was started, because then the
-   * missing batch had been acknowledged.
+   * Returns the number of sectors that a torn write at sector `start` spans, or 0 if nothing was written there. No
+   * complete batch may start at `start`. Scans to the end of the segment, and throws WalCorruptError if a later batch
+   * was started, because that proves that the incomplete batch had been acknowledged.
    */
   tornSectors(start: number): number {
-    // Only a spare segment that is still being zero-filled may have an irregular size. Any other file of such a size
-    // was truncated or had its bytes shifted. That destroys the sector trailers, and would make acknowledged batches
-    // look as if they had never been written.
+    // Only a preallocated segment that is still being zero-filled may have an irregular size. Any other file of such a
+    // size was truncated or had its bytes shifted. That destroys the sector trailers, and would make acknowledged
+    // writes look as if they had never happened.
     const isOfOddSize = this.#sizeBytes < PAGE_BYTES || this.#sizeBytes % SECTOR_BYTES !== 0;
     if (isOfOddSize && !isZero(this.#window.subarray(this.#locate(0)))) {
       throw this.corrupt(0, `no segment has ${this.#sizeBytes} bytes`);

@@ -1,21 +1,22 @@
 /**
- * Preallocates the next segment before the current one is full, so that rollover causes no delay. `Wal` calls `advance`
- * after each save, `take` when it needs a segment, and `offer` when it releases one.
+ * Preallocates the next WAL segment (a spare) before the current one is full, so that rollover causes no delay. `Wal`
+ * calls `advance` after each save, `take` when it needs a segment, and `offer` when it releases a segment whose entries
+ * it no longer needs.
  *
  * A spare has its final name from the start, and becomes part of the WAL when its first batch is written. A released
  * segment is recycled by renaming and is ready immediately, since its blocks are allocated. Otherwise a new file is
- * zero-filled one slice at a time between saves, twice as fast as the current segment fills. This needs no timer and
+ * zero-filled piece by piece between saves, twice as fast as the current segment fills. Filling needs no timer and
  * stops when the WAL is idle. It also pauses during large saves, which gain little from preallocation and would have
  * each byte written twice.
  *
- *   absent ──advance──▶ filling ──last slice──▶ ready ──take──▶ (in the WAL)
- *                          └────take: the rest stays a hole, slower to write but as safe──────▶ (in the WAL)
+ *   absent ──advance──▶ filling ──last piece──▶ ready ──take──▶ (in the WAL)
+ *                          └────take: the rest stays sparse, slower to write but as safe──────▶ (in the WAL)
  *
  * Invariants:
  *
  *   - A spare is used only once its directory entry is durable, or a crash could lose the file with its acknowledged data.
  *   - Segments are released oldest first, each durably before the next, so that a crash never leaves a gap in the WAL.
- *   - One step (a slice write or a directory fsync) is in flight at a time. A directory fsync may wait for unrelated
+ *   - One step (a write of zeroes or a directory fsync) is in flight at a time. A directory fsync may wait for unrelated
  *     writes to the file system, so it runs in the background.
  *
  * On a nearly full volume, the caller limits the number of spares ({@link SpareSegments.keep}). If the disk is full,
@@ -29,8 +30,9 @@ const SLICE_BYTES = 262_144;
 /** After a save of at least this size, zero-filling of the next spare segment is skipped. */
 const LARGE_SAVE_BYTES = SLICE_BYTES;
 /**
- * The maximum number of spare segments. Any further released segments are deleted instead of recycled. Under load, the
- * WAL grows and shrinks by a few segments between two database commits.
+ * The maximum number of spare segments (files kept ready for the WAL to grow into). Old segments are recycled as spares
+ * up to this number, and deleted beyond it. Under load, the WAL grows and shrinks by a few segments between two
+ * database commits.
  */
 const SPARES_MAX = 4;
 /**
@@ -66,7 +68,7 @@ interface SpareSegmentsOptions {
   readonly directory: string;
   readonly segmentBytes: number;
   readonly log: Log;
-  /** The sequence number of the first spare. */
+  /** The sequence number of the first spare segment, which is the next segment that the WAL will write. */
   readonly nextSequence: number;
 }
 
@@ -77,7 +79,7 @@ export class SpareSegments {
   readonly #log: Log;
   readonly #zeroes: Buffer;
   readonly #spares: SpareSegment[] = [];
-  /** Released segments that are not yet recycled or deleted, oldest first. */
+  /** The segments that the WAL no longer needs and that are not yet recycled or deleted, oldest first. */
   readonly #released: ReleasedSegment[] = [];
   #nextSequence: number;
   #usedBytes = 0;
@@ -140,16 +142,16 @@ export class SpareSegments {
     return this.#spares.reduce((total, spare) => total + spare.filledBytes, 0);
   }
 
-  /** Sets the limit on spares; null restores the default. Throws disk errors. */
+  /** Sets the limit on spare (preallocated) segments; null restores the default. Throws disk errors. */
   keep(limit: SpareLimit | null): void {
     this.#limit = limit;
     this.#beginStep();
   }
 
   /**
-   * Continues preallocating the next segment, if more of it is due. `usedBytes` is the written part of the current
-   * segment, and `saveBytes` is the size of the last save. Throws disk errors, including the error of an earlier
-   * background operation.
+   * Continues preallocating (zero-filling) the next segment, if more of it should be ready by now. `usedBytes` is the
+   * written part of the current segment, and `saveBytes` is the size of the last save. Throws disk errors, including
+   * the error of an earlier background operation.
    */
   advance(usedBytes: number, saveBytes: number): void {
     this.#usedBytes = usedBytes;
@@ -323,7 +325,10 @@ export class SpareSegments {
     });
   }
 
-  /** Starts writing the next block of zeroes to the spare segment, if more preallocation is due. */
+  /**
+   * Starts writing the next block of zeroes to a segment that is being preallocated, unless enough of it is already
+   * filled.
+   */
   #fill(): void {
     const isEager = this.#limit !== null;
     if (this.#isSaveLarge && !isEager) return;

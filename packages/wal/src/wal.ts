@@ -6,15 +6,15 @@
  * Invariants:
  *
  *   - `done(null)` means that the entries, the hard state and all earlier saves are durable.
- *   - Only one save is in flight, as one contiguous durable write. (A save larger than 1/8 of a segment is split into
- *     several; a crash between them keeps a prefix of its entries, with their term and vote.)
+ *   - Only one save is in flight, as one contiguous durable write (a batch). A save larger than 1/8 of a segment is split
+ *     into several batches. A crash between them keeps a prefix of the save's entries, with their term and vote.
  *   - A failed write or fsync makes the WAL permanently unusable, because a retry can lose data. The caller exits the
  *     process, and the next start reads what is really on disk.
- *   - A segment is released only if all its entries precede a durable snapshot marker.
+ *   - A segment is released (recycled or deleted) only if all its entries precede a durable snapshot marker.
  *
  *   idle ──save──▶ writing ──last batch durable──▶ idle          any ──disk error──▶ failed        idle ──close──▶ closed
  *                   │  ▲
- *                   └──┘ next batch; in a new segment if this one is full
+ *                   └──┘ next batch; in a new segment if the current one is full
  */
 
 import { assert, type Disk, type DiskFile, type Log, type Random, throwIfBroken } from "@quorate/platform";
@@ -51,7 +51,10 @@ export interface CreateOptions {
   readonly disk: Disk;
   /** The WAL directory. It is created if missing; its parent must exist. */
   readonly directory: string;
-  /** Opaque bytes that every `open` returns. They are copied, and limited to 1/16 of a segment. */
+  /**
+   * The caller's own bytes, which the WAL stores without interpreting them and returns from every `open`. They are
+   * copied, and limited to 1/16 of a segment.
+   */
   readonly metadata: Uint8Array;
   readonly random: Random;
   readonly log: Log;
@@ -200,14 +203,14 @@ export class Wal {
     return Math.min(this.#sectorCount * SECTOR_BYTES, Math.max(this.#filledBytes, this.#position * SECTOR_BYTES));
   }
 
-  /** True if a snapshot marker at this index would let {@link release} free a segment. */
+  /** True if recording a snapshot at this index would let {@link release} free at least one old segment. */
   canRelease(index: number): boolean {
     return this.#closed.length > 0 && this.#closed[0]!.lastIndex < index;
   }
 
   /**
-   * Limits the spare segments, for a nearly full volume. Null restores the default: up to four spares, preallocated as
-   * the WAL grows. A disk error makes the WAL unusable, and the next save throws it.
+   * Limits the spare (preallocated) segments, for a nearly full volume. Null restores the default: up to four spares,
+   * preallocated as the WAL grows. A disk error makes the WAL unusable, and the next save throws that error.
    */
   keepSpares(limit: SpareLimit | null): void {
     if (this.#isClosed || this.failure !== null) return;
@@ -249,8 +252,9 @@ export class Wal {
   }
 
   /**
-   * Records that a local snapshot is durable. Its index must be in the log and committed, at the latest by the given
-   * `hardState`. After `done`, `release` may be called up to that index.
+   * Appends a snapshot marker, which states that a local snapshot is durable. The snapshot's index must be in the log,
+   * and must be committed according to `hardState` or an earlier hard state. After `done`, `release` may be called up
+   * to that index.
    */
   saveSnapshotMark(mark: SnapshotMark, hardState: HardState | null, done: SaveDone): void {
     this.#assertIdle();
@@ -373,7 +377,7 @@ export class Wal {
     }
   }
 
-  /** Writes the next chunk of a chunked batch. */
+  /** Writes the next chunk of an entry that is too large for a single write. */
   #writeNextChunk(): void {
     try {
       this.#write();
