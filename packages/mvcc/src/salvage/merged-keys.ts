@@ -11,14 +11,6 @@
  * unreadable records up to its revision. The contents of later unreadable records are reported as unknown, unless a
  * donor has them.
  *
- *     a complete state   a backup, possibly with the WAL replayed on it: all keys and values at its revision
- *     the checkpoint     of the key index: all keys, without values, at its revision
- *     a donor            another member's corrupt database (donor-database.ts): the records outside its holes
- *
- * Each key gets the newest change found in any source. `cluster rescue` compacts the history, so older changes are
- * omitted. The newest complete state or checkpoint identifies all keys in the holes up to its revision. The contents of
- * later holes are unknown unless a donor has them, and are reported as unknown.
- *
  * Invariants:
  * - Every record in the result was its key's value at some revision.
  * - Every key that differs from the original database is in `losses`, or is covered by an entry in `unnamed`.
