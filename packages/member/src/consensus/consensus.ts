@@ -362,7 +362,7 @@ export class Consensus {
     if (this.#isStopped || (term !== 0 && term !== raft.term)) return;
     const message = new Message(MessageType.Prop, raft.id, raft.id);
     message.entries = entries;
-    // // placeholder
+    // Set the message's term only on a leader. On a follower, Raft sets the term itself when it forwards the proposal.
     if (this.leadsInRaft) message.term = term;
     if (this.#throttle.exceedsWindow(message)) this.#holdSplit(message);
     else if (this.leadsInRaft && this.mustWait) this.#inbox.hold(message);
