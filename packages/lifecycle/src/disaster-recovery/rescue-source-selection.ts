@@ -1,6 +1,7 @@
 /**
- * Decides whether a rescue (recovery from quorum loss) may proceed, which copy of the data it uses, and whether that
- * copy may lack acknowledged writes.
+ * Decides whether `cluster rescue` (recovery from quorum loss) may proceed, and from which copy of the data it builds
+ * the new cluster. A copy is a data directory or a snapshot. Also decides whether that copy may lack acknowledged
+ * writes.
  *
  * Invariant: no copy that was read has a more up-to-date Raft log than the top-ranked copy.
  */
@@ -11,15 +12,20 @@ import { assert } from "@quorate/platform";
 import type { CopyContents } from "./wal-replay.ts";
 
 export interface Candidate extends Pick<CopyContents, "roster" | "memberIds" | "foundedAs" | "lastEntry" | "revision"> {
-  /** The modification time of this copy's files (Unix time, ms), which breaks ties when copies are ranked. */
+  /**
+   * The modification time of this data directory or snapshot (Unix time, ms). If two candidates for recovery have
+   * equally recent Raft logs, the newer files win.
+   */
   readonly writtenMs: number;
 }
 
 /**
- * Ranks copies of a cluster's data, best first, by Raft's election rule: the later term of the last entry wins, then
- * the longer log. Ranking by revision would mislead, because a deposed leader may have many unacknowledged writes. The
- * returned `foreign` is the first copy that comes from a different cluster than `own`, or from before a restore of that
- * cluster. If such a copy exists, the ranking is meaningless.
+ * Ranks the data directories and snapshots from which a cluster could be recovered, best first. Uses Raft's election
+ * rule: the later term of the last entry wins, then the longer log. Ranking by revision would mislead, because a
+ * deposed leader may have many unacknowledged writes.
+ *
+ * The returned `foreign` is the first candidate that comes from a different cluster than `own`, or from before a
+ * restore of that cluster. If there is one, the ranking is meaningless.
  */
 export function rankCopies<T extends Candidate>(
   copies: readonly T[],
@@ -32,8 +38,8 @@ export function rankCopies<T extends Candidate>(
   );
   const foreign = order.find(({ roster: memberList, memberIds, foundedAs, revision }, rank) => {
     if (memberList !== null && own.roster !== null) return memberList.clusterId !== own.roster.clusterId;
-    // A snapshot has no cluster ID, so detect a snapshot from before a restore by etcd's tools by its position: it has
-    // later Raft entries than the other copies, but older revisions.
+    // A snapshot has no cluster ID, so it may unnoticeably date from before the cluster was restored with etcd's tools.
+    // Such a snapshot is recognized by having later Raft entries than the other candidates, but a lower revision.
     const isOutOfOrder = order.slice(rank).some((each) => each.revision > revision);
     return foundedAs !== own.foundedAs || !memberIds.some((id) => own.memberIds.includes(id)) || isOutOfOrder;
   });
@@ -41,8 +47,9 @@ export function rankCopies<T extends Candidate>(
 }
 
 /**
- * Returns why a running member rules out a rescue from the data copy `best`; null if the member does not rule it out.
- * `report` is the member's status report, or null if it sent none.
+ * Returns why `cluster rescue` (recovery from quorum loss) must not use the data in `best`, judging by one member that
+ * is still running; null if that member gives no reason. `report` is the member's status report, or null if it sent
+ * none.
  */
 export function objectionOf(
   report: Pick<SelfReport, "lastEntry" | "leader"> | null,
@@ -53,9 +60,9 @@ export function objectionOf(
   return compareLogEnds(report.lastEntry, best.lastEntry) > 0 ? "newerLog" : null;
 }
 
-/** The response of the machine at an old member's peer URL. */
+/** The response that a disaster recovery command gets from the peer URL of one of the old cluster's members. */
 export interface OldPeerAnswer {
-  /** True if the machine reports that a rescue or restore has replaced the old cluster. */
+  /** True if the machine reports that an earlier disaster recovery has already replaced the old cluster. */
   readonly isSuperseded: boolean;
   readonly hasLeader: boolean;
   /** The member list that the machine has returned; null if it returned none. */
@@ -63,17 +70,18 @@ export interface OldPeerAnswer {
 }
 
 /**
- * Returns true if the responding machine's cluster continues without member `memberId`: after a rescue or restore, or
- * under the old cluster ID, as after --force-new-cluster. A second recovery would then cause a split brain. `memberId`
- * is 0n if this machine has no member.
+ * Returns true if the responding machine is in a cluster that continues without member `memberId`. Recovering that
+ * member's data into another cluster would then cause a split brain. The running cluster may come from an earlier
+ * disaster recovery, or may still have the old cluster ID, as after --force-new-cluster. `memberId` is 0n if this
+ * machine has no member.
  */
 export function goesOnWithout(memberId: bigint, { isSuperseded, hasLeader, members }: OldPeerAnswer): boolean {
   return isSuperseded || (hasLeader && memberId !== 0n && members?.every(({ id }) => id !== memberId) === true);
 }
 
 /**
- * Returns the voters whose logs were not inspected, if they form a quorum and so may have acknowledged writes on their
- * own; otherwise null.
+ * Returns the voters whose Raft logs the recovery has not inspected, if those voters form a quorum; otherwise null.
+ * Such a quorum may have acknowledged writes that the recovered data lacks.
  */
 export function unseenQuorum(members: readonly Member[], seenIds: readonly bigint[]): Member[] | null {
   const voters = members.filter(({ isLearner }) => !isLearner);
@@ -84,9 +92,9 @@ export function unseenQuorum(members: readonly Member[], seenIds: readonly bigin
 type Salvaged = Pick<Candidate, "roster" | "lastEntry"> & { readonly loss: Loss | null };
 
 /**
- * Returns a better rescue source than `copy`, which is one of the copies `salvaged` from corrupt files. A better source
- * is another member's copy that is newer, or equally new with less data loss. Returns undefined if there is no better
- * source, or if `copy` has lost nothing.
+ * Looks for better data to recover the cluster from than `copy`, which was read from corrupt files. Returns another
+ * member's data that has a newer Raft log, or an equally new log and less data loss. Returns undefined if there is
+ * none, or if `copy` has lost nothing. `salvaged` lists all data that was read from corrupt files, including `copy`.
  */
 export function preferredTo<Intact extends Pick<Candidate, "roster" | "lastEntry">, Salvage extends Salvaged>(
   copy: Salvage,
@@ -97,8 +105,9 @@ export function preferredTo<Intact extends Pick<Candidate, "roster" | "lastEntry
   if (copy.loss === null) return undefined;
   const leastLostFirst = [...intact, ...salvaged.toSorted(compareLosses)];
   return leastLostFirst.find((other, rank) => {
-    // Skip snapshots and earlier copies of the same member's directory. Like a lagging member's copy, they only serve
-    // as backups that the salvage builds on.
+    // Only another member's data directory can be a better source, so skip snapshots and older copies of the same
+    // member's directory. Those only serve as a base for reconstructing the corrupt data, as does a lagging member's
+    // directory.
     if (other.roster === null || other.roster.memberId === copy.roster?.memberId) return false;
     const order = compareLogEnds(other.lastEntry, copy.lastEntry);
     return order > 0 || (order === 0 && rank < leastLostFirst.indexOf(copy));
@@ -106,8 +115,8 @@ export function preferredTo<Intact extends Pick<Candidate, "roster" | "lastEntry
 }
 
 /**
- * Orders salvaged data copies by how much they have lost, least first. Losses that may affect any key or user are
- * compared first, and then the number of keys known to be affected.
+ * Compares two data directories that were read despite corruption, so that the one with less data loss sorts first.
+ * Losses that may affect any key or user are compared first, and then the number of keys known to be affected.
  */
 function compareLosses(one: Salvaged, other: Salvaged): number {
   const [sizes, otherSizes] = [one, other].map(({ loss }) => [

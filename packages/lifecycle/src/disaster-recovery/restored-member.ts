@@ -1,6 +1,7 @@
 /**
- * Builds the database and WAL of a new cluster's member from a snapshot, on a real or simulated disk. A restore
- * (restore-snapshot.ts, which lists the invariants) or a rescue (recovery/recovery-target.ts) then installs the result.
+ * Builds the database and WAL of a new cluster's member from a snapshot, on a real or simulated disk. The caller
+ * installs the result: restore-snapshot.ts for a restore, or recovery/recovery-target.ts for `cluster rescue` (recovery
+ * from quorum loss). restore-snapshot.ts lists the invariants.
  */
 import {
   type Bootstrap,
@@ -157,7 +158,10 @@ function bigEndian64(value: number): Uint8Array {
   return bytes;
 }
 
-/** Creates a WAL with a snapshot marker in place of the bootstrap entries, which the database has already applied. */
+/**
+ * Creates the WAL of a restored member. The WAL has no bootstrap entries, because the database has already applied
+ * them. It starts with a snapshot record instead.
+ */
 async function buildLog(directory: string, bootstrap: Bootstrap, platform: Platform): Promise<void> {
   createWal(bootstrap, directory, { ...platform, log: silentLog });
   const { disk, log, segmentBytes } = platform;

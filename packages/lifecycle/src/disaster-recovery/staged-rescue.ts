@@ -1,7 +1,8 @@
 /**
- * Decides whether to cancel a rescue whose new data directory is staged but not yet in use. The directory may have been
- * prepared long before its member switches to it. If the old cluster has regained a quorum in the meantime, that
- * cluster may have acknowledged writes that the rescued data lacks, and the new cluster would fence it.
+ * Decides whether to cancel a pending `cluster rescue` (recovery from quorum loss). That command prepares a new data
+ * directory, and the member may switch to the directory much later. If the old cluster has regained a quorum in the
+ * meantime, it may have acknowledged writes that the prepared data lacks. The new cluster would then shut down a
+ * working cluster.
  */
 import { hasMajority } from "@quorate/health";
 import type { Member } from "@quorate/member";
@@ -16,15 +17,17 @@ export interface OldMemberView {
 }
 
 /**
- * Returns true if the old cluster has a leader or a reachable quorum. Called when the rescued member starts. `members`
- * has all old members; the starting member counts as unreachable.
+ * Returns true if a pending `cluster rescue` (recovery from quorum loss) is no longer needed, because the old cluster
+ * has a leader or a reachable quorum. Called when the member is about to start on the recovered data. `members` has all
+ * old members, and the starting member counts as unreachable.
  */
 export function isRescueObsolete(members: readonly OldMemberView[]): boolean {
   return members.some(({ hasLeader }) => hasLeader) || hasMajority(members);
 }
 
 /**
- * Returns true if this running member is the leader or is connected to the leader. A pending rescue is then canceled.
+ * Returns true if this running member is the leader or is connected to the leader. In that case a pending `cluster
+ * rescue` (recovery from quorum loss) is canceled.
  */
 export function hasLiveLeader({ consensus, network }: Pick<Member, "consensus" | "network">): boolean {
   // Require an active connection to the leader, because a learner keeps reporting a leader that is gone.

@@ -1,8 +1,10 @@
 /**
- * Detects running members that --force-new-cluster is about to remove. Any process that accepts connections at a
- * member's peer URL counts as that member, even if the process hangs or is starting, or this member's certificates have
- * expired: only a response can show that another service has the address. The exception is a port that closes an idle
- * connection, as a TCP proxy does when its backend is down.
+ * Detects members that are still running, before --force-new-cluster removes them from the cluster.
+ *
+ * Any process that accepts connections at a member's peer URL counts as that member. This holds even if the process
+ * hangs or is starting, or if this member's certificates have expired, because only a response can show that another
+ * service has the address. The exception is a port that closes an idle connection, as a TCP proxy does when its backend
+ * is down.
  *
  * If this member was down while all other members were replaced, it knows none of the new members. But the new members
  * know this member and dial it several times a second, so incoming requests count too.
@@ -14,8 +16,8 @@ import { assert, sleep, type Timers } from "@quorate/platform";
 import { headerOf, idOf, type ReceivedHeaders } from "../identity/compatibility.ts";
 
 /**
- * The default number of probe rounds, one second apart. After a power failure, machines start within a few seconds of
- * each other.
+ * How many times, by default, --force-new-cluster checks whether other members are still running. The checks are one
+ * second apart. After a power failure, machines start within a few seconds of each other.
  */
 const ROUNDS = 10;
 const PAUSE_MS = 1_000;
@@ -25,8 +27,9 @@ export interface PeerProbes {
   isListening(url: string): Promise<boolean>;
   members(url: string): Promise<{ readonly kind: "answered"; readonly clusterId: bigint } | Unreachable>;
   /**
-   * Resolves with true if the peer closes an idle connection immediately, without sending a byte. A member, even a hung
-   * one, waits for a request or handshake. A member at its connection limit sends an empty line.
+   * Resolves with true if the peer closes an idle connection immediately, without sending a byte, as a TCP proxy does
+   * when its backend is down. A real member never does that. Even a hung member waits for a request or handshake, and a
+   * member at its connection limit sends an empty line.
    */
   hangsUp(url: string): Promise<boolean>;
   /** Resolves with true if the machine at `url` has lost its data, and is waiting to be admitted to a cluster. */
@@ -38,7 +41,10 @@ export interface PeerProbes {
 interface Search {
   readonly probes: PeerProbes;
   readonly timers: Timers;
-  /** This member's own peer URLs, which are skipped: a machine may have taken over the address of a lost member. */
+  /**
+   * This member's own peer URLs. They are not probed even if they are also listed for another member, because this
+   * machine may have taken over the address of a lost member.
+   */
   readonly ownUrls: readonly string[];
   readonly callers: Pick<Callers, "members">;
   /** The number of probe rounds, one second apart. Default: 10. */

@@ -1,7 +1,9 @@
 /**
- * Decides which records of unmerged writes (unmerged-writes.ts) a member keeps. Members copy each other's open records,
- * so that a record outlives the member that created it. They also copy dismissed records, so that a member that was
- * down cannot undo a dismissal.
+ * Maintains a member's records of unmerged writes: acknowledged writes that only a member of a replaced cluster holds
+ * (unmerged-writes.ts). A record stays open until an operator dismisses it.
+ *
+ * Members copy each other's open records, so that a record outlives the member that created it. They also copy
+ * dismissed records, so that a member that was down cannot undo a dismissal.
  *
  * Invariant: an open record is closed only by a dismissal that names the same old member and fork point, and covers all
  * of the record's writes.
@@ -11,21 +13,26 @@ import { UNMERGED_MAX, withoutMerged, withRecord } from "./unmerged-writes.ts";
 
 export interface Ledger {
   readonly open: readonly UnmergedWrites[];
-  /** The records of unmerged writes that an operator has dismissed, oldest first. */
+  /**
+   * The records that an operator has dismissed, oldest first. Each record describes writes that an old member holds and
+   * this cluster lacks.
+   */
   readonly dismissed: readonly UnmergedWrites[];
 }
 
 /**
- * Returns `ledger` with `record` added to its open records. Like all functions in this file, it returns the same array
- * object for a list that has not changed.
+ * Returns `ledger` with `record` added to its open records. A record describes writes that an old member holds and this
+ * cluster lacks. Like all functions in this file, this one returns the same array object for a list that has not
+ * changed.
  */
 export function withOpen({ open, dismissed }: Ledger, record: UnmergedWrites): Ledger {
   return { open: dismissed.some((each) => covers(each, record)) ? open : withRecord(open, record), dismissed };
 }
 
 /**
- * Returns `ledger` after an operator has dismissed records of unmerged writes. The other arguments select the records,
- * as in {@link withoutMerged}.
+ * Returns `ledger` with the selected records moved from open to dismissed, at an operator's request. A record describes
+ * writes that an old member holds and this cluster lacks. The other arguments select the records, as in
+ * {@link withoutMerged}.
  */
 export function withDismissal(
   ledger: Ledger,
@@ -38,10 +45,14 @@ export function withDismissal(
   return ledger.open.filter((each) => !kept.includes(each)).reduce(withDismissed, ledger);
 }
 
-/** Returns `ledger` merged with the ledgers that the other members report. */
+/**
+ * Returns this member's `ledger` (its open and dismissed records of writes that the cluster lacks), combined with the
+ * ledgers that the other members report.
+ */
 export function withCopies(ledger: Ledger, others: readonly Ledger[]): Ledger {
-  // Once the list of dismissed records is full, copy a dismissal only if it closes an open record. Otherwise members
-  // with full lists would endlessly pass each other the records that they have evicted.
+  // The list of dismissed records has a size limit. Once it is full, copy another member's dismissal only if that
+  // closes an open record. Otherwise members with full lists would endlessly pass each other the records that they have
+  // evicted.
   const copy = (into: Ledger, record: UnmergedWrites): Ledger =>
     into.dismissed.length < UNMERGED_MAX || into.open.some((each) => covers(record, each))
       ? withDismissed(into, record)
@@ -51,7 +62,10 @@ export function withCopies(ledger: Ledger, others: readonly Ledger[]): Ledger {
   return open.reduce(withOpen, dismissed.reduce(copy, ledger));
 }
 
-/** Returns the well-formed records of unmerged writes in a list that was read from a file or a status report. */
+/**
+ * Returns the elements of `list` that are well-formed UnmergedWrites records, which describe writes that only an old
+ * member holds. `list` was read from a file or a status report.
+ */
 export function recordsAmong(list: unknown): UnmergedWrites[] {
   return Array.isArray(list) ? list.filter(isRecord) : [];
 }
@@ -66,8 +80,11 @@ function withDismissed({ open, dismissed }: Ledger, record: UnmergedWrites): Led
 }
 
 /**
- * Returns true if the dismissed record covers all writes of `record`. --force-new-cluster keeps the cluster ID, so the
- * same member can be excluded from the same cluster twice; the fork point distinguishes the two records.
+ * Returns true if dismissing the record `dismissed` also dismisses all writes of `record`. Each record describes writes
+ * that an old member holds and this cluster lacks.
+ *
+ * The two records must also have the same fork point. --force-new-cluster keeps the cluster ID, so one member can be
+ * excluded from the same cluster twice, with different writes each time.
  */
 function covers(dismissed: UnmergedWrites, record: UnmergedWrites): boolean {
   const { clusterId, peerUrl, upTo, rescue } = dismissed;
@@ -75,8 +92,8 @@ function covers(dismissed: UnmergedWrites, record: UnmergedWrites): boolean {
     return false;
   if (compareLogEnds(record.upTo, upTo) !== 0 || record.rescue.first !== rescue.first) return false;
   const order = compareLogEnds(record.lastEntry, dismissed.lastEntry);
-  // If the two clusters share no Raft log, a shorter WAL may hold different writes, so the dismissal must match the
-  // record exactly.
+  // Index 0 means that the old member and this cluster have no Raft log in common. A shorter WAL may then hold
+  // different writes, so the dismissed record must match `record` exactly.
   if (upTo.index === 0) return order === 0 && record.revision === dismissed.revision;
   return order <= 0 && record.revision <= dismissed.revision;
 }

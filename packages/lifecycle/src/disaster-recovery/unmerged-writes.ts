@@ -1,11 +1,11 @@
 /**
- * Tracks acknowledged writes that only fenced members of a replaced cluster hold. A rescue on the minority side of a
- * network partition leaves two clusters that both acknowledge writes until the partition heals. The old members are
- * then fenced, and their writes exist only in their data directories.
+ * Tracks unmerged writes: acknowledged writes that only members of a replaced cluster hold. If `cluster rescue`
+ * (recovery from quorum loss) is run on the minority side of a network partition, two clusters acknowledge writes until
+ * the partition heals. The old members are then fenced, and their writes exist only in their data directories.
  *
- * So every request through which a member can learn that its cluster was replaced carries that member's log position.
- * The receiving member of the new cluster records the position before it responds, and keeps reporting the unmerged
- * writes until an operator has merged (merge-plan.ts) or dismissed them.
+ * To make such writes known, a member includes its log position in every request from which it could learn that its
+ * cluster was replaced. The receiving member of the new cluster records that position before it responds. It then
+ * reports the writes until an operator has copied them into the cluster (merge-plan.ts) or dismissed them.
  */
 import {
   compareLogEnds,
@@ -20,7 +20,10 @@ import { assert } from "@quorate/platform";
 import type { Fork, HistoryView } from "../identity/history.ts";
 import { authVersionOf } from "./auth-differences.ts";
 
-/** Carries a {@link Position} as "revision,term,index,appliedIndex,authVersion". */
+/**
+ * The HTTP header in which a member sends its revision and Raft log {@link Position}, as
+ * "revision,term,index,appliedIndex,authVersion".
+ */
 export const POSITION_HEADER = "x-quorate-position";
 
 /** A member's progress: its revision, Raft log position and auth version. */
@@ -32,11 +35,17 @@ export interface Position {
    * acknowledged writes.
    */
   readonly appliedIndex: number;
-  /** The member's {@link authVersionOf}. Changes to users and roles create no revision. */
+  /**
+   * A counter of the changes to users and roles ({@link authVersionOf}). It is needed because such changes create no
+   * revision.
+   */
   readonly authVersion: number;
 }
 
-/** A member of a replaced cluster that has sent a request. IDs are hexadecimal. */
+/**
+ * The sender of a request, when that sender belongs to an old cluster which disaster recovery has replaced. IDs are
+ * hexadecimal.
+ */
 export interface OldCaller extends Position {
   readonly clusterId: string;
   /** The sender's member ID; absent if it is unknown. */
@@ -45,8 +54,9 @@ export interface OldCaller extends Position {
 }
 
 /**
- * Describes a --force-new-cluster start in the past of the rescued data. After such a start, members with the old
- * cluster ID may have WALs that cannot be ordered against the rescued WAL.
+ * Describes an earlier --force-new-cluster start of the data from which `cluster rescue` (recovery from quorum loss)
+ * built this cluster. Such a start leaves two clusters with the same ID. So an old member with that ID may have a Raft
+ * log that cannot be compared with the recovered log.
  */
 export interface RescuedFork extends Pick<Fork, "authVersion" | "removedIds" | "upTo"> {
   /** The IDs of the members of the cluster that --force-new-cluster created. */
@@ -59,7 +69,10 @@ export interface LineagePoint extends RescuePoint {
   readonly fork?: RescuedFork | undefined;
 }
 
-/** The fields of the new cluster's Lineage (lineage.ts) that this file uses. */
+/**
+ * The stored facts about the disaster recovery that created this cluster: the fields of Lineage (lineage.ts) that this
+ * file uses.
+ */
 interface Rescue {
   readonly replaces: readonly string[];
   readonly upTo?: LogEnd | undefined;
@@ -68,17 +81,23 @@ interface Rescue {
   readonly earlierRescues?: readonly LineagePoint[] | undefined;
 }
 
-/** The fields of a Profile (identity/identity-protocol.ts) that describe a rescued WAL. */
+/**
+ * Describes the Raft log from which `cluster rescue` (recovery from quorum loss) built a cluster: which cluster the log
+ * came from, and where it ended. Members exchange these fields in a Profile (identity/identity-protocol.ts).
+ */
 type RescuedWal = Pick<Rescue, "replaces" | "upTo"> & { readonly isForked?: true | undefined };
 
-/** The fields of a copy's cached member list (directory/member-list-cache.ts) that this file uses. */
+/** The IDs and the member list found in an old member's data directory (directory/member-list-cache.ts). */
 interface CopyMemberList {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly members: readonly Member[];
 }
 
-/** The maximum number of records of unmerged writes. This is far more than a cluster has members. */
+/**
+ * The maximum number of records of writes that an old member holds and this cluster lacks. This is far more than a
+ * cluster has members.
+ */
 export const UNMERGED_MAX = 32;
 
 export function positionOf({ state, consensus }: Pick<MemberView, "consensus" | "state">): Position {
@@ -108,16 +127,21 @@ export function positionIn(text: string): Position | null {
 }
 
 /**
- * Returns the point at which the data of every member of the rescued cluster diverges from this cluster. Returns
- * undefined if no rescue created this cluster, or if the rescued data had been through --force-new-cluster. The
- * returned revisions do not apply to clusters older than the rescued cluster.
+ * Returns the point at which `cluster rescue` (recovery from quorum loss) split this cluster off from the old cluster.
+ * The point applies to all members of that old cluster, but not to still older clusters.
+ *
+ * Returns undefined if this cluster was not created that way. Also returns undefined if the old data had been through
+ * --force-new-cluster, because no single point then applies to all old members.
  */
 export function rescuePointOf(lineage: Rescue | null): RescuePoint | undefined {
   const [point] = rescuePointsOf(lineage);
   return point?.fork === undefined ? point : undefined;
 }
 
-/** Returns the rescue that created this cluster and the earlier rescues since the last restore, most recent first. */
+/**
+ * Returns the fork point of each `cluster rescue` (recovery from quorum loss) that this cluster's data has been through
+ * since its last restore from backup, most recent first.
+ */
 export function rescuePointsOf(lineage: Rescue | null): LineagePoint[] {
   const { replaces: [clusterId] = [], revisions: rescue, upTo, fork, earlierRescues = [] } = lineage ?? {};
   if (clusterId === undefined || rescue === undefined || upTo === undefined) return [];
@@ -125,8 +149,8 @@ export function rescuePointsOf(lineage: Rescue | null): LineagePoint[] {
 }
 
 /**
- * Returns the `known` records of unmerged writes, plus a record of the writes that the old member `caller` holds beyond
- * the rescued data. Returns `known` itself if the caller has no new writes.
+ * Returns `known` plus a record of the writes that `caller` holds and this cluster lacks. `caller` is a member of an
+ * old cluster that disaster recovery has replaced. Returns `known` itself if the caller has no new writes.
  */
 export function withCaller(
   known: readonly UnmergedWrites[],
@@ -134,7 +158,8 @@ export function withCaller(
   caller: OldCaller,
 ): readonly UnmergedWrites[] {
   const found = rescuePointsOf(lineage).find(({ clusterId }) => clusterId === caller.clusterId);
-  // Record nothing unless a rescue replaced the caller's cluster. A restore discards later writes intentionally.
+  // Track the caller's writes only if `cluster rescue` (recovery from quorum loss) replaced its cluster. A restore from
+  // backup discards later writes intentionally.
   if (found === undefined) return known;
   const { fork, ...point } = found;
   const { shared, rescued, first } = point.rescue;
@@ -145,8 +170,9 @@ export function withCaller(
 }
 
 function writesBeyondFork(point: RescuePoint, fork: RescuedFork, caller: OldCaller): UnmergedWrites | null {
-  // The fork point applies only to members that this --force-new-cluster start removed. Any other member joined one of
-  // the two clusters later, or was excluded by an earlier --force-new-cluster start.
+  // `fork` tells where the caller's data diverged only if this particular --force-new-cluster start removed the caller.
+  // Any other member either joined one of the two resulting clusters later, or was removed by an earlier
+  // --force-new-cluster start.
   const isRemoved = fork.removedIds.includes(caller.memberId ?? "");
   const shared = isRemoved ? Math.min(fork.shared, point.rescue.shared) : 0;
   const rescue = { ...point.rescue, shared, sharedAuthVersion: fork.authVersion };
@@ -155,8 +181,9 @@ function writesBeyondFork(point: RescuePoint, fork: RescuedFork, caller: OldCall
 }
 
 /**
- * Returns a record of the writes that a member of a competing cluster history (identity/history.ts) holds and this
- * member's history `own` lacks. Returns null if there are no such writes, or they were discarded intentionally.
+ * Returns a record of the writes that `caller` holds and this member's cluster (`own`) lacks. `caller` belongs to a
+ * competing cluster: both descend from one cluster, and were separated by a recovery or by --force-new-cluster
+ * (identity/history.ts). Returns null if there are no such writes, or they were discarded intentionally.
  */
 export function unmergedOfRival(own: HistoryView, { history }: HistoryView, caller: OldCaller): UnmergedWrites | null {
   const { clusterId } = caller;
@@ -167,16 +194,16 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
   }
   const { fork, unusedAtRevision: rescued } = own.history ?? {};
   if (fork === undefined || rescued === undefined) return null;
-  // True if a second member of the same original cluster was also started with --force-new-cluster. The Raft logs of
-  // the two forced clusters cannot be ordered.
+  // True if the caller's cluster was also created with --force-new-cluster, from another member of the original
+  // cluster. The Raft logs of two such clusters cannot be compared.
   const isSibling = history?.fork !== undefined && history.id !== fork.formerId;
-  // Find the history that the caller came from. After a second --force-new-cluster start, the latest fork point does
-  // not apply to the members that the first forced start excluded.
+  // Check whether the caller comes from the cluster that the latest --force-new-cluster start split off from. If that
+  // flag was used twice, the latest fork point does not apply to the members that its first use removed.
   const formerId = isSibling ? history.fork.formerId : (history?.id ?? "");
   const isRelated = formerId === fork.formerId || (!isSibling && (formerId === "" || fork.formerId === ""));
   const forkedAt = Math.min(rescued, (isSibling && history.unusedAtRevision) || rescued);
-  // A Raft entry creates at most one revision, so subtracting the number of uncommitted entries gives a revision that
-  // both sides of the fork share.
+  // Compute a revision that is certainly from before --force-new-cluster split the cluster in two. A Raft entry creates
+  // at most one revision, so it is enough to subtract the number of entries that were uncommitted at that time.
   const shared = isRelated ? Math.max(0, forkedAt - fork.uncommittedCount) : 0;
   const rescue = { shared, rescued, first: rescued + 1, sharedAuthVersion: fork.authVersion };
   const upTo = isSibling || !isRelated ? { term: 0, index: 0 } : fork.upTo;
@@ -185,9 +212,10 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
 }
 
 /**
- * Returns true if `caller`, a rescued cluster without client writes, may hold acknowledged writes that the competing
- * cluster `own` lacks. That is the case if `caller` was rescued from a later WAL, from another cluster, or from the
- * other side of a --force-new-cluster fork.
+ * Compares two competing clusters by the data from which `cluster rescue` (recovery from quorum loss) built them.
+ * Returns true if the data of `caller` may include acknowledged writes that `own` lacks. That is the case if `caller`
+ * was built from a later Raft log, from another cluster, or from the other side of a --force-new-cluster fork. No
+ * client has written to `caller` since.
  */
 export function hasRescuedMore(caller: RescuedWal, own: RescuedWal): boolean {
   if (caller.upTo === undefined) return false;
@@ -218,8 +246,8 @@ export function withRecord(known: readonly UnmergedWrites[], record: UnmergedWri
 
 function writesBeyond(point: RescuePoint, caller: OldCaller): UnmergedWrites | null {
   const { peerUrl, revision, lastEntry, appliedIndex, authVersion } = caller;
-  // By Raft's election rule, if the rescued WAL is at least as up to date as the caller's WAL, it has every entry that
-  // the caller has committed.
+  // `point.upTo` is the end of the Raft log from which this cluster was recovered. If that log is at least as up to
+  // date as the caller's, then by Raft's election rule it has every entry that the caller has committed.
   if (compareLogEnds(lastEntry, point.upTo) <= 0) return null;
   const hasAuthChanges = authVersion > point.rescue.sharedAuthVersion;
   if (revision <= point.rescue.shared && !hasAuthChanges && appliedIndex >= lastEntry.index) return null;
@@ -227,9 +255,9 @@ function writesBeyond(point: RescuePoint, caller: OldCaller): UnmergedWrites | n
 }
 
 /**
- * Returns whether none, part or all of the unmerged writes in `record` are in a copy of the old cluster's data whose
- * WAL ends at `lastEntry`. Compares log positions, not revisions, because a partitioned leader's revision may include
- * writes that were never committed.
+ * Returns whether an old data directory whose WAL ends at `lastEntry` contains none, part or all of the writes in
+ * `record`, which the running cluster lacks. Compares log positions, not revisions, because a partitioned leader's
+ * revision may include writes that were never committed.
  */
 export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | "part" | "all" {
   if (compareLogEnds(lastEntry, record.upTo) <= 0) return "none";
@@ -237,12 +265,13 @@ export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | 
 }
 
 /**
- * Returns the records of unmerged writes whose members have the same history as the given data copy, in the order of
- * `known`. Merging the copy may close only those records. `currentIds` has the hexadecimal member IDs of the surviving
- * cluster.
+ * Selects the records that `cluster merge` may close after it has copied the writes of one old data directory into the
+ * cluster. Each record in `known` describes writes that an old member holds and the cluster lacks. A record is selected
+ * if its member has the same Raft history as that directory. The order of `known` is kept. `currentIds` has the
+ * hexadecimal member IDs of the running cluster.
  *
- * The cluster ID is not enough to select the records: --force-new-cluster keeps that ID, so the surviving cluster and
- * every other forced member may have the same ID as the copy.
+ * Matching by cluster ID is not enough. --force-new-cluster keeps that ID, so the running cluster and any other member
+ * started with that flag may have the same ID as the directory.
  */
 export function recordsOfCopy(
   known: readonly UnmergedWrites[],
@@ -254,15 +283,18 @@ export function recordsOfCopy(
   const peerUrls = members.find(({ id }) => id === memberId)?.peerUrls ?? [];
   const own = records.find(({ peerUrl }) => peerUrls.includes(peerUrl));
   if (own === undefined || currentIds.includes(idText(memberId))) return [];
-  // If the copy shares no Raft log with the surviving cluster, it is unknown how other members' writes relate to the
-  // copy, so return only the copy's own record.
+  // Index 0 means that this old data directory has no Raft log in common with the running cluster. It is then unknown
+  // whether the directory contains other old members' writes, so return only the record of its own member.
   return own.upTo.index === 0 ? [own] : records.filter(({ upTo }) => compareLogEnds(upTo, own.upTo) === 0);
 }
 
 /**
- * Returns true if `record` may refer to the data copy at `path`. Only the record of a split brain needs this check,
- * because all clusters that one machine bootstraps with etcd's flags have the same ID but unrelated data. The name of a
- * quarantine directory in aside/ has a timestamp, so the name identifies the copy wherever it is mounted.
+ * Returns true if `record`, which describes writes that the cluster lacks, may refer to the old data directory at
+ * `path`.
+ *
+ * Only a record from a split brain needs this check. All clusters that one machine bootstraps with etcd's flags have
+ * the same ID but unrelated data, so the directory's name is compared instead. That name contains a timestamp, and so
+ * identifies the directory wherever it is mounted.
  */
 export function mayBeOfCopy(
   record: UnmergedWrites,
@@ -274,9 +306,10 @@ export function mayBeOfCopy(
 }
 
 /**
- * Returns the `known` records of unmerged writes, without those of members of cluster `clusterId` that have no writes
- * beyond `revision`. If `peerUrl` is given, removes only that member's record. If `leftAtMs` is given, removes only the
- * record of the split brain that was resolved at that time.
+ * Returns `known` without the records that an operator has dealt with. Each record describes writes that an old member
+ * holds and this cluster lacks. A record is removed if its member belongs to cluster `clusterId` and has no writes
+ * beyond `revision`. If `peerUrl` is given, only that member's record is removed. If `leftAtMs` is given, only the
+ * record of the split brain that was resolved at that time is removed.
  */
 export function withoutMerged(
   known: readonly UnmergedWrites[],

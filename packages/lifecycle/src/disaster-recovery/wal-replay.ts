@@ -20,32 +20,32 @@ import { type LineagePoint, rescuePointsOf } from "./unmerged-writes.ts";
 export interface CopyContents {
   /** The path of a snapshot file with all of the copy's data. */
   readonly snapshotPath: string;
-  /** The copy's member list; null for a snapshot, which does not identify its member. */
+  /** The member list stored in the data directory; null for a snapshot, which does not identify its member. */
   readonly roster: CachedMemberList | null;
   /**
-   * True if the copy belongs to an observer, which is not in the member list and whose WAL has only committed entries.
-   * Default: false.
+   * True if the data belongs to an observer (a read replica). An observer is not in the member list, and its WAL has
+   * only committed entries. Default: false.
    */
   readonly isObservers?: boolean;
-  /** The IDs of all members that the copy knows, including removed ones. */
+  /** The IDs of all members that this data directory or snapshot records, including removed members. */
   readonly memberIds: readonly bigint[];
   /**
-   * The ID of the cluster that the last rescue or restore of this data created; null if the data was never rescued or
-   * restored. That recovery reset the Raft terms and indexes.
+   * The ID of the cluster that the last disaster recovery of this data created; null if the data has never been through
+   * one. That recovery reset the Raft terms and indexes.
    */
   readonly foundedAs: string | null;
   readonly lastEntry: LogEnd;
   readonly revision: number;
   /** The last revision that is known to be committed. Default: `revision`. */
   readonly committedRevision?: number;
-  /** The auth version (`authVersionOf`) of the data at `committedRevision`. */
+  /** The counter of changes to users and roles (`authVersionOf`), as of `committedRevision`. */
   readonly committedAuthVersion: number;
   readonly isAuthEnabled: boolean;
   /** The backup settings stored in this data, if the data is a backup or its cluster was restored from a backup. */
   readonly backups?: BackupSettings | undefined;
   /**
-   * All rescues recorded in this data. They are not filtered by cluster ID, because a snapshot has no cluster ID.
-   * Default: none.
+   * The fork point of each `cluster rescue` (recovery from quorum loss) that this data has been through. They are not
+   * filtered by cluster ID, because a snapshot has no cluster ID. Default: none.
    */
   readonly rescuePoints?: readonly LineagePoint[];
 }

@@ -18,22 +18,25 @@ export interface LocalIdentity {
   readonly minClusterVersion: string;
   /** The URLs that this member advertises to others. */
   readonly peerUrls: readonly string[];
-  /** Returns the value of the x-quorate-identity header (IDENTITY_HEADER). Default: the header is not sent. */
+  /**
+   * Returns the value of the x-quorate-identity header, with which peers detect a cloned member or a member from before
+   * a restore. Default: the header is not sent.
+   */
   readonly claim?: (() => string) | undefined;
 }
 
 export type Incompatibility = "incompatible version" | "cluster ID mismatch";
 
 /**
- * An observer sends this string in the first bytes of each connection: as its user agent, or among the protocols
- * offered in the TLS handshake. A machine that is waiting to be dialed by members can thus recognize and ignore
- * observers, even without a certificate.
+ * The string by which an observer (read replica) identifies itself in the first bytes of each connection: as its user
+ * agent, or as a protocol offered in the TLS handshake. A machine without data watches for connections from members, to
+ * learn whether a cluster exists. This string lets that machine ignore observers, even before it has a certificate.
  */
 export const OBSERVER_MARK = "quorate-observer";
 
 /**
- * The response header with which a recovered cluster rejects a member of the cluster that it has replaced. The value is
- * a Supersession in JSON (peer-client.ts).
+ * The response header with which a cluster created by disaster recovery rejects a member of the old cluster. The value
+ * is JSON that describes the new cluster (a Supersession; see peer-client.ts).
  */
 export const SUPERSEDED_HEADER = "x-quorate-superseded";
 /** The response body of a rejection that has {@link SUPERSEDED_HEADER}. */

@@ -1,7 +1,8 @@
 /**
- * Tracks the history (history.ts) of one open member: the line of Raft logs that began with a bootstrap or recovery.
- * Completes the stored history when the member is ready, reports whether clients have written to the history, and
- * obtains a history for a member that has none:
+ * Tracks which cluster history an open member belongs to. A history (history.ts) is one unbroken line of Raft logs,
+ * which begins with a bootstrap or a recovery. This file completes the stored history record when the member is ready,
+ * and reports whether clients have written since the history began. It also obtains the record for a member that has
+ * none:
  *
  *   a follower ──▶ adopts its leader's history, because its Raft log derives from the leader's
  *   a leader ────▶ adopts the bootstrap history, once every other member has reported that it has no different history. So a
@@ -26,8 +27,8 @@ interface HistoryTrackerOptions {
 
 const ASK_BACKOFF = new Backoff({ minMs: 250, maxMs: 15_000 });
 /**
- * A recovered cluster with more new revisions than this counts as written to by clients, even if all those revisions
- * are lease expiries.
+ * The maximum number of revisions to inspect when checking whether clients have written since a recovery. With more new
+ * revisions than this, clients are assumed to have written, even if all those revisions are lease expiries.
  */
 const EXPIRIES_MAX = 100_000;
 
@@ -38,8 +39,8 @@ export class HistoryTracker {
   #checkedRevision = 0;
   #failureCount = 0;
   /**
-   * The monotonic time of the next attempt to obtain the history from other members; Infinity while a request is in
-   * flight.
+   * The monotonic time at which this member next asks its peers for the record of how the cluster began (history.ts);
+   * Infinity while a request is in flight.
    */
   #dueMs = 0;
 
@@ -57,8 +58,8 @@ export class HistoryTracker {
   }
 
   /**
-   * Returns the history record to store once the member is ready. By then the applied state shows whether
-   * --force-new-cluster has taken effect.
+   * Returns the record of how this cluster began (by a bootstrap or a recovery), with its starting revision filled in.
+   * Call once the member is ready: only then does the applied state show whether --force-new-cluster has taken effect.
    */
   completed(): History | null {
     const { forced, history } = this.#options.identity.record;
@@ -72,8 +73,8 @@ export class HistoryTracker {
   }
 
   /**
-   * Obtains the cluster's history record from other members if this member has none. Call periodically while the member
-   * is ready.
+   * Obtains the record of how this cluster began (history.ts) from other members, if this member has none. Call
+   * periodically while the member is ready.
    */
   async learn(): Promise<void> {
     const { identity } = this.#options;
@@ -97,8 +98,8 @@ export class HistoryTracker {
   }
 
   /**
-   * Fetches the identity and history (Profile) of each of these members; null unless all respond. Sends no request
-   * unless all are connected and run a release with history IDs.
+   * Fetches each of these members' description of itself and its cluster (a Profile); null unless all respond. Sends no
+   * request unless all are connected and run a release that supports such requests.
    */
   async #profilesOf(ids: readonly bigint[]): Promise<Profile[] | null> {
     const { ask, gate, identity } = this.#options;
@@ -112,8 +113,9 @@ export class HistoryTracker {
   }
 
   /**
-   * Returns true if clients have written to the cluster since this history began. Lease expiries do not count. A
-   * revision whose metadata was compacted counts as a client write.
+   * Returns true if clients have written to the cluster since the given recovery or --force-new-cluster start.
+   * Revisions from lease expiries do not count. If compaction has removed the record of what caused a revision, that
+   * revision counts as a client write.
    */
   #hasClientWrites({ by, unusedAtRevision = 0, unusedAuthVersion }: History): boolean {
     const { auth, backend, membership, store } = this.#options.member().state;
@@ -129,7 +131,10 @@ export class HistoryTracker {
   }
 }
 
-/** Returns the history of an observer's upstream member. An observer needs only the ID. */
+/**
+ * Returns a history record (history.ts) for an observer (read replica), with the history ID of the member that it
+ * replicates from. The other fields are placeholders, because an observer needs only the ID.
+ */
 function ofSource({ upstream }: Member): History | null {
   const id =
     upstream!.connections.find(({ status: standing }) => standing?.id === upstream!.sourceId)?.status?.historyId ?? 0n;

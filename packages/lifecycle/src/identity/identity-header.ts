@@ -1,11 +1,18 @@
 /**
- * The identity that a member claims in each Raft request and in its response to each stream dial. peer-gate.ts
- * validates the claim.
+ * The x-quorate-identity header, in which a member states which process, which copy of its data directory and which
+ * line of Raft logs it is. A member sends the header in each Raft request, and in its response when a peer opens a Raft
+ * stream. peer-gate.ts validates the header.
  */
 
-/** Carries a {@link Claim} as "process;incarnation;history ID;peer URL". */
+/**
+ * The HTTP header in which a member identifies itself to its peers. Its value is a {@link Claim} in the form "process
+ * ID;address change counter;history ID;peer URL".
+ */
 export const IDENTITY_HEADER = "x-quorate-identity";
-/** In a rejection, this header gives a cloned member the peer URL at which the original runs. */
+/**
+ * The response header with which a peer rejects a clone of a member. Its value is the peer URL at which the original
+ * member runs.
+ */
 export const DUPLICATE_HEADER = "x-quorate-duplicate";
 
 /**
@@ -20,11 +27,17 @@ export interface Incarnation {
 export interface Claim extends Incarnation {
   /** A random hexadecimal ID, generated each time the member is opened. "" for etcd and earlier releases. */
   readonly process: string;
-  /** The hexadecimal history ID; "" if the member does not know it. */
+  /**
+   * The hexadecimal history ID, which identifies the cluster's line of Raft logs and changes with each restore or other
+   * recovery; "" if the member does not know it.
+   */
   readonly historyId: string;
 }
 
-/** Encodes a claim as a header value. The URL is percent-encoded, because headers allow only Latin-1. */
+/**
+ * Encodes a member's identity as the value of the x-quorate-identity header. The URL is percent-encoded, because
+ * headers allow only Latin-1.
+ */
 export function encodeClaim({ process, number, historyId, peerUrl }: Claim): string {
   return `${process};${number};${historyId};${encodeURIComponent(peerUrl)}`;
 }
@@ -50,8 +63,9 @@ export function urlIn(encoded: string): string | null {
 }
 
 /**
- * Returns true if the incarnation `claimed` belongs to a stale copy of a member that has since moved to the address in
- * `known`. A copy at the same address, such as a reverted disk, counts as the member itself.
+ * Returns true if a peer is a stale copy of a member that has since moved to another address. `claimed` is the address
+ * and address change counter that the peer has sent, and `known` is what this member has recorded. A copy at the same
+ * address, such as a reverted disk, counts as the member itself.
  */
 export function isOutdated(claimed: Incarnation, known: Incarnation | undefined): boolean {
   return known !== undefined && claimed.peerUrl !== known.peerUrl && claimed.number <= known.number;

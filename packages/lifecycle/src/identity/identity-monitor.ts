@@ -1,14 +1,15 @@
 /**
- * Runs the identity protocol (identity-protocol.ts) for one open member. Decides which of two competing cluster
- * histories continues and which yields (stops), and acts as a witness for members that change their address. The server
- * calls {@link IdentityMonitor.tick} about twice a second once the member has started.
+ * Exchanges identity requests (identity-protocol.ts) with the peers of one open member. A recovery or
+ * --force-new-cluster can leave two competing clusters, each with its own line of Raft logs (its history). This file
+ * decides which of the two continues and which yields (stops). It also confirms other members' address changes. The
+ * server calls {@link IdentityMonitor.tick} about twice a second once the member has started.
  *
- * Invariants (the simulator's oracle `no-silent-loss` checks the second):
+ * Invariants (the simulator's check `no-silent-loss` verifies the second):
  * - a member yields only on a response to its own request, never on an incoming request. A member queries a URL named
  *   by a sender only if the built-in CA authenticates both sides;
- * - the surviving history records the yielding history's writes before responding, so no member yields with untracked
- *   writes. A member reports its log position once more when it yields, because it has acknowledged writes until that
- *   moment.
+ * - before the surviving cluster responds, it records which writes only the yielding member holds. So no member yields
+ *   with untracked writes. A member reports its log position once more when it yields, because it has acknowledged
+ *   writes until that moment.
  */
 import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
 import type { Member, MemberResources } from "@quorate/member";
@@ -36,8 +37,8 @@ import { mayHoldWrites, rivalAmong } from "./stranded-member.ts";
 export interface IdentityMonitorOptions {
   readonly identity: MemberIdentity;
   /**
-   * Returns the member. This is a function because the member is created later: creating it needs this monitor's
-   * PeerGate. Not called before then.
+   * Returns the member that this monitor belongs to. This is a function because the member is created after the
+   * monitor: the member needs the monitor's `gate`. It is not called before the member exists.
    */
   readonly member: () => Member;
   readonly inquire: Inquire;
@@ -45,7 +46,10 @@ export interface IdentityMonitorOptions {
   readonly firstPeers: MemberResources["initialPeers"];
   /** True if the member updates its peer URL automatically, as it does with the built-in CA. */
   readonly canMove: boolean;
-  /** Durably stores a record of unmerged writes before it returns. */
+  /**
+   * Durably stores a record of writes that a member of another cluster holds and this cluster lacks. The record is on
+   * disk when the call returns.
+   */
   readonly unmerged: (record: UnmergedWrites) => void;
   /**
    * Makes the member stop serving, and may be called more than once. The server disconnects the member's clients
@@ -71,7 +75,10 @@ export class IdentityMonitor {
   readonly witness: MoveWitness;
   readonly #options: IdentityMonitorOptions;
   readonly #tracker: HistoryTracker;
-  /** For each peer URL, the latest request that compares this member's cluster history with that peer's history. */
+  /**
+   * For each peer URL, the latest request that checks whether that peer belongs to a competing cluster, such as a
+   * separate recovery of the same data.
+   */
   readonly #comparisons = new Map<string, { readonly done: Promise<void>; endedMs: number }>();
   #finalReport: Promise<unknown> = Promise.resolve();
   #isReady = false;
@@ -114,9 +121,9 @@ export class IdentityMonitor {
   }
 
   /**
-   * Call when the member is ready. Resolves when the member may serve clients, which is when the identity requests to
-   * all disconnected members have completed or failed. If no client has written since a recovery, also waits for the
-   * requests to the old cluster's members.
+   * Checks that no competing cluster exists before this member serves clients. Call when the member is ready. Resolves
+   * when the identity requests to all disconnected members have completed or failed. If no client has written since a
+   * recovery, also waits for the requests to the old cluster's members.
    */
   async ready(): Promise<void> {
     const member = this.#member;
@@ -129,20 +136,20 @@ export class IdentityMonitor {
       ...unconnected.flatMap(({ peerUrls }) => peerUrls),
       ...(this.#tracker.use === "used" ? [] : this.#formerUrls),
     ];
-    // Compare histories with these peers again, because the earlier comparisons did not yet know whether clients have
-    // written to this member's history.
+    // Check these peers again for a competing cluster. Which cluster must stop depends on whether clients have written
+    // to this one, and that was not yet known during the earlier checks.
     await Promise.all(urls.map((url) => this.#compare(url)));
     this.tick();
   }
 
-  /** Resolves when all history comparisons in progress have completed. */
+  /** Resolves when all pending requests that check peers for a competing cluster have completed. */
   async settled(): Promise<void> {
     await Promise.all([...this.#comparisons.values()].map(({ done }) => done));
   }
 
   /**
-   * Resolves when the competing cluster to which this member has given way has received this member's final log
-   * position, or that request has failed.
+   * Call when this member is stopping in favor of a competing cluster. Resolves when that cluster has received this
+   * member's final log position, or the request has failed.
    */
   async reported(): Promise<void> {
     await this.#finalReport;
@@ -159,7 +166,10 @@ export class IdentityMonitor {
     for (const url of this.#formerUrls) void this.#compareSoon(url);
   }
 
-  /** Handles a peer's identity request. May be called before the member starts, but not once it is stopping. */
+  /**
+   * Handles POST /members/identity, in which a peer describes itself and its cluster, and gets this member's
+   * description in return. May be called before the member starts, but not once it is stopping.
+   */
   async answer({ from, move }: IdentityRequest): Promise<IdentityResponse> {
     const own = this.profile;
     if (own.replaces.includes(from.clusterId)) this.#recordReplaced(from, from.claim.peerUrl);
@@ -172,8 +182,8 @@ export class IdentityMonitor {
   }
 
   /**
-   * Sends an identity request to `url`. `roundTripCount` scales the timeout, for work that the peer does before it
-   * responds.
+   * Sends this member's description of itself (POST /members/identity) to the peer at `url`. `roundTripCount`
+   * multiplies the timeout, to allow for work that the peer does before it responds.
    */
   ask(url: string, move?: MoveRequest, roundTripCount = 1): Promise<InquiryOutcome> {
     const { heartbeatMs, electionTicks } = this.#member.options;
@@ -208,8 +218,9 @@ export class IdentityMonitor {
   }
 
   /**
-   * Stops this member if the rest of its cluster has switched to a competing cluster (stranded-member.ts). Requires the
-   * built-in CA, which is the only proof that a process at a member's address descends from the same cluster.
+   * Stops this member if the other members have left its cluster for a competing one, such as a separate recovery of
+   * the same data (stranded-member.ts). Does nothing without the built-in CA. Only a certificate from that CA proves
+   * that the process at a member's address descends from the same cluster.
    */
   async #checkStranded(): Promise<void> {
     const { canMove, firstPeers, identity, interrupt } = this.#options;
@@ -263,8 +274,8 @@ export class IdentityMonitor {
     const listed = clusterId === own.clusterId ? membership.member(BigInt(`0x${memberId}`))?.peerUrls[0] : undefined;
     const former = own.history?.formerUrls.find((url) => url === caller.claim.peerUrl);
     const knownUrl = listed ?? own.history?.fork?.removedUrls[own.history.fork.removedIds.indexOf(memberId)] ?? former;
-    // Record the sender's unmerged writes now, because this response may make the sender stop. If clients have written
-    // to the sender's history since it sent this request, the sender sends another request.
+    // This response may make the sender stop, so first record any writes that the sender holds and this cluster lacks.
+    // If the sender has accepted more writes since it sent this request, it will send another request.
     if (losesWrites(caller, own)) this.#record(own, caller, knownUrl || caller.claim.peerUrl);
     if (knownUrl && yieldsTo(own, caller)) void this.#compareSoon(knownUrl);
   }
@@ -280,10 +291,12 @@ export class IdentityMonitor {
   }
 
   /**
-   * Returns true if `other` belongs to a recovered cluster that was created on a member's machine and excluded this
-   * member. That cluster may have moved since, to an address that this member's Raft requests do not reach. If the
-   * member whose data was recovered is still running, the recovered cluster is only a copy, such as a test restore, and
-   * does not count.
+   * Returns true if disaster recovery has moved this member's cluster on without this member, and `other` belongs to
+   * the new cluster. The new cluster was created on an old member's machine. But it may have changed its address since,
+   * so that this member's Raft requests do not reach it.
+   *
+   * Returns false if the old member whose data was recovered is still running. The new cluster is then only a copy,
+   * such as a test restore.
    */
   #isLeftOutBy(own: Profile, other: Profile): boolean {
     const { history } = other;
@@ -302,18 +315,21 @@ export class IdentityMonitor {
     const { identity } = this.#options;
     const { copies = [] } = identity.record;
     if (copies.includes(history.id)) return false;
-    // Persist that the sender's cluster is only a copy. That cluster keeps polling for days, and after a power failure
-    // this member may start before the member from which the copy was made.
+    // The member whose data was recovered is still running, so the sender's cluster is only a copy, such as a test
+    // restore. Remember that on disk. The copy keeps polling this member for days, and after a power failure this
+    // member may start before the original member does.
     if (hasOriginal) identity.update({ copies: [...copies, history.id].slice(-COPIES_MAX) });
-    // A test restore that clients only read from must not stop this cluster. A real recovery sends another request once
-    // clients have written to the recovered cluster.
+    // Stop for the recovered cluster only once clients have written to it, so that a read-only test restore cannot stop
+    // this cluster. After a real recovery, the new cluster sends another request once it has client writes.
     return !hasOriginal && other.use === "used";
   }
 
   /**
-   * Records a member of the cluster that this cluster has replaced, and warns if that member has a leader. With etcd's
-   * flags, old members are fenced only when they dial the addresses that they know, and this cluster may have left
-   * those addresses.
+   * Handles a response from a member of the old cluster that this cluster has replaced. Records any writes that only
+   * the old member holds, and warns if that member still has a leader.
+   *
+   * An old cluster that uses etcd's flags can keep running unnoticed. Its members are fenced only when they dial the
+   * new cluster, and the new cluster may have left the addresses that they know.
    */
   #metReplaced(other: Profile, peerUrl: string): void {
     this.#recordReplaced(other, peerUrl);
@@ -338,7 +354,10 @@ export class IdentityMonitor {
     return done;
   }
 
-  /** Compares histories with the member at `url`. Resolves with false if nothing responds there. */
+  /**
+   * Checks whether the member at `url` belongs to a competing cluster, and stops this member if that cluster wins
+   * (history.ts). Resolves with false if nothing responds there.
+   */
   async #compare(url: string, isRepeated = false): Promise<boolean> {
     if (this.#member.isStopping) return false;
     const told = this.profile;
@@ -357,8 +376,8 @@ export class IdentityMonitor {
     }
     if (!areRivals(own, other)) return true;
     if (own.use !== told.use || (isOutdated && yieldsTo(own, other))) return this.#compare(url, true);
-    // Record the peer's unmerged writes from its response too, because the peer may be unable to send its own request
-    // if this member has moved.
+    // If the peer's cluster is the one that must stop, record the writes that only the peer holds. Do not wait for the
+    // peer's own request: if this member has moved, the peer may be unable to reach it.
     if (losesWrites(other, own)) this.#record(own, other, url);
     const { log } = this.#member.options;
     if (yieldsTo(own, other)) this.#yield(url, yieldText(own, other, url));
@@ -374,8 +393,9 @@ export class IdentityMonitor {
 
   /**
    * Stops this member in favor of the competing cluster at `url`, and reports this member's final log position there.
-   * Merging another member's data closes every record of unmerged writes that the data covers, so this member's record
-   * must include its last acknowledged write.
+   *
+   * That cluster keeps a record of the writes that it lacks, and the record must include this member's last
+   * acknowledged write. Otherwise `cluster merge` of another member's older data would close the record too early.
    */
   #yield(url: string, text: string): void {
     this.#finalReport = Promise.all([this.#finalReport, this.ask(url)]);
@@ -389,7 +409,7 @@ export function duplicateOf(memberId: bigint, peerUrl: string): Interruption {
 }
 
 /**
- * Returns true if the competing history `rival` must stop in favor of `own`, and may hold acknowledged writes that
+ * Returns true if the competing cluster `rival` must stop in favor of `own`, and may hold acknowledged writes that
  * `own` lacks.
  */
 function losesWrites(rival: Profile, own: Profile): boolean {
@@ -397,13 +417,13 @@ function losesWrites(rival: Profile, own: Profile): boolean {
 }
 
 /**
- * Returns true if `caller`, a recovered cluster without client writes, may have recovered acknowledged writes that the
- * competing cluster `own` lacks.
+ * Returns true if the data from which the cluster of `caller` was recovered may include acknowledged writes that the
+ * competing cluster `own` lacks. No client has written to the caller's cluster since its recovery.
  */
 function hasRecoveredMore(caller: Profile, own: Profile): boolean {
   if (caller.clusterId !== own.clusterId) return hasRescuedMore(caller, own);
   const [theirs, ours] = [caller.history?.fork, own.history?.fork];
-  // If the caller forked from this member's history with --force-new-cluster, this history already has every entry that
+  // If the caller split off from this very cluster with --force-new-cluster, this cluster already has every entry that
   // the caller had committed.
   if (theirs?.formerId === own.history?.id) return false;
   return theirs !== undefined && ours !== undefined && compareLogEnds(theirs.upTo, ours.upTo) > 0;

@@ -1,6 +1,7 @@
 /**
- * The JSON request and response of POST /members/identity, with which members compare their identities. It is sent only
- * after peer traffic has revealed a conflict, during an address change, and after a recovery.
+ * The JSON request and response of POST /members/identity. Members use it to detect a cloned member, or a competing
+ * cluster that descends from the same data. It is sent only after Raft traffic has revealed such a conflict, during an
+ * address change, and after a recovery.
  */
 import type { LogEnd } from "@quorate/health";
 import type { Position } from "../disaster-recovery/unmerged-writes.ts";
@@ -8,17 +9,20 @@ import type { History, HistoryView } from "./history.ts";
 import type { Claim } from "./identity-header.ts";
 
 /**
- * A member's description of itself in an identity request or response: its cluster history, its identity header fields
- * and its log position.
+ * A member's description of itself in POST /members/identity: how its cluster began, its process ID and address, and
+ * its log position.
  */
 export interface Profile extends HistoryView {
   readonly claim: Claim;
   readonly position: Position;
-  /** The last entry of the rescued WAL. Present only if a rescue created the cluster. */
+  /**
+   * The last entry of the old Raft log from which this cluster was built. Present only if `cluster rescue` (recovery
+   * from quorum loss) created the cluster.
+   */
   readonly upTo?: LogEnd | undefined;
   /**
-   * Present if the rescued WAL had been through --force-new-cluster, so that `upTo` cannot be ordered against other
-   * WALs.
+   * Present if this cluster was recovered from data that had earlier been through --force-new-cluster. In that case
+   * `upTo`, the end of the recovered Raft log, cannot be compared with positions in other members' logs.
    */
   readonly isForked?: true | undefined;
   /**
@@ -46,8 +50,8 @@ export type MoveRequest =
 export interface IdentityResponse {
   readonly from: Profile;
   /**
-   * The response to an address change request. Present only if the request has `move` and both members have the same
-   * history.
+   * The receiver's answer about the sender's address change. Present only if the request has `move`, and the two
+   * members do not belong to competing clusters.
    */
   readonly testimony?: Testimony | undefined;
 }
@@ -55,8 +59,8 @@ export interface IdentityResponse {
 export interface Testimony {
   readonly finding: MoveFinding;
   /**
-   * The incarnation number (address change counter) that the responding member has recorded for the moving member; 0 if
-   * there is none.
+   * The moving member's address change counter, as the responding member has recorded it; 0 if it has recorded none.
+   * The counter grows each time a member moves to a new address.
    */
   readonly number: number;
   /** The responding member's member list. IDs are hexadecimal. */

@@ -1,6 +1,10 @@
 /**
- * Holds an open member's history (history.ts), incarnation (identity-header.ts) and process ID. The history and the
- * incarnation are stored in `member/identity`, together with the incarnations of other members that have moved:
+ * Holds the facts that distinguish an open member from clones and from members of competing clusters:
+ * - its history (history.ts): the line of Raft logs that it belongs to;
+ * - its incarnation (identity-header.ts): its address, with a counter that grows at each move;
+ * - a random process ID.
+ *
+ * The first two are stored in `member/identity`, together with the incarnations of other members that have moved:
  *
  *   CRC-32C as 8 hexadecimal digits │ space │ IdentityRecord as JSON
  *
@@ -28,18 +32,22 @@ export interface IdentityRecord {
   readonly clusterId: string;
   readonly memberId: string;
   readonly history: History | null;
-  /** The history of a --force-new-cluster start that may have been interrupted before it changed the WAL. */
+  /**
+   * The record of a --force-new-cluster start that is not yet known to have taken effect: the start may have been
+   * interrupted before it changed the WAL. The record replaces `history` once the member is ready.
+   */
   readonly forced: History | null;
   /**
    * This member's address and move counter. Null unless the member can change its address, which requires that it uses
    * the built-in CA and has served clients.
    */
   readonly incarnation: (Incarnation & { readonly stage: MoveStage }) | null;
-  /** The incarnations of other members that have changed their address, by member ID. */
+  /** The new address and the address change counter of each other member that has moved, by member ID. */
   readonly others: Readonly<Record<string, Incarnation>>;
   /**
-   * The history IDs of recovered clusters that are only copies (such as test restores), oldest first. They sent
-   * requests while the member that they were recovered from was still running, and they never fence this member.
+   * The history IDs (history.ts) of clusters known to be mere copies of this cluster, such as test restores, oldest
+   * first. A restored cluster counts as a copy if it contacted this member while the member whose data it uses was
+   * still running. This member never stops in favor of a copy.
    */
   readonly copies?: readonly string[];
 }
@@ -58,8 +66,8 @@ export class MemberIdentity {
   #header = "";
 
   /**
-   * Call when the member's files are open. If the member has just bootstrapped a cluster, this creates the cluster's
-   * history. `canMove` is true if the member updates its peer URL automatically.
+   * Call when the member's files are open. If the member has just bootstrapped a cluster, this also creates the record
+   * of how the cluster began (history.ts). `canMove` is true if the member updates its peer URL automatically.
    */
   constructor(
     parts: Pick<MemberResources, "hasBootstrapped" | "id" | "state">,
@@ -83,15 +91,19 @@ export class MemberIdentity {
     return this.#record;
   }
 
-  /** The member's history ID; 0 if it is unknown. */
+  /**
+   * The member's history ID, which identifies its cluster's line of Raft logs and changes with each restore or other
+   * recovery; 0 if it is unknown.
+   */
   get historyId(): bigint {
     return BigInt(`0x${this.#record.history?.id ?? 0}`);
   }
 
   get claim(): Claim {
     const { history, incarnation } = this.#record;
-    // A member configured with etcd's flags never increments its incarnation number when its URL changes. If it sent
-    // the stored number with a different URL, peers would reject it as a stale copy.
+    // Choose the URL to send with this member's address change counter. A member configured with etcd's flags never
+    // increments that counter when its URL changes. If it sent the same counter with a different URL, peers would
+    // reject it as a stale copy.
     const peerUrl =
       !this.#canMove && incarnation !== null && incarnation.number > 0 ? incarnation.peerUrl : this.peerUrl;
     return { process: idText(this.process), number: incarnation?.number ?? 0, historyId: history?.id ?? "", peerUrl };
@@ -117,7 +129,8 @@ export class MemberIdentity {
 }
 
 /**
- * Records a new history before --force-new-cluster changes the WAL. `peerUrls` are the member's advertised URLs. Throws
+ * Records in `member/identity` that --force-new-cluster is splitting this member off from its cluster, under a new
+ * history ID (history.ts). Call before that flag changes the WAL. `peerUrls` are the member's advertised URLs. Throws
  * if the record is not durable.
  */
 export function recordForcedStart(
@@ -128,14 +141,15 @@ export function recordForcedStart(
 ): void {
   const { own, others, lastEntry: upTo, uncommittedCount } = forcing;
   const record = readIdentity(dataDirectory, forcing, deps);
-  // The history is already recorded: the previous start crashed after it had written the --force-new-cluster entries to
-  // the WAL, and before it served a client.
+  // This --force-new-cluster start is already recorded. The previous attempt crashed after it had written the member
+  // removals to the WAL, and before it served a client.
   if (others.length === 0 && record.forced !== null) return;
-  // A forced start on a copy of the data at another address, such as a test copy, does not replace the original
-  // cluster, and must not contact that cluster's members.
+  // Check whether this member runs at its listed address. If it does not, --force-new-cluster is running on a copy of
+  // the data, such as for a test. Such a copy does not replace the original cluster, and must not contact that
+  // cluster's members.
   const isInPlace = own?.peerUrls.some((url) => peerUrls.includes(url)) === true;
-  // Keep the current history if a repeated --force-new-cluster removes no member. A new history would count as having
-  // no client writes, and would forget the members that the first forced start excluded.
+  // If --force-new-cluster is repeated and removes no member, keep the record of its first use. A new record would make
+  // the cluster look as if no client had written to it, and would forget the members that the first use removed.
   if (isInPlace && others.length === 0 && record.history?.fork !== undefined) return;
   const forced: History = {
     id: idText(randomId(deps)),
@@ -151,8 +165,8 @@ export function recordForcedStart(
       authVersion: authVersionOf(forcing.state.auth),
     },
   };
-  // Fail the start if the new history cannot be stored. With its old history ID, the member would neither fence the
-  // removed members nor report their unmerged writes.
+  // Fail the start if the record of this --force-new-cluster cannot be stored. Without the record, this member would
+  // neither fence the removed members nor report the writes that only they hold.
   if (!writeMarker(dataDirectory, "identity", encodeIdentity({ ...record, forced }), deps)) {
     const path = markerPath(dataDirectory, "identity");
     throw new Error(`--force-new-cluster has changed nothing, because it cannot write ${path}`);
@@ -165,7 +179,10 @@ export function recordForcedStart(
   );
 }
 
-/** Returns the fork recorded in a data directory; undefined unless --force-new-cluster started its history. */
+/**
+ * Returns the point at which --force-new-cluster split this data directory off from its old cluster; undefined unless
+ * the directory's current cluster was created by that flag.
+ */
 export function storedFork(dataDirectory: string, ids: Ids, deps: IdentityDeps): ForcedHistory | undefined {
   const { forced, history } = readIdentity(dataDirectory, ids, deps);
   const { fork, formerUrls, unusedAtRevision } = forced ?? history ?? {};

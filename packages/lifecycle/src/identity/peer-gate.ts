@@ -1,6 +1,7 @@
 /**
- * Decides for each Raft request and each dialed stream whether the peer is the member that it claims to be in its
- * identity header. The transport calls this gate before any message reaches Raft.
+ * Checks that a peer is the member that it claims to be, before any of its messages reaches Raft. The transport calls
+ * this gate for each Raft request and each dialed stream. The peer's identity header has its history (its line of Raft
+ * logs), its incarnation (its address, with a counter that grows at each move) and a random process ID.
  *
  *   the peer has ─┬─ a different history ─────────────────▶ rejected; the two members compare histories (identity-monitor.ts)
  *                 ├─ an outdated incarnation ─────────────▶ rejected as a duplicate
@@ -27,7 +28,10 @@ export type Verdict =
   /** The peer is a duplicate: the real member runs at `peerUrl`, or has moved there. */
   | { readonly kind: "duplicate"; readonly peerUrl: string };
 
-/** The transport operations that the peer gate uses. Both may be called reentrantly, from within a call to the gate. */
+/**
+ * The operations of the peer transport that {@link PeerGate} calls. The gate may call either one while the transport is
+ * itself in a call to the gate.
+ */
 export interface GatedConnections {
   /**
    * Closes all open streams with member `id`. Before returning, calls {@link PeerGate.streamClosed} for each closed
@@ -45,13 +49,19 @@ export interface GateCallbacks {
    * null if no such process responds. Never rejects.
    */
   processAt(url: string, id: bigint): Promise<string | null>;
-  /** Called when the member at `url` may belong to a different cluster history than this member. */
+  /**
+   * Called when the member at `url` may belong to a different line of Raft logs than this member (history.ts), as after
+   * a restore or --force-new-cluster.
+   */
   metHistory(url: string): void;
   /** Called when a peer has proved that this member is a clone of the member at `peerUrl`. */
   duplicate(peerUrl: string): void;
 }
 
-/** The process of another member with which this member communicates. */
+/**
+ * The one process that this member currently accepts as a given peer. Other processes with the same member ID are
+ * clones or restarts.
+ */
 interface Counterpart {
   readonly process: string;
   /** The URL at which the process accepted a dial. */
@@ -101,8 +111,8 @@ export class PeerGate {
   }
 
   /**
-   * Returns the URL at which member `id` has accepted a stream and sent an identity header; null if no stream is open,
-   * or the member is etcd or an earlier release.
+   * Returns the URL of the open Raft stream that this member has dialed to member `id`; null if no stream is open. Also
+   * null if that member sent no x-quorate-identity header, as etcd and earlier releases do not.
    */
   urlWithClaimOf(id: bigint): string | null {
     const known = this.#counterparts.get(id);
@@ -149,8 +159,9 @@ export class PeerGate {
   }
 
   /**
-   * Called when the process at `url` has rejected this member's dial. `header` is that process's identity header, and
-   * `duplicateOf` is the URL in its DUPLICATE_HEADER, or "".
+   * Called when the process at `url` has rejected this member's Raft stream. `header` is that process's
+   * x-quorate-identity header. If the process considers this member a clone, `duplicateOf` is the URL at which the
+   * original runs; otherwise it is "".
    */
   dialRejected(url: string, header: string, duplicateOf: string): void {
     if (duplicateOf !== "") return this.#callbacks.duplicate(duplicateOf);
@@ -158,7 +169,10 @@ export class PeerGate {
     if (historyId !== "" && historyId !== this.#identity.claim.historyId) this.#callbacks.metHistory(url);
   }
 
-  /** Records a member's new address, and disconnects its earlier incarnation. Returns true if the record is durable. */
+  /**
+   * Records that member `id` has moved to a new address, and disconnects any process of that member at the old address.
+   * Returns true if the record is durable.
+   */
   recordMove(id: bigint, { number, peerUrl }: Incarnation): boolean {
     const { others } = this.#identity.record;
     const known = others[idText(id)];

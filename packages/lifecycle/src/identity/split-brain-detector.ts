@@ -26,7 +26,7 @@ export interface Summary {
   readonly clusterId: string;
   readonly memberCount?: number;
   readonly hasWrites?: boolean;
-  /** True if a restore or rescue created the responding cluster to replace the sender's cluster. */
+  /** True if disaster recovery created the responding cluster to replace the sender's cluster. */
   readonly isSuccessor?: boolean;
 }
 
@@ -62,8 +62,8 @@ export const CALLERS_MAX = 8;
 /** How often {@link SplitDetector.check} should be called. */
 export const CHECK_EVERY_MS = 1000;
 /**
- * A summary received from a foreign cluster is remembered for this many of the sender's periodic checks. Each check may
- * take an election timeout.
+ * How long to remember another cluster that has contacted this member, counted in that cluster's periodic split-brain
+ * checks. Each check may take an election timeout.
  */
 const CHECKS_REMEMBERED = 5;
 const LOG_EVERY_MS = 60_000;
@@ -71,9 +71,12 @@ const MEMBER_COUNT_MAX = 10_000;
 
 export class SplitDetector {
   readonly #options: SplitDetectorOptions;
-  /** The foreign clusters that respond at a peer's address, by peer URL. */
+  /** The other clusters that respond at the address of one of this cluster's members, by peer URL. */
   readonly #answering = new Map<string, ForeignCluster>();
-  /** The foreign clusters that have sent a summary, by cluster ID, oldest first. */
+  /**
+   * The other clusters that have contacted this member as if it were one of their own members, by cluster ID, oldest
+   * first.
+   */
   readonly #callers = new Map<string, { readonly other: ForeignCluster; readonly atMs: number }>();
   readonly #asking = new Set<string>();
   #loggedMs = Number.NEGATIVE_INFINITY;
@@ -90,14 +93,17 @@ export class SplitDetector {
     return [...this.#answering.values(), ...callers.map(({ other }) => other)];
   }
 
-  /** Exchanges summaries with the addresses of all disconnected peers. Resolves when all requests have completed. */
+  /**
+   * Asks the process at each disconnected peer's address which cluster it belongs to, and sends a summary of this
+   * cluster. Resolves when all requests have completed.
+   */
   async check(): Promise<void> {
     const peers = this.#options.disconnected();
     if (peers.length === 0) return this.#answering.clear();
     const own = this.#options.own();
     if (own === null) return;
-    // Skip the members that a rescue or restore has carried over and that have not started yet. Members of the old
-    // cluster run at those addresses until they are fenced.
+    // Skip the members that disaster recovery has moved into this cluster and that have not started yet. It is normal
+    // for the old cluster to respond at their addresses until it is fenced.
     const awaited = Object.values(own.lineage?.successors ?? {});
     const urls = peers
       .filter(({ id, clientUrls }) => clientUrls.length > 0 || !awaited.includes(idText(id)))
@@ -137,7 +143,10 @@ export class SplitDetector {
     this.#log(other, own);
   }
 
-  /** Logs the split brain directly, because a member without a quorum does not log its health findings. */
+  /**
+   * Logs the split brain here instead of leaving that to the periodic health diagnosis, whose results a member without
+   * a quorum does not log.
+   */
   #log(other: ForeignCluster, { members, revision }: OwnCluster): void {
     const { clock, log } = this.#options;
     if (clock.monotonicMs() - this.#loggedMs < LOG_EVERY_MS) return;

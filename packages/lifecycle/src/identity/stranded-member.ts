@@ -1,15 +1,20 @@
 /**
- * Detects a stranded member: a member whose cluster stopped in favor of a competing history (history.ts) while the
- * member was new or down. Such a member did not yet know its own history, or whether clients had written to that
- * history, and no leader is left to notify it. The member detects its situation once the members that admitted it have
- * switched to the other cluster.
+ * Detects a stranded member: a member that was new or down while the rest of its cluster stopped in favor of a
+ * competing cluster, such as a separate recovery of the same data (history.ts).
+ *
+ * Such a member cannot apply the usual rule for which cluster stops. It does not yet know how its own cluster began, or
+ * whether clients have written to that cluster, and no leader is left to tell it. Instead it notices that its former
+ * peers now belong to the other cluster.
  */
 import type { InquiryOutcome, Profile } from "./identity-protocol.ts";
 
 /**
- * Returns a peer URL of the competing cluster to which this member's peers have switched; null if they have not left
- * this member stranded. `outcomes` are the responses from the other members' URLs. A learner with an empty WAL does not
- * yet know which clusters its cluster descends from, and has no vote to lose.
+ * Checks whether this member's peers have left it behind and switched to a competing cluster: a separate recovery of
+ * the same data. Returns a peer URL of that cluster, or null. `outcomes` are the responses from the other members'
+ * URLs.
+ *
+ * For a learner, any recovered cluster counts as competing. A learner with an empty WAL does not yet know which
+ * clusters its own descends from, and it has no vote to lose.
  */
 export function rivalAmong(
   own: Pick<Profile, "clusterId" | "replaces">,
@@ -19,8 +24,8 @@ export function rivalAmong(
   if (outcomes.some(({ kind }) => kind === "earlierRelease")) return null;
   const profiles = outcomes.flatMap((outcome) => (outcome.kind === "answered" ? [outcome.answer.from] : []));
   if (profiles.some(({ clusterId }) => clusterId === own.clusterId)) return null;
-  // A cluster that has replaced this member's cluster does not count as a competitor: that cluster fences the old
-  // members itself, and may carry them over.
+  // A cluster that was created to replace this member's cluster does not count as a competitor. That cluster fences the
+  // old members itself, and may take them in as its own members.
   const isRival = ({ clusterId, hasLeader, replaces }: Profile): boolean =>
     hasLeader &&
     !replaces.includes(own.clusterId) &&
@@ -30,8 +35,8 @@ export function rivalAmong(
 }
 
 /**
- * Returns true if a member whose cluster has stopped without it may hold acknowledged writes. Such a member cannot find
- * out which of its entries were committed.
+ * Returns true if a member that outlived the rest of its cluster may hold acknowledged writes. Any Raft log entry
+ * counts, because such a member cannot find out which of its entries were committed.
  */
 export function mayHoldWrites({ position }: Pick<Profile, "position">): boolean {
   return position.lastEntry.index > 0;

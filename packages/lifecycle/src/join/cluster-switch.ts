@@ -28,9 +28,10 @@ export function switchRequestIn(text: string): SwitchRequest {
 }
 
 /**
- * Returns why the member may not leave its cluster for another, as part of a sentence; null if it may. `hasOwnCa` is
- * true if the member uses the built-in CA (--address or --join). `hasSecret` is true if the member also has a join
- * secret, with which it can obtain a join token from the other cluster.
+ * Returns why the member may not leave its cluster for another (`cluster rejoin`); null if it may. The text is worded
+ * to complete an error message. `hasOwnCa` is true if the member uses the built-in CA (--address or --join).
+ * `hasSecret` is true if the member also has --join-secret, with which it can obtain a join token from the other
+ * cluster.
  */
 export function switchProblem(
   memberList: CachedMemberList | null,
@@ -57,15 +58,15 @@ export function switchProblem(
  */
 export function heldText(revision: number | null, { replaces }: Pick<CachedMemberList, "replaces">): string {
   if (revision === null) return "an unknown number of changes";
-  // A restore or rescue skips revisions, so in a recovered cluster the revision is not a count of changes.
+  // Disaster recovery makes the revision jump ahead, so in a recovered cluster the revision is not a count of changes.
   if (replaces.length > 0) return `keys up to revision ${revision}`;
   return revision === 1 ? "no change of any key" : `${revision - 1} ${revision === 2 ? "change" : "changes"}`;
 }
 
 /**
- * Returns a record of the writes that a member leaves in quarantine when it switches clusters; null if there are none.
- * The new cluster reports the record until the writes are merged or dismissed. `copy` is null if the quarantined data
- * is unreadable.
+ * Returns a record of the writes that a member leaves behind in its old data directory when it switches to another
+ * cluster; null if there are none. The new cluster reports these writes until an operator has copied them in (`cluster
+ * merge`) or dismissed them. `copy` is null if the old data is unreadable.
  */
 export function unmergedOfLeft(
   copy: Pick<CopyContents, "revision" | "lastEntry" | "committedAuthVersion"> | null,
@@ -84,9 +85,9 @@ export function unmergedOfLeft(
 }
 
 /**
- * Returns the cluster and member IDs under which another cluster expects a new member at one of `ownUrls`; null if no
- * cluster does. `lists` are the member lists that the other cluster's members returned. A member that has started may
- * have voted, so if any list shows the member as started, that list overrides the lists of lagging members.
+ * Returns the cluster ID and member ID of a member that another cluster has added at one of `ownUrls` and that has
+ * never started; null if there is none. `lists` are the member lists that the other cluster's members returned. If any
+ * one list shows the member as started, it counts as started: the other lists may lag, and the member may have voted.
  */
 export function awaitedIdentity(
   lists: readonly Pick<CachedMemberList, "clusterId" | "members">[],

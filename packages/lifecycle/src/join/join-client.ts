@@ -38,16 +38,19 @@ const RETRY_MS = 500;
 const NO_RESPONSE_TIMEOUT_MS = 10_000;
 const UNATTENDED_TIMEOUT_MS = 120_000;
 /**
- * The number of consecutive failures after which a "place" (add as learner) request is abandoned. A member probes this
- * machine on each request, and on busy machines the probe or the request may time out. A request that timed out may
- * still have added the learner, which would block other joins.
+ * How many times in a row the request to be added as a learner may fail before the join is abandoned. The member that
+ * handles the request connects back to this machine, and on busy machines either step may time out. Retrying matters
+ * because a request that timed out may still have added the learner, which would block other joins.
  */
 const ADD_LEARNER_ATTEMPTS = 3;
 
 const SILENCE_ADVICE =
   "If the members run, open their peer port in the firewall, or start them with an --address that this machine can reach, and make a new join token";
 
-/** Thrown if the member that the join token added was removed again before it had received any data. */
+/**
+ * Thrown if this machine was added to the cluster with its join token, but was removed again before it had received any
+ * data.
+ */
 class JoinerRemovedError extends BootstrapError {
   readonly wasRemoved = true;
 }
@@ -76,9 +79,9 @@ export class JoinClient {
   }
 
   /**
-   * Sends a request, and retries until it succeeds. Rejects with {@link BootstrapError} if the request is rejected, or
-   * no member responds for `silenceMs`. Before each attempt, `choosePeers` receives the join token's peers and returns
-   * the peers to try.
+   * Sends a request to the cluster's join service, and retries until it succeeds. Rejects with {@link BootstrapError}
+   * if the cluster refuses the request, or no member responds for `silenceMs`. Before each attempt, `choosePeers`
+   * receives the addresses listed in the join token, and returns the addresses to try.
    */
   async ask<Asked extends JoinQuery>(
     question: Asked,
@@ -127,7 +130,8 @@ export class JoinClient {
         return await this.#post(peer, asked);
       } catch (error) {
         throwIfBroken(error);
-        // The join token pins the CA, so a validity error means a wrong clock, not a wrong certificate.
+        // The join token contains the CA's fingerprint, so the member's certificate is known to be the right one. If it
+        // appears expired or not yet valid, a clock must be wrong.
         const { code } = error as NodeJS.ErrnoException;
         if (code === "CERT_NOT_YET_VALID" || code === "CERT_HAS_EXPIRED") {
           const now = timeText(this.#deps.clock.wallMs());

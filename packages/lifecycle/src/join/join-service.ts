@@ -219,8 +219,8 @@ export class JoinService {
     }
     const offClock = nowMs === undefined ? null : clockProblem(nowMs, clock.wallMs());
     if (offClock !== null) return refused(offClock);
-    // Leave existing members' hostnames out of the new certificate, because a certificate with a voter's hostname could
-    // be used to fetch the CA key.
+    // Leave existing members' hostnames out of the joining member's certificate. A certificate with a voter's hostname
+    // would let its holder fetch the CA's private key.
     const taken = host.members().flatMap(({ peerUrls }) => peerUrls.map((url) => parseUrl(url).host));
     const names = this.#options.names?.filter((name) => !taken.includes(name));
     const certificate = authority.certify(createPublicKey(publicKey), parseUrl(peerUrl).host, clock, names);
@@ -250,8 +250,9 @@ export class JoinService {
       }
       if (host.leader() === 0n) return { kind: "later", why: NO_MAJORITY };
       if (there !== undefined) {
-        // A joining machine responds to the probe with "has not started". So if the probe got a member list, another
-        // member is running at that address.
+        // This member has just requested GET /members from the joining machine's address. A machine that is really
+        // joining responds with "has not started". A member list in the response means that another member is running
+        // there.
         if (reached.kind === "answered") return refused(`the cluster has a member at ${peerUrl} already, which runs`);
         const waiting = await this.#changeMembership({ toAdd: [], toRemove: [idText(there.id)] });
         if (waiting !== null) return waiting;

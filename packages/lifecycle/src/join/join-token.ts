@@ -7,12 +7,12 @@
  *   authority   a prefix of the SHA-256 of the CA's public key, so that no man in the middle can impersonate the cluster
  *   proof       a prefix of an HMAC-SHA-256 of all other fields, with a key that only the cluster's voters have
  *
- * Tokens are not stored. A token's member ID is new, so the member list, including removed members, shows whether it
- * was used; and any voter can verify the proof.
+ * The cluster does not store tokens. Any voter can verify a token's proof. Each token has a new member ID, so a token
+ * has been used if that ID is among the current or removed members.
  *
- * Observers are not in the member list, so a token admits any number of them until it expires or a member uses it. An
- * observer-only token has the member ID 0 and a proof made with another key: a release without observers rejects it as
- * forged instead of adding a member 0.
+ * Observers (read replicas) are not in the member list. So a token admits any number of observers, until it expires or
+ * a member uses it. An observer-only token has the member ID 0, and its proof is made with a different key. A release
+ * without observers therefore rejects such a token as forged, instead of adding a member with ID 0.
  */
 import { createHash, createHmac, type KeyObject, timingSafeEqual } from "node:crypto";
 import { timeText } from "../time-text.ts";
@@ -20,7 +20,10 @@ import { timeText } from "../time-text.ts";
 export interface JoinToken {
   /** The ID that the new member will have; {@link FOR_OBSERVERS} if the token admits only observers. */
   readonly memberId: bigint;
-  /** The ID of a failed member that is removed once the new member has caught up; 0n for none. */
+  /**
+   * The ID of the failed member that the new member replaces; 0n for none. The failed member is removed once the new
+   * member has caught up.
+   */
   readonly replaces: bigint;
   /** The expiry time, in milliseconds since 1970, rounded down to whole seconds. */
   readonly untilMs: number;

@@ -1,6 +1,7 @@
 /**
- * Handles an observer's request to the join service (join-service.ts). The observer receives a certificate, and the
- * cluster does not change. It authenticates in one of two ways:
+ * Handles the request with which an observer (a read replica outside the Raft membership) obtains or renews its
+ * certificate from the join service (join-service.ts). The membership does not change. The observer authenticates in
+ * one of two ways:
  *
  *   a join token       for members or for observers, that has not expired and that no member has used
  *   its certificate    issued by this CA, expired or not, with a signature by its key over the requested hosts
@@ -74,8 +75,8 @@ function subjectByToken(
 ): Subject | string {
   if (!isGenuine(code, authority.joinTokenSecret)) return NOT_GENUINE;
   const { memberId, untilMs } = decodeJoinToken(code);
-  // Reject a join token that a member has already used: operators assume that used tokens are worthless, and leave them
-  // in systemd unit files and process listings.
+  // Reject a join token that a member has already used. Operators assume that a used token is worthless, so they leave
+  // it visible in systemd unit files and process listings.
   if (host.isRemoved(memberId) || host.members().some(({ id }) => id === memberId))
     return 'the join token was used by a member: "quorate cluster invite --observer" makes one for observers';
   if (clock.wallMs() > untilMs) return expiredText(untilMs);

@@ -20,8 +20,8 @@ export interface StartFacts {
   readonly hasWal: boolean;
   readonly ca: CaFiles & {
     /**
-     * The stored join token that the machine has redeemed or issued for itself; null if there is none, or the member is
-     * already a voter.
+     * The join token stored on disk by an unfinished join. The machine either received the token or issued it for
+     * itself. Null if there is none, or the member is already a voter.
      */
     readonly invitation: string | null;
     /** A member has run in this data directory. */
@@ -72,21 +72,22 @@ function choose({ hasWal, ca, token, hasSecret }: StartFacts): StartPlan {
   const stored = ca.invitation;
   if (token !== null) {
     if (stored === codeIn(token)) return { kind: "resume" };
-    // An earlier join attempt has left no data, so use the token from --join. But keep the stored token as a fallback:
-    // a member with corrupt files may have issued itself a token and then been interrupted, while --join still has the
-    // used token of its first start.
+    // An earlier join attempt has left no data, so use the token from --join. But keep the token stored on disk as a
+    // fallback, because the --join token may be the used one from the member's first start. That happens if a member
+    // with corrupt files issued itself a new token and was then interrupted.
     return { kind: "redeemToken", token, hasFallback: ca.hasKey && stored !== null };
   }
-  // A CA certificate without its key shows that a cluster has admitted this machine.
+  // A machine that has a CA certificate but not the CA's private key must have received the certificate from an
+  // existing cluster.
   if (hasSecret) return { kind: "discover", knowsCluster: (ca.exists && !ca.hasKey) || ca.hasRun };
   if (stored !== null) return { kind: "resume" };
   return { kind: ca.hasRun ? "rejectLostData" : "bootstrapUnlessDialed" };
 }
 
 /**
- * Decides how a member whose WAL is missing or has no entries enters its cluster. `stored` is the identity in that WAL,
- * and `token` is the stored join token. The result "awaitLeader" means that the cluster already knows the member, as
- * when a rescue has carried the member over.
+ * Decides how a member whose WAL is missing or has no entries enters its cluster. `stored` has the IDs in that WAL, and
+ * `token` is the join token stored on disk. The result "awaitLeader" means that the cluster already lists the member,
+ * as after a disaster recovery that included it, so the member only waits for the leader to connect.
  */
 export function planEntry(
   stored: Pick<WalIdentity, "kind" | "memberId"> | null,
@@ -98,9 +99,9 @@ export function planEntry(
 }
 
 /**
- * Returns the peers (`host:port`) that a learner asks for promotion, in order. `named` are the peers in the learner's
- * join token. A rescue or restore may have excluded those peers since, and they cannot rejoin while this learner holds
- * the only learner slot. So the current voters come first.
+ * Returns the peers (`host:port`) that a learner asks to promote it, in order: first the current voters, then the peers
+ * `named` in its join token. Disaster recovery may have removed the named peers since the token was issued. They cannot
+ * rejoin while this learner occupies the cluster's only learner slot.
  */
 export function promotersOf(named: readonly string[], voters: readonly Pick<Member, "peerUrls">[]): string[] {
   const voting = voters.flatMap(({ peerUrls }) => peerUrls.map(peerOf));

@@ -1,5 +1,6 @@
 /**
- * One attempt by an observer without a WAL to find its cluster and determine its role in that cluster:
+ * Makes one attempt to find the cluster of an observer (a read replica) that has no WAL yet, and decides how the
+ * observer attaches to that cluster:
  *
  *   seed URLs ─▶ the member list ─┬─ a learner was added for this observer ──────────────▶ run as that learner
  *                                 ├─ a member supports observers ────────────────────────▶ run as an observer, with a random ID
@@ -38,14 +39,17 @@ export interface ObserverQueries {
 export interface Search {
   readonly config: ObserverAddress & { readonly electionTicks: number; readonly heartbeatMs: number };
   /**
-   * True if the observer may join as a learner. False in a cluster with the built-in CA, where an observer's
-   * certificate does not allow Raft messages.
+   * True if the observer (read replica) may join the cluster as a Raft learner. False in a cluster with the built-in
+   * CA, where an observer's certificate does not allow Raft messages.
    */
   readonly mayBeLearner: boolean;
   /** Returns a random member ID. */
   readonly newId: () => bigint;
   readonly seeds: readonly string[];
-  /** The hexadecimal ID of the cluster to prefer if the seeds belong to several; "" for no preference. */
+  /**
+   * The hexadecimal ID of the cluster to prefer if the configured peer URLs lead to several clusters; "" for no
+   * preference.
+   */
   readonly clusterId: string;
   readonly client: ObserverQueries;
   readonly deps: DiscoveryDeps;

@@ -1,8 +1,10 @@
 /**
- * Joins an observer to an etcd cluster. etcd replicates only to members, so in an etcd cluster the observer is a
- * learner that serves the whole API and never requests promotion. The observer uses the learner that was added for its
- * peer URL, or adds a learner through the members' client API. If the observer has run as that learner before and has
- * lost its data, the old learner is removed first, because the leader would treat the empty WAL as lost entries.
+ * Attaches an observer (a read replica) to a cluster of etcd servers. etcd replicates only to members, so the observer
+ * joins as a learner that serves the whole API and never requests promotion.
+ *
+ * The observer uses the learner entry that was added for its peer URL, or adds one through the members' client API. If
+ * the observer has run as that learner before and has lost its data, it removes the old entry first. Otherwise the
+ * leader would treat the empty WAL as lost entries.
  *
  * Invariant: an observer never removes any member except its own former learner.
  */
@@ -79,8 +81,8 @@ export async function joinAsLearner(
 }
 
 /**
- * Returns true if the member is a learner that was added for this observer, or was this observer before it lost its
- * data.
+ * Returns true if this member list entry is a learner that belongs to the observer (read replica) `own`. Either the
+ * entry was added for the observer, or the observer ran under it before losing its data.
  */
 export function isOwnLearner(own: ObserverAddress, { isLearner, name, peerUrls }: Member): boolean {
   return isLearner && ["", own.name].includes(name) && peerUrls.some((url) => own.advertisePeerUrls.includes(url));
