@@ -43,7 +43,7 @@ export interface BackupsReport {
   readonly everyMs: number;
   /** The time since the member started. */
   readonly watchedMs: number;
-  /** True if the member could start a backup if it were scheduled to. */
+  /** True if the member is able to make a backup now, whether or not one is due. */
   readonly isReady: boolean;
   /** Why the member cannot make backups, as a clause such as "it knows no leader". */
   readonly obstacle?: string;
@@ -56,11 +56,14 @@ export interface BackupsReport {
   /** Why the member could not delete expired backups after its latest backup. */
   readonly removalProblem?: string;
   /**
-   * How much longer backups are paused, because the member was killed during a backup while memory was low. Other
-   * members with little memory also pause their backups.
+   * The time until this member resumes backups. Backups are paused after a member was killed during a backup while
+   * memory was low. Other members with little memory pause their backups too.
    */
   readonly killPauseMs?: number;
-  /** The backup series that the member's cluster has written. Absent in reports from earlier releases. */
+  /**
+   * The series of backups that the member's cluster has written. A series has a random ID, which tells this cluster's
+   * backups from those of a clone. Absent in reports from earlier releases.
+   */
   readonly series?: readonly BackupSeries[];
   /**
    * The backups that the retention policy does not delete, according to the member's latest listing of the backup
@@ -70,8 +73,8 @@ export interface BackupsReport {
 }
 
 /**
- * The progress of a backup series: the backups that one cluster has written, which have the same random ID in their
- * owner markers.
+ * Describes a backup series: the backups that one cluster has written. The series' random ID is stored with each
+ * backup, and tells these backups from those of a cloned cluster with the same cluster ID.
  */
 export interface BackupSeries {
   /** The series ID: 8 hexadecimal digits. */
@@ -80,8 +83,8 @@ export interface BackupSeries {
   readonly lastTimeMs: number;
   readonly lastRevision: number;
   /**
-   * True if the member's record of this backup series dates from before a reboot. A reboot is indistinguishable from
-   * cloning the machine, so another cluster may have the same record.
+   * True if the member began this series of backups before its machine last rebooted. A member cannot tell a reboot
+   * from a cloned machine, so a cloned cluster may be continuing the same series.
    */
   readonly isInherited: boolean;
   /** The values of --backup-every and --backup-keep at the latest backup. */
@@ -92,7 +95,10 @@ export interface BackupSeries {
   };
 }
 
-/** Backups with this cluster's ID that retention does not delete, because they may belong to another cluster. */
+/**
+ * The backups that have this cluster's ID but may belong to another cluster, such as a clone. The retention policy does
+ * not delete them.
+ */
 export interface KeptBackups {
   readonly count: number;
   readonly sizeBytes: number;

@@ -35,14 +35,14 @@ import { unmergedWritesFindings } from "./findings/unmerged-writes.ts";
 import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "./report.ts";
 
 /**
- * The overall health. "unknown" means that too many members deny access to their status to determine whether writes
- * work.
+ * The overall health of the cluster. "unknown" means that it cannot be determined whether writes work, because too many
+ * members deny access to their status.
  */
 export type Health = "healthy" | "degraded" | "unknown" | "down";
 
 export interface Diagnosis {
   readonly health: Health;
-  /** The findings, most severe first. */
+  /** The problems and notes that the diagnosis has found, most severe first. */
   readonly findings: readonly Finding[];
   readonly quorum: Quorum;
   /** A sentence that names the leader and how many failures the cluster tolerates; "" if no leader is reachable. */
@@ -52,15 +52,17 @@ export interface Diagnosis {
 export interface DiagnosisOptions {
   /** A cluster report from one or two seconds earlier. Without it, lagging and slow members cannot be detected. */
   readonly earlier?: ClusterReport;
-  /** Additional findings that only the caller can know, such as a wrong endpoint address. */
+  /**
+   * Additional problems to include in the diagnosis that only the caller can know of, such as a wrong endpoint address.
+   */
   readonly others?: readonly Finding[];
 }
 
 const RANK = { down: 0, unknown: 1, degraded: 2, note: 3 } as const;
 
 export function diagnose(given: ClusterReport, nowMs: number, options: DiagnosisOptions = {}): Diagnosis {
-  // If the report comes from an observer, a member that only this observer cannot reach is not a cluster problem. Treat
-  // that member as reachable, but as having no self-report.
+  // If an observer (read replica) collected the report, a member that only this observer cannot reach is not a cluster
+  // problem. Treat that member as reachable, but without a health report of its own.
   const reachedByPeers = reachedOnlyByPeers(given);
   const members = withDisplaced(
     given.members.map((each): ReportedMember => (reachedByPeers.includes(each) ? { ...each, kind: "foreign" } : each)),

@@ -36,7 +36,10 @@ export interface Change {
   readonly toAdd: readonly string[];
   /** The IDs of the members that should end up removed. */
   readonly toRemove: readonly string[];
-  /** If true, a leaving voter that is down is removed before a learner is added, as etcd requires. Default false. */
+  /**
+   * If true, a voter that is down and is to be removed is removed before a learner is added, as etcd requires. Default
+   * false.
+   */
   readonly removesFirst?: boolean;
 }
 
@@ -114,8 +117,9 @@ export function planOf(members: readonly MemberState[], change: Change): Plan {
 }
 
 /**
- * True if `step` removes the last running voter whose address clients already knew before the membership change.
- * `before` is the membership at that time.
+ * True if `step` removes the last running voter that was already a member before this membership change began. Clients
+ * that know only the old addresses could then no longer reach the cluster. `before` is the membership when the change
+ * began.
  */
 export function removesLastKnownVoter(
   step: Step,

@@ -1,4 +1,7 @@
-/** The observer-related types of health reports. Names, URLs and versions are untrusted values sent by the observer. */
+/**
+ * The parts of health reports that describe observers (read replicas outside the Raft membership). An observer supplies
+ * its own name, URLs and version, so these values are untrusted.
+ */
 
 /** An observer's replication state, as reported by the observer itself. */
 export interface ObserverState {
@@ -7,8 +10,8 @@ export interface ObserverState {
   /** The ID of the member that the observer replicates from; null if there is none. */
   readonly source: string | null;
   /**
-   * The replication lag: the number of Raft entries that the observer lacks although a member had applied them an
-   * election timeout ago.
+   * The observer's replication lag, in Raft entries. Counts only entries that a member had already applied one election
+   * timeout ago.
    */
   readonly entriesBehind: number;
   /** How long the observer has been lagging, or has had no member to replicate from; 0 while it is caught up. */

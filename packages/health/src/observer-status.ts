@@ -1,7 +1,7 @@
 /**
- * Determines the status of a cluster's observers. They are in no member list and are never dialed, so each member
- * reports the observers that are or recently were connected to it. {@link observersOf} merges these views with the
- * reports of observers that were queried directly.
+ * Determines the status of a cluster's observers (read replicas outside the Raft membership). Observers are in no
+ * member list, and members never dial them. So each member reports the observers that are connected to it or recently
+ * were. {@link observersOf} combines those reports with the reports of observers that were queried directly.
  */
 import type { ObserversReport, SeenObserver } from "./observer-reports.ts";
 import { type ClusterReport, leaderOf, type SelfReport } from "./report.ts";
@@ -12,11 +12,11 @@ export interface Observer extends Omit<SeenObserver, "line"> {
   readonly condition: ObserverCondition;
 }
 
-/** The conditions in sort order, the most severe first. */
+/** The states that an observer (read replica) can be in, the most severe first. Observers are sorted in this order. */
 const CONDITIONS: readonly ObserverCondition[] = ["gone", "silent", "sourceless", "behind", "fetching", "well"];
 /**
- * An observer sends four keepalives per election timeout. It counts as silent after three election timeouts without a
- * message, but never after less than this time.
+ * The minimum time without a message before an observer (read replica) is reported as silent. The limit is three
+ * election timeouts if that is longer. An observer sends four keepalives per election timeout.
  */
 const SILENT_LEAST_MS = 3000;
 const SILENT_ELECTIONS = 3;
@@ -26,8 +26,8 @@ const SILENT_ELECTIONS = 3;
  */
 const LAGGING_MS = 3000;
 /**
- * The tolerance for comparing times from different members. Members count time in heartbeats and are queried at
- * different moments, so their times for the same event differ by up to this much.
+ * How far apart two members' timestamps may be and still refer to the same event. They differ because members count
+ * time in heartbeats, and are queried at different moments.
  */
 const SAME_MOMENT_MS = 1000;
 /**
@@ -45,8 +45,9 @@ export function observersOf(report: ClusterReport): Observer[] {
   ];
   const limitMs = Math.max(SILENT_LEAST_MS, ...reports.map(silenceLimitOf));
   const committedIndex = leaderOf(report)?.report?.committedIndex ?? 0;
-  // Count only the members that support observers and have sent a report. The observer is not at fault if it has no
-  // stream to an etcd member, an earlier release or a member that is down.
+  // Collect the members that an observer (read replica) should be able to replicate from: those that support observers
+  // and have sent a report. It is not the observer's fault if it has no stream to an etcd member, an earlier release or
+  // a member that is down.
   const feeding = new Set(reports.flatMap(({ id, observers }) => (observers === undefined ? [] : id)));
   const byId = new Map<string, SeenObserver[]>();
   for (const view of views) byId.set(view.id, [...(byId.get(view.id) ?? []), view]);
@@ -77,7 +78,10 @@ export function unlistedCount({ members }: ClusterReport, observers: readonly Ob
   return Math.max(0, connected - observers.filter(({ condition }) => condition !== "gone").length);
 }
 
-/** Returns an observer's view of itself; empty if the report is from a member. */
+/**
+ * Converts an observer's own health report to the form in which members describe that observer. Returns an empty list
+ * if the report is from a member.
+ */
 export function selfViewOf({ id, version, appliedIndex, upstream }: SelfReport): SeenObserver[] {
   if (upstream === undefined) return [];
   const { lines, ...state } = upstream;
@@ -94,15 +98,15 @@ export function conditionOf(seen: SeenObserver, silenceLimitMs: number = SILENT_
 }
 
 /**
- * Truncates the report's observer list to the size that peers accept. Unhealthy observers are kept first, and those
- * that shut down cleanly last.
+ * Truncates the list of observers (read replicas) in a health report to the size that peers accept. Unhealthy observers
+ * have the highest priority to stay in the list, and observers that shut down cleanly have the lowest.
  */
 export function forPeerPort(report: SelfReport): SelfReport {
   const { observers } = report;
   if (observers === undefined || observers.listed.length === 0) return report;
-  // Rank observers with a broken replication stream after all observers with an open stream. A broken stream does not
-  // prove that the observer is gone, because another member may have omitted the observer's open stream from its own
-  // truncated list.
+  // When truncating the list, drop observers with a broken replication stream before any with an open stream. Such an
+  // observer may now be connected to another member, whose truncated list omits it. The broken stream alone would then
+  // wrongly suggest that the observer is gone.
   const rank = (seen: SeenObserver): number =>
     seen.line === "open"
       ? rankOf({ ...seen, condition: conditionOf(seen, silenceLimitOf(report)) })
@@ -119,8 +123,8 @@ export function forPeerPort(report: SelfReport): SelfReport {
 }
 
 /**
- * Picks the authoritative view of one observer from the members' reports; null if the observer's last message announced
- * a clean shutdown.
+ * Several members may report on the same observer (read replica). Returns the report to trust; null if the observer's
+ * last message announced a clean shutdown.
  */
 function latestOf(views: readonly SeenObserver[], limitMs: number): SeenObserver | null {
   const byAge = [...views].sort((a, b) => a.silentMs - b.silentMs);

@@ -1,7 +1,7 @@
 /**
- * The state of a cluster, as far as the collector could determine it. There are two collectors: a member, which queries
- * the other members' peer ports for its log output and the console at /ui/, and `quorate cluster status`, which queries
- * each client port. IDs are hexadecimal, and sizes are in bytes.
+ * The cluster report: the state of a cluster, as collected from all its members. Two programs collect it. A member
+ * queries the other members' peer ports, for its log output and for the web console at /ui/. `quorate cluster status`
+ * queries each member's client port. IDs are hexadecimal, and sizes are in bytes.
  */
 
 import type { BackupSettings, BackupsReport } from "./backup-reports.ts";
@@ -48,7 +48,8 @@ export interface ReportedMember {
 
 /**
  * A member's own health report. Members exchange it as JSON, also across releases, so every new field must be optional.
- * Keys, and clients' users and addresses, must be nested under a property named `forRoot`: see {@link reportText}.
+ * Sensitive data (key names, and clients' user names and addresses) must be nested under a property named `forRoot`,
+ * which only the root user receives: see {@link reportText}.
  */
 export interface SelfReport {
   readonly id: string;
@@ -67,7 +68,10 @@ export interface SelfReport {
   readonly databaseBytesInUse: number;
   /** The database quota; 0 if unknown. */
   readonly quotaBytes: number;
-  /** The usage of live keys and history. Absent for members that have a single limit for the whole database. */
+  /**
+   * The space used by live keys and by old revisions, which have separate limits. Absent for members that have a single
+   * limit for the whole database.
+   */
   readonly space?: SpaceReport;
   /** The file systems of the data directory and the WAL, if their size is known. Absent in earlier releases. */
   readonly volumes?: readonly VolumeReport[];
@@ -75,8 +79,8 @@ export interface SelfReport {
   /** Present if the member runs with --backup-to. */
   readonly backups?: BackupsReport;
   /**
-   * The backup settings of the cluster from which this one was restored or rescued. Present only if the member runs
-   * without --backup-to.
+   * The backup settings of the old cluster that this cluster has replaced through disaster recovery. Present only if
+   * the member runs without --backup-to.
    */
   readonly predecessorBackups?: BackupSettings | undefined;
   /**
@@ -109,25 +113,31 @@ export interface SelfReport {
    * not be promoted.
    */
   readonly isObserver?: boolean;
-  /** The replication state. Present only for an observer that is not in the member list. */
+  /**
+   * How the reporting observer (read replica) is replicating from the members. Absent for a member, including an
+   * observer that runs as a learner.
+   */
   readonly upstream?: UpstreamReport;
   /** The observers connected to this member. Present for every member that observers can replicate from. */
   readonly observers?: ObserversReport;
   /**
-   * The members of the pre-rescue cluster that have contacted this member after the rescue, and hold writes that this
-   * cluster lacks. Absent if there are none.
+   * The old members that hold writes which this cluster lacks. They belong to the cluster that disaster recovery
+   * replaced, and have contacted this member since. Absent if there are none.
    */
   readonly unmerged?: readonly UnmergedWrites[];
   /**
-   * The records of unmerged writes that an operator has merged or dismissed, if any. They clear the unmerged-writes
-   * finding on members that were down at the time.
+   * The records of missing writes (see `unmerged`) that an operator has since copied into the cluster or dismissed, if
+   * any. They are reported so that members which were down at the time also stop warning about those writes.
    */
   readonly dismissedWrites?: readonly UnmergedWrites[];
   /** The other clusters that claim the address of one of this cluster's members; absent if there are none. */
   readonly foreignClusters?: readonly ForeignCluster[];
   /** Present if the member runs with a join secret. */
   readonly hasJoinSecret?: true;
-  /** The point in the old cluster's history from which a rescue created this cluster; absent if there was no rescue. */
+  /**
+   * The point in the old cluster's Raft log from which `cluster rescue` (recovery from quorum loss) created this
+   * cluster; absent if this cluster was not created that way.
+   */
   readonly rescuedFrom?: RescuePoint | undefined;
 }
 
@@ -145,17 +155,19 @@ export interface ForeignCluster {
   readonly memberCount?: number;
   readonly hasWrites?: boolean;
   /**
-   * The other cluster's relation to this cluster. Present if a restore or rescue replaced one of the two clusters with
-   * the other.
+   * Whether the other cluster is the one that this cluster has replaced ("predecessor"), or has replaced this cluster
+   * ("successor"), through disaster recovery. Absent if neither applies.
    */
   readonly lineage?: "predecessor" | "successor";
 }
 
-/** The point in the old cluster's history from which a rescue created a new cluster. */
+/**
+ * The point in an old cluster's Raft log from which `cluster rescue` (recovery from quorum loss) created a new cluster.
+ */
 export interface RescuePoint {
   /** The old cluster's ID. */
   readonly clusterId: string;
-  /** The last entry of the WAL that was rescued. */
+  /** The last entry of the old cluster's Raft log that the new cluster's data includes. */
   readonly upTo: LogEnd;
   readonly rescue: RescueRevisions;
 }
@@ -165,20 +177,26 @@ export interface RescuePoint {
  */
 export interface UnmergedWrites extends RescuePoint {
   /**
-   * How the two clusters diverged. Absent if the cause was a rescue.
-   * - "force": the revisions are those of --force-new-cluster, and `rescue.shared` may be too low.
-   * - "secondRecovery": the member's cluster came from another rescue or restore of the same cluster, and shares no
+   * Why the old member holds writes that this cluster lacks. Absent if the cause was `cluster rescue` (recovery from
+   * quorum loss).
+   * - "force": --force-new-cluster split the cluster. The revisions in `rescue` refer to that start, and
+   *   `rescue.shared` may be too low.
+   * - "secondRecovery": the member's cluster came from a separate recovery of the same original cluster, and shares no
    *   revision with this cluster.
-   * - "split": the member ran its own cluster (split brain), and quarantined that data to rejoin. `lastEntry.index` is
-   *   0 if the data was unreadable.
+   * - "split": the member ran its own cluster (split brain), and moved that data aside to rejoin this cluster.
+   *   `lastEntry.index` is 0 if the data was unreadable.
    */
   readonly cause?: "force" | "secondRecovery" | "split";
   /**
-   * If `cause` is "split": the time at which the member left its own separate cluster. The time tells such clusters
-   * apart, because with etcd's flags every cluster that a reinstalled machine starts has the same ID.
+   * After a split brain (`cause` is "split"): the time at which the member left its own cluster to rejoin this one. The
+   * time distinguishes repeated split brains. The cluster ID cannot, because with etcd's flags a reinstalled machine
+   * always bootstraps a cluster with the same ID.
    */
   readonly leftAtMs?: number;
-  /** If `cause` is "split": the quarantined data directory. Absent if the member crashed while it moved the data. */
+  /**
+   * After a split brain (`cause` is "split"): the directory to which the member moved its own cluster's data. Shown
+   * only to the root user. Absent if the member crashed while it moved the data.
+   */
   readonly forRoot?: { readonly directory: string };
   readonly peerUrl: string;
   /**
@@ -192,24 +210,30 @@ export interface UnmergedWrites extends RescuePoint {
   readonly hasAuthChanges?: true;
 }
 
-/** The revisions at which a rescued cluster diverged from the old cluster. */
+/**
+ * The revisions at which a cluster created by `cluster rescue` (recovery from quorum loss) diverged from the old
+ * cluster.
+ */
 export interface RescueRevisions {
   /** The last revision up to which both clusters certainly have the same history. */
   readonly shared: number;
-  /** The revision of the rescued data, including entries that its member did not know to be committed. */
+  /**
+   * The last revision of the old data from which the new cluster was built. It includes entries that the old member did
+   * not know to be committed.
+   */
   readonly rescued: number;
   /** The first revision of the new cluster. */
   readonly first: number;
   /**
-   * The version of the users and roles at the last shared revision (`shared`), as computed by `authVersionOf` in
-   * packages/lifecycle.
+   * The counter of changes to users and roles (`authVersionOf` in packages/lifecycle), as of the last revision that
+   * both clusters share.
    */
   readonly sharedAuthVersion: number;
 }
 
 /**
- * Serializes a member's or cluster's report as JSON. Unless `isForRoot`, every property named `forRoot` is omitted, at
- * any depth.
+ * Serializes a member's or cluster's health report as JSON. Properties named `forRoot` hold data that only the root
+ * user may see. They are omitted, at any depth, unless `isForRoot` is true.
  */
 export function reportText(report: SelfReport | ClusterReport, isForRoot: boolean): string {
   return JSON.stringify(report, (name, value) => (name === "forRoot" && !isForRoot ? undefined : value));
@@ -254,8 +278,8 @@ export interface ResourceUse {
 }
 
 /**
- * Extracts {@link SelfReport.damage} from a member's corruption error message; undefined if `text` is a different
- * error.
+ * Extracts the location of database corruption, such as "at revisions 2 to 9", from a member's error message, as for
+ * {@link SelfReport.damage}. Returns undefined if `text` is a different error.
  */
 export function corruptionIn(text: string): string | undefined {
   return /this member's database is damaged ?(at revisions? \d+(?: to \d+)?|)/.exec(text)?.[1];
@@ -278,8 +302,11 @@ export interface Certificate {
   readonly fromMs?: number;
   readonly untilMs: number;
   /**
-   * Who renews the certificate: the member itself through the built-in CA, a restart with --auto-tls, or the operator
-   * (the default). "authority" marks a CA certificate in the member's chain rather than the member's own certificate.
+   * Who renews the certificate.
+   * - "member": the member itself, through the built-in CA.
+   * - "auto-tls": a restart with --auto-tls.
+   * - "operator" (the default): the operator.
+   * - "authority": this is not the member's own certificate, but a CA certificate in its chain.
    */
   readonly renewer?: "member" | "auto-tls" | "operator" | "authority";
 }
@@ -322,8 +349,8 @@ export function isObserverMember({ isLearner, report }: ReportedMember): boolean
 }
 
 /**
- * Returns the backup settings for a new member: those of a member that makes backups, or else those from before a
- * restore.
+ * Returns the backup settings to suggest for a new member. They are copied from a member that makes backups. If no
+ * member does, they are the settings that the cluster had before it was restored.
  */
 export function backupSettingsOf(reports: readonly (SelfReport | null)[]): BackupSettings | undefined {
   const backups = reports.find((report) => report?.backups !== undefined)?.backups;
@@ -348,9 +375,9 @@ export function leaderOf({ members }: ClusterReport): ReportedMember | undefined
 }
 
 /**
- * Returns a member's replication lag: the number of committed entries that it has yet to apply, or null if unknown. In
- * a busy cluster any two reports differ, so the lag is measured against the leader's commit index in the `earlier`
- * report; newer entries count as in flight.
+ * Returns a member's replication lag: the number of committed entries that it has yet to apply, or null if unknown. The
+ * lag is measured against the leader's commit index in `earlier`, a slightly older report. Entries committed since then
+ * are ignored, because in a busy cluster every member would otherwise appear to lag.
  */
 export function entriesBehind(
   member: ReportedMember,

@@ -1,6 +1,7 @@
 /**
- * Computes how full a member's database and volumes are. The findings, the console and the member, which then searches
- * for the largest prefixes, all use the same thresholds.
+ * Computes how full a member's database and volumes are. The health diagnosis, the web console and the member itself
+ * all use these thresholds. When its database is nearly full, the member searches for the key prefixes that use the
+ * most space.
  */
 
 /** The fraction of a limit at which an operator should act, as etcd's documentation advises for its quota. */
@@ -12,7 +13,9 @@ export interface SpaceUsage {
   readonly quotaBytes: number;
   readonly historyBytes: number;
   readonly historyLimitBytes: number;
-  /** True if this member, as the leader, automatically compacts the history when it nears its limit. */
+  /**
+   * True if this member, when it is the leader, compacts automatically once old revisions approach their size limit.
+   */
   readonly compactsForSpace: boolean;
 }
 
@@ -33,8 +36,9 @@ export interface HeavyPrefix {
 }
 
 /**
- * The used fractions of the quota and of the history limit. A fraction is 0 if there is no limit; that of the history
- * is also 0 if the history is compacted automatically.
+ * How full the database is, as two fractions: live keys relative to the quota, and old revisions (history) relative to
+ * their own limit. A fraction is 0 if there is no limit. The history's fraction is also 0 if old revisions are
+ * compacted automatically.
  */
 export interface Fullness {
   readonly live: number;
@@ -50,7 +54,10 @@ export function fullnessOf(usage: SpaceUsage): Fullness {
 
 /** The usage of a file system on which a member has files. Sizes are in bytes. */
 export interface VolumeReport {
-  /** "data" is the volume of the data directory, which includes the WAL unless there is a separate "wal" report. */
+  /**
+   * Which files the volume holds. "data" is the data directory, including the WAL unless there is a separate report for
+   * "wal".
+   */
   readonly holds: "data" | "wal";
   readonly totalBytes: number;
   readonly freeBytes: number;

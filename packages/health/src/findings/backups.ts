@@ -37,8 +37,8 @@ export function backupsText(members: readonly ReportedMember[]): string {
 }
 
 /**
- * Reports that scheduled backups stopped after a restore or rescue. The severity is only "note", because the operator
- * may have intended that.
+ * Reports that scheduled backups have not resumed after disaster recovery. The severity is only "note", because the
+ * operator may have intended that.
  */
 function stoppedFindings(members: readonly ReportedMember[]): Finding[] {
   const settings = backupSettingsOf(members.map(({ report }) => report));
@@ -94,7 +94,8 @@ function failureFindings(
 }
 
 /**
- * Reports backups that retention does not delete, based on the most recent listing of the destination by any member.
+ * Reports backups that the retention policy does not delete because they may belong to another cluster. Uses the most
+ * recent listing of the backup destination that any member has made.
  */
 function unownedBackupFindings(destination: string, backupMembers: readonly BackupMember[]): Finding[] {
   const listings = backupMembers.flatMap((backupMember) =>

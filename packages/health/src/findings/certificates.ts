@@ -41,8 +41,9 @@ const RENEWALS: Readonly<Record<Renewer, Required<Pick<Finding, "advice" | "clus
 };
 
 /**
- * Returns the certificate findings. Certificates are usually renewed together, so each kind of certificate gets one
- * finding for the expired certificates and one for those that expire soon.
+ * Returns the problems with certificates. Certificates are usually renewed together, so they are reported in groups:
+ * for each kind of certificate, one finding (reported problem) lists those that have expired, and one lists those that
+ * expire soon.
  */
 export function certificateFindings(members: readonly ReportedMember[], nowMs: number): Finding[] {
   const all = namedReportsOf(members).flatMap(({ name, certificates }) =>

@@ -46,8 +46,8 @@ export function alarmFinding(alarm: Alarm, report: ClusterReport): Finding {
   const urls = asWord(member?.peerUrls.join(), "URL");
   const addition = `member add ${asWord(member?.name, "NAME")} --learner --peer-urls=${urls}`;
   const commands = [HASHES, removal, addition, DISARM];
-  // The member that raised the alarm may already have been replaced, so suggest no replacement. Its alarm remains
-  // briefly, and with etcd until it is disarmed.
+  // If the member that raised the alarm is not in the member list, it may already have been replaced, so do not suggest
+  // replacing it. A removed member's alarm remains briefly in Quorate, and until it is disarmed in etcd.
   if (member === undefined && memberId !== "0") return finding("down", "alarm", title, { advice, commands, alarm });
   const clusterCommand = replaceCommand(member, report);
   return finding("down", "alarm", title, {

@@ -1,4 +1,7 @@
-/** Findings about databases that are near or at their quota or history limit, and about which keys use the space. */
+/**
+ * Health checks for databases that are nearly or completely full. Live keys count against the quota, and old revisions
+ * against a separate history limit. The results also say which keys use the space.
+ */
 
 import type { Alarm, ClusterReport, SelfReport } from "../report.ts";
 import { type Fullness, fullnessOf, NEARLY_FULL, type SpaceReport } from "../space-usage.ts";
@@ -17,7 +20,8 @@ const REMEDIES: Readonly<Record<Part, string>> = {
 };
 
 export function quotaFindings(report: ClusterReport): Finding[] {
-  // Report nothing during a NOSPACE alarm, because the alarm's own finding already covers the full database.
+  // Report nothing during a NOSPACE alarm, because the alarm is reported separately and already describes the full
+  // database.
   if (report.alarms.some(({ type }) => type === "NOSPACE")) return [];
   const reported = namedReportsOf(report.members);
   return [
@@ -82,8 +86,8 @@ export function noSpaceRemedy(
       "by hand; only etcd members need the defragmentation.";
     return { advice, ownCommands: ["space free --history"], commands: [compaction(report), DEFRAGMENT, DISARM], alarm };
   }
-  // The NOSPACE alarm shows that automatic compaction did not free enough space, so count the history as a possible
-  // cause.
+  // Automatic compaction normally keeps old revisions from filling the database. The NOSPACE alarm shows that it did
+  // not free enough space, so treat old revisions as a possible cause.
   const space = { ...reported.space, compactsForSpace: false };
   const full = PARTS.filter((part) => fullnessOf(space)[part] >= NEARLY_FULL);
   if (full.length === 0) {
@@ -93,8 +97,8 @@ export function noSpaceRemedy(
     return { advice, commands: [DISARM], alarm };
   }
   const causes = full.map((part) => usageText(space, part)).join("; ");
-  // If both live keys and history are nearly full, advise only on the live keys, because `space free` for a prefix also
-  // compacts the history.
+  // If both the live keys and the old revisions are near their limits, give advice only on the live keys. The suggested
+  // command, `space free` with a prefix, also compacts the old revisions.
   const first = full[0]!;
   return {
     advice: `${refuses}: ${causes}. ${REMEDIES[first]}`,
@@ -103,7 +107,10 @@ export function noSpaceRemedy(
   };
 }
 
-/** Returns a clause that states how full the live keys or the history are and, for root, which prefix uses the most. */
+/**
+ * Returns part of a sentence that says how near the live keys or the old revisions are to their size limit. For the
+ * root user it also names the key prefix that uses the most space.
+ */
 function usageText(space: SpaceReport, part: Part): string {
   const takes =
     part === "live"
@@ -116,7 +123,10 @@ function usageText(space: SpaceReport, part: Part): string {
   return `${takes}, ${share} of that ${isKey ? "in the key" : "under"} ${JSON.stringify(prefix)}`;
 }
 
-/** Returns the `space free` command. It never names a single key, because that key may be a prefix of other keys. */
+/**
+ * Returns the `quorate space free` command to suggest for a full database. The command deletes by prefix, so it is
+ * never given a single key: that key may be a prefix of other keys.
+ */
 function freeCommand({ forRoot }: SpaceReport, part: Part): string {
   if (part === "history") return "space free --history";
   const { prefix = "", isKey = false } = forRoot?.live ?? {};

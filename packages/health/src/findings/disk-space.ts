@@ -1,6 +1,6 @@
 /**
- * Findings about volumes that are nearly full. They advise deleting data only if the database is large enough for that
- * to help.
+ * Health checks for volumes that are nearly full. The advice suggests deleting keys only if the database is large
+ * enough for that to help.
  */
 
 import type { ClusterReport, SelfReport } from "../report.ts";
@@ -13,7 +13,8 @@ export function diskSpaceFindings(report: ClusterReport): Finding[] {
   return [...namedReportsOf(report.members), ...observers].flatMap((reported) => {
     const volume = fullestOf(reported);
     const isAlarmed = report.alarms.some(({ type, memberId }) => type === "NOSPACE" && memberId === reported.id);
-    // Skip a volume that is full during a NOSPACE alarm, because the alarm's own finding already covers that volume.
+    // Skip a volume that is full during a NOSPACE alarm, because the alarm is reported separately and already describes
+    // that volume.
     if (volume === undefined || (isAlarmed && volume.missingBytes > 0)) return [];
     const consequence = voters.includes(reported.id) ? "the cluster rejects writes" : "it lags behind";
     const when = volume.roomBytes > 0 ? `After ${sizeText(volume.roomBytes)} more` : "From now on";

@@ -1,23 +1,26 @@
 /**
- * The finding about a diverged member: one that holds acknowledged writes which the cluster has lost. No other advice
- * may lead to destroying its data.
+ * Reports a diverged member: a member that holds acknowledged writes which the cluster has lost. Also removes any other
+ * advice from the diagnosis that would destroy that member's data.
  */
 import { type ClusterReport, nameOf, type ReportedMember } from "../report.ts";
 import { type Finding, type FindingKind, finding, namedReportsOf } from "./finding.ts";
 
 /**
- * The findings that are suppressed for a diverged member. They describe it as down, slow or corrupt, and most advise
- * replacing it.
+ * The kinds of problem that are not reported for a member which holds writes that the cluster has lost. They would
+ * describe the member as down, slow or corrupt, and most would advise replacing it, which would destroy those writes.
  */
 const EXPLAINED: readonly FindingKind[] = ["unreachable", "behind", "database-damaged", "slow-disk", "disk-hangs"];
 
-/** Returns the members that any member reports as diverged. */
+/** Returns the members that, according to any member's report, hold committed entries which the cluster has lost. */
 export function divergedIn({ members }: ClusterReport): ReportedMember[] {
   const ids = namedReportsOf(members).flatMap(({ divergedPeers = [] }) => divergedPeers);
   return members.filter(({ id }) => ids.includes(id));
 }
 
-/** Adds a finding for each diverged member to `found`, and removes all advice that would discard that member's data. */
+/**
+ * Returns `found` plus a warning for each member that holds writes which the cluster has lost. Removes all advice that
+ * would discard such a member's data.
+ */
 export function withDivergence(report: ClusterReport, found: readonly Finding[]): readonly Finding[] {
   const diverged = divergedIn(report);
   if (diverged.length === 0) return found;

@@ -1,6 +1,6 @@
 /**
- * The Finding type, and text helpers that several findings share. Every other file in this directory covers one topic,
- * as a function from a report to a list of findings; diagnosis.ts calls them all.
+ * The Finding type (one problem or note in the output of `cluster status`), and shared text helpers. Every other file
+ * in this directory checks one topic, as a function from a report to a list of findings. diagnosis.ts calls them all.
  */
 import { type Alarm, type ClusterReport, nameOf, type ReportedMember, type SelfReport } from "../report.ts";
 
@@ -55,8 +55,8 @@ export type FindingKind =
   | "volume-nearly-full";
 
 /**
- * One result of the health diagnosis. In its commands, upper-case words are placeholders for the operator. The code
- * that displays a command adds the connection flags.
+ * One problem or note that the health diagnosis reports, with advice and suggested commands. Uppercase words in the
+ * commands are placeholders for the operator to fill in. The code that displays a command adds the connection flags.
  */
 export interface Finding {
   readonly kind: FindingKind;
@@ -70,19 +70,22 @@ export interface Finding {
   /** Further sentences: the consequences, and what to do. */
   readonly advice?: string;
   /**
-   * The ID of the affected member or observer, if there is exactly one. The ID and `kind` together identify a finding,
-   * so that log output does not repeat the finding.
+   * The ID of the affected member or observer (read replica), if there is exactly one. A problem with the same
+   * `memberId` and `kind` as an earlier one is not logged again.
    */
   readonly memberId?: string;
-  /** True if the problem only affects an observer, and so does not make operations on members less safe. */
+  /**
+   * True if the problem affects only an observer (read replica). Such a problem does not make it less safe to restart
+   * or replace members.
+   */
   readonly isAboutObserver?: boolean;
   /** Suggested `quorate` commands, in order, such as "top --since 5m". They accept the flags of `quorate ctl`. */
   readonly ownCommands?: readonly string[];
   /** Suggested `quorate ctl` commands, in order, such as "defrag --cluster". */
   readonly commands?: readonly string[];
   /**
-   * A suggested `quorate cluster` command, such as "replace m2". If `commands` is also set, it lists the equivalent
-   * manual steps.
+   * A suggested `quorate cluster` subcommand, such as "replace m2". If the `commands` field is also set, that field
+   * lists the equivalent manual steps.
    */
   readonly clusterCommand?: string;
   /** The alarm that the finding is about. The alarm can be disarmed after the other suggested commands have run. */

@@ -1,4 +1,7 @@
-/** Findings about observers. These problems affect the observers' clients, but not the cluster's safety. */
+/**
+ * Health checks for observers (read replicas outside the Raft membership). An observer's problems affect its clients,
+ * but not the cluster's safety.
+ */
 import { conditionOf, type Observer, type ObserverCondition, observersOf, selfViewOf } from "../observer-status.ts";
 import { type ClusterReport, nameOf, type ReportedMember, type SelfReport } from "../report.ts";
 import { certificateFindings } from "./certificates.ts";
@@ -7,13 +10,13 @@ import { heavyHitterFindings } from "./heavy-hitters.ts";
 import { resourceFindings } from "./resource-limits.ts";
 
 /**
- * If more observers than this have the same problem, they share one finding, which names only this many of the
- * observers.
+ * The maximum number of observers (read replicas) with the same problem that are reported one by one. Beyond this
+ * number they are reported in a single message, which names only this many of them.
  */
 const LISTED_MAX = 3;
 /**
- * After an observer has been missing for this long, its finding drops to the severity "note". The observer may have
- * been removed on purpose, and there is no way to announce that to the members.
+ * After an observer (read replica) has been missing for this long, it is reported only with the severity "note". The
+ * observer may have been shut down on purpose, and an operator has no way to tell the members that.
  */
 const MISSED_MS = 600_000;
 const NAME_LENGTH_MAX = 80;
@@ -23,8 +26,8 @@ interface ObserverProblem {
   readonly severity: Finding["severity"];
   readonly has: (observer: Observer) => boolean;
   /**
-   * The text that describes the problem in a finding's title. `one` is for a single observer, and receives the names of
-   * the members that the observer cannot reach. `several` is for a group of observers.
+   * Returns the description of the problem when it is reported for a single observer (read replica). `unreached` names
+   * the members that the observer cannot reach. `several` is the description for a group of observers.
    */
   readonly one: (observer: Observer, unreached: string) => string;
   readonly several: string;
@@ -98,15 +101,18 @@ export function observerFindings(report: ClusterReport, nowMs: number): Finding[
 }
 
 /**
- * Returns an observer's findings about itself, from its own report only. Problems of the cluster are reported by the
- * members instead.
+ * Returns the problems that an observer (read replica) finds in its own health report. Problems of the cluster are
+ * reported by the members instead.
  */
 export function ownObserverFindings(own: SelfReport, nowMs: number): Finding[] {
   const itself = selfViewOf(own).map((seen) => ({ ...seen, condition: conditionOf(seen) }));
   return findingsFor(itself, [own], own.upstream?.lines ?? [], nowMs);
 }
 
-/** Returns the findings for these observers. `asked` holds the reports of the observers that were queried directly. */
+/**
+ * Returns the problems of these observers (read replicas). `asked` holds the health reports of the observers that were
+ * queried directly.
+ */
 function findingsFor(
   observers: readonly Observer[],
   asked: readonly SelfReport[],

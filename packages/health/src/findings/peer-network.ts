@@ -23,7 +23,8 @@ export function partitionFindings(report: ClusterReport): Finding[] {
       const title = `${nameOf(a)} and ${nameOf(b)} are both running, but cannot reach each other: network partition.`;
       const urls = [...a.peerUrls, ...b.peerUrls].join(" and ");
       const advice = `Check firewalls, routes and certificates between ${urls}; the members' log output has the error.`;
-      // Attribute the finding to the member that is partitioned from the leader, because it receives no entries.
+      // If one of the two members is the leader, report the partition as a problem of the other member, because that
+      // member receives no entries.
       const lost = a === leader ? b : b === leader ? a : undefined;
       return finding("degraded", "cut-off", title, lost === undefined ? { advice } : { advice, memberId: lost.id });
     });

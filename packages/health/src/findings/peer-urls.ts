@@ -1,6 +1,6 @@
 /**
- * Finds members that advertise a different peer URL than the member list has. Raft keeps working over the connections
- * that such a member dials.
+ * Finds members that advertise a different peer URL than the member list has for them. The mistake is easy to miss,
+ * because Raft keeps working over the connections that such a member opens itself.
  */
 import { nameOf, type ReportedMember } from "../report.ts";
 import { asWord, type Finding, finding } from "./finding.ts";
@@ -15,8 +15,8 @@ export function peerUrlFindings(members: readonly ReportedMember[]): Finding[] {
     const isProbed = members.some((each) =>
       each.report?.links?.some((link) => link.id === id && link.clockAheadMs !== undefined),
     );
-    // No peer probes the only member of a cluster, so assume that its listed peer URL works. The exception is a
-    // loopback URL, which a second member could not use, whatever the advertised URL resolves to.
+    // A cluster's only member has no peer that could test its listed URL, so assume that the URL works. Do not assume
+    // that for a loopback URL, which a future second member could not use.
     const isAlone = members.length === 1 && !listed.some((url) => LOOPBACK.test(url));
     // Report no mismatch between a DNS name and an IP address if the listed URL seems to work, because both may refer
     // to the same machine.

@@ -22,8 +22,8 @@ export function quorumOf(members: readonly ReportedMember[]): Quorum {
 }
 
 /**
- * For a report that an observer has collected, returns the members that this observer cannot reach, although they
- * responded to another member's last probe.
+ * Returns the members that the observer (read replica) which collected this report cannot reach, but that responded to
+ * another member's last probe. Empty if no observer collected the report.
  */
 export function reachedOnlyByPeers({ members, isSeenByObserver = false }: ClusterReport): ReportedMember[] {
   if (!isSeenByObserver) return [];
@@ -49,8 +49,8 @@ const TIMEOUT = /no answer within|timed out|ETIMEDOUT/;
 
 /**
  * True if there is evidence that the member is not running. A timeout, a rejected certificate and missing credentials
- * are not evidence, because they also occur with a healthy member. Only evidence justifies advice to replace a member
- * or to rescue the cluster.
+ * are not evidence, because they also occur with a healthy member. Without evidence, the diagnosis must not advise
+ * replacing a member or running disaster recovery.
  */
 function isKnownDown({ kind, problem, clientUrls }: ReportedMember): boolean {
   if (kind !== "silent") return false;
@@ -59,7 +59,10 @@ function isKnownDown({ kind, problem, clientUrls }: ReportedMember): boolean {
   return clientUrls.length === 0 || (problem ?? "").split("; ").every((each) => ABSENCE.test(each));
 }
 
-/** The suffix of `problem` for a member that is running, but whose client port the caller cannot reach. */
+/**
+ * The text appended to the error of a member whose client port is unreachable, if other members' Raft connections show
+ * that the member is running.
+ */
 export const CLIENT_PORT_CLOSED = "but other members are connected to it";
 
 /**
@@ -167,7 +170,8 @@ export function unreachableFindings(report: ClusterReport, { needed, reachable, 
 }
 
 export function leaderFindings(members: readonly ReportedMember[], { needed, reachable }: Quorum): Finding[] {
-  // Use an observer's view of the leader only if no other member reports one, as when all voters are etcd members.
+  // Ask which leader the members report, ignoring observers (read replicas) that run as learners. An observer's view is
+  // used only if no other member reports a leader, as when all voters are etcd servers.
   const counted = namedReportsOf(members.filter((member) => !isObserverMember(member)));
   const reported = counted.length > 0 ? counted : namedReportsOf(members);
   const leaders = [...new Set(reported.map(({ leader }) => leader))].filter((leader) => leader !== null);
@@ -208,12 +212,15 @@ export function leaderFindings(members: readonly ReportedMember[], { needed, rea
   return findings;
 }
 
-/** The kinds of findings that mean that a reachable voter could not acknowledge writes if another voter failed. */
+/**
+ * The kinds of problem that make a reachable voter unfit to count toward fault tolerance. If another voter failed, such
+ * a voter could not acknowledge writes in its place.
+ */
 const WEAKNESSES: readonly FindingKind[] = ["behind", "cut-off", "disk-hangs"];
 
 /**
- * Reports lost fault tolerance when some reachable voters are lagging, partitioned or stalled. `found` holds the
- * findings about individual members.
+ * Reports that the cluster tolerates fewer failures than its size suggests, because some reachable voters are lagging,
+ * partitioned or stalled. `found` holds the problems already found in individual members.
  */
 export function faultToleranceFindings(
   members: readonly ReportedMember[],

@@ -3,7 +3,8 @@ import type { ReportedMember, ResourceUse } from "../report.ts";
 import { type Finding, finding, type NamedReport, namedReportsOf, RECENT_LOAD } from "./finding.ts";
 
 /**
- * The used fraction of a resource limit that causes a finding. etcd warns about file descriptors at the same threshold.
+ * The fraction of a resource limit at which the health diagnosis warns. etcd warns about file descriptors at the same
+ * threshold.
  */
 const NEARLY_ALL = 0.8;
 
@@ -24,7 +25,10 @@ function memoryFindings({ id: memberId, name, memory }: NamedReport): Finding[] 
   return [finding("degraded", "memory", title, { advice, memberId, ownCommands: [RECENT_LOAD, "space"] })];
 }
 
-/** Returns one finding for either file descriptors or connections, because most file descriptors are connections. */
+/**
+ * Warns if a member is near its limit of file descriptors or of client connections. Returns at most one warning,
+ * because most file descriptors are connections.
+ */
 function socketFindings({ id: memberId, name, descriptors, connections }: NamedReport): Finding[] {
   const of = ({ used, limit }: ResourceUse): string =>
     `${used.toLocaleString("en-US")} of ${limit.toLocaleString("en-US")}`;

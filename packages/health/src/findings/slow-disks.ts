@@ -1,13 +1,14 @@
 /**
- * Findings about slow disks, based on the latencies of each member's last WAL and database writes.
+ * Detects slow disks from the latencies of each member's last WAL and database writes.
  *
+ *   the recent writes                                the result
  *   a write has been pending for too long            the disk hangs
  *   the last three, or four of five, are slow        slow, regardless of other members
- *   the last five are noticeably slow                slow if other members are ten times as fast; otherwise a note
- *   several recent stalls, but not the last write    a note
+ *   the last five are noticeably slow                slow if other members are ten times as fast; otherwise only a note
+ *   several recent stalls, but not the last write    only a note
  *
- * A latency is measured until the member's event loop sees the completion, so CPU starvation also shows up here. That
- * is why a single completed write never causes a finding.
+ * A latency is measured until the member's event loop sees the completion, so CPU starvation also looks like a slow
+ * write. That is why a single completed write is never reported.
  */
 import { type ClusterReport, leaderOf, type WriteTimes } from "../report.ts";
 import {
@@ -38,15 +39,15 @@ const WRITES_OF_A_ROW = 5;
 const STALLS_LEAST = 3;
 const SLOWER_FACTOR = 10;
 /**
- * After this long without a disk write, a slow-disk finding mentions the age of its measurements. After an hour its
- * severity drops to "note", because the disk may have recovered.
+ * After this long without a disk write, a slow-disk warning says how old its measurements are. After an hour without a
+ * write, the warning's severity drops to "note", because the disk may have recovered.
  */
 const IDLE_MS = 60_000;
 const STALE_MS = 3_600_000;
 
 /**
- * Returns at most one slow-disk finding per member, because the WAL and the database usually share a disk. The more
- * severe of the two findings is returned, or the finding about the WAL in a tie.
+ * Returns at most one slow-disk warning per member, because the WAL and the database usually share a disk. If both are
+ * slow, the more severe warning is returned, or the WAL's in a tie.
  */
 export function slowDiskFindings(report: ClusterReport): Finding[] {
   const reported = namedReportsOf(report.members);
@@ -73,8 +74,8 @@ function slowDiskFinding(
   const remedy = remedyFor(member, others, part, report);
   if (pendingMs >= hangsMs) {
     const title = `${subject} has been waiting for its disk for ${durationText(pendingMs)}.`;
-    // A hanging database write blocks clients only once much unflushed data has accumulated, so it counts as a slow
-    // disk.
+    // Only a hanging WAL write is reported as a hanging disk. A hanging database write blocks clients only after much
+    // unflushed data has accumulated, so it is reported as a slow disk.
     return finding("degraded", part === "log" ? "disk-hangs" : "slow-disk", title, remedy);
   }
   const ownMs = usualMs(times) ?? 0;
@@ -125,7 +126,8 @@ function remedyFor(
     const advice = `${look}, or replace the member by one with a faster disk.`;
     return { memberId, advice, clusterCommand: replaceCommand(member, report) };
   }
-  // Only the leader accepts move-leader, and it may not be among the operator's endpoints.
+  // Send the suggested move-leader command to the leader's own URL. Only the leader accepts that command, and the
+  // operator's usual endpoints may not include the leader.
   const handOver = `move-leader ${fastest.id} --endpoints=${asWord(member.clientUrls[0], "URL")}`;
   return { memberId, advice: `${look}, and let ${fastest.name} lead meanwhile.`, commands: [handOver] };
 }

@@ -1,7 +1,7 @@
 /**
- * Findings about split brain: two clusters claim the same member address, as when a reinstalled machine bootstraps its
- * own cluster while the other members are down. The other cluster's statements are not authenticated, so each finding
- * words them as claims.
+ * Reports a split brain: two clusters that both list a member at the same address. This happens when a reinstalled
+ * machine bootstraps its own cluster while the other members are down. What the other cluster says about itself is not
+ * authenticated, so the messages present it as unverified.
  */
 import { type ClusterReport, type ForeignCluster, hasOwnCa, nameOf, type ReportedMember } from "../report.ts";
 import { asWord, type Finding, finding, replaceCommand } from "./finding.ts";
@@ -14,8 +14,8 @@ export const LONE_CLUSTER_THERE = "a new cluster of one member answers at its ad
 const OTHER_CLUSTER_THERE = "another cluster answers at its address";
 
 /**
- * Returns the foreign cluster that other members find at the address of `member`; undefined if there is none, or the
- * member itself has reported.
+ * Returns the other cluster that responds at the address of `member`, according to that member's peers; undefined if
+ * there is none, or if `member` has sent its own report.
  */
 export function clusterAt(member: ReportedMember, members: readonly ReportedMember[]): ForeignCluster | undefined {
   if (member.kind === "reported") return undefined;
@@ -23,8 +23,8 @@ export function clusterAt(member: ReportedMember, members: readonly ReportedMemb
 }
 
 /**
- * True if `cluster rejoin`, run on the other cluster's machine, can dissolve that cluster. etcd and earlier releases
- * lack that command; they are recognized by not reporting `hasWrites`.
+ * True if the other cluster supports `cluster rejoin`, the command that makes its member leave it and join this
+ * cluster. etcd and earlier releases lack that command. They are recognized by not reporting `hasWrites`.
  */
 export function canRejoin(other: ForeignCluster): boolean {
   return isLone(other) && other.hasWrites !== undefined;
@@ -52,8 +52,8 @@ export function withDisplaced<Member extends ReportedMember>(members: readonly M
 }
 
 /**
- * Adds the split-brain findings to `found`. They replace the "unreachable" findings for members whose address was taken
- * over.
+ * Returns `found` plus a report of each split brain. If another cluster responds at a member's address, the split-brain
+ * report replaces the report that the member is unreachable.
  */
 export function withSplits(report: ClusterReport, hasQuorum: boolean, found: readonly Finding[]): readonly Finding[] {
   const { members } = report;
@@ -62,8 +62,8 @@ export function withSplits(report: ClusterReport, hasQuorum: boolean, found: rea
     const other = clusterAt(member, members);
     return other === undefined ? [] : displacedFinding(member, other, report, hasQuorum);
   });
-  // One finding for each foreign cluster that connected to a member, unless that cluster also responds at a member's
-  // address.
+  // Report each other cluster that has connected to a member, once. Skip a cluster that also responds at a member's
+  // address, because that case is reported separately.
   const callers = all.filter((each) => {
     const same = all.filter(({ clusterId }) => clusterId === each.clusterId);
     return same[0] === each && same.every(({ isCaller }) => isCaller);
@@ -152,9 +152,10 @@ function callerFinding(other: ForeignCluster, report: ClusterReport): Finding {
 }
 
 /**
- * Returns the quoted command that resolves a split brain on the reinstalled machine; the URLs are those of a voter of
- * the original cluster. Returns null if the clusters have built-in CAs and no join secret: that machine then has no
- * credential for the original cluster, and needs a join token.
+ * Returns the quoted command that resolves a split brain, to be run on the reinstalled machine that has bootstrapped
+ * its own cluster. `peerUrl` and `clientUrl` belong to a voter of the original cluster. Returns null if the clusters
+ * use built-in CAs without --join-secret. The machine then has no credential for the original cluster, and needs a join
+ * token.
  */
 function rejoinCommand({ members }: ClusterReport, peerUrl?: string, clientUrl?: string): string | null {
   if (members.some(({ report }) => report?.hasJoinSecret))

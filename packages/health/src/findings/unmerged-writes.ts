@@ -1,11 +1,14 @@
 /**
- * Findings about unmerged writes: writes that an old cluster acknowledged while the cluster that replaced it was
- * already running.
+ * Reports unmerged writes: writes that this cluster lacks because an old cluster acknowledged them after disaster
+ * recovery had already replaced it with this cluster.
  */
 import { compareLogEnds, hasOwnCa, type ReportedMember, type UnmergedWrites } from "../report.ts";
 import { asWord, type Finding, finding } from "./finding.ts";
 
-/** Returns one finding per replaced cluster, which names the old member with the longest Raft log. */
+/**
+ * Returns one warning for each replaced cluster whose members hold writes that this cluster lacks. The warning names
+ * the old member with the longest Raft log.
+ */
 export function unmergedWritesFindings(members: readonly ReportedMember[]): Finding[] {
   const all = members
     .flatMap(({ report }) => report?.unmerged ?? [])

@@ -38,8 +38,8 @@ export function rankCopies<T extends Candidate>(
   );
   const foreign = order.find(({ roster: memberList, memberIds, foundedAs, revision }, rank) => {
     if (memberList !== null && own.roster !== null) return memberList.clusterId !== own.roster.clusterId;
-    // A snapshot has no cluster ID, so it may unnoticeably date from before the cluster was restored with etcd's tools.
-    // Such a snapshot is recognized by having later Raft entries than the other candidates, but a lower revision.
+    // A snapshot has no cluster ID, so check in another way whether it predates a restore with etcd's tools. Such a
+    // snapshot has later Raft entries than the other candidates, but a lower revision.
     const isOutOfOrder = order.slice(rank).some((each) => each.revision > revision);
     return foundedAs !== own.foundedAs || !memberIds.some((id) => own.memberIds.includes(id)) || isOutOfOrder;
   });

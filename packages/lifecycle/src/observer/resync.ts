@@ -1,11 +1,12 @@
 /**
- * An observer holds only data replicated from the members. So if an observer's files are corrupt, or belong to a
- * different history than its cluster's, the observer quarantines the files and resyncs under a new ID, without an
- * operator. This file decides when another cluster has replaced the observer's cluster, which quarantined directories
- * are deleted, and how long to back off.
+ * Decides when and how an observer (a read replica) starts over with empty data. An observer holds only data replicated
+ * from the members, so this needs no operator. If its files are corrupt, or no longer match its cluster (as after a
+ * restore), the observer moves the files aside (quarantines them) and resyncs under a new ID. This file decides when
+ * another cluster has replaced the observer's cluster, which quarantined directories are deleted, and how long to back
+ * off.
  *
- * Quarantined files from a different history are worth keeping: they may have writes that the cluster lacks, or be the
- * only copy of a cluster whose voters have restarted empty.
+ * Intact files that no longer match the cluster are worth keeping. They may have writes that the cluster lacks, or be
+ * the only copy of a cluster whose voters have restarted empty.
  *
  * Invariants:
  * - the largest intact quarantined directory is never deleted, however often the cluster restarts empty;
@@ -25,8 +26,8 @@ export interface Quarantined {
 }
 
 /**
- * The number of intact quarantined directories to keep: the most recent ones, including the directory being
- * quarantined.
+ * How many of an observer's old, intact data directories are kept when it starts over with empty data. The most recent
+ * ones are kept, including the one being moved aside now.
  */
 const INTACT_KEPT = 3;
 /** Corruption that recurs within this time suggests a failing disk. */
@@ -34,8 +35,8 @@ const REPEATED_WITHIN_MS = 5 * 60_000;
 const PAUSE_MS_MAX = 60_000;
 
 /**
- * Returns the `earlier` quarantined directories (oldest first) to delete when a directory with data is quarantined for
- * `cause`.
+ * Returns the old data directories to delete when an observer (read replica) moves one more aside, for the reason
+ * `cause`. `earlier` lists the directories that were moved aside before, oldest first.
  */
 export function displacedBy<T extends Quarantined>(cause: ResyncCause, earlier: readonly T[]): T[] {
   const intact = cause === "damaged" ? [] : earlier.filter(({ isCorrupt }) => !isCorrupt);
@@ -51,8 +52,9 @@ export function displacedBy<T extends Quarantined>(cause: ResyncCause, earlier: 
 }
 
 /**
- * Returns the delay before a resync, in milliseconds; null for none. `sinceMs` is the time since the previous resync.
- * The delay grows with repeated corruption, to limit the load on the disk and the members.
+ * Returns how long an observer (read replica) waits before it starts over with empty data, in milliseconds; null for no
+ * delay. `sinceMs` is the time since it last did so. The delay grows with repeated corruption, to limit the load on the
+ * disk and the members.
  */
 export function resyncPauseMs(cause: ResyncCause, sinceMs: number): number | null {
   return cause === "damaged" && sinceMs < REPEATED_WITHIN_MS ? Math.min(Math.max(0, 2 * sinceMs), PAUSE_MS_MAX) : null;
@@ -71,22 +73,22 @@ export interface ReplacementSearch {
     peerUrl: string,
   ): Promise<{ readonly clusterId: string; readonly by: string; readonly atMs: number } | null>;
   /**
-   * Resolves with true if a voter with the observer's join secret uses a different CA than the observer. Always false
-   * without a join secret, or if --join has a join token.
+   * Resolves with true if a voter that has the same --join-secret as this observer uses a different CA, which means
+   * that the voter is in a different cluster. Always false without --join-secret, or if --join has a join token.
    */
   isOtherCaFound(): Promise<boolean>;
 }
 
 /**
- * For an observer without a leader, finds the cluster that has replaced the observer's cluster, with its ID if known.
- * Resolves with null if there is none.
+ * Checks whether another cluster has replaced the cluster of an observer (read replica) that has no leader. Resolves
+ * with the new cluster, including its ID if known, or with null if there is none.
  */
 export async function findReplacement(
   search: ReplacementSearch,
 ): Promise<{ readonly clusterId: string | null; readonly why: string } | null> {
   const { seeds, connected } = search;
-  // Skip the members that this observer is connected to. They belong to the same cluster, and would otherwise receive
-  // handshakes from hundreds of observers during a leader election.
+  // Do not query the members that this observer is connected to, which are known to be in the same cluster. Otherwise
+  // hundreds of observers would query them at once during every leader election.
   const strangers = seeds.filter((url) => !connected.includes(url));
   const [news] = (await fanOut(strangers, (url) => search.supersession(url))).answers.values();
   if (news !== undefined) {

@@ -10,7 +10,7 @@ export interface ObserverCertificateFacts {
   /** The role named by the valid certificate in the data directory; null if the directory has no valid certificate. */
   readonly holder: "observer" | "member" | null;
   readonly hasWal: boolean;
-  /** The directory is marked as an observer's. */
+  /** True if the data directory has the file that marks it as belonging to an observer (read replica). */
   readonly isMarked: boolean;
   /**
    * Whether --join has a join token, and from which CA: "own" is the CA that issued the observer's certificate, and
@@ -26,8 +26,8 @@ export type ObserverCertificateStep =
   | "rejectVoterData"
   | "rejectWithoutToken"
   /**
-   * Obtain a certificate with the join token of --join. "resyncByToken" also quarantines the observer's data before the
-   * new certificate is stored.
+   * Obtain a certificate with the join token of --join. "resyncByToken" also moves the observer's old data aside before
+   * the new certificate is stored, so that the observer starts empty.
    */
   | "redeemToken"
   | "resyncByToken"
@@ -52,13 +52,17 @@ export interface OpenedObserverFacts {
   readonly isObserver: boolean;
   /** True if the member list has this member as a learner; undefined if it is not listed. */
   readonly isLearner: boolean | undefined;
-  /** The directory is marked as an observer's, or this process has just joined as one. */
+  /**
+   * True if the data directory has the file that marks it as belonging to an observer (read replica), or this process
+   * has just joined as an observer.
+   */
   readonly isMarked: boolean;
 }
 
 /**
- * Returns true if an opened data directory belongs to an observer. The member list overrides the directory's observer
- * marker file, because an observer that ran as a learner may have been promoted to voter.
+ * Returns true if an opened data directory belongs to an observer (read replica). If the member list has this member,
+ * the list takes precedence over the file that marks the directory as an observer's. An observer that ran as a learner
+ * may have been promoted to voter since that file was written.
  */
 export function isObserverDirectory({ isObserver, isLearner, isMarked }: OpenedObserverFacts): boolean {
   return isObserver || (isLearner ?? isMarked);

@@ -1,4 +1,7 @@
-/** Decides which role a certificate of the built-in CA proves on the peer port. Only a voter may fetch the CA key. */
+/**
+ * Determines from a peer's certificate, issued by the built-in CA, which role the peer has on the peer port. The role
+ * matters because only a voter may fetch the CA's private key.
+ */
 import { type Member, parseUrl } from "@quorate/membership";
 
 /** A certificate that the TLS handshake has verified. */
@@ -10,9 +13,9 @@ export interface PeerCertificate {
 }
 
 /**
- * Returns the role that a peer's certificate proves. An observer may have a voter's address, so only the certificate's
- * common name identifies an observer. A member certificate alone does not prove that the peer is a voter: a machine
- * receives that certificate before it is added, and its join may have been rejected since.
+ * Returns the role that a peer's certificate proves. An observer (read replica) is recognized only by the certificate's
+ * common name, because it may have the same address as a voter. A member certificate alone does not prove that the peer
+ * is a voter. A machine receives that certificate before it is added, and its join may have been rejected since.
  */
 export function peerRoleOf(
   shown: PeerCertificate,

@@ -1,6 +1,7 @@
 /**
- * Decides which CA the first member of a rescued or restored cluster uses, if that member's machine lacks the CA key.
- * The old CA is kept whenever possible, so that the certificates of clients and of the other members stay valid.
+ * Decides which CA a cluster uses after disaster recovery, if the machine on which the recovery runs lacks the old CA's
+ * private key. The old CA is kept whenever possible, so that the certificates of clients and of the other members stay
+ * valid.
  */
 
 /** The CA's files in one data directory. */
@@ -15,14 +16,17 @@ export interface CaFiles {
 export type CaSource<Files> =
   /** Copy the certificate and the key from these files. */
   | { readonly kind: "copy"; readonly from: Files }
-  /** Keep the old CA: a voter that is carried over into the new cluster sends the CA key once that cluster runs. */
+  /**
+   * Keep the old CA without its private key for now. An old voter that is part of the new cluster will send the key
+   * once that cluster runs.
+   */
   | { readonly kind: "voter" }
   /** Create a CA, which no client trusts yet. */
   | { readonly kind: "create" };
 
 /**
- * Chooses where the CA key comes from. `own` is this machine's CA files, which lack the key. `copies` are the CA files
- * of the data copies that were read, best first.
+ * Chooses where a recovered cluster gets its CA's private key. `own` is this machine's CA files, which lack the key.
+ * `copies` are the CA files of the other data directories that the recovery has read, best first.
  */
 export function caSourceFor<Files extends CaFiles>(
   own: CaFiles,

@@ -29,9 +29,9 @@ export interface Validity {
 export type RenewalReason = "missing" | "new address or name" | "issued by an earlier release" | "half of its lifetime";
 
 /**
- * Returns true if an earlier release issued this CA or leaf certificate. Such a certificate is valid only from one day
- * before its issue time, by a clock that may have been ahead. Such a leaf certificate also lacks the authority key
- * identifier that strict verifiers require.
+ * Returns true if an earlier Quorate release issued this CA or leaf certificate. Those releases made a certificate
+ * valid from one day before it was issued, which is too late if the issuer's clock was ahead. Their leaf certificates
+ * also lack the authority key identifier that strict verifiers require.
  */
 export function isOfEarlierRelease({ notBeforeMs }: Pick<Validity, "notBeforeMs">): boolean {
   return notBeforeMs !== ALWAYS_MS;
@@ -65,8 +65,8 @@ export interface RenewalFacts {
   /** An operator has asked for a new certificate. */
   readonly isRequested: boolean;
   /**
-   * Returns the {@link renewalReason} of the member's certificate. Called only when needed, so that an operator's
-   * request can replace a corrupt certificate.
+   * Returns why the member's certificate needs renewal ({@link renewalReason}). This is a function so that the
+   * certificate is read only when needed. An operator's renewal request thus works even if the certificate is corrupt.
    */
   readonly reason: () => RenewalReason | null;
 }

@@ -26,15 +26,15 @@ export interface RepairFacts {
   readonly canRun: boolean;
   readonly forcesNewCluster: boolean;
   /**
-   * True if the member has --join-secret. Such a machine must tell machines without data that a cluster exists, and it
-   * does so only while it waits for a join token.
+   * True if the member has --join-secret. Such a machine must stop waiting for a database and ask for a join token
+   * instead. Only then does it tell machines without data that a cluster exists.
    */
   readonly hasSecret: boolean;
 }
 
 /**
- * Returns true if a member with a corrupt database should wait indefinitely while no other member responds to its
- * repair requests, just as it would wait for the other members to elect a leader.
+ * Returns true if a member with a corrupt database should keep waiting, without a time limit, for another member to
+ * respond and supply an intact database. This is like waiting for the other members to elect a leader.
  */
 export function waitsForDonors({ canRun, forcesNewCluster, hasSecret }: RepairFacts): boolean {
   return !canRun && !forcesNewCluster && !hasSecret;

@@ -1,7 +1,8 @@
 /**
- * Implements the supervisor's action "rejoin". A member whose data is unusable never keeps its ID, because it may have
- * lost a vote or an acknowledged entry. The member quarantines its files, and joins as a new member at the same
- * address.
+ * Rejoins a cluster as a new member when this member's data is unusable (the action "rejoin" in supervisor/actions.ts).
+ * The member never keeps its ID, because it may have lost a vote or an acknowledged entry. It moves its files aside,
+ * and joins at the same address. In the table, "superseded" means that disaster recovery has replaced the member's
+ * cluster.
  *
  *   cause                  with the built-in CA                                     with etcd's flags
  *   corrupt files          issues itself a join token, if the others have a leader  ┐ rejoins once the cluster expects a new
@@ -26,8 +27,9 @@ export interface ReadmissionHost {
    */
   isAwaited(): Promise<boolean>;
   /**
-   * Tries to issue a join token for this machine. Resolves with the decision of `whenToRejoin`, or with "never" if the
-   * machine lacks the CA key. If the result is "now", the join token has been stored.
+   * Tries to issue a join token for this machine, using its copy of the CA's private key. Resolves with "now" if the
+   * token was stored, "later" if the other members need a leader first, and "never" if waiting cannot help or the
+   * machine lacks the key. See `whenToRejoin`.
    */
   issueToken(): Promise<"now" | "later" | "never">;
   /**

@@ -1,7 +1,7 @@
 /**
- * Decides when a member that is serving with a corrupt database stops to repair the database: after its backoff delay,
- * as soon as the other members' responses show that stopping is safe (mayStopToRepair in
- * member/src/startup/database-repair.ts).
+ * Decides when a member that is serving with a corrupt database stops, so that it can fetch an intact database from a
+ * peer. The member first waits for its backoff delay. It then stops as soon as the other members' responses show that
+ * stopping is safe (mayStopToRepair in member/src/startup/database-repair.ts).
  */
 import { type DatabaseOffer, fanOut, type Member, mayStopToRepair } from "@quorate/member";
 import type { Member as Peer } from "@quorate/membership";
@@ -10,7 +10,10 @@ import { readMarker } from "../directory/markers.ts";
 
 export interface RepairMonitorOptions {
   readonly member: Member;
-  /** Asks a peer whether it can donate a database that has applied the entry at `leastIndex`. Never rejects. */
+  /**
+   * Asks a peer whether it can supply a copy of its database, with all entries up to `leastIndex` applied. Never
+   * rejects.
+   */
   readonly askForOffer: (peer: Peer, leastIndex: number) => Promise<DatabaseOffer>;
   /** Called when the member should stop for a repair, possibly more than once. */
   readonly offered: () => void;
@@ -56,9 +59,9 @@ export class RepairMonitor {
 }
 
 /**
- * Marks a newly opened member as corrupt if an earlier process left a corruption marker file, because the member might
- * not read the corrupt data again for a long time. Returns the marker file's text; null if there is no such file.
- * Throws if the file cannot be read.
+ * Marks a newly opened member's database as corrupt if an earlier process has recorded corruption in the file
+ * member/damaged. Otherwise the corruption could go unnoticed until the member happens to read the same data again.
+ * Returns the file's text; null if there is no such file. Throws if the file cannot be read.
  */
 export function recallCorruption(member: Member, dataDirectory: string, disk: Disk): string | null {
   const text = readMarker(dataDirectory, "corrupt", disk);

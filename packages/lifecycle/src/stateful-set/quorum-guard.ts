@@ -24,7 +24,7 @@ import { isQuorumWithout, isWaitingUseless, stays, type VoterState } from "./sto
 export interface QuorumGuardDeps {
   readonly member: Member;
   readonly client: {
-    /** Requests another voter's {@link QuorumGuard.report}. Never rejects. */
+    /** Asks another voter whether it is serving or about to stop ({@link QuorumGuard.report}). Never rejects. */
     stopState(voter: ClusterMember, limitMs: number): Promise<VoterState>;
   };
   readonly set: StatefulSetView;
@@ -41,8 +41,9 @@ const ANSWER_ELECTIONS = 2;
  */
 const NO_QUORUM_ELECTIONS = 5;
 /**
- * The longer limit, in election timeouts, that replaces NO_QUORUM_ELECTIONS while a quorum of voters is connected.
- * Those voters may just be slow to elect a leader or to catch up.
+ * How long a member waits after SIGTERM for a successful linearizable read while a quorum of voters is connected, in
+ * election timeouts. This is longer than NO_QUORUM_ELECTIONS, because those voters may just be slow to elect a leader
+ * or to catch up.
  */
 const NO_LEADER_ELECTIONS = 60;
 const LOG_EVERY_MS = 60_000;
@@ -99,14 +100,15 @@ export class QuorumGuard {
     const others = this.#otherVoters();
     const connected = others.filter((each) => this.#isConnected(each));
     const down = others.filter((each) => !connected.includes(each));
-    // The rollout may proceed if the connected voters form a quorum without this member: when one of those voters
-    // stops, this member counts toward the quorum in its place.
+    // Let the rolling update proceed if the other connected voters form a quorum on their own. Together with this
+    // member, the cluster then has one voter to spare for the next restart.
     if (down.length === 0 || isQuorumWithout(others.map((each) => (down.includes(each) ? "down" : "serving"))))
       return null;
     const lower = connected.filter(({ name }) => (podOf(name)?.ordinal ?? pod.ordinal) < pod.ordinal);
     const { answers } = await fanOut(lower, (each) => this.#ask(each));
-    // Count only voters that have reported running without --keep-quorum. A voter that has not responded may lack the
-    // flag too. But that voter may also be the only other pod, and clients need at least one ready pod.
+    // Pause the rolling update only for voters that have confirmed that they run without --keep-quorum. A voter that
+    // has not responded may lack the flag too. But pausing makes this pod unready, and if that voter is the only other
+    // pod, clients would have no ready pod.
     const unguarded = lower.filter((each) => answers.get(each) === "unguarded");
     if (unguarded.length === 0) return null;
     return `the rollout waits for ${namesOf(down)}, because a restart of ${namesOf(unguarded)} would cost the quorum`;
@@ -156,8 +158,8 @@ export class QuorumGuard {
   async #ask(other: ClusterMember): Promise<VoterState> {
     const { client, electionTimeoutMs } = this.#deps;
     const state = await client.stopState(other, ANSWER_ELECTIONS * electionTimeoutMs);
-    // "unguarded" (no --keep-quorum) is inferred from a 404 response, which any HTTP server can send. So count the
-    // voter as down unless it also has a Raft stream to this member.
+    // A 404 response is taken to mean that the voter runs without --keep-quorum ("unguarded"). But any HTTP server can
+    // send a 404, so count the voter as down unless it also has a Raft stream to this member.
     return state === "unguarded" && !this.#isConnected(other) ? "down" : state;
   }
 

@@ -89,8 +89,9 @@ export class ScaleDown {
     let why = "";
     for (; clock.monotonicMs() < untilMs; await sleep(timers, RETRY_MS)) {
       const { membership } = member.state;
-      // If only one other voter remains, keep asking even after this member has applied its own removal. That voter
-      // needs this member's vote until it has persisted the removal, which only its response confirms.
+      // If only one other voter remains, this member must not stop as soon as it has applied its own removal. That
+      // voter needs this member's vote until it has persisted the removal too. So keep sending the request to leave
+      // until that voter confirms it.
       const isFree = membership.isRemoved(member.id) && membership.voters().length > 1;
       const refusal = isFree ? null : await this.#askToLeave(replicas);
       if (refusal === null) return true;
@@ -122,7 +123,8 @@ export class ScaleDown {
       });
       return "this member leads";
     }
-    // A removed member that missed the response knows no leader, but the other members can confirm its removal.
+    // Ask the leader if it is known, and otherwise the other members. A member that was removed but missed the response
+    // has no leader, and any other member can confirm the removal.
     const leader = others.find(({ id }) => id === member.consensus.leader);
     let why = "no member leads";
     for (const { peerUrls } of leader === undefined
@@ -137,8 +139,8 @@ export class ScaleDown {
 
   async #removeGone(): Promise<void> {
     const member = this.#member;
-    // Check first whether any member is disconnected that even a scale-down to one replica would remove. If there is no
-    // such member, Kubernetes need not be queried.
+    // Avoid querying Kubernetes when the replica count cannot matter: when no disconnected member would be removed even
+    // by a scale-down to one replica.
     if (this.#isChecking || !member.consensus.isLeader || this.#gone(1).length === 0) return;
     this.#isChecking = true;
     const replicas = await this.#set.replicas();

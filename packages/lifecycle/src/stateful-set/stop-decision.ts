@@ -32,14 +32,14 @@ export function isQuorumWithout(others: readonly VoterState[]): boolean {
  */
 export function isWaitingUseless(others: readonly VoterState[], replicas: number | null): boolean {
   const voterCount = others.length + 1;
-  // A denied Kubernetes request counts as 0 replicas, but an expired token is denied too. So believe that the
-  // StatefulSet is shutting down only if no other pod is still serving normally.
+  // `replicas` is also 0 if Kubernetes denied the request, which may only mean that the pod's token has expired. So
+  // conclude that the StatefulSet is shutting down only if no other pod is still serving normally.
   if (replicas === 0 && !others.some((state) => state === "serving" || state === "unguarded")) return true;
-  // A cluster's only voter leaves no other member without a quorum when it stops. So the voter waits only if the
-  // replica count shows that more voters are about to join.
+  // If this member is the only voter, stopping it leaves no other member without a quorum. It would wait only if the
+  // replica count showed that more voters are about to join, and here that count is unknown.
   if (voterCount === 1 && replicas === null) return true;
-  // A cluster of one or two voters cannot tolerate a restart, so waiting is useless unless the replica count differs
-  // from the voter count. In that case a voter is about to join, or this voter is about to be removed.
+  // A cluster of one or two voters loses its quorum in any restart, so waiting is useless. The exception is a replica
+  // count that differs from the voter count: a voter is then about to join, or this voter is about to be removed.
   return voterCount <= 2 && others.every(stays) && (replicas === voterCount || replicas === 0);
 }
 

@@ -6,9 +6,16 @@ import type { Inspection } from "../directory/inspect.ts";
 import type { Marker } from "../directory/layout.ts";
 import type { StagedKind } from "../directory/staging.ts";
 
-/** Why a member's files are unusable; "damaged" means corrupt. The quarantine directory is named after the cause. */
+/**
+ * Why a member's files are unusable, so that it must rejoin as a new member. "damaged" means corrupt. "superseded"
+ * means that disaster recovery has replaced the member's cluster. The directory to which the old files are moved is
+ * named after the cause.
+ */
 export type RejoinCause = "cloned" | "damaged" | "superseded" | "removed";
-/** "diverged": an observer's history differs from its cluster's. */
+/**
+ * Why an observer (read replica) must start over with empty data. "diverged" means that its Raft log no longer matches
+ * its cluster's, as after a restore.
+ */
 export type ResyncCause = RejoinCause | "diverged";
 
 export interface Resync {
@@ -19,8 +26,8 @@ export interface Resync {
 
 export type Action =
   /**
-   * Replace the member's files with the staged directory. A directory staged by a rescue is not used if the old cluster
-   * has regained its quorum.
+   * Replace the member's files with a directory that was prepared (staged) for that purpose, such as by a restore. A
+   * directory from `cluster rescue` (recovery from quorum loss) is not used if the old cluster has regained its quorum.
    */
   | { readonly kind: "adopt"; readonly staged: StagedKind }
   /** Convert etcd's files to Quorate's format in place. If the conversion is rejected, nothing has changed. */
@@ -30,7 +37,10 @@ export type Action =
   /** Complete a database repair that a crash has interrupted. */
   | { readonly kind: "finishRepair" }
   | { readonly kind: "open" }
-  /** Run the opened member until it is interrupted. It does not stop for a repair during the first `repairDelayMs`. */
+  /**
+   * Run the opened member until something interrupts it. If its database is corrupt, the member serves for at least
+   * `repairDelayMs` before it stops for a repair.
+   */
   | { readonly kind: "serve"; readonly repairDelayMs: number }
   /** Stop the member and release its files. */
   | { readonly kind: "close" }
@@ -39,7 +49,10 @@ export type Action =
    * null if it can.
    */
   | { readonly kind: "repair"; readonly error: Error | null }
-  /** Stage an empty WAL with the identity under which a new cluster expects this member. */
+  /**
+   * Prepare to join the cluster that disaster recovery has created in place of this member's cluster. Builds a
+   * replacement member directory with an empty WAL and the IDs that the new cluster has assigned.
+   */
   | { readonly kind: "follow"; readonly clusterId: bigint; readonly memberId: bigint }
   | { readonly kind: "mark"; readonly marker: Marker; readonly text: string }
   /**
@@ -48,16 +61,18 @@ export type Action =
    */
   | { readonly kind: "rejoin"; readonly cause: RejoinCause; readonly error: Error | null }
   /**
-   * If another cluster admits this member, which is the only member of its current cluster, quarantine the member's
-   * files. Otherwise change nothing.
+   * Switch this member, the only member of its current cluster, to another cluster. If that cluster admits the member,
+   * move the member's old files aside. Otherwise change nothing.
    *
-   * `error` is why a start with the other cluster's join token has failed. `error` is null if the switch was requested
-   * by a marker file, which is deleted whether or not the switch succeeds.
+   * The operator can request the switch in two ways. If the member was started with the other cluster's join token,
+   * `error` is the error with which that start failed. If the request is a file in the data directory, `error` is null,
+   * and the file is deleted whether or not the switch succeeds.
    */
   | { readonly kind: "switchCluster"; readonly error: Error | null }
   /**
-   * Notify the other members that this member has diverged, or that its writes have been merged. The outcome is
-   * "declined" if this member has been removed from the cluster.
+   * Notify the other members that this member holds committed entries which the cluster has lost. `isMerged` is true if
+   * an operator has since copied those writes into the cluster. The outcome is "declined" if this member has been
+   * removed from the cluster.
    */
   | { readonly kind: "announce"; readonly isMerged: boolean }
   /**
@@ -65,7 +80,7 @@ export type Action =
    * for.
    */
   | { readonly kind: "wait"; readonly delayMs: number; readonly why: string }
-  /** Quarantine an observer's files, so that it starts empty. */
+  /** Move the files of an observer (read replica) aside, so that it starts empty and replicates everything again. */
   | ({ readonly kind: "resync" } & Resync)
   /** Delete the data directory, which this process has created and which has no member. */
   | { readonly kind: "discard" }
@@ -81,11 +96,14 @@ export type Exit =
   | { readonly kind: "cannotRejoin"; readonly cause: RejoinCause; readonly error: Error }
   | { readonly kind: "failed"; readonly error: Error };
 
-/** A notification from a member of a recovered cluster that it has replaced this member's cluster. */
+/**
+ * The notice that disaster recovery has replaced this member's cluster with a new one. A member of the new cluster
+ * sends it.
+ */
 export interface Superseded {
   readonly kind: "superseded";
   readonly by: "rescue" | "restore";
-  /** The Unix time (ms) of the rescue or restore. */
+  /** The Unix time (ms) of the disaster recovery that created the new cluster. */
   readonly atMs: number;
   /** The peer URL of the member that sent the notification. */
   readonly peerUrl: string;
@@ -101,8 +119,8 @@ export interface Superseded {
 /** Why a running member cannot continue. */
 export type Interruption =
   /**
-   * The data directory contains a staged directory that is waiting to replace the member's files, or a request to
-   * switch clusters.
+   * An operator's command is waiting in the data directory: either a prepared replacement for the member's files, such
+   * as from a restore, or a request to switch clusters.
    */
   | { readonly kind: "staged" }
   /** The member's database is corrupt, and another member offers an intact one. */
@@ -122,8 +140,8 @@ export type Interruption =
   /** The data directory is a clone of a member that runs elsewhere. `text` says where, as a sentence. */
   | { readonly kind: "duplicate"; readonly text: string }
   /**
-   * A competing recovery of the same cluster has won over this member's history (identity/history.ts). `text` is a
-   * sentence that names the winner.
+   * This member must stop in favor of a competing cluster, such as a separate recovery of the same data
+   * (identity/history.ts). `text` is a sentence that names that cluster.
    */
   | { readonly kind: "historyReplaced"; readonly text: string }
   | Superseded;

@@ -1,12 +1,15 @@
-/** Decides from which failures of a running member the supervisor can recover. */
+/**
+ * Decides which failures of a running member can be handled without exiting the process. The supervisor (supervisor.ts)
+ * handles them.
+ */
 import { MemberHalted, ObserverCloned, ObserverDiverged } from "@quorate/member";
 import { HistoryDiverged, LogRollbackDetected } from "@quorate/raft";
 import type { Interruption } from "./actions.ts";
 
 /**
- * Maps a running member's failure to an interruption that the supervisor can handle; null if the process must exit
- * immediately. On an interruption the server disconnects the member's clients, because the member's state differs from
- * the cluster's state.
+ * Classifies the error with which a running member has failed. Returns an Interruption if the process can handle the
+ * failure, and null if it must exit immediately. On an Interruption the server disconnects the member's clients,
+ * because the member's state differs from the cluster's.
  */
 export function interruptionOf(error: Error, isObserver: boolean): Interruption | null {
   if (error instanceof LogRollbackDetected) return { kind: "rolledBack" };

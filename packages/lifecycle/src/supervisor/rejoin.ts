@@ -1,6 +1,6 @@
 /**
- * Decides whether a member with unusable files may issue a join token for itself, should wait until it can, or needs an
- * operator.
+ * Decides how a member with unusable files gets back into its cluster as a new member. It can create its own join token
+ * now, must wait until it can, or needs an operator.
  */
 import { assert } from "@quorate/platform";
 

@@ -2,6 +2,10 @@
  * Decides what happens next to the member of one data directory, from process start to exit. The state machine is a
  * pure function of state and event, and performs no I/O.
  *
+ * In the diagram, a "staged" directory is a prepared replacement for the member's files, and "adopt" switches to it.
+ * "Superseded" means that disaster recovery has replaced the member's cluster, and "follow" prepares to join the new
+ * cluster. "Mark" writes a marker file, which records a fact for the next start. An observer is a read replica.
+ *
  *           ┌───────────────────────────────────────────────────────────────────────────────┐
  *           ▼                                                                               │
  *   the directory's contents ─▶ open ─▶ serve ─┬─ a staged directory ─────────▶ close ──────┤
@@ -54,13 +58,13 @@ export interface State {
   /** The data directory did not exist when the process started, and no member has been opened since. */
   readonly isNewDirectory: boolean;
   /**
-   * The last kind of recovery that was attempted since the member was last open. Each kind is tried only once, so that
-   * startup cannot loop.
+   * The last remedy for unusable files that was tried since the member was last open: repairing the database from a
+   * peer, or rejoining as a new member. Each is tried only once, so that startup cannot loop.
    */
   readonly remedy: "none" | "repair" | "rejoin";
   /**
-   * The error that makes the member's files unusable, if no marker file records that error; null if no such error is
-   * known.
+   * The error that makes the member's files unusable, if that error is known only in memory and not recorded in the
+   * data directory; otherwise null.
    */
   readonly corruption: Error | null;
   /** The number of consecutive repairs that were not possible. */
@@ -76,8 +80,8 @@ export type Step = State & { readonly action: Action };
  */
 const REPAIR_BACKOFF = new Backoff({ minMs: 5000, maxMs: 60 * 60_000 });
 /**
- * The backoff for "wait" actions. The maximum also bounds how long a newly staged rescue or restore directory may go
- * unnoticed.
+ * The backoff for "wait" actions. The data directory is inspected after each wait, so the maximum is also how long a
+ * waiting member may take to notice that an operator has run a disaster recovery command.
  */
 const WAIT_BACKOFF = new Backoff({ minMs: 250, maxMs: 4000 });
 const ROLLED_BACK = "this member's log lacks entries that it had confirmed, as an old copy does";
@@ -102,8 +106,8 @@ export function next(state: State, event: Event): Step {
   assert(state.action?.kind !== "exit", "nothing follows the exit");
   const step = decide(state, event);
   const { action } = step;
-  // Write marker files even during shutdown, so that a member that is removed or superseded while it stops remembers
-  // that at its next start.
+  // A stop request skips every action except "mark", which records a fact in the data directory. If a member is
+  // removed, or its cluster is replaced, while it stops, the member must still know that at its next start.
   if (step.isStopping && action.kind !== "mark") return exit(step, { kind: "stopped" });
   assertSafe(step, event.directory);
   if (event.directory.kind === "diverged" && (action.kind === "rejoin" || action.kind === "resync")) {
@@ -147,7 +151,8 @@ function afterDone(state: State, directory: Inspection): Step {
     }
     case "mark": {
       const { marker, text } = state.action;
-      // If the marker file could not be written, exit: the diverged member would otherwise be opened again.
+      // A member that holds entries which its cluster has lost ("diverged") must not be opened again, and only a marker
+      // file prevents that. So exit if the file could not be written.
       const isLost = marker === "diverged" && directory.kind !== "diverged" && directory.kind !== "staged";
       return isLost
         ? exit(state, { kind: "failed", error: new Error(`${text}. Keep its data directory`) })
@@ -226,8 +231,8 @@ function afterLeaderless(state: State): Step {
 }
 
 /**
- * Waits with backoff. The directory is inspected again afterwards, because a rescue or restore may have staged a
- * directory.
+ * Waits with backoff. The data directory is inspected again afterwards, because an operator may have run a disaster
+ * recovery command on it in the meantime.
  */
 function wait(state: State, why: string): Step {
   const waitCount = state.waitCount + 1;
@@ -243,8 +248,8 @@ function start(state: State, directory: Inspection): Step {
   if (directory.kind === "staged") return take(state, { kind: "adopt", staged: directory.staged });
   if (directory.kind === "diverged") return take(state, { kind: "announce", isMerged: directory.isMerged });
   if (directory.kind === "superseded") return giveUpFiles(state, directory, "superseded", new Error(directory.text));
-  // A removed member first tries to rejoin. If that has failed, the member is opened anyway: it then learns of its
-  // removal again, and exits with advice that fits its cluster.
+  // A removed member first tries to rejoin as a new member. If that has failed, open the member anyway. It then learns
+  // of its removal again, and exits with advice that fits its cluster.
   if (directory.kind === "removed" && state.remedy !== "rejoin") return giveUpFiles(state, directory, "removed", null);
   if (directory.kind === "rolledBack") {
     const text = `${ROLLED_BACK} (only if all members were put back, delete ${directory.markerPath})`;
@@ -275,8 +280,8 @@ function afterInterruption(state: State, interruption: Interruption, hasServed: 
     case "halted":
       return take({ ...state, corruption: interruption.error }, CLOSE, { kind: "repair", error: interruption.error });
     case "rolledBack": {
-      // Also record the WAL rollback in memory, so that the member is not reopened even if the marker file cannot be
-      // written.
+      // This member's WAL has lost acknowledged entries, so the member must not be reopened. Record that in memory as
+      // well, in case it cannot be written to the data directory.
       const barred: State = { ...state, corruption: new Error(ROLLED_BACK) };
       return take(barred, { kind: "mark", marker: "rolledBack", text: "" }, CLOSE);
     }
@@ -289,7 +294,8 @@ function afterInterruption(state: State, interruption: Interruption, hasServed: 
     case "removed":
       return leftOut(state, { kind: "removed" }, hasServed);
     case "duplicate":
-      // Write no marker file: the operator may stop the original member and run this copy instead.
+      // Do not record on disk that this data directory is a clone. The operator may stop the original member and run
+      // this copy instead.
       return take(
         state,
         CLOSE,
@@ -341,8 +347,8 @@ function afterFailure(state: State, error: Error, directory: Inspection): Step {
     if (wasRemoved && (directory.kind === "member" || state.admission === "secret")) {
       return giveUpFiles(state, directory, "removed", null);
     }
-    // If a new machine's join token is rejected, the machine deletes its private key and the stored token, so that a
-    // later start does not retry with them.
+    // If the cluster has rejected a new machine's join token, delete the new data directory. It holds the machine's
+    // private key and the token, and a later start must not retry with them.
     const isRejected = state.admission === "token" && state.isNewDirectory && directory.kind === "empty";
     return isRejected ? take(state, { kind: "discard" }, { kind: "exit", exit: failed }) : exit(state, failed);
   }
