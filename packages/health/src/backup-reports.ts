@@ -83,8 +83,8 @@ export interface BackupSeries {
   readonly lastTimeMs: number;
   readonly lastRevision: number;
   /**
-   * True if the member began this series of backups before its machine last rebooted. A member cannot tell a reboot
-   * from a cloned machine, so a cloned cluster may be continuing the same series.
+   * True if the member's record of this series of backups dates from before its machine last rebooted. A member cannot
+   * tell a reboot from a cloned machine, so a cloned cluster may have the same record.
    */
   readonly isInherited: boolean;
   /** The values of --backup-every and --backup-keep at the latest backup. */

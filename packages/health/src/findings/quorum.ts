@@ -170,8 +170,8 @@ export function unreachableFindings(report: ClusterReport, { needed, reachable, 
 }
 
 export function leaderFindings(members: readonly ReportedMember[], { needed, reachable }: Quorum): Finding[] {
-  // Ask which leader the members report, ignoring observers (read replicas) that run as learners. An observer's view is
-  // used only if no other member reports a leader, as when all voters are etcd servers.
+  // Find out which leader the members report, ignoring observers (read replicas) that run as learners. An observer's
+  // report is used only if no other member has sent a report, as when all voters are etcd servers.
   const counted = namedReportsOf(members.filter((member) => !isObserverMember(member)));
   const reported = counted.length > 0 ? counted : namedReportsOf(members);
   const leaders = [...new Set(reported.map(({ leader }) => leader))].filter((leader) => leader !== null);

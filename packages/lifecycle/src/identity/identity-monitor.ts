@@ -291,9 +291,9 @@ export class IdentityMonitor {
   }
 
   /**
-   * Returns true if disaster recovery has moved this member's cluster on without this member, and `other` belongs to
-   * the new cluster. The new cluster was created on an old member's machine. But it may have changed its address since,
-   * so that this member's Raft requests do not reach it.
+   * Returns true if `other` belongs to a cluster that disaster recovery created on a member's machine, and that
+   * excludes this member. That cluster may have changed its address since, so that this member's Raft requests do not
+   * reach it.
    *
    * Returns false if the old member whose data was recovered is still running. The new cluster is then only a copy,
    * such as a test restore.

@@ -38,9 +38,9 @@ const RETRY_MS = 500;
 const NO_RESPONSE_TIMEOUT_MS = 10_000;
 const UNATTENDED_TIMEOUT_MS = 120_000;
 /**
- * How many times in a row the request to be added as a learner may fail before the join is abandoned. The member that
- * handles the request connects back to this machine, and on busy machines either step may time out. Retrying matters
- * because a request that timed out may still have added the learner, which would block other joins.
+ * The number of consecutive failures after which the request to be added as a learner is abandoned. The member that
+ * handles the request connects back to this machine, and on busy machines either step may time out. A request that
+ * timed out may still have added the learner, which would block other joins.
  */
 const ADD_LEARNER_ATTEMPTS = 3;
 
