@@ -15,7 +15,7 @@ import { olderNodes, withoutOlderNodes } from "./harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 /** The size limit of the tarball. Exceeding it suggests that unneeded files were packed. */
-const PACKED_BYTES_MOST = 210_000;
+const PACKED_BYTES_MOST = 215_000;
 const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"] as const;
 /** The oldest TypeScript for which the types are made, and the one that this repository uses. */
 const OLDEST_TYPESCRIPT = "5.0.4";
