@@ -262,7 +262,7 @@ for (const [limit, most, expected] of [
 
 test("however low the limit, connections leave the member the file descriptors that it needs", () => {
   for (let limit = 102; limit < 3000; limit++) {
-    const { client, overflowSlots: overflowSlots, peer, metrics } = slotsWithin(limit, Number.POSITIVE_INFINITY);
+    const { client, overflowSlots, peer, metrics } = slotsWithin(limit, Number.POSITIVE_INFINITY);
     assert.equal(limit - client - overflowSlots - peer - metrics, 82 + extraDatabaseFiles(limit));
     assert.ok(Math.min(client, overflowSlots, peer, metrics) > 0);
   }
