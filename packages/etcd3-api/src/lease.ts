@@ -107,7 +107,7 @@ export class Lease extends EventEmitter {
   /** A renewal was sent and acknowledged. */
   override on(event: "keepaliveFired", handler: () => void): this;
   override on(event: "keepaliveSucceeded", handler: (res: ILeaseKeepAliveResponse) => void): this;
-  /** Half of the TTL has passed without a renewal. Renewal may still succeed. */
+  /** Emitted when half of the TTL has passed without a renewal. A renewal might still succeed. */
   override on(event: "keepaliveFailed", handler: (err: Error) => void): this;
   /** The lease was granted, and is renewed from now on. */
   override on(event: "keepaliveEstablished", handler: () => void): this;

@@ -64,8 +64,8 @@ export class JsonScanner {
   readonly #closing: number[] = [];
   #isKey = false;
   /**
-   * The literal being read (true, false or null) and the count of its characters read so far. In an escape, `#count` is
-   * the number of remaining digits.
+   * `#word` is the literal being read (true, false or null), and `#count` is how many of its characters have been read.
+   * Inside a string's Unicode escape, `#count` is instead the number of hex digits still to be read.
    */
   #word = "";
   #count = 0;

@@ -55,7 +55,10 @@ export function systemCas(
   return found;
 }
 
-/** True if environment variables specify the CA locations. If those hold no CAs, nothing is trusted. */
+/**
+ * True if SSL_CERT_FILE or SSL_CERT_DIR specifies where the CAs are. In that case there is no fallback: if the
+ * specified locations hold no CAs, nothing is trusted.
+ */
 export function isChosen({ SSL_CERT_FILE: file, SSL_CERT_DIR: directories }: Environment): boolean {
   return Boolean(file) || Boolean(directories);
 }

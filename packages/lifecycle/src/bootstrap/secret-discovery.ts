@@ -56,7 +56,7 @@ export interface SecretDiscoveryOptions {
   readonly endpoints: readonly Endpoint[];
   /** The number of machines without data that must find each other before one of them bootstraps a cluster. */
   readonly count: number;
-  /** Null unless this machine is a pod of a StatefulSet. */
+  /** The StatefulSet pod that this machine is; null if it is not a pod of a StatefulSet. */
   readonly pod: Pod | null;
   /** True if this machine's files show that a cluster exists. */
   readonly knowsCluster: boolean;
@@ -89,7 +89,7 @@ export interface SecretDiscoveryDeps {
 /** The delay between rounds of discovery handshakes, which grows while the reason to wait stays the same. */
 const BACKOFF = new Backoff({ minMs: 250, maxMs: 2000, factor: 1.1 });
 const LOG_EVERY_MS = 30_000;
-/** Members redial a peer that is down at intervals shorter than this. */
+/** An upper bound on the interval at which members redial a peer that is down. */
 const REDIAL_MS = 2000;
 
 /**

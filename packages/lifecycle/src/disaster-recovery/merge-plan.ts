@@ -46,10 +46,7 @@ export interface ComparedRevisions {
    * history. At least 1, the revision of an empty store.
    */
   readonly compactRevision: number;
-  /**
-   * The last revision that both stores have reached: the running cluster, and the old member's data that is compared
-   * with it.
-   */
+  /** The last revision that both the running cluster and the old member's data have reached. */
   readonly lastRevision: number;
 }
 

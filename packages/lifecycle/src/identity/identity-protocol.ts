@@ -59,8 +59,8 @@ export interface IdentityResponse {
 export interface Testimony {
   readonly finding: MoveFinding;
   /**
-   * The moving member's address change counter, as the responding member has recorded it; 0 if it has recorded none.
-   * The counter grows each time a member moves to a new address.
+   * How many times the moving member has changed its address, according to the responding member; 0 if the responding
+   * member has no record of a change.
    */
   readonly number: number;
   /** The responding member's member list. IDs are hexadecimal. */

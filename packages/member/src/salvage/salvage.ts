@@ -335,8 +335,9 @@ class Salvager {
   ): boolean {
     const isLater = ({ index }: Entry): boolean => index > gaps.at(-1)!.lastIndex;
     if (auth.isEnabled) {
-      // Each auth change increments the auth revision, and each authenticated entry records the revision at which it
-      // was proposed.
+      // Each auth change increments the auth revision, and each authenticated entry carries the auth revision at which
+      // it was proposed. So no auth change was lost if the highest auth revision in the entries after the gaps equals
+      // the recovered state's auth revision.
       const later = this.#files.log.entries.filter(isLater);
       return (
         isRevisionCounted &&

@@ -48,9 +48,9 @@ export class SlotNodes {
   }
 
   /**
-   * Stores a revision node, or NONE, for the key. This map has one fixed-size array per memory chunk of keys. A chunk
-   * may later be reused for shorter keys, and then holds more keys than the array has entries. Keys beyond the array
-   * are not stored, and stay UNKNOWN.
+   * Stores a revision node, or NONE, for the key. The store might be ignored, in which case the key stays UNKNOWN. The
+   * reason is that this map has one fixed-size array per memory chunk of keys. If a chunk is later reused for shorter
+   * keys, it holds more keys than its array has entries.
    */
   set(slot: number, node: number): void {
     const slab = this.#slab;
@@ -226,7 +226,10 @@ export class CompactionFilter {
     this.#found = new SlotNodes(slab);
   }
 
-  /** True if the compaction keeps the key's change (main, sub). Requires main <= revision. */
+  /**
+   * True if the compaction keeps the key's change at revision (main, sub). `main` must not be greater than the
+   * compaction revision.
+   */
   keeps(slot: number, main: number, sub: number): boolean {
     const nodes = this.#nodes;
     const newest = this.#newest(slot);

@@ -65,7 +65,9 @@ export abstract class RangeWalk implements SlotVisitor, ChainWalk {
    */
   abstract visit(slot: number): boolean;
 
-  /** Calls `visit` for each key until it returns false or the range ends. Returns true if the iteration paused. */
+  /**
+   * Calls `visit` for each key, until `visit` returns false or the range ends. Returns true if the iteration paused.
+   */
   protected walk(): boolean {
     const from = this.#next!;
     this.#next = null;

@@ -10,7 +10,10 @@ export const HEAD_BYTES = 1024;
 const DATABASE_MAGIC = "\xed\xda\x0c\xed";
 const DATABASE_MAGIC_OFFSET = 16;
 
-/** A file type, and the advice for the user. `fits` receives the file's first bytes as a Latin-1 string. */
+/**
+ * A file type, and the advice to give a user who has passed such a file as a snapshot. `fits` returns true if a file is
+ * of this type, given the file's first bytes as a Latin-1 string.
+ */
 interface Format {
   readonly name: string;
   readonly advice: string;

@@ -101,8 +101,8 @@ export class Listeners {
   }
 
   /**
-   * Passes the headers of each peer request to `onRequest` while this member searches for other members. All requests
-   * wait for {@link openToPeers}.
+   * Passes the headers of each peer request to `onRequest` while this member searches for other members. The requests
+   * themselves are held unanswered until {@link openToPeers} is called.
    */
   listenForPeers(onRequest: (headers: IncomingHttpHeaders) => void): void {
     this.#openEarly((request, response) => {
