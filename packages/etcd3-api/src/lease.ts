@@ -19,7 +19,7 @@ export interface ILeaseOptions extends CallOptions {
 
 /**
  * A lease that is granted immediately, and renewed until it is released or revoked. If renewal fails, `lost` is emitted
- * before the store expires its keys.
+ * before the store deletes the lease's keys.
  */
 export class Lease extends EventEmitter {
   readonly #pool: Pool;

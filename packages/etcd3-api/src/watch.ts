@@ -128,8 +128,8 @@ export class Watcher extends EventEmitter {
   #received(events: readonly Event[], endsRevision: boolean): void {
     this.#waiting.push(...events);
     if (!endsRevision) return;
-    // If the program has no listener yet, pause the watch. Once a listener is added, later changes are read from the
-    // store's history.
+    // If the program has no listener yet, pause the watch. The changes made during the pause are read from the store's
+    // history once a listener is added.
     if (this.#hasListener) this.#pass();
     else this.#subscription.stop();
   }

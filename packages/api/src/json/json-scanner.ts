@@ -311,8 +311,8 @@ export function malformedString(text: Buffer, start: number, at: number, reason:
 }
 
 /**
- * Creates the error for a string at `at` with an unpaired surrogate escape. The error quotes what follows in place of
- * the second surrogate.
+ * Creates the error for a string that starts at `at` and contains an unpaired surrogate escape. The error quotes the
+ * text that stands where the second surrogate should be.
  */
 export function loneSurrogate(text: Buffer, start: number, at: number): MalformedJson {
   const end = new JsonScanner().scan(text, start, text.length);

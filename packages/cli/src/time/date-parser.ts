@@ -54,7 +54,8 @@ export function calendarSpanOf(typed: string, nowMs: number): TimeSpan | string 
   if (parts === undefined || (parts.day ?? parts.clock) === undefined) return null;
   const { day, zone, offset } = parts;
   const isMonth = /^\d+-\d+$/.test(day ?? "");
-  // A bare number is not an hour, and "2026-12-245" is not a month followed by a zone offset.
+  // Reject ambiguous input: a bare number must not be read as an hour, and "2026-12-245" must not be read as a month
+  // followed by a zone offset.
   if (day === undefined && /^\d+$/.test(parts.clock!)) return null;
   if (isMonth && (parts.clock ?? offset) !== undefined) return null;
   if (parts.clock === undefined && /^-/.test(zone ?? "")) return null;

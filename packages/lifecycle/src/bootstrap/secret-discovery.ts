@@ -176,8 +176,8 @@ export async function askForJoinToken(
 
 /**
  * Returns the machines that must be present before a new cluster is bootstrapped. In a StatefulSet these always include
- * the pods with the lowest ordinals, because those pods hold the data. Otherwise the new pods of a scale-up could form
- * a second cluster.
+ * the pods with the lowest ordinals, because those pods hold the data. Without this requirement, the new pods of a
+ * scale-up could form a second cluster.
  */
 export function requiredMachines(
   { count, pod }: Pick<SecretDiscoveryOptions, "count" | "pod">,

@@ -87,7 +87,7 @@ export interface KeyHistory {
    * `shared`). It is the base of the three-way merge.
    */
   readonly base: KeyVersion | undefined;
-  /** The revision of the last deletion; 0 if there is no record of one. */
+  /** The revision at which the key was last deleted; 0 if no deletion is on record. */
   readonly deletedRevision: number;
   /**
    * The store's compacted revision. The key's records up to this revision may be gone, except a record that was still

@@ -105,7 +105,7 @@ export interface Loss {
    * checksum to verify it, and the loss of the newest database file may go undetected.
    */
   readonly isManifestIncomplete: boolean;
-  /** True if changes to leases, users, roles or members may be lost. */
+  /** True if changes to leases, users, roles or members might have been lost. */
   readonly areRowsLost: boolean;
   /**
    * Leases that were lost to corruption although keys are still attached to them. They were granted again

@@ -196,9 +196,9 @@ export class Listeners {
 }
 
 /**
- * Groups URLs by bind address, so that http and https can share one. A port that is bound on all addresses cannot also
- * be bound on 127.0.0.1. With `sharesLoopback`, which --address with a DNS name needs, the wildcard listener therefore
- * serves the plaintext loopback URL too.
+ * Groups URLs by bind address, so that an http URL and an https URL can share one listener. If `sharesLoopback` is
+ * true, a plaintext URL on 127.0.0.1 joins the group of 0.0.0.0 with the same port, because a port that is bound on all
+ * addresses cannot also be bound on 127.0.0.1. That option is needed when --address is a DNS name.
  */
 function byAddress(urls: readonly ServiceUrl[], sharesLoopback: boolean): ServiceUrl[][] {
   const groups = new Map<string, ServiceUrl[]>();

@@ -17,8 +17,8 @@ import { clientOf } from "./member-rejoin.ts";
 
 /**
  * Repairs the member's corrupt database by downloading one from another member. Resolves with true if the data
- * directory should be reopened: either it was repaired, or a replacement for it has been prepared meanwhile. With false
- * the directory is unchanged, and the reason is logged.
+ * directory should be reopened: either it was repaired, or a replacement for it has been prepared meanwhile. If the
+ * result is false, the directory is unchanged and the reason is logged.
  *
  * A member that `canRun` despite the corruption gives up quickly. Any other member keeps waiting while no peer is
  * reachable, just as it would wait for an election.

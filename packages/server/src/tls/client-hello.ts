@@ -11,9 +11,9 @@ const MOST_RECORD_BYTES = 16 * 1024;
 const BEFORE_SESSION_ID = RECORD_HEADER_BYTES + 4 + 2 + 32;
 
 /**
- * Returns true if the client offers only HTTP/2, or null if more bytes are needed. `received` must begin with a
- * handshake record. Also returns false if the record is not a complete ClientHello; the handshake then determines the
- * protocol.
+ * Returns true if the client offers only HTTP/2, and false if it does not. Returns null if more bytes are needed. Also
+ * returns false if the first record is not a complete ClientHello; the handshake then determines the protocol.
+ * `received` must begin with a handshake record.
  */
 export function speaksOnlyHttp2(received: Buffer): boolean | null {
   if (received.length < RECORD_HEADER_BYTES) return null;

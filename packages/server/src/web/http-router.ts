@@ -29,7 +29,7 @@ export interface HttpRouterDeps {
   readonly origins: Origins;
   isAuthEnabled(): boolean;
   readonly log: Log;
-  /** Loads the front ends. Null if they are disabled. */
+  /** Loads the HTTP front ends (the JSON API, /kv/ and the web console). Null if they are disabled. */
   readonly loadFrontEnds: (() => Promise<FrontEnds>) | null;
 }
 

@@ -266,8 +266,8 @@ export class SimHost implements Host, NodeHost {
     const node = this.#node;
     if (this.#hasFailed) this.#release();
     const process = this.#process;
-    // Write marker files, such as the one that records corruption, only while the member is open. A checker may also
-    // find corruption while it reads a closed member's database, and that must write no marker.
+    // Write marker files, such as the file that records corruption, only while the member is open. A checker might also
+    // find corruption while it reads a closed member's database, and no marker must be written in that case.
     const whileOpen = (work: (platform: MarkerDeps) => void): void => void (process.isEnded || this.#onMarkers(work));
     await node.open({
       corruptionFound: (error) =>

@@ -159,8 +159,8 @@ function certificateFileOf({ path, file }: ClientFileSource): CertificateFile {
 }
 
 /**
- * Returns the CA certificates in `given`, a path or PEM text, or none if it cannot be parsed. Clients also skip corrupt
- * certificates in such a file.
+ * Returns the CA certificates in `given`, which is a path or PEM text. If `given` cannot be read or parsed, returns an
+ * empty list instead of failing, because clients do not fail on corrupt certificates in such a file either.
  */
 function trustedIn(given: string, read: Read): X509Certificate[] {
   try {

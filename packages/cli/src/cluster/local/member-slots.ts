@@ -88,8 +88,8 @@ export async function withObservers(config: ClusterConfig, count: number): Promi
 }
 
 /**
- * Returns the first slot (a member's name and ports) whose ports are free. `earlier` are slots that may be reused.
- * `defaultPorts` are the client ports to try if the members use the default ports.
+ * Returns the first slot (a member's name and ports) whose ports are free. The slots in `earlier` are tried first. If
+ * all members use default ports, the client ports in `defaultPorts` are tried next.
  */
 async function firstFree(
   config: ClusterConfig,
