@@ -87,7 +87,7 @@ export class Watcher extends EventEmitter {
   override on(event: "put", handler: (kv: IKeyValue, previous?: IKeyValue) => void): this;
   /** One key was deleted. */
   override on(event: "delete", handler: (kv: IKeyValue, previous?: IKeyValue) => void): this;
-  /** The watch was canceled, or its client closed. */
+  /** Emitted when the watch is canceled or its client is closed. */
   override on(event: "end", handler: () => void): this;
   /**
    * Emitted when the connection to the member is lost. The watch resumes on another member, after the last delivered

@@ -41,7 +41,7 @@ export function election(store: Store, name: string, options: ElectionOptions<un
 
 /** The current leader and its proclaimed value. */
 export interface Leader<Value = string> {
-  /** The leader's key, which is deleted when it loses leadership. */
+  /** The leader's key. It is deleted when the leader loses leadership. */
   readonly key: string;
   /** The value that the leader has published, such as its address. */
   readonly value: Value;

@@ -23,8 +23,8 @@ export function clusterAt(member: ReportedMember, members: readonly ReportedMemb
 }
 
 /**
- * True if the other cluster supports `cluster rejoin`, the command that makes its member leave it and join this
- * cluster. etcd and earlier releases lack that command. They are recognized by not reporting `hasWrites`.
+ * True if the other cluster supports `cluster rejoin`, the command that makes its only member leave that cluster and
+ * join this one. etcd and earlier Quorate releases lack that command, and are recognized by not reporting `hasWrites`.
  */
 export function canRejoin(other: ForeignCluster): boolean {
   return isLone(other) && other.hasWrites !== undefined;

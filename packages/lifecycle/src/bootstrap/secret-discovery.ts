@@ -62,8 +62,8 @@ export interface SecretDiscoveryOptions {
   readonly knowsCluster: boolean;
   /**
    * The join token that an earlier, unfinished join has stored on disk. Default: none. The peers listed in this token
-   * are queried too. After `cluster rejoin` (a switch to another cluster), the --join flag may name none of those
-   * peers.
+   * are queried in addition to the --join endpoints, because after `cluster rejoin` (a switch to another cluster) the
+   * --join flag might not name any of those peers.
    */
   readonly storedToken?: string | null;
   /**
@@ -217,8 +217,8 @@ async function handshakeAll(
 
 /**
  * Waits for an attempt to use a join token. Resolves with null if the cluster accepted the token, and otherwise with
- * the cluster's error message. A rejection is not fatal, because no operator is watching this start and another member
- * may issue a token that works.
+ * the cluster's error message. A refused token is not fatal, because no operator is watching this start, and another
+ * member might issue a token that works.
  */
 async function rejectionOf(redeemed: Promise<void>): Promise<string | null> {
   try {

@@ -44,7 +44,9 @@ export type MoveRequest =
    * `oldUrls` are the previous peer URLs in the moving member's data directory.
    */
   | { readonly step: "look"; readonly oldUrls: readonly string[] }
-  /** Asks the receiver to record the sender's new address and incarnation number durably. */
+  /**
+   * Asks the receiver to durably record the sender's new address and incarnation number (its count of address changes).
+   */
   | { readonly step: "record" };
 
 export interface IdentityResponse {

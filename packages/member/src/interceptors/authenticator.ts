@@ -126,7 +126,7 @@ export class StreamCaller {
     this.#remember();
   }
 
-  /** Returns the error if the caller's identity is no longer valid, or null. */
+  /** Returns an error if the caller's identity is no longer valid, and null otherwise. */
   refusal(): ErrorKind | null {
     const { auth } = this.#member.state;
     if (!auth.isEnabled) return null;
@@ -141,7 +141,9 @@ export class StreamCaller {
     return hash !== null && Buffer.compare(hash, this.#passwordHash) === 0 ? null : "InvalidAuthToken";
   }
 
-  /** Returns the error if the caller may not read these keys, or null. Call {@link refusal} first. */
+  /**
+   * Returns an error if the caller lacks permission to read these keys, and null otherwise. Call {@link refusal} first.
+   */
   refusalOf(key: Uint8Array, rangeEnd: Uint8Array): ErrorKind | null {
     return checkRange(this.#member.state.auth, this.#identity, Access.Read, key, rangeEnd);
   }

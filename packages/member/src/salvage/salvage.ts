@@ -108,8 +108,8 @@ export interface Loss {
   /** True if changes to leases, users, roles or members might have been lost. */
   readonly areRowsLost: boolean;
   /**
-   * Leases that were lost to corruption although keys are still attached to them. They were granted again
-   * (lost-auth-and-leases.ts).
+   * The leases that were lost to corruption although keys are still attached to them. Salvage has granted these leases
+   * again (lost-auth-and-leases.ts).
    */
   readonly recreatedLeases: readonly bigint[];
   /**
@@ -372,9 +372,10 @@ function areInOrder(one: DatabaseState, other: DatabaseState): boolean {
 }
 
 /**
- * True if `donor`, the files of another member, comes from the same cluster history as `own`. If a WAL has lost its
- * cluster and member IDs, both sets of files must list a common member. Matching IDs are not enough, because separate
- * clusters started with the same flags have the same IDs. So both sets must also contain a common request or record.
+ * True if `donor`, the files of another member, comes from the same cluster history as `own`. The cluster IDs must
+ * match; if either WAL has lost its cluster ID, both sets of files must instead list a common member. Matching IDs are
+ * not enough, because separate clusters started with the same flags have the same IDs. So both sets must also contain a
+ * common request or record.
  */
 function isSameHistory(own: MemberFiles, donor: MemberFiles): boolean {
   const [ownId, donorId] = [own, donor].map(({ log }) => log.metadata && decodeIdentity(log.metadata).clusterId);

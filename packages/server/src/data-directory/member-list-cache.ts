@@ -1,7 +1,7 @@
 /**
- * `member/roster.json` caches the member's ID, the cluster ID and the member list. The running member keeps it up to
- * date (recovery-monitor.ts). The member reads it when its WAL or database is corrupt, and CLI commands read it while
- * the member has those open.
+ * `member/roster.json` caches the member's ID, the cluster ID and the member list. The running member keeps the file up
+ * to date (recovery-monitor.ts). The member reads the file when its WAL or database is corrupt. CLI commands read the
+ * file while the running member has the WAL and database open.
  */
 import { readFileSync } from "node:fs";
 import {

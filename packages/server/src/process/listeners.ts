@@ -23,8 +23,8 @@ import type { PortCredentials } from "../tls/credentials.ts";
 import type { HttpRouter } from "../web/http-router.ts";
 
 /**
- * The purpose of a listen address, after its flag: --listen-client-urls, --listen-client-http-urls,
- * --listen-metrics-urls or --listen-peer-urls.
+ * The purpose of a listen address. The values correspond to the flags --listen-client-urls, --listen-client-http-urls,
+ * --listen-metrics-urls and --listen-peer-urls.
  */
 type Traffic = "client" | "http" | "metrics" | "peer";
 

@@ -56,7 +56,10 @@ export class WatchClient {
     else this.#send(connection, { progressRequest: {} });
   }
 
-  /** Waits until every watcher has received all its events, and then closes the stream. */
+  /**
+   * Returns the unmet condition if a watcher has not yet received all its events. Once every watcher has, closes the
+   * stream and returns null.
+   */
   pendingForQuiescence(): PendingCondition | null {
     const { revision } = this.#cluster.ledger;
     const lagging = this.#watchers.find((each) => each.next > 0 && each.expectedUpTo(revision).length > 0);
@@ -85,7 +88,7 @@ export class WatchClient {
   /** Checks that a member with no pending watch work has sent all events to a client that is reading. */
   #checkDelivered({ at, call, created }: Connection): void {
     const { state, options } = at.member;
-    // A member that rechecks watch permissions may hold events back, so it is not checked.
+    // Skip a member that rechecks watch permissions, because it might be holding events back.
     if (state.hub.needsStep || !call.isReading || options.reviewsWatches || this.#era !== this.#cluster.ledger.era)
       return;
     for (const watcher of created.values()) {

@@ -18,7 +18,10 @@ export interface Leadership {
    * last poll, this is the time of that poll.
    */
   availableSinceMs: number;
-  /** The leader's last log index at the previous poll. An available leader has applied that index by the next poll. */
+  /**
+   * The leader's last log index at the previous poll. The leader counts as available only if it has applied that index
+   * by the next poll.
+   */
   lastIndex: number;
 }
 
@@ -47,7 +50,10 @@ export class LeaderAvailability {
     return (this.#ledMs.get(node) ?? -1) >= sinceMs;
   }
 
-  /** Counts a leader as unavailable when it drops proposals, as it does while too much data is uncommitted. */
+  /**
+   * Intercepts a newly started member's dropped proposals, so that a leader counts as unavailable whenever it drops
+   * one. A leader drops proposals while too much data is uncommitted.
+   */
   started(node: SimNode): void {
     const { proposals } = node.member;
     const dropped = proposals.dropped.bind(proposals);

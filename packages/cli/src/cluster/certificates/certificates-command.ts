@@ -96,8 +96,8 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
     return 0;
   }
 
-  // If an argument is a client file (a kubeconfig-like credentials file), connect to the endpoints in that file. The
-  // exception is when the member on this machine belongs to a different cluster than the file.
+  // If an argument is a client file (a kubeconfig-like credentials file), connect to the endpoints in that file. Do not
+  // do so if the member on this machine and the file belong to different clusters.
   const local = localCaOf(flags, certificatesInFile);
   const locatingFile = files.find((file) => file.isClientFile && !isOfAnotherCluster(file, local));
   const locatingPath = flags.endpoints === undefined ? locatingFile?.name : undefined;

@@ -223,7 +223,10 @@ function idText(printer: Printer, id: bigint): string {
   return printer.isHex ? leaseText(id) : String(id);
 }
 
-/** Formats a lease response as JSON. etcd's Go client embeds the header, so its fields appear at the top level. */
+/**
+ * Formats a lease response as JSON. The header's fields appear at the top level, because the response struct of etcd's
+ * Go client embeds the header.
+ */
 function flatJson(header: ResponseHeader | undefined, rest: object): string {
   const { clusterId, memberId, revision, raftTerm } = header ?? {};
   return valueJson({

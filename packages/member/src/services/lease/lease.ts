@@ -129,8 +129,8 @@ function respondTimeToLive(
     const { auth } = member.state;
     if (withKeys && auth.isEnabled) {
       if (auth.revision !== authRevision) return failWith(call, "AuthOldRevision");
-      // Check the permissions again, because keys may have been attached to the lease since the first check. etcd does
-      // not, and would reveal those keys.
+      // Check the permissions again, because keys might have been attached to the lease since the first check. etcd
+      // does not check again, and would reveal those keys.
       const hidden = checkKeys(auth, caller, keys, Access.Read);
       if (hidden !== null) return failWith(call, hidden);
     }
