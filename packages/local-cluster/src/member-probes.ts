@@ -66,8 +66,8 @@ export interface ListedMember {
 }
 
 /**
- * Fetches the member list from `peerUrl`, which needs neither a password nor a quorum. Resolves with null if there is
- * no response.
+ * Fetches the member list from `peerUrl`. This request needs neither a password nor a quorum. Resolves with null if
+ * there is no response.
  */
 export async function membersAt(peerUrl: string): Promise<readonly ListedMember[] | null> {
   const response = peerUrl.startsWith("http://") ? await httpGet(`${peerUrl}/members`) : null;

@@ -102,7 +102,7 @@ export interface VersionsRequest {
   readonly key: Uint8Array;
   /** The newest revision to include; 0 means the current revision. */
   readonly revision: number;
-  /** The maximum number of versions. 0 or a larger value than {@link VERSIONS_MAX} means VERSIONS_MAX. */
+  /** The maximum number of versions to return. If it is 0 or above {@link VERSIONS_MAX}, VERSIONS_MAX is used. */
   readonly limit: number;
 }
 export const VersionsRequest: MessageType<VersionsRequest> = message("quorate.VersionsRequest", {

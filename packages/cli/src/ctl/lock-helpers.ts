@@ -6,9 +6,9 @@ import { CommandError, EXIT } from "../command-line/command-tree.ts";
 const REPORT_AFTER_MS = 5_000;
 
 /**
- * Tells the user who is blocking a command that waits for a lock or leadership. A blocking key without a lease is
- * reported immediately, because that key never expires. A holder with a lease is reported once, if the wait is long.
- * Call `end` when the wait is over.
+ * Reports who is blocking a command that waits for a lock or leadership. A blocking key without a lease is reported
+ * immediately, because that key never expires. A holder with a lease is reported once, if the wait is long. Call `end`
+ * when the wait is over.
  */
 export class WaitNotifier {
   readonly #report: (text: string) => void;
@@ -96,8 +96,8 @@ export function canceled(stop: AbortSignal): (error: unknown) => never {
 export const SESSION_TTL_SECONDS = 60;
 
 /**
- * Converts a TTL to milliseconds. For a TTL of zero or less it uses the default, as etcd's Go client does (after a
- * warning).
+ * Converts a TTL to milliseconds. A TTL of zero or less is replaced by the default. etcd's Go client does the same, and
+ * also logs a warning.
  */
 export function ttlOf(seconds: bigint): number {
   return 1000 * (seconds > 0n ? Number(seconds) : SESSION_TTL_SECONDS);

@@ -74,7 +74,7 @@ export interface Plan {
   /** The backups that were read; null if the history covers the whole period. */
   readonly backups: BackupsRead | null;
   readonly chosen: Deletions;
-  /** Deletions without a recorded time that may or may not be in the period. They are not undone. */
+  /** Deletions that have no recorded time, and so might be either inside or outside the period. They are not undone. */
   readonly unsure: Deletions;
   /**
    * All deleted keys, in order of creation. The caller must close the sorter. If a key is to be restored, its row has
@@ -83,7 +83,11 @@ export interface Plan {
    */
   readonly keys: ExternalSorter<KeyOutcome>;
   readonly tallies: Tallies;
-  /** Totals over the keys to restore. */
+  /**
+   * Totals over the keys to restore. `leased` is the number of keys whose lease is still alive, and `unleased` the
+   * number whose lease has expired or was revoked. `young` is the number of keys, excluding those from backups, that
+   * were created after the start of the period.
+   */
   readonly sums: { sizeBytes: number; leased: number; unleased: number; young: number };
 }
 
@@ -139,8 +143,8 @@ async function readDeletions(
   output: Output,
 ): Promise<void> {
   const { period, bounds } = plan;
-  // If no backups were read, start at the period's first revision. A concurrent compaction into the period then makes
-  // this read fail, and the retry reads backups.
+  // If no backups were read, start at the period's first revision. If a concurrent compaction then removes part of the
+  // period, this read fails, and the next planning attempt reads backups.
   const firstRevision = plan.backups === null ? period.firstRevision : bounds.compactRevision + 1;
   if (period.firstRevision > period.lastRevision) return;
   const isBy = (stamp: Stamp | undefined): boolean => by === null || stamp?.user === by || stamp?.address === by;
@@ -165,10 +169,16 @@ async function readDeletions(
 
 /** What the history and the backups contain about one key. */
 interface KeyFacts {
-  /** The key's last deletion in the history, and whether any of its deletions was selected to be undone. */
+  /**
+   * `deletion` is the key's last deletion in the history. `isChosen` is true if any deletion of the key was selected to
+   * be undone.
+   */
   deletion?: Row<Found>;
   isChosen?: boolean;
-  /** The key's newest version in the backups, and the first deletion after it that a backup contains. */
+  /**
+   * `saved` is the key's newest version in the backups. `savedDeletion` is the first deletion after that version that a
+   * backup contains.
+   */
   saved?: Row;
   savedDeletion?: Row | undefined;
 }

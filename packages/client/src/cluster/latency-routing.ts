@@ -19,7 +19,10 @@ import { HEALTH, Member } from "./member-connection.ts";
 
 const PAUSE_MS_MAX = 60_000;
 const BACKOFF = new Backoff({ minMs: 1_000, maxMs: PAUSE_MS_MAX });
-/** The number of round trips per measurement, of which the shortest counts. The first includes connecting. */
+/**
+ * The number of round trips per measurement. The shortest round trip is the result. The first round trip includes the
+ * time to connect.
+ */
 const TRIPS = 4;
 /**
  * The client moves to another member only if that member's round-trip time is lower by at least this time and also by
@@ -32,7 +35,10 @@ const MARGIN = 0.25;
  * measurement. One second is enough, because members reject requests that they cannot confirm within a second.
  */
 const PROMPT_MS = 1_000;
-/** The RTT of an unreachable member. It is finite, so that subtracting two of them while sorting gives 0. */
+/**
+ * The RTT of an unreachable member. The value is finite so that the sort comparator gets 0, not NaN, when it subtracts
+ * the RTTs of two unreachable members.
+ */
 const UNREACHED = Number.MAX_VALUE;
 
 export interface LatencyRouterCallbacks {

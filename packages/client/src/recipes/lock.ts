@@ -8,7 +8,9 @@ import { Hold, type HoldOptions, prefixOf, takeTurn, tryTurn, type WaitQueue } f
 import type { QueuePosition } from "./wait-queue.ts";
 
 export interface LockOptions extends HoldOptions {
-  /** A description of the holder that waiters see, such as its host name. Default: "". */
+  /**
+   * A description of the holder, such as its host name. Clients that wait for the lock can see this text. Default: "".
+   */
   readonly value?: string | undefined;
 }
 

@@ -19,7 +19,7 @@ import { usageText } from "./usage.ts";
 interface MemberCardProps {
   readonly member: ReportedMember;
   readonly isLeader: boolean;
-  /** True if this member serves the page. */
+  /** True if the browser loaded this console page from this member. */
   readonly isAsked: boolean;
   /** The number of Raft log entries that the member has yet to apply; null if unknown. */
   readonly behind: number | null;
@@ -99,7 +99,10 @@ function Writes({ report: { writes } }: { report: SelfReport }) {
   return times.length === 0 ? null : <Fact name="Last writes">{times.join(", ")}</Fact>;
 }
 
-/** Defragmenting is pointless if it frees fewer bytes than this, because the next writes reuse the space. */
+/**
+ * The minimum number of bytes that a defragmentation must free to be worthwhile. The next writes would reuse a smaller
+ * amount of space anyway.
+ */
 const WORTH_FREEING_BYTES = 64 * 1024 * 1024;
 
 function Database({ report }: { report: SelfReport }) {

@@ -35,7 +35,7 @@ import {
   type ViewContext,
 } from "./streaming-reads.ts";
 
-/** The default and maximum number of entries per page. */
+/** LIMIT is the default number of entries per page, and LIMIT_MAX is the maximum. */
 const LIMIT = 1000;
 const LIMIT_MAX = 5000;
 
@@ -313,8 +313,8 @@ class ListPageReader implements StreamReader {
 
   #readAfter(group: Buffer): void {
     const key = prefixEnd(group);
-    // If the group's common prefix ends with the byte 0xff, the group may reach to the end of the key range, so that no
-    // key can follow.
+    // Check whether any key can follow the group. If the group's common prefix ends with the byte 0xff, the group might
+    // extend to the end of the key range.
     if (key.equals(this.#end)) this.#finish(null);
     else this.#readFrom(key);
   }

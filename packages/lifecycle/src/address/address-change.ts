@@ -31,8 +31,8 @@ export interface MoveOptions {
   /** The member list after the whole Raft log has been applied. */
   readonly members: readonly ListedMember[];
   /**
-   * The URLs of --new-addresses. By including this member's new URL, the operator confirms that the member no longer
-   * runs at its old address.
+   * The URLs in --new-addresses. If the operator has included this member's new URL, that confirms that the member no
+   * longer runs at its old address.
    */
   readonly newUrls: readonly string[];
   /** Additional peer URLs at which other members may be listening. */
@@ -45,8 +45,8 @@ export interface MoveOptions {
   /** True if the member's certificate is valid for its current address. */
   readonly hasCertificate: boolean;
   /**
-   * Called before the first request to a peer, if any is sent. From then on the member must respond to its peers'
-   * requests.
+   * Called before this member sends its first request to a peer; not called if it sends none. From then on the member
+   * must respond to its peers' requests.
    */
   readonly begins: () => void;
   /** Called each time the address change has to wait and retry, with a human-readable reason. */
@@ -159,8 +159,8 @@ export class Move {
   }
 
   /**
-   * Proposes the new peer URL. Call after the member has started. Resolves when the member list has the URL, another
-   * member's entry blocks the update, or the member stops.
+   * Proposes the new peer URL. Call after the member has started. Resolves when any of these happens: the member list
+   * contains the URL; another member's entry in the list blocks the update; this member stops.
    */
   updateMemberList(): Promise<void> {
     if (this.#options.identity.record.incarnation?.stage !== "recorded") return Promise.resolve();
@@ -168,8 +168,8 @@ export class Move {
   }
 
   /**
-   * Returns the reason why this member may not change its address, so that the machine must join as a new member; null
-   * if there is no such reason. The text is worded to complete an error message.
+   * Returns the reason why this member is not allowed to change its address; null if there is no such reason. If there
+   * is a reason, the machine must join as a new member instead. The text is worded to complete an error message.
    */
   #obstacle(): string | null {
     const { joinsAs, hasCertificate, member, members } = this.#options;

@@ -106,8 +106,8 @@ export function preferredTo<Intact extends Pick<Candidate, "roster" | "lastEntry
   const leastLostFirst = [...intact, ...salvaged.toSorted(compareLosses)];
   return leastLostFirst.find((other, rank) => {
     // Only another member's data directory can be a better source, so skip snapshots and older copies of the same
-    // member's directory. Those only serve as a base for reconstructing the corrupt data, as does a lagging member's
-    // directory.
+    // member's directory. Those snapshots and copies are useful only as a base for reconstructing the corrupt data. The
+    // same is true of a lagging member's directory.
     if (other.roster === null || other.roster.memberId === copy.roster?.memberId) return false;
     const order = compareLogEnds(other.lastEntry, copy.lastEntry);
     return order > 0 || (order === 0 && rank < leastLostFirst.indexOf(copy));

@@ -13,8 +13,8 @@ import type { InquiryOutcome, Profile } from "./identity-protocol.ts";
  * the same data. Returns a peer URL of that cluster, or null. `outcomes` are the responses from the other members'
  * URLs.
  *
- * For a learner, any recovered cluster counts as competing. A learner with an empty WAL does not yet know which
- * clusters its own descends from, and it has no vote to lose.
+ * For a learner, any recovered cluster counts as competing. The reason is that a learner with an empty WAL does not yet
+ * know the ancestors of its own cluster. A learner also has no vote to lose.
  */
 export function rivalAmong(
   own: Pick<Profile, "clusterId" | "replaces">,

@@ -77,8 +77,8 @@ export class PermissionRecheck {
   }
 
   /**
-   * Rechecks the permissions of as many streams as one event-loop turn allows. Returns false if all streams have been
-   * rechecked.
+   * Rechecks the permissions of as many streams as one event-loop turn allows. Returns true if some streams remain to
+   * be rechecked.
    */
   #recheckSome(): boolean {
     this.#pace.left = RANGES_PER_SLICE;

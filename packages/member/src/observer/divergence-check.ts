@@ -1,9 +1,11 @@
 /**
  * Checks whether the Raft log of an observer (a read replica) is a prefix of a member's log. Within one cluster it
  * always is. But a cluster that was restarted with --force-new-cluster, or wiped and bootstrapped again, keeps its
- * cluster ID and may have different entries at the same index and term. An observer that kept replicating would serve a
- * mix of two histories. Such clusters also differ in their history ID, which exists to tell them apart, but not every
- * member or observer knows its history ID.
+ * cluster ID and might have different entries at the same index and term. An observer that kept replicating would serve
+ * a mix of two histories.
+ *
+ * The cluster before such an event and the cluster after it have different history IDs; that ID exists to tell them
+ * apart. Comparing history IDs is not enough, because not every member or observer knows its history ID.
  */
 import type { LogPosition } from "@quorate/api/messages";
 import type { Store } from "@quorate/mvcc";

@@ -69,7 +69,10 @@ export class FairQueue<Item> {
     return this.#entries.length >= this.#max || this.#isOwnFull(owner);
   }
 
-  /** Adds an item. Returns the item that was evicted for it, which may be the new item itself, or null. */
+  /**
+   * Adds an item. Returns the item that was evicted to stay within the limits, which might be the new item itself.
+   * Returns null if nothing was evicted.
+   */
   add(owner: string | null, item: Item): Item | null {
     let displaced: Entry<Item> | null = null;
     if (this.#isOwnFull(owner)) {
@@ -177,7 +180,10 @@ class RoundRobinQueues<Each> {
     return longest;
   }
 
-  /** Returns the longest queue, assuming that `added` has joined the queue of `key`. That queue wins a tie. */
+  /**
+   * Returns the longest queue, assuming that `added` has joined the queue of `key`. In a tie, returns the queue of
+   * `key`.
+   */
   longestWith(key: unknown, added: Each): readonly Each[] {
     let longest: readonly Each[] = [...this.of(key), added];
     for (const { items } of this.#queues.values()) if (items.length > longest.length) longest = items;

@@ -39,7 +39,10 @@ export function contiguousEntriesAfter(log: LogReading, index: number): Entry[] 
   return log.entries.filter((entry) => entry.index > index && entry.index < end);
 }
 
-/** True if the terms in the WAL prove that the state's last entry belongs to a different history. */
+/**
+ * True if the terms in the WAL prove that the last entry applied to the database state belongs to a different history
+ * than the WAL.
+ */
 export function contradicts(log: LogReading, { appliedIndex, appliedTerm }: DatabaseState): boolean {
   return log.entries.some(
     ({ index, term }) => (index >= appliedIndex && term < appliedTerm) || (index <= appliedIndex && term > appliedTerm),

@@ -1,13 +1,15 @@
 /**
  * Snapshots for peers. A follower that needs entries which are no longer in the Raft log gets the whole database
- * instead: as a bbolt file or, if it supports them, as storage's own files packed into one.
+ * instead. The database is sent as a bbolt file or, if the follower supports that format, as an archive of the
+ * storage's own files.
  *
  *   Raft requests a snapshot ─▶ flush ─▶ storage writes its state to a file, in a worker ─▶ network ─▶ follower
  *
- * One file serves every follower whose index and format it satisfies. While a file is being written or sent, and for a
- * while after, the Raft log retains the entries after it: a follower that has just installed a snapshot must find the
- * next entry, or it immediately needs another snapshot. Raft repeats its request at every heartbeat, so failed writes
- * are retried with exponential backoff, to avoid filling a full disk ten times a second.
+ * One file serves every follower for which it is recent enough and has the right format. While a file is being written
+ * or sent, and for a while after, the Raft log retains the entries after the file's index. Otherwise a follower that
+ * has just installed a snapshot might not find the next entry, and would immediately need another snapshot. Raft
+ * repeats its request at every heartbeat, so failed writes are retried with exponential backoff, to avoid filling a
+ * full disk ten times a second.
  *
  * See snapshot-installation.ts for the follower's side, and client-snapshots.ts for snapshots that clients download.
  */
@@ -38,7 +40,9 @@ export interface OutgoingSnapshotsOptions {
   readonly timers: Timers;
   /** Records the time from the start of a transfer until the receiver has the file. */
   readonly sentSeconds: Histogram;
-  /** Default: {@link HOLD_MS}. */
+  /**
+   * How long after a transfer the Raft log retains the entries that the receiver needs next. Default: {@link HOLD_MS}.
+   */
   readonly holdMs?: number | undefined;
 }
 
@@ -82,7 +86,10 @@ export class OutgoingSnapshots {
    * `index`.
    */
   #lastRemoved = { index: Number.POSITIVE_INFINITY, untilMs: Number.NEGATIVE_INFINITY };
-  /** The number of consecutive failures. The backoff applies to all followers, because their files share one disk. */
+  /**
+   * The number of consecutive failures to write a snapshot file. One backoff applies to all followers, because the
+   * files for all followers are written to the same disk.
+   */
   #failureCount = 0;
   /** The backoff timer. Until it fires, no file is written, and followers that need one wait. */
   #retry: Timer | null = null;
@@ -95,7 +102,10 @@ export class OutgoingSnapshots {
     this.#options = options;
   }
 
-  /** The Raft log must retain the entries after this index; Infinity if no transfer needs any. */
+  /**
+   * The index after which the Raft log must retain all entries, for snapshot transfers. Infinity if no transfer needs
+   * any entries.
+   */
   get heldIndex(): number {
     const isRecent = this.#options.clock.monotonicMs() < this.#lastRemoved.untilMs;
     let held = isRecent ? this.#lastRemoved.index : Number.POSITIVE_INFINITY;
@@ -104,8 +114,9 @@ export class OutgoingSnapshots {
   }
 
   /**
-   * Opens a file to send for Raft's MsgSnap, at or past the message's index. `done` gets SnapshotNotWritten if the
-   * write fails; calls during the following backoff wait for the next attempt.
+   * Opens a snapshot file to send for Raft's MsgSnap. The file's applied index is at least the message's index. If
+   * writing the file fails, `done` receives SnapshotNotWritten and a backoff begins. A call that is made during the
+   * backoff waits for the next attempt to write.
    */
   open(message: Message, done: OpenDone, form: SnapshotForm = "bbolt"): void {
     for (const file of this.#files) {
@@ -195,7 +206,10 @@ export class OutgoingSnapshots {
     });
   }
 
-  /** Returns Raft's message with the metadata of the actual file, which may be newer than Raft's request. */
+  /**
+   * Returns a copy of Raft's snapshot message `asked`, with the metadata of the file that is actually sent. That file
+   * might hold a newer state than Raft asked for.
+   */
   #messageFor(asked: Message, cut: SnapshotInfo): Message {
     const message = new Message(MessageType.Snap, asked.to, asked.from);
     message.term = asked.term;

@@ -4,7 +4,8 @@
  * Compaction must remove old records faster than clients write new ones, or the database grows without bound. etcd's
  * batches of 1,000 records with 10 ms pauses would keep up with about 50,000 writes per second at most, and fewer on a
  * busy event loop. So under load the pauses shrink and the steps grow, until compaction visits three records for each
- * record written. That leaves a margin: one and a half records, plus a share of the keys, would be enough.
+ * record written. Three leaves a margin: to keep up, it would be enough to visit one and a half records per record
+ * written, plus a share of the keys.
  */
 import { StorageCorruptError, type Store } from "@quorate/mvcc";
 import type { Log, Timers } from "@quorate/platform";

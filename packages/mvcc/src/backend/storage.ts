@@ -164,8 +164,8 @@ export interface StorageBatch {
   readonly regions: readonly RecordRegion[];
   readonly recordCount: number;
   /**
-   * The revisions of the records to remove, as pairs (main, sub × 2 + 1 if a tombstone). Revisions that are not in
-   * storage are ignored.
+   * The revisions of the records to remove, as pairs of numbers. The first number is `main`. The second is `sub` × 2,
+   * plus 1 if the record is a tombstone. Revisions that are not in storage are ignored.
    */
   readonly drops: Float64Array;
   /**

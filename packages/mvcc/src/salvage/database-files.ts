@@ -262,9 +262,9 @@ export class DatabaseFiles {
     );
     const end = { main: revision + 1, sub: 0 };
     if (revision > last.main) miss(last.main < start.main ? start : positionAfter(last), end);
-    // A missing file may have been replaced by a copy without its compacted records. Their absence can be undetectable,
-    // because dropping the last change of a transaction leaves no gap in the revisions. So if any file is missing, all
-    // revisions after those listed in the manifest (the database's journal) count as possibly lost.
+    // If any file is missing, treat all revisions after those listed in the manifest (the database's journal) as
+    // possibly lost. The missing file might have been replaced by a copy that omits its compacted records. Those
+    // omissions can be undetectable, because dropping the last change of a transaction leaves no gap in the revisions.
     const { files, nextFileId } = this.#catalog;
     const newIds = ids.filter((id) => id >= nextFileId);
     const isAnyRemoved = files.some(({ id }) => !ids.includes(id)) || newIds.some((id, i) => id !== nextFileId + i);

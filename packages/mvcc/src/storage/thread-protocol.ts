@@ -59,10 +59,10 @@ export interface WriterSetup {
    */
   readonly fileBytes: number;
   /**
-   * True if the main thread retries a commit that ran out of disk space. The writer then commits nothing and reports
-   * the shortage in the response's `obstacle` field. If this field is unset, such a commit fails permanently. The field
-   * exists because a member of an earlier release may start this writer after an in-place upgrade, and would not
-   * understand that report.
+   * True if the main thread retries a commit that ran out of disk space. If true, the writer handles a lack of space by
+   * committing nothing and reporting the error in the response's `obstacle` field. If `retriesCommits` is unset, such a
+   * commit fails permanently. This option exists because a member of an earlier release might start this writer after
+   * an in-place upgrade, and would not understand that report.
    */
   readonly retriesCommits?: boolean;
 }
@@ -99,8 +99,9 @@ export interface WriterReport {
   readonly isUntidy: boolean;
   readonly isDefragmenting: boolean;
   /**
-   * The error that aborted this request, leaving the database unchanged: a commit that ran out of space, or a failed
-   * reclamation step, which also aborts a defragmentation. Null on success.
+   * The error that aborted this request; null on success. An aborted request leaves the database unchanged. Either a
+   * commit ran out of space, or a space reclamation step failed. A failed reclamation step also aborts any
+   * defragmentation in progress.
    */
   readonly obstacle: SerializedError | null;
 }

@@ -1,7 +1,8 @@
 /**
  * The store's request types: plain structures that match the API's decoded messages field for field (etcd's names in
- * camelCase). Their bytes are borrowed until return. Revisions, versions and limits are numbers, which the decoder
- * clamps if a client sends a value beyond 2^53. Lease IDs are bigints.
+ * camelCase). The store may use a request's bytes only until the call that received the request returns. Revisions,
+ * versions and limits are numbers, which the decoder clamps if a client sends a value beyond 2^53. Lease IDs are
+ * bigints.
  */
 import { RequestRejection } from "@quorate/api";
 
@@ -20,8 +21,8 @@ export interface RangeInput {
   readonly sortOrder: number;
   readonly sortTarget: number;
   /**
-   * Determines whether a read-only txn needs a linearizable read through the leader. The store itself always reads its
-   * applied state.
+   * If false, a read-only txn needs a linearizable read through the leader. The store itself ignores this field, and
+   * always reads its applied state.
    */
   readonly serializable: boolean;
   readonly keysOnly: boolean;

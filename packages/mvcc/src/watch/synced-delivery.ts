@@ -41,8 +41,8 @@ export class SyncedDelivery implements MatchListener {
   /** The revision pinned to protect undelivered changes from a compaction; 0 if none is pinned. */
   #pinned = 0;
   /**
-   * The watcher groups (one per watched key or range) that have events waiting to be delivered. The next field is the
-   * index of the group being served.
+   * `#touched` holds the watcher groups (one per watched key or range) that have events waiting to be delivered. `#at`
+   * is the index of the group being served.
    */
   readonly #touched: WatchGroup[] = [];
   #at = 0;
@@ -229,8 +229,9 @@ export interface ScanLimits {
   /** The maximum number of revisions that one history scan reads. */
   readonly revisionCount: number;
   /**
-   * The maximum bytes of records that one history scan reads, and of events that it finds. The limits are checked
-   * between revisions, so the first revision is always read in full.
+   * `recordsSizeBytes` limits the total size of the records that one history scan reads. `eventsSizeBytes` limits the
+   * total size of the events that the scan finds. The limits are checked between revisions, so the first revision is
+   * always read in full.
    */
   readonly recordsSizeBytes: number;
   readonly eventsSizeBytes: number;

@@ -30,7 +30,7 @@ export interface SchedulerOwner {
   queueEmptied(stream: Stream, queue: SendQueue): void;
   /**
    * Called when a stream's send queue has drained, if WINDOW_UPDATEs for that stream were being withheld from the peer.
-   * They may be sent again.
+   * The connection may now resume sending those WINDOW_UPDATEs.
    */
   peerMaySend(stream: Stream): void;
 }
@@ -161,8 +161,8 @@ export class SendScheduler {
   }
 
   /**
-   * Refills the rate limit on small DATA frames: if no small frame is allowed, allows one. Called once per second.
-   * Returns true if a stream can then send something.
+   * Refills the allowance of small DATA frames: if the allowance is zero and streams are waiting, raises it to one.
+   * Called once per second. Returns true if a stream can then send something.
    */
   secondPassed(): boolean {
     if (this.#smallFrames === 0 && (this.#head !== null || this.#throttled.size > 0)) this.#smallFrames = 1;

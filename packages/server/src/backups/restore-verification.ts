@@ -37,8 +37,8 @@ export async function appendDigest(path: string): Promise<void> {
 }
 
 /**
- * Restores the snapshot into a temporary directory next to the file, and compares its hash. Rejects if the restore
- * fails or the hashes differ.
+ * Restores the snapshot into a temporary directory next to the snapshot file, and compares the hash of the restored
+ * data with `expected`. Rejects if the restore fails or the hashes differ.
  */
 export async function verifyByRestore(snapshotPath: string, expected: ExpectedHash): Promise<Verdict> {
   const dataDirectory = `${snapshotPath}.restored`;

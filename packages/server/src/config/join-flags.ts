@@ -14,7 +14,7 @@ export interface AutoBootstrapConfig {
   readonly secret: string;
   /** The number of hosts without data that must discover each other before they bootstrap a cluster. */
   readonly count: number;
-  /** This member's Kubernetes pod, or null unless the member's name or flags show that it is a pod of a StatefulSet. */
+  /** This member's Kubernetes pod, if the member's name or flags show that it runs in a StatefulSet; otherwise null. */
   readonly pod: Pod | null;
   /** If true, the cluster's size follows the replica count of the pod's StatefulSet. */
   readonly followsStatefulSet: boolean;
@@ -31,8 +31,8 @@ const SECRET_CHARACTERS_MIN = 16;
 const WITH_SECRET = ["join-secret", "join-count", "follow-stateful-set"] as const;
 
 /**
- * Returns the join token in --join, or null if the flag is unset or lists host names. Throws {@link ConfigError} if it
- * is invalid.
+ * Returns the join token in --join. Returns null if the flag is unset or contains a list of hosts. Throws
+ * {@link ConfigError} if the flag's value is invalid.
  */
 export function joinTokenOf(values: SettingValues): string | null {
   const text = values.text("join");

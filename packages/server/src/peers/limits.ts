@@ -47,7 +47,10 @@ export const LARGE_ENTRY_BYTES: number = STREAM_WRITE_BYTES;
 /** A stream stops encoding queued Raft messages while its socket has this many unsent bytes. */
 export const STREAM_BACKLOG_BYTES: number = 2 * STREAM_WRITE_BYTES;
 
-/** The maximum number of messages queued for one peer's pipeline, and the number of concurrent POST requests. */
+/**
+ * PIPELINE_QUEUE_MESSAGES is the maximum number of messages queued for one peer's pipeline. PIPELINE_CONNECTIONS is the
+ * maximum number of that pipeline's concurrent POST requests.
+ */
 export const PIPELINE_QUEUE_MESSAGES = 64;
 export const PIPELINE_CONNECTIONS = 4;
 /**
@@ -67,8 +70,8 @@ export const IDLE_CONNECTION_MS = 3_500;
  */
 export const MESSAGE_BYTES: number = ENTRY_BYTES_MAX;
 /**
- * The maximum size of a message sent by a single POST. It is buffered in full, and anyone who knows the cluster ID can
- * send one.
+ * The maximum size of a message sent by a single POST. The limit is needed because the receiver buffers the whole
+ * message, and anyone who knows the cluster ID can send such a message.
  */
 export const POSTED_MESSAGE_BYTES: number = 64 * 1024 * 1024;
 /**

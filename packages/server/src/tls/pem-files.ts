@@ -145,7 +145,8 @@ export class MalformedRevocationList extends Error {
 
 /**
  * Reads the serial numbers from a certificate revocation list (RFC 5280, section 5.1). etcd uses nothing else from the
- * list. Node could only pass the list to OpenSSL, which then rejects every certificate whose issuer has no list.
+ * list. The list is parsed here because Node's only option is to pass it to OpenSSL, which then rejects every
+ * certificate whose issuer has no list.
  *
  *   CertificateList  SEQUENCE { tbsCertList SEQUENCE { version?, signature, issuer, thisUpdate, nextUpdate?,
  *                    revokedCertificates? SEQUENCE OF SEQUENCE { serial INTEGER, ... }, ... }, ... }

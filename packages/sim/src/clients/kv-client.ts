@@ -14,7 +14,10 @@ import { callOf } from "./kv-request-codec.ts";
 import type { CallResult, Metadata } from "./rpc-calls.ts";
 
 const MODEL_REJECTIONS: readonly ModelRejection[] = ["Compacted", "DuplicateKey", "FutureRevision", "KeyNotFound"];
-/** These errors guarantee that the call had no effect. After any other error it may still take effect. */
+/**
+ * These errors, like MODEL_REJECTIONS, guarantee that the call had no effect. After any other error, the call might
+ * still take effect.
+ */
 const OTHER_REJECTIONS: readonly ErrorKind[] = [
   "AuthOldRevision",
   "Corrupt",

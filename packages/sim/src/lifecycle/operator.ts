@@ -64,8 +64,8 @@ export class Operator {
   }
 
   /**
-   * Restores a backup on a machine while all members are stopped. The lock that prevents concurrent recoveries cannot
-   * be acquired in that state.
+   * Restores a backup on a machine while all members are stopped. This method does not take the lock that prevents
+   * concurrent recoveries, because that lock cannot be acquired while all members are stopped.
    */
   async restoreStopped(at: Machine, backup: Copy, rng: Prng): Promise<void> {
     const old = at.directory.memberCache!;
@@ -201,8 +201,9 @@ export class Operator {
     const isDiverged = finding.memberId !== undefined;
     const isMeant = (each: UnmergedCopy): boolean =>
       isDiverged ? finding.memberId === idText(each.roster!.memberId) : recordsOf(each).length > 0;
-    // Prefer the data directories of recent members. A machine may also have kept the directory of an earlier member of
-    // the same cluster. That older directory has the higher term if --force-new-cluster was used in between.
+    // Prefer the data directories of recent members. A machine might also have kept the directory of an earlier member
+    // of the same cluster. Ranking by Raft log alone could pick that older directory, which has the higher term if
+    // --force-new-cluster was used in between.
     const age = ({ roster }: UnmergedCopy): number => Number(this.#formerIds.has(roster!.memberId));
     const meant = unmergedCopies.filter((each) => each.machine === machine && isMeant(each));
     const copy = meant.sort((a, b) => age(a) - age(b) || compareLogEnds(b.lastEntry, a.lastEntry))[0]!;

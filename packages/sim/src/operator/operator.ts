@@ -91,7 +91,7 @@ export class Operator implements Actor {
 
   /**
    * Decommissions the machine of a member that is counted as lost, and replaces the member. Must not be called from a
-   * hook.
+   * `ClusterHooks` callback, because those callbacks must not terminate a process.
    */
   replace(node: SimNode): void {
     if (node.state === "retired") return;
@@ -138,8 +138,8 @@ export class Operator implements Actor {
     for (const { id, isLearner, peerUrls } of this.history.latest.members) {
       if (isLearner && !this.#toRemove.has(id)) this.#toAdd.add(peerUrls[0]!);
     }
-    // Skip a learner that was removed in the meantime, unless it was meant to replace another member. It must not be
-    // added again.
+    // Forget a learner that was removed in the meantime, because such a learner must not be added again. The exception
+    // is a learner that was meant to replace another member.
     const owed = [...this.#toAdd].filter((url) => this.#nodeAt(url) === undefined || this.#isMemberAt(url));
     for (const url of this.#toAdd) if (!owed.includes(url)) this.#toAdd.delete(url);
     this.#isPlanning = this.#toAdd.size + this.#toRemove.size > 0;

@@ -10,7 +10,8 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
 /**
- * Lost and duplicated messages can make a follower repeat the same append rejection a few times, but never this often.
+ * The maximum number of times in a row that a follower may send the same append rejection. Lost and duplicated messages
+ * can cause a few repetitions, but never this many.
  */
 const SAME_REJECTIONS_MAX = 40;
 
@@ -37,10 +38,12 @@ export class Liveness implements Actor {
       this.#rejections.set(node, { term, index, sinceMs: nowMs, count: 1, atMs: nowMs });
       return;
     }
-    // Count rejections sent at the same instant once, because they respond to messages that had queued up.
+    // Treat all rejections that are sent at the same instant as one, because they respond to messages that had queued
+    // up.
     if (nowMs > last.atMs) last.count++;
     last.atMs = nowMs;
-    // A member restored from an old disk copy also rejects appends, until the next heartbeat reveals the rollback.
+    // Require the rejections to last longer than an election timeout. A member that was restored from an old disk copy
+    // also rejects appends, but only until the next heartbeat reveals the rollback.
     const isLasting = nowMs > last.sinceMs + this.#cluster.sim.config.electionMs;
     if (last.count > SAME_REJECTIONS_MAX && isLasting) {
       const detail = `${node.name} has rejected the entries after ${index} ${last.count} times in term ${term}`;

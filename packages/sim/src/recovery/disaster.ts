@@ -50,7 +50,8 @@ export class Disaster implements Actor {
     const timeouts = sim.prngs.parameter("disaster after", profile === "recovery" ? [0, 2, 4, 4, 8] : [0, 0, 0, 10]);
     if (timeouts === 0) return;
     cluster.listen(this);
-    // Just after a write, the followers have its entry but do not know yet that it is committed.
+    // Some runs start the disaster just after a write. At that moment, the followers have the write's entry but do not
+    // know yet that it is committed.
     const isAfterWrites = sim.prngs.parameter("disaster after a write", [true, false]);
     sim.every("disaster", timeouts * electionMs, (rng) => {
       if (isAfterWrites) this.#pendingRng = rng;

@@ -98,7 +98,7 @@ export class Changes implements Iterable<Change> {
     });
   }
 
-  /** Records that the cluster has deleted the key since its snapshot was taken. */
+  /** Records that the cluster has deleted the key since the cluster's snapshot was taken. */
   noteDeletion(key: Uint8Array): void {
     const planned = this.#planned.get(nameOf(key));
     if (planned !== undefined) planned.isDeletedSince = true;
