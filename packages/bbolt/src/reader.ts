@@ -22,8 +22,8 @@ import { type BboltSource, Page, PageSource } from "./page-source.ts";
 /** Receives the key-value pairs of a bucket. */
 export interface BboltVisitor {
   /**
-   * Key and value are `bytes[keyStart, keyEnd)` and `bytes[keyEnd, valueEnd)`, borrowed until return. Returns false to
-   * end the visit.
+   * Receives one key-value pair. The key is `bytes[keyStart, keyEnd)`, and the value is `bytes[keyEnd, valueEnd)`. The
+   * bytes are valid only until this method returns. Returns false to end the visit.
    */
   visit(bytes: Uint8Array, keyStart: number, keyEnd: number, valueEnd: number): boolean;
 }
@@ -187,8 +187,8 @@ const DEPTH_MAX = 32;
 /** Receives the elements of a tree. */
 interface ElementVisitor {
   /**
-   * Called for each element of a leaf page. Key and value are `page.bytes[keyStart, keyEnd)` and `[keyEnd, valueEnd)`,
-   * borrowed until return. Returns false to end the walk.
+   * Called for each element of a leaf page. The key is `page.bytes[keyStart, keyEnd)`, and the value is
+   * `page.bytes[keyEnd, valueEnd)`. The bytes are valid only until this method returns. Returns false to end the walk.
    */
   element(page: Page, isBucket: boolean, keyStart: number, keyEnd: number, valueEnd: number): boolean;
 }
@@ -314,7 +314,7 @@ class TreeReader {
     return true;
   }
 
-  /** True if the target key may be in the subtree with these bounds. */
+  /** True if the target key might be in the subtree whose key range is `own`. Always true if there is no target key. */
   #isOnPath(own: Bound, isFirst: boolean, isLast: boolean): boolean {
     const target = this.#target;
     if (target === null) return true;

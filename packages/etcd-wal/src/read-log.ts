@@ -171,7 +171,10 @@ class Segment {
     return true;
   }
 
-  /** Called for a bad record at `endOffset`. Returns false if a crash left it incomplete, and throws otherwise. */
+  /**
+   * Handles a bad record at `endOffset`. If a crash left the record incomplete, sets `torn` and returns false, which
+   * means that the segment has no more records. Otherwise throws EtcdLogDamagedError.
+   */
   #tear(reason: string, recordEnd: number, chain: number): false {
     const isCut = recordEnd > this.#bytes.length || this.#bytes.length - this.endOffset < WORD_BYTES;
     const isTorn = this.#isLast && (isCut || this.#hasZeroSector(this.endOffset + WORD_BYTES, recordEnd));
@@ -181,7 +184,10 @@ class Segment {
     return false;
   }
 
-  /** True if any sector, or the part of a sector that is within `[start, end)`, is all zeroes. */
+  /**
+   * True if `[start, end)` contains a sector of zeroes. If a sector is only partly inside the range, only that part is
+   * examined.
+   */
   #hasZeroSector(start: number, end: number): boolean {
     for (let at = start; at < end; ) {
       const sectorEnd = Math.min(end, (Math.floor(at / SECTOR_BYTES) + 1) * SECTOR_BYTES);

@@ -183,7 +183,7 @@ function wantedStep(members: readonly MemberState[], { toAdd, toRemove, removesF
     const to = staying.find(({ isLearner, isCaughtUp }) => !isLearner && isCaughtUp);
     return member.isLeader && to !== undefined ? { kind: "hand-over", member, to } : { kind: "remove", member };
   };
-  // Remove leaving learners first, because the number of learners is limited.
+  // Of the members to be removed, remove the learners first, because the number of learners is limited.
   const spare = leaving.find(({ isLearner }) => isLearner);
   if (spare !== undefined) return leave(spare);
 

@@ -19,7 +19,8 @@ const ESCAPES: Readonly<Record<string, string>> = {
  */
 export function quoted(bytes: Uint8Array | string): string {
   const text = typeof bytes === "string" ? bytes : losslessText(bytes);
-  // Compiled at the first call, because compiling it at module load would add 0.6 ms to every command.
+  // This regular expression is inside the function so that it is compiled at the first call. Compiling it at module
+  // load would add 0.6 ms to every command.
   const unprintable = /["\\]|[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu;
   return `"${text.replace(unprintable, (character) => ESCAPES[character] ?? escaped(character))}"`;
 }

@@ -254,8 +254,8 @@ export class RawNode {
 
   /**
    * Handles a message from a peer, or a response from a local thread, and takes ownership of everything in it. Throws
-   * LocalMessageFromPeer, UnknownPeer, MalformedMessage, or ProposalDropped for a forwarded proposal; in each case
-   * nothing was changed.
+   * LocalMessageFromPeer, UnknownPeer or MalformedMessage for an unacceptable message. Throws ProposalDropped if a
+   * forwarded proposal is dropped. A call that throws one of these errors changes nothing.
    */
   step(message: Message): void {
     const isFromHere = isLocalThread(message.from);

@@ -37,8 +37,8 @@ export interface DismissUnmergedRequest {
    */
   readonly clusterId: string;
   /**
-   * After disaster recovery, members of the old cluster may hold writes that the new cluster lacks. This request stops
-   * the warning about such writes up to this revision. Old members with a higher revision are still reported.
+   * The highest revision for which the warning about lost writes is dismissed. After disaster recovery, members of the
+   * old cluster might hold writes that the new cluster lacks. An old member with a higher revision is still reported.
    */
   readonly revision: number;
   /**

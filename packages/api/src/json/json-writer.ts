@@ -61,7 +61,7 @@ export class JsonWriter {
     else out.reset();
   }
 
-  /** Returns the output, which is valid until the next call. */
+  /** Returns the output without copying it. The bytes are valid until the next call to this writer. */
   bytes(): Uint8Array {
     return this.#out.bytes();
   }

@@ -16,8 +16,8 @@ export function localMemberCertificateFlags(endpoints: readonly string[]): strin
   const files = directory === null ? null : ownCertificates(directory);
   if (directory === null || files === null) return [];
   const members = readCachedMemberList(directory)?.members ?? [];
-  // A member that has just joined may have no client URL in the cached member list yet, but it has a peer URL on the
-  // same host.
+  // Match the hosts of peer URLs too. A member that has just joined might have no client URL in the cached member list
+  // yet, but it has a peer URL on the same host.
   const hosts = members.flatMap(({ clientUrls, peerUrls }) => [...clientUrls, ...peerUrls]).map(hostOf);
   if (!endpoints.map(hostOf).some((host) => host !== null && hosts.includes(host))) return [];
   return [`--cacert=${files.caFile}`, `--cert=${files.certFile}`, `--key=${files.keyFile}`];

@@ -18,7 +18,10 @@ export interface AllWritten {
   readonly count: number;
 }
 
-/** By default, members accept 128 operations per transaction and requests of 1.5 MiB. */
+/**
+ * The maximum number of operations in one transaction. This constant and `BYTES_MAX` stay within the default limits of
+ * a member: 128 operations per transaction, and 1.5 MiB per request.
+ */
 const OPERATIONS_MAX = 128;
 const BYTES_MAX = 512 * 1024;
 

@@ -32,9 +32,11 @@ import { ObserverList } from "./observer-list.tsx";
  * including the time that the member needs to detect the failure.
  */
 const EVERY_MS = 400;
-/** The number of recent cluster status reports to keep, which covers two seconds. */
+/** The number of recent cluster status reports to keep. Together, these reports cover two seconds. */
 const SEEN_MAX = 5;
-/** The latest cluster status report is compared with a report that is at least this much older. */
+/**
+ * The minimum age difference between the latest cluster status report and the earlier report that it is compared with.
+ */
 const EARLIER_MS = 400;
 
 export function ClusterPage(_: PageProps) {

@@ -124,8 +124,9 @@ function usageText(space: SpaceReport, part: Part): string {
 }
 
 /**
- * Returns the `quorate space free` command to suggest for a full database. The command deletes by prefix, so it is
- * never given a single key: that key may be a prefix of other keys.
+ * Returns the `quorate space free` command to suggest for a full database. If a single key uses the most space, the
+ * command has the placeholder PREFIX instead of that key. The reason is that the command deletes by prefix, and the key
+ * might be a prefix of other keys.
  */
 function freeCommand({ forRoot }: SpaceReport, part: Part): string {
   if (part === "history") return "space free --history";

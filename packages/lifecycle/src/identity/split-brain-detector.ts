@@ -62,8 +62,8 @@ export const CALLERS_MAX = 8;
 /** How often {@link SplitDetector.check} should be called. */
 export const CHECK_EVERY_MS = 1000;
 /**
- * How long to remember another cluster that has contacted this member, counted in that cluster's periodic split-brain
- * checks. Each check may take an election timeout.
+ * How long to remember another cluster that has contacted this member. The unit is one round of that cluster's periodic
+ * split-brain check. A round lasts {@link CHECK_EVERY_MS} plus up to one election timeout.
  */
 const CHECKS_REMEMBERED = 5;
 const LOG_EVERY_MS = 60_000;
@@ -112,7 +112,10 @@ export class SplitDetector {
     await Promise.all(urls.filter((url) => !this.#asking.has(url)).map((url) => this.#ask(url, own)));
   }
 
-  /** Records a sender from another cluster, and returns the response; null while the member is stopping. */
+  /**
+   * Returns this cluster's summary, as the response to `caller`. Also remembers `caller` if it belongs to another
+   * cluster. Returns null while the member is stopping.
+   */
   answer(caller: CallerSummary): Summary | null {
     const own = this.#options.own();
     if (own === null) return null;

@@ -9,7 +9,10 @@ export interface CaFiles {
   /** True if the CA certificate exists. */
   readonly exists: boolean;
   readonly hasKey: boolean;
-  /** The fingerprint of the CA's public key. Read only if the directory has the certificate or the key. */
+  /**
+   * The fingerprint of the CA's public key. Callers may read this property only if the directory has the certificate or
+   * the key.
+   */
   readonly fingerprint: Buffer;
 }
 

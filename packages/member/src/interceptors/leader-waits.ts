@@ -75,7 +75,10 @@ export class LeaderWaits {
     this.#waits.push({ call, untilMs: Math.min(this.#untilMs, halfwayMs), done });
   }
 
-  /** Calls `done` with whether a leader is known: immediately, unless an election may be in progress. */
+  /**
+   * Calls `done` with true if a leader is known, and with false otherwise. If an election might be in progress, first
+   * waits until a leader is known or the wait times out. In all other cases, calls `done` immediately.
+   */
   whenDecided(done: (hasLeader: boolean) => void): void {
     if (this.#consensus.leader !== NO_NODE) done(true);
     else if (this.#mayWait) this.#waits.push({ call: null, untilMs: this.#untilMs, done });

@@ -278,7 +278,8 @@ const CHECK_INTERVAL_MS = 30_000;
 /**
  * Keeps compaction from removing a revision while a response that reads the revision is being sent. A client may read
  * as slowly as it likes until a compaction is waiting for the response. If the client then reads nothing for a while,
- * the response is aborted with a retryable error. Otherwise the database would grow for as long as a client stalls.
+ * the response is aborted with a retryable error. Without this abort, the database would grow for as long as a client
+ * stalls.
  */
 export class ReadPin {
   readonly #member: Pick<MemberView, "options" | "state">;

@@ -25,8 +25,8 @@ import type { Databases, OutgoingFile } from "../state-machine/databases.ts";
  */
 export const CLIENT_SNAPSHOT_FILES_MAX = 16;
 /**
- * Up to this many snapshot files may exist as long as they fit on the disk. Beyond this number, a file is created only
- * if the free disk space is twice the size of all snapshot files.
+ * The number of snapshot files that may be created without a check of the free disk space. A further file is created
+ * only if the free disk space is at least twice the size of all existing snapshot files.
  */
 export const CLIENT_SNAPSHOT_FILES_USUAL = 4;
 /**
@@ -211,8 +211,9 @@ export class ClientSnapshots {
   }
 
   /**
-   * Called when a client has released the snapshot file. A file that is being written counts against the limit on
-   * snapshot files until the write has stopped.
+   * Called when a client has released the snapshot file. If that was the file's last client, discards the file. A file
+   * that is still being written is discarded only after its write has stopped, and counts against the limit on snapshot
+   * files until then.
    */
   #left(snapshot: SnapshotFile): void {
     if (snapshot.downloads.size > 0) return;

@@ -259,7 +259,10 @@ const REQUEST_TYPES: Readonly<Record<AuthOp, MessageType<object>>> = {
   [RaftOp.AuthRoleRevokePermission]: AuthRoleRevokePermissionRequest,
 };
 
-/** Decodes an operation as {@link AuthApplier.apply} would. False if it belongs to another service. Throws MalformedMessage. */
+/**
+ * Checks that an Auth operation can be decoded as {@link AuthApplier.apply} would decode it. Returns false if the
+ * operation belongs to another service. Throws MalformedMessage.
+ */
 export function decodeAuthOperation(op: RaftOp, buffer: Uint8Array, start: number, end: number): boolean {
   if (!isAuthOp(op)) return false;
   REQUEST_TYPES[op].decode(buffer, start, end);
@@ -275,9 +278,10 @@ function needsAdministrator(op: AuthOp): boolean {
 }
 
 /**
- * Decodes a base64 bcrypt hash by Go's rules; returns null if it is not valid base64. Only etcd before 3.5 wrote
- * entries with plaintext passwords. Those get an empty hash, which allows no login, because hashing here would produce
- * a different hash on each member.
+ * Decodes a base64 bcrypt hash by Go's rules. Returns null if the text is not valid base64.
+ *
+ * An entry from etcd before 3.5 has a plaintext password instead of a hash. Its user gets an empty hash, which allows
+ * no login. The password is not hashed here, because each member would compute a different hash.
  */
 function decodeHash(hashedPassword: string): Uint8Array | null {
   const text = hashedPassword.replace(/[\r\n]/g, "");

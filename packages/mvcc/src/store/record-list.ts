@@ -93,8 +93,8 @@ export class RecordList {
   }
 
   /**
-   * Adds the encoded sizes of `budget` more records to the total that {@link framedBytes} returns. Returns false when
-   * all records are measured.
+   * Measures up to `budget` more records, and adds their encoded sizes to the total that {@link framedBytes} returns.
+   * Returns true if some records are still unmeasured.
    */
   measure(budget: number): boolean {
     const stop = Math.min(this.length, this.#measured + budget);

@@ -37,8 +37,8 @@ export interface WatchSource {
    */
   previous(key: Uint8Array, keyStart: number, keyEnd: number, revision: number, span: RecordSpan): boolean;
   /**
-   * Returns and resets the number of a key's revisions that calls to `previous` have traversed, which measures their
-   * cost. Short traversals are not counted.
+   * Returns the number of older key revisions that calls to `previous` have traversed, and resets that number to 0. The
+   * number measures the cost of those calls. Short traversals are not included.
    */
   takeStepsBack(): number;
 }

@@ -23,7 +23,8 @@ export class ReceiveWindows {
   readonly #limits: RpcLimits;
   readonly #granter: WindowGranter;
   /**
-   * The bytes that the peer may still send on the connection, and the bytes it has sent since the last WINDOW_UPDATE.
+   * The number of bytes that the peer may still send on the connection. `#used` is the number of bytes that the peer
+   * has sent since the connection's last WINDOW_UPDATE.
    */
   #left: number;
   #used = 0;
@@ -114,10 +115,10 @@ export class ReceiveWindows {
 }
 
 /**
- * Limits the work that a burst of SETTINGS frames can cause, to about 50 ms. A new initial window size changes the
- * window of every open stream, and this is the maximum number of such changes. Eight such SETTINGS frames are allowed
- * regardless of the number of streams, because clients that estimate their bandwidth double their windows up to eight
- * times.
+ * The maximum number of stream window changes that a burst of SETTINGS frames may cause. This many changes take about
+ * 50 ms. A SETTINGS frame with a new initial window size changes the window of every open stream. Eight such frames are
+ * allowed regardless of the number of streams, because clients that estimate their bandwidth double their windows up to
+ * eight times.
  */
 const WINDOW_CHANGE_BURST = 1_000_000;
 const WINDOW_CHANGE_PER_SECOND = 200_000;
@@ -158,7 +159,10 @@ export class FloodLimiter {
     return this.#settings.take(nowMs) && entries <= this.#limits.maxSettingsEntries;
   }
 
-  /** Counts a SETTINGS frame that changes the windows of `streams` open streams. */
+  /**
+   * Counts a SETTINGS frame that changes the windows of `streams` open streams. Returns false if the peer has exceeded
+   * the rate limit on window changes.
+   */
   windowChange(nowMs: number, streams: number): boolean {
     return this.#windowChanges.take(nowMs, Math.min(streams, WINDOW_CHANGE_BURST / 8));
   }
@@ -173,12 +177,15 @@ export class FloodLimiter {
     return ++this.#windowUpdates <= allowed;
   }
 
-  /** Counts a PING or SETTINGS acknowledgement that was queued while the peer is not reading. */
+  /**
+   * Counts a PING or SETTINGS acknowledgement that was queued while the peer is not reading. Returns false if too many
+   * acknowledgements are queued.
+   */
   unreadAck(): boolean {
     return ++this.#unreadAcks <= this.#limits.maxPendingAcks;
   }
 
-  /** Resets the acknowledgement count when the peer resumes reading. */
+  /** Resets the counter that {@link unreadAck} increments. Called when the peer resumes reading. */
   acksRead(): void {
     this.#unreadAcks = 0;
   }

@@ -57,8 +57,8 @@ export async function listWithSeries(destination: BackupDestination): Promise<Ba
 
 /**
  * Prepares the destination (see {@link BackupDestination.prepare}), and deletes this cluster's marker files whose
- * backup is missing. Clones share a cluster ID, so `isOwn` decides whether this cluster wrote a backup that has its ID.
- * Resolves like {@link listWithSeries}.
+ * backup is missing. `isOwn` decides whether this cluster wrote a given backup. The backup's cluster ID does not prove
+ * that, because a cloned cluster has the same ID. Resolves like {@link listWithSeries}.
  */
 export async function prepareAndList(
   destination: BackupDestination,

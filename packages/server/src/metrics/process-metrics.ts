@@ -165,8 +165,9 @@ const PAUSES_MAX = 256;
 const QUANTILES = [0, 0.25, 0.5, 0.75, 1];
 
 /**
- * Registers the garbage collection metrics. Measuring starts at the first scrape, because the PerformanceObserver takes
- * a megabyte of memory. It adds less than 0.1 ms per collection, and a busy member has a dozen collections a second.
+ * Registers the garbage collection metrics. Measuring starts only at the first scrape, because the PerformanceObserver
+ * takes a megabyte of memory. Measuring costs less than 0.1 ms per collection, and a busy member has a dozen
+ * collections a second.
  */
 export function watchCollections(registry: MetricsRegistry): void {
   let collections: Collections | null = null;

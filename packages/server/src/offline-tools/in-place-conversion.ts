@@ -141,8 +141,9 @@ function hasEtcdMemberBegun({ dataDirectory, walDirectory }: MemberPaths, { disk
 }
 
 /**
- * Completes or rolls back an interrupted conversion: directly if `files` is given, and otherwise in a worker thread.
- * Rejects with DirectoryLockError, or with the message of a ConversionPathError or a file system error.
+ * Completes or rolls back an interrupted conversion. The work runs in the calling thread if `files` is given, and
+ * otherwise in a worker thread. Rejects with DirectoryLockError, or with an error that has the message of a
+ * ConversionPathError or of a file system error.
  */
 export function finishInPlace(paths: MemberPaths, log: Log, files?: Files): Promise<void> {
   const { dataDirectory, walDirectory } = paths;

@@ -108,7 +108,10 @@ export interface OpenedServer {
   readonly splits: SplitDetector;
   readonly identity: MemberIdentity;
   readonly identityMonitor: IdentityMonitor;
-  /** The member list at the end of the WAL, as of startup. Empty unless this member can change its address. */
+  /**
+   * The member list that results from all entries in the WAL, computed at startup. Empty unless this member can change
+   * its address.
+   */
   readonly listedMembers: readonly ListedMember[];
 }
 

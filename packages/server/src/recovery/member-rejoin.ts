@@ -47,9 +47,9 @@ export async function rejoin(
     quarantine: async () => void (await quarantine(config, cause, platform)),
   });
   if (outcome !== "admitted") return outcome === "leaderless" ? outcome : null;
-  // Drop the token from --join, which may be the old token of the original join; the new join token is stored in the
-  // data directory. With --join-secret, pass on the stored token, because otherwise the machine would run discovery
-  // again.
+  // Drop the token from --join, because it might be the old token of the original join. The new join token is stored in
+  // the data directory. With --join-secret, put that stored token into the configuration, because otherwise the machine
+  // would run discovery again.
   const joinToken = config.builtInCa?.autoBootstrap ? new BuiltInCa(config.builtInCa.directory).invitation : null;
   const ca = config.builtInCa === null ? null : { ...config.builtInCa, joinToken };
   return {
@@ -119,8 +119,8 @@ function hasUnusedToken({ builtInCa: ca }: Config, cached: CachedMemberList | nu
 }
 
 /**
- * Issues a join token for this machine with its own copy of the CA key. The result says when the machine can rejoin its
- * cluster. If it is "now", the token has been stored in the data directory.
+ * Issues a join token for this machine, using the machine's own copy of the CA key. Resolves with a value that says
+ * when the machine can rejoin its cluster. If that value is "now", the token has been stored in the data directory.
  */
 async function issueOwnJoinToken(
   config: Config,

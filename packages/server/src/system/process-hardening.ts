@@ -87,7 +87,8 @@ function leaveEnvironmentOutOfReports(): void {
   const canExclude = Reflect.has(report, "excludeEnv");
   report.excludeEnv = true;
   if (canExclude) return;
-  // Node 20 cannot exclude the environment, so disable reports even if the operator enabled them.
+  // Node 20 cannot omit the environment variables from diagnostic reports, so disable the reports even if the operator
+  // enabled them.
   report.reportOnFatalError = false;
   report.reportOnSignal = false;
   report.reportOnUncaughtException = false;

@@ -218,8 +218,8 @@ class LimitedUser {
   }
 
   /**
-   * Performs this user's next random action. Returns false to stop the user once the cluster has been restored from a
-   * backup. The backup may contain any earlier set of users.
+   * Performs this user's next random action. Returns false, which stops the user, once the cluster has been restored
+   * from a backup. The user stops because the backup might contain any earlier set of users.
    */
   #step(rng: Prng): boolean {
     const served = this.#cluster.runningNodes();

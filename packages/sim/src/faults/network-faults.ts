@@ -47,8 +47,8 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // A follower receives nothing, unnoticed by the leader, until the entries that it lacks may have been compacted
-    // from the leader's log.
+    // Drops all messages from the leader to one follower, without the leader noticing. The fault lasts long enough that
+    // the leader might compact away the log entries that the follower lacks.
     name: "straggler",
     profiles: ["elections", "storage"],
     isAlwaysEnabled: true,
@@ -79,8 +79,8 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // Holds back messages for a while. The delayed responses may convince a deposed leader that it still leads, but
-    // must not let it confirm linearizable reads.
+    // Holds back the messages to one member for a while. The delayed responses might convince a deposed leader that it
+    // is still the leader. They must not let that leader confirm linearizable reads.
     name: "stall",
     profiles: ["reads", "leases"],
     inject(context) {

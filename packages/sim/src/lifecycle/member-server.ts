@@ -97,7 +97,10 @@ export class MemberServer implements Routing, Caller {
   readonly clusterId: string;
   /** The time at which the server opened to clients, or null before that. */
   servingSinceMs: number | null = null;
-  /** False while the member waits to move to a new address. Until then it responds only to identity queries. */
+  /**
+   * False while the member waits to move to a new address. While it waits, the member responds only to identity
+   * queries.
+   */
   hasStarted = false;
   /**
    * The IDs of the clusters that this cluster has replaced. A joining member learns these IDs only when it starts
@@ -170,8 +173,9 @@ export class MemberServer implements Routing, Caller {
   }
 
   /**
-   * A name for this member's cluster: the cluster ID, plus a count of --force-new-cluster starts, which keep the
-   * cluster ID. The name avoids the history ID that members store for this purpose, because that ID is under test.
+   * A name for this member's cluster: the cluster ID, plus the number of starts with --force-new-cluster. The number is
+   * needed because such a start keeps the cluster ID. Members store a history ID for the same purpose, but the name
+   * does not use it, because the history ID is under test.
    */
   get cluster(): string {
     const { membership } = this.member.state;
@@ -211,7 +215,7 @@ export class MemberServer implements Routing, Caller {
   /** Call after each event of the process. */
   afterEvent(): void {
     const { sim } = this.#fleet;
-    // An address change is asynchronous, so microtasks must run after each event until it completes.
+    // An address change is asynchronous, so microtasks must run after each event until the address change completes.
     if (!this.#isListed) sim.time.wantMicrotasks();
     if (this.#isReady || !this.#isListed || !this.#machine.node.machine.isReady) return;
     this.#isReady = true;
@@ -279,7 +283,10 @@ export class MemberServer implements Routing, Caller {
     return news;
   }
 
-  /** Handles a member's notice that its history has diverged. Returns true if the sender was removed. */
+  /**
+   * Handles a member's notice that its history has diverged. Returns true if this cluster has already removed the
+   * sender from its membership.
+   */
   onDivergence({ clusterId, memberId }: Sender, isMerged: boolean): boolean {
     return clusterId === this.clusterId && !this.#diverged.heard(BigInt(`0x${memberId}`), isMerged);
   }

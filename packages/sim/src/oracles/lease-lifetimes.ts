@@ -39,7 +39,10 @@ export interface Lifetime {
 /** A leader scans for expired leases at this interval, and revokes at most EXPIRIES_PER_SWEEP each time. */
 const SWEEP_MS = 500;
 const EXPIRIES_PER_SWEEP = 500;
-/** A deposed leader, or one whose disk hangs, may miss a client's revocation for this many election timeouts. */
+/**
+ * The time, in election timeouts, for which a leader might be unaware that a client has revoked a lease. This happens
+ * to a deposed leader, and to a leader whose disk hangs.
+ */
 const UNAWARE_TIMEOUTS = 2;
 
 export class LeaseLifetimes implements Actor {
@@ -106,8 +109,8 @@ export class LeaseLifetimes implements Actor {
   }
 
   /**
-   * Returns the oldest revision that a response may reflect if a lease TTL query is sent now. It may be older than the
-   * current revision, because a deposed leader may not know of its successor yet.
+   * Returns the oldest revision that the response to a lease TTL query is allowed to reflect, if the query is sent now.
+   * That revision might be older than the current one, because a deposed leader might not know of its successor yet.
    */
   oldestLedRevision(): number {
     const leaders = this.#cluster.runningMembers().filter(({ member }) => member.consensus.isLeader);

@@ -200,9 +200,9 @@ function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, 
     const fromMs = Math.max(...[own, ...cas].map(fromMsOf));
     return { untilMs: untilMsOf(own), fromMs: fromMs > nowMs ? fromMs : undefined };
   };
-  // Returns a certificate's validity dates, taking the built-in CA's certificate in its chain into account. The two
-  // certificates are renewed together. So a certificate counts as not yet valid as long as that CA certificate is not
-  // yet valid.
+  // Returns the validity dates of a chain's leaf certificate. If the built-in CA has signed the leaf, the leaf counts
+  // as not yet valid until the CA's certificate in the chain is valid too, because the two certificates are renewed
+  // together.
   const withBuiltInCa = ([own, ...others]: readonly X509Certificate[]): Pick<Row, "fromMs" | "untilMs"> =>
     datesOf(own!, ...others.filter((each) => isBuiltInCa(each.toString()) && isSignedBy(own!, each)));
   const ofMembers = presentations.map(({ member, presentedTo, chain, problem }): Row => {
@@ -243,8 +243,9 @@ function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, 
 }
 
 /**
- * Returns the CAs that have issued the presented certificates, directly or through intermediates. For a renewed CA, the
- * later certificate is chosen if it is valid at `nowMs`.
+ * Returns the CAs that have issued the presented certificates, directly or through intermediates. If a CA was renewed
+ * and has several certificates, chooses the one that expires last, preferring those whose validity has begun by
+ * `nowMs`.
  */
 export function issuingCasOf(
   all: readonly Pick<PresentedCertificates, "chain">[],

@@ -80,7 +80,8 @@ interface LockQueueListener {
    */
   acquired(position: QueuePosition, header: ResponseHeader): void;
   /**
-   * Called if the session's key was already in the queue. The wait continues when the listener calls `resume`, once.
+   * Called if the session's key was already in the queue. The listener must call `resume` exactly once. The wait in the
+   * queue is paused until then.
    */
   alreadyQueued?(position: QueuePosition, kv: KeyValue, resume: (failure: LocalFailure | null) => void): void;
 }
