@@ -19,7 +19,7 @@ export const MIN_REVISION = "quorate-min-revision";
 export const AGE = "quorate-age";
 /**
  * The start of the error message for a read that the member cannot serve within the client's staleness limit, because
- * it lags too far. The gRPC status is Unavailable.
+ * the member lags too far behind. The gRPC status is Unavailable.
  */
 export const BEHIND = "etcdserver: member is behind";
 

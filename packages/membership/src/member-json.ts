@@ -15,7 +15,10 @@ export interface Member {
   readonly clientUrls: readonly string[];
 }
 
-/** The text is not a valid JSON member. In a table or in the Raft log, this indicates corruption. */
+/**
+ * Thrown if a text is not the valid JSON encoding of a cluster member. If the text comes from a table or from the Raft
+ * log, this error indicates corruption.
+ */
 export class MalformedMember extends Error {
   readonly kind = "MalformedMember";
 }
@@ -40,7 +43,7 @@ export function encodePromotion(id: bigint): string {
   return `{"id":${id},"peerURLs":null,"isPromote":true}`;
 }
 
-/** Decodes one JSON member. Throws {@link MalformedMember}. */
+/** Decodes a cluster member from JSON. Throws {@link MalformedMember}. */
 export function decodeMember(text: string): Member {
   return memberOf(parse(text), text);
 }
@@ -137,8 +140,9 @@ function excerpt(text: string): string {
 }
 
 /**
- * Encodes the membership in the format of etcd's retired v2 store, which is still the payload of a Raft snapshot. etcd
- * 3.6 panics if it cannot parse it; etcd 3.7 and Quorate write it but do not read it.
+ * The membership data that {@link encodeV2Store} encodes in the format of etcd's retired v2 store. That format is still
+ * the payload of a Raft snapshot. etcd 3.6 panics if it cannot parse the payload. etcd 3.7 and Quorate write the
+ * payload but do not read it.
  *
  *   /0/members/<hex>/raftAttributes  {"peerURLs":[..],"isLearner":true}
  *   /0/members/<hex>/attributes      {"name":"..","clientURLs":[..]}       of started members only

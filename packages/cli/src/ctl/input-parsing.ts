@@ -113,8 +113,8 @@ export function readable(latin1: string): string {
 const WORD = /"(?:[^"\\]|\\[^\n])*"|'[^']*'|[^'"\t\n\f\r ][^\t\n\f\r ]*/g;
 
 /**
- * Splits a line into words as etcdctl does: whitespace separates words, single quotes are literal, and double quotes
- * allow Go's escape sequences. Throws CommandError for an invalid escape sequence.
+ * Splits a line into words as etcdctl does: whitespace separates words, text in single quotes is taken literally, and
+ * text in double quotes may contain Go's escape sequences. Throws CommandError for an invalid escape sequence.
  */
 export function wordsOf(line: string): string[] {
   return (line.match(WORD) ?? []).map((word) => {

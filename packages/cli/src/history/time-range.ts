@@ -40,8 +40,8 @@ export interface Boundaries {
 
 export interface Period extends Boundaries {
   /**
-   * The revisions that may be in the time period. All revisions outside `firstRevision` to `lastRevision` are outside
-   * the period.
+   * The revisions from `firstRevision` to `lastRevision` might be in the time period. All other revisions are certainly
+   * outside the period.
    */
   readonly firstRevision: number;
   readonly lastRevision: number;
@@ -90,8 +90,9 @@ function boundariesOfFlags(values: FlagValues, nowMs: number): Boundaries {
   if (!values.isSet("since")) throw badArguments("say from when on, as in --since 02:00 or --since 1h");
   const until = values.isSet("until") ? boundaryOf("until", values.text("until"), nowMs) : {};
   const since = boundaryOf("since", values.text("since"), nowMs);
-  // At 15:00, "--since 9am --until 5pm" means 5pm today, so the period is still open. The same holds for "--since 10pm
-  // --until 2am" at 01:00.
+  // At 15:00, "--until 5pm" is first parsed as 5pm yesterday. If --since is later than that, as in "--since 9am --until
+  // 5pm", the user means 5pm today, so the period is still open. The same holds for "--since 10pm --until 2am" at
+  // 01:00.
   const beginsAfterYesterdays = (since.timeMs ?? 0) > (until.timeMs ?? Infinity);
   return { since, until: beginsAfterYesterdays && isLaterToday(values.text("until"), nowMs) ? {} : until };
 }
@@ -114,7 +115,8 @@ function boundaryOf(name: "since" | "until", text: string, nowMs: number): Bound
 
 /**
  * Resolves a number that could be a revision or a time. The number means a time if the store has not reached that
- * revision, or has skipped far past that revision in a restore. `revision` is the store's current revision.
+ * revision, or if a restore has made the store skip far past that revision. The parameter `revision` is the store's
+ * current revision.
  */
 function decided({ asTime, ...end }: Boundary, revision: number): Boundary {
   if (asTime === undefined) return end;

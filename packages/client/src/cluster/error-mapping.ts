@@ -224,8 +224,8 @@ export class ConnectionProblem extends Error {
 }
 
 /**
- * Explains the error of the first call to `endpoint`, if the connection caused it. `socketError` is the socket's error,
- * if any.
+ * Returns a {@link ConnectionProblem} that explains why the first call to `endpoint` failed, if the connection caused
+ * the failure. Otherwise returns `error` unchanged. `socketError` is the socket's error, if any.
  */
 export function connectionProblem(endpoint: Endpoint, socketError: Error | null, error: RpcError): Error {
   if (socketError !== null) {

@@ -298,7 +298,7 @@ export function selected<Value>(
   return Object.assign(entries, { readRevision, total });
 }
 
-/** Returns the codec for a range read, which decodes nothing with `keysOnly`. */
+/** Returns the codec for the values of a range read. With `keysOnly`, the codec decodes every value as undefined. */
 export function listCodec(options: {
   readonly codec?: Codec<unknown> | undefined;
   readonly keysOnly?: boolean | undefined;

@@ -13,8 +13,8 @@ const PREFIX = "/kv/";
 /** The maximum length of a key's path in an error message. */
 const SHOWN_MAX = 200;
 /**
- * The JSON API's bounded-staleness headers are aliases for these query parameters. Ignoring them could return staler
- * data than the client requested.
+ * Maps each bounded-staleness header of the JSON API to the query parameter for which it is an alias under /kv/. If
+ * these headers were ignored, a read could return staler data than the client requested.
  */
 const BOUND_HEADERS = [
   [MAX_AGE, "max-age"],
@@ -52,8 +52,8 @@ export class KeyRequest implements CallOrigin {
   }
 
   /**
-   * The common name of the client certificate. Null also if that name is empty, so that the client can still log in
-   * with a password.
+   * The common name of the client certificate; null if there is no certificate. An empty name also yields null, so that
+   * the client can still log in with a password.
    */
   get peerCommonName(): string | null {
     return this.connection.peerCommonName || null;

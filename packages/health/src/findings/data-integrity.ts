@@ -5,7 +5,8 @@ import { asWord, type Finding, finding, namedReportsOf, replaceCommand } from ".
 
 /**
  * Reports members that have the same applied index but different revisions, which means that one of them has wrong
- * data. While writes are being applied, the reports are from different moments, and revisions cannot be compared.
+ * data. Reports nothing unless all members have the same applied index. While writes are being applied, the members'
+ * status reports are from different moments, so their revisions cannot be compared.
  */
 export function revisionMismatchFindings(members: readonly ReportedMember[]): Finding[] {
   const reported = namedReportsOf(members).filter(({ revision }) => revision !== undefined);
@@ -46,8 +47,9 @@ export function alarmFinding(alarm: Alarm, report: ClusterReport): Finding {
   const urls = asWord(member?.peerUrls.join(), "URL");
   const addition = `member add ${asWord(member?.name, "NAME")} --learner --peer-urls=${urls}`;
   const commands = [HASHES, removal, addition, DISARM];
-  // If the member that raised the alarm is not in the member list, it may already have been replaced, so do not suggest
-  // replacing it. A removed member's alarm remains briefly in Quorate, and until it is disarmed in etcd.
+  // If the member that raised the alarm is not in the member list, it might already have been replaced, so do not
+  // suggest replacing it. The alarm of a removed member can still be active: Quorate keeps it briefly, and etcd keeps
+  // it until it is disarmed.
   if (member === undefined && memberId !== "0") return finding("down", "alarm", title, { advice, commands, alarm });
   const clusterCommand = replaceCommand(member, report);
   return finding("down", "alarm", title, {

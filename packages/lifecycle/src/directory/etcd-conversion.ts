@@ -111,8 +111,9 @@ export function commitConversion(
 }
 
 /**
- * Completes a committed conversion, or rolls back an uncommitted one. Does nothing if none has begun. The caller holds
- * the lock. Throws {@link ConversionPathError} or the system's error; calling it again performs the remaining steps.
+ * Completes a committed conversion, or rolls back an uncommitted one. Does nothing if no conversion has begun. The
+ * caller must hold the data directory's lock. Throws {@link ConversionPathError} or a file system error. After an
+ * error, calling this function again performs the remaining steps.
  */
 export function finishConversion(paths: MemberPaths, files: Files): void {
   const { dataDirectory, walDirectory } = paths;

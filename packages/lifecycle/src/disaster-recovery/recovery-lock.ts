@@ -13,8 +13,8 @@
 import { assert } from "@quorate/platform";
 
 /**
- * The TTL of the lock that a disaster recovery command takes on a member. It is longer than a running member may need
- * to restart with the recovered data.
+ * The TTL of the lock that a disaster recovery command takes on a member. The TTL exceeds the longest time that a
+ * running member might need to restart with the recovered data.
  */
 export const RECOVERY_LOCK_MS = 30_000;
 

@@ -106,8 +106,8 @@ export class DatabaseFetch {
   }
 
   /**
-   * Cancels the download if the replication stream to the member that provides the database has closed. Silence alone
-   * does not cancel it, because that member may be busy writing the file.
+   * Cancels the download if the replication stream to the member that provides the database has closed. A stream that
+   * is open but silent does not cancel the download, because that member might be busy writing the file.
    */
   checkDonor(): void {
     if (this.#underWay?.donor.status === null) this.#underWay.cancel();

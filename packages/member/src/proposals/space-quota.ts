@@ -67,15 +67,18 @@ const KEPT_HISTORY_BYTES = 8 * 1024 * 1024;
 export class SpaceQuota {
   readonly #deps: SpaceQuotaDeps;
   readonly #options: SpaceQuotaOptions;
-  /** The quota for live data. This field and `#historyLimitBytes` are Infinity if the limit is disabled. */
+  /**
+   * The quota for live data. Infinity if the quota is disabled. `#historyLimitBytes` is likewise Infinity if the
+   * history limit is disabled.
+   */
   readonly #quotaBytes: number;
   readonly #historyLimitBytes: number;
   /** The size of revision history that fits on the disk of the voter with the least free space, in bytes. */
   #historyOnVolumesBytes: number = Number.POSITIVE_INFINITY;
   readonly #compactsForSpace: boolean;
   /**
-   * The size of the largest write that exceeded the storage limits. 0 if the database was found full without a write;
-   * null while there appears to be space.
+   * The size of the largest write that exceeded the storage limits. 0 if the database was found to be full while no
+   * write was being checked. Null while there appears to be space.
    */
   #missingBytes: number | null = null;
   #isDisarming = false;
@@ -150,8 +153,8 @@ export class SpaceQuota {
   }
 
   /**
-   * True if this member is a voter and its disk is full. A full learner or observer must not block the cluster with an
-   * alarm, and stops appending entries instead (consensus/wal-writer.ts).
+   * True if this member is a voter and its disk is full. A learner or observer with a full disk must not block the
+   * cluster with an alarm. Such a member stops appending entries instead (consensus/wal-writer.ts).
    */
   #isVolumeFull(): boolean {
     const { volumes, state, memberId } = this.#deps;
@@ -178,7 +181,8 @@ export class SpaceQuota {
   /**
    * Checks the quota for entries relayed from an observer (a read replica), which has no storage limits of its own. The
    * entries enter the Raft log even if they exceed the quota, and the NOSPACE alarm then rejects them when they are
-   * applied. Returns false if the alarm has only just been proposed.
+   * applied. Returns false if the entries exceed the quota and the alarm has only just been proposed. The caller must
+   * then relay the entries in the next event-loop turn, so that the alarm enters the Raft log first.
    */
   admitsRelayed(entries: readonly Entry[]): boolean {
     const costBytes = entries.reduce((sum, { data }) => sum + data.length, 0);

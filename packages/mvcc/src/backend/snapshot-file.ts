@@ -105,7 +105,10 @@ export function snapshotInfoOf(
   };
 }
 
-/** Returns the rows of "meta" as they appear in a bbolt file, keyed by their keys as latin1 strings. */
+/**
+ * Returns the rows of the bucket "meta" as they appear in a bbolt file. Each key of the map is a row's key as a latin1
+ * string.
+ */
 function metaOf(contents: Pick<SnapshotContents, "scan">): Map<string, Uint8Array> {
   const rows = new Map<string, Uint8Array>([[STORAGE_VERSION, Buffer.from(DEFAULT_STORAGE_VERSION)]]);
   contents.scan("meta", (key, value) => rows.set(Buffer.from(key).toString("latin1"), Uint8Array.from(value)));

@@ -54,21 +54,22 @@ import {
 } from "./thread-protocol.ts";
 
 /**
- * The bytes copied per step of space reclamation, as a fraction of a full revision file: 2 MiB by default. The next two
- * constants are such fractions too: how much the manifest (the database's journal) may grow before it is rewritten (256
- * KiB), and the disk space to leave free (4 MiB).
+ * The bytes copied per step of space reclamation, as a fraction of a full revision file: 2 MiB by default.
+ *
+ * `MANIFEST_GROWTH_SHARE` is also a fraction of a full revision file. It sets how much the manifest (the database's
+ * journal) may grow before it is rewritten: 256 KiB by default.
  */
 const STEP_SHARE = 1 / 64;
 const MANIFEST_GROWTH_SHARE = 1 / 512;
 /**
- * The disk space that space reclamation leaves free for commits and the WAL, as a fraction of a full revision file. The
- * reserve is small, because only reclamation can free a disk that is filling up.
+ * The disk space that space reclamation leaves free for commits and the WAL, as a fraction of a full revision file: 4
+ * MiB by default. The reserve is small, because only reclamation can free a disk that is filling up.
  */
 const RESERVE_SHARE = 1 / 32;
 /**
  * The size limit of a small commit, as a fraction of a full revision file: 1 MiB by default. A larger commit must leave
- * this much disk space free for the WAL. While it writes, it rechecks the free space each time it has used half of the
- * space that was available.
+ * this much disk space free for the WAL. While such a commit is being written, the free space is rechecked each time
+ * the commit has used half of the space that was available.
  */
 const SMALL_COMMIT_SHARE = 1 / 128;
 /**
@@ -85,7 +86,7 @@ export class StorageWriter {
   readonly #platform: StorageDisk;
   readonly #setup: WriterSetup;
   #database: WritableDatabase | null = null;
-  /** The last commit, if it was rejected for lack of space. */
+  /** Describes the rejection if the last commit was rejected for lack of disk space; otherwise null. */
   #rejected: Rejection | null = null;
 
   constructor(platform: StorageDisk, setup: WriterSetup) {
@@ -152,7 +153,10 @@ export class StorageWriter {
 
 interface Rejection {
   readonly problem: SerializedError;
-  /** The size of the rejected batch's records, and the volume's free space at the time. */
+  /**
+   * `sizeBytes` is the size of the rejected batch's records. `freeBytes` is the volume's free space at the time of the
+   * rejection.
+   */
   readonly sizeBytes: number;
   readonly freeBytes: number;
   /** The number of commit requests that were rejected without a write attempt since the volume was last found full. */
@@ -317,7 +321,7 @@ class WritableDatabase {
   #dropUnreadable({ path, records }: UnreadableDrop): void {
     const file = this.#catalog.files.find(({ name }) => path === `${this.#directory}/${name}`);
     if (file === undefined) {
-      // The corrupt file has already been replaced: its records were copied to a new file before they became corrupt.
+      // The corrupt file has already been replaced: its records were copied to a new file while they were still intact.
       // In the new file they share blocks with other records, so drop them one by one instead of dropping whole blocks.
       const drops: number[] = [];
       this.#reader.scan(records.from.main, records.from.sub, {
@@ -448,7 +452,7 @@ class WritableDatabase {
 
   /**
    * Writes a new manifest (the database's journal) if the current one has grown long, or as the last step of a
-   * defragmentation. Returns null otherwise.
+   * defragmentation. Returns null if no new manifest is needed.
    */
   #writeNewManifest(): NewManifest | null {
     const isDue = this.#defragmentedId > 0 || this.#isManifestLong();

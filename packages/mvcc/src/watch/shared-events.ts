@@ -71,8 +71,8 @@ export class SharedEvents {
   #isJoined = false;
 
   /**
-   * `parts` are the encoded events, in pieces of any size. If the total exceeds {@link BLOCK_BYTES}, the pieces should
-   * be large.
+   * `parts` are the bytes of the encoded events, split into pieces of any size. If their total size exceeds
+   * {@link BLOCK_BYTES}, the pieces are not joined into one buffer, so the caller should pass large pieces.
    */
   constructor(parts: readonly Uint8Array[], ends: ArrayLike<number>, firstRevision: number, lastRevision: number) {
     this.#parts = parts;
@@ -228,7 +228,10 @@ function encodePlain(revision: number, isDelete: boolean, record: Uint8Array, st
  * the next call to the store (WatchSource).
  */
 export class PreviousValue {
-  /** Size of the event with prev_kv, after `find` has returned true. */
+  /**
+   * The size of the event including its prev_kv field and the event's protobuf tag and length. Valid after `find` has
+   * returned true.
+   */
   eventSizeBytes = 0;
   readonly #span = new RecordSpan();
   #plain: Uint8Array = NO_BYTES;
@@ -284,7 +287,7 @@ export class PreviousValue {
     return copyBytes(buffer, previousStart, previousEnd, bytes, at);
   }
 
-  /** The size of the event with prev_kv, excluding its tag and length. */
+  /** The size of the event including its prev_kv field, but excluding the event's protobuf tag and length. */
   get #sizeBytes(): number {
     const previousSize = this.#span.end - this.#span.start;
     return this.#plainEnd - this.#plainStart + 1 + varintSize(previousSize) + previousSize;

@@ -87,7 +87,7 @@ export class FakeSocket extends EventEmitter {
   #isPaused = false;
   #written: Buffer[] = [];
   #piled: Buffer[] = [];
-  /** If set, this function receives each write immediately, and the write is not recorded in the array. */
+  /** If set, this function receives each write immediately, and the write is not recorded for `take`. */
   peer: ((bytes: Buffer) => void) | null = null;
 
   asDuplex(): Duplex {

@@ -1,10 +1,12 @@
 /**
- * Prevents a backup from using memory that its member needs. The OOM killer would choose the worker (backup-worker.ts),
- * but on Kubernetes it kills every process in the container. So the backup must fail before the kernel intervenes.
+ * Prevents a backup from using memory that its member needs. The OOM killer would choose the backup's worker process
+ * (backup-worker.ts), but on Kubernetes it kills every process in the container. So the backup must fail before the
+ * kernel intervenes.
  *
  *   before the work   the estimated need plus a reserve must be free
  *   during the work   the work is aborted when less than the reserve is free
- *   after a kill      a member that was killed during a backup under low memory pauses, as do peers that are low on memory
+ *   after a kill      a member that was killed during a backup while its memory was low pauses its backups;
+ *                     peers that are low on memory pause their backups too
  */
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
@@ -19,7 +21,10 @@ export const WORKER_BYTES: number = 24 * MIB;
  * writes the snapshot.
  */
 const ATTEMPT_BYTES = 56 * MIB;
-/** The upper bound for buffers that await garbage collection, which grow with the database size. */
+/**
+ * The upper bound on the estimated memory of buffers that await garbage collection. Up to this bound, the estimate
+ * grows with the database size.
+ */
 const BUFFERS_BYTES_MAX = 64 * MIB;
 /** The memory that a backup must leave free is 5% of the memory limit, clamped to these bounds. */
 const RESERVE_BYTES_MIN = 24 * MIB;

@@ -9,7 +9,8 @@ import type { ServiceUrl } from "@quorate/membership";
 import { plainAddress, type Timers } from "@quorate/platform";
 
 /**
- * How long to listen for connections from former peers. Members redial a peer that was powered off within this time.
+ * How long to listen for connections from former peers. This time is long enough for members to redial a peer that had
+ * been powered off.
  */
 const LISTEN_MS = 2000;
 /** The first byte of a TLS handshake, which load balancer probes and port scanners usually do not send. */

@@ -249,8 +249,8 @@ export function etcdObstacle(paths: MemberLocation): string | null {
     return `${memberDirectory} is the data directory of an etcd member: it was not touched; ${IMPORT_ADVICE}`;
   }
   if (walDirectory !== null && hasEtcdWal(disk, walDirectory)) {
-    // The directory holds both etcd's and Quorate's data. --import-etcd has no effect here, because either may be the
-    // current data.
+    // The directory holds both etcd's and Quorate's data. --import-etcd has no effect here, because it is unknown which
+    // of the two is current.
     if (isOurs) {
       const wal = Wal.exists({ disk, directory: walDirectory })
         ? [`the WAL segments with short names in ${walDirectory}`]
@@ -263,8 +263,9 @@ export function etcdObstacle(paths: MemberLocation): string | null {
   if (!wasHere) return null;
   switch (hasSnapshot ? "data" : contentsOf(path, disk)) {
     case "nothing":
-      // etcd's database is empty, but refuse to start while etcd has it locked. A running etcd may write at any time,
-      // and an operator who followed our warning about a leftover file would delete a live database.
+      // etcd's database is empty, but refuse to start while etcd has it locked. A running etcd might write at any time.
+      // Starting would also log a warning that calls the file a leftover, and an operator who followed that warning
+      // would delete a live database.
       return (lockedFiles([path]) ?? []).length > 0
         ? `${path} is locked: an etcd is running on it, stop it first`
         : null;

@@ -83,7 +83,7 @@ export class JoinController {
 
   /**
    * Obtains the certificates that are needed to bind the ports. `makePrivate` creates a directory with mode 0700.
-   * Rejects with BootstrapError if the member must not start, and the cluster is unchanged then.
+   * Rejects with BootstrapError if the member must not start. In that case the cluster has not been changed.
    */
   static async begin(
     all: Config & { readonly builtInCa: BuiltInCaConfig },

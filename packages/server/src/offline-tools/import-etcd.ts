@@ -149,7 +149,7 @@ export function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Source {
     );
   }
   // If etcd has applied any entry, drop at least entry 1 from the imported Raft log. If the log began at entry 1 and
-  // the database were lost, startup could take the member for a new one that only has to replay its log.
+  // the database were lost, startup could mistake the member for a new member that only has to replay its log.
   const ourStart = Math.max(start.index, Math.min(1, appliedIndex), lastUnknownIndex(entries, appliedIndex));
   return {
     databasePath: path,
@@ -172,7 +172,10 @@ function termAt({ start, entries }: EtcdLog, at: number): Term {
   return at === start.index ? start.term : entries[at - start.index - 1]!.term;
 }
 
-/** Validates the .snap file from which etcd before 3.7 starts, if there is one. */
+/**
+ * Validates the .snap file at the start of etcd's Raft log, if that file exists. etcd versions before 3.7 load this
+ * file at startup.
+ */
 function checkSnapFile({ snapDirectory }: EtcdDirectory, { start }: EtcdLog, disk: Disk): void {
   const path = `${snapDirectory}/${snapFileName(start)}`;
   if (start.index === 0 || !existsSync(path)) return;

@@ -105,8 +105,8 @@ export class LeaderClient {
 }
 
 /**
- * Returns the client with which a follower forwards requests that only the leader can serve. Each request fails after
- * `timeoutMs`; the services retry until their caller's deadline.
+ * Returns the client with which a follower forwards requests that only the leader can serve. Each request times out
+ * after `timeoutMs`. The services that use this client retry until their own caller's deadline.
  */
 export function leaderLinkOf(http: HttpClient, timeoutMs: number): LeaderLink {
   const client = new LeaderClient(http);

@@ -6,15 +6,16 @@ export interface Owner {
   readonly uid: number;
   readonly gid: number;
   /**
-   * The absolute path of the data directory or, if its parents are missing, of the topmost directory that has to be
-   * created.
+   * The absolute path of the data directory. If the data directory's parent is missing, this is instead the path of the
+   * topmost directory that has to be created.
    */
   readonly directory: string;
 }
 
 /**
- * Returns the owner of member/ unless that is root, else the owner of the data directory, else that of its nearest
- * existing ancestor. Call it before creating any directory. Throws file system errors.
+ * Returns the owner of member/, if that directory exists and does not belong to root. Otherwise returns the owner of
+ * the data directory or, if the data directory is missing, the owner of its nearest existing ancestor. Call this
+ * function before creating any directory. Throws file system errors.
  */
 export function ownerFor(dataDirectory: string): Owner {
   let directory = resolve(dataDirectory);

@@ -50,7 +50,7 @@ export function userCallOf(rng: Prng, hasLeases: boolean): UserCall {
   return { ...callOf(operation), what: describeOperation(operation), needs: needsOf(operation), isLocal };
 }
 
-/** Returns a random key or range. Only read ranges may extend beyond the users' keys. */
+/** Returns a random key or range. The range can extend beyond the users' keys only if `isRead` is true. */
 export function rangeOf(rng: Prng, isRead: boolean): KeyRange {
   const key = rng.pick(KEYS);
   const ends = [...KEYS.filter((each) => each > key), `${key}z`, "user0", ...(isRead ? ["\0"] : [])];

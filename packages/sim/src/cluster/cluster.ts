@@ -178,7 +178,7 @@ export class Cluster implements ClusterView, SimNodeListener {
   }
 
   afterEvent(node: SimNode): void {
-    // A member that has failed may have applied only part of an entry, so the remaining hooks are skipped.
+    // Skip the remaining hooks once the member has failed, because it might have applied only part of an entry.
     for (const listener of this.on.afterEvent) if (!node.process.isEnded && !node.host.isInterrupted) listener(node);
   }
 

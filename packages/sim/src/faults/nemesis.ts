@@ -50,7 +50,7 @@ interface TriggeredFault {
   repeatsAt: { readonly name: string; readonly fromMs: number } | null;
 }
 
-/** A triggered fault is discarded after this many election timeouts without firing. */
+/** A fault that waits for a trigger is discarded if it has not been injected for this many election timeouts. */
 const TRIGGER_TIMEOUTS = 6;
 
 export class Nemesis implements Actor {
@@ -123,7 +123,10 @@ export class Nemesis implements Actor {
     for (const node of this.#cluster.machines) node.timing.stallOneIn = 0;
   }
 
-  /** Injects another actor's fault, unless faults are suspended or blocked, or no member is running. */
+  /**
+   * Injects a fault on behalf of another part of the simulation. Does nothing if faults are suspended or blocked, or if
+   * no member is running.
+   */
   injectNow(fault: Fault, rng: Prng): void {
     this.#inject(fault, this.#anyVictim(rng), rng, "any time");
   }

@@ -56,7 +56,7 @@ export class Machine implements SimNodeListener, HostEnvironment {
 
   /**
    * `initialMember` is the member's identity at its first start, unless the machine discovers its identity through the
-   * shared secret.
+   * shared join secret (--join-secret).
    */
   constructor(fleet: Fleet<Machine>, name: string, initialMember: Bootstrap) {
     this.#fleet = fleet;

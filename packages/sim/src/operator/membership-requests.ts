@@ -29,7 +29,10 @@ export interface OperatedCluster extends ClusterView {
 }
 
 const TIMEOUT_MS = 3000;
-/** After one of these errors a removal never takes effect. After any other error it still may. */
+/**
+ * A removal request that fails with one of these errors never takes effect. After any other error, the removal might
+ * still take effect.
+ */
 const FINAL_REJECTIONS: readonly string[] = [ERRORS.UnhealthyCluster.message, ERRORS.NotEnoughStartedMembers.message];
 
 export class MembershipRequests {

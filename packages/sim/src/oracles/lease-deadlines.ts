@@ -109,7 +109,10 @@ export class LeaseDeadlines implements Actor {
     return true;
   }
 
-  /** Tracks forwarded renewals too, which may reach the leader long after their client has disconnected. */
+  /**
+   * Hooks into a started member to track the lease renewals that other members forward to it. A forwarded renewal might
+   * reach the leader long after its client has disconnected.
+   */
   started({ requests, process }: SimNode): void {
     const leaseKeepAlive = requests!.leaseKeepAlive;
     requests!.leaseKeepAlive = (id, done) => {

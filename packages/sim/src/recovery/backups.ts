@@ -52,7 +52,8 @@ export class Backups {
   #download(node: SimNode, rng: Prng): void {
     const { sim, calls } = this.#cluster;
     const { process } = node;
-    // Most clients have no timeout, and oracles/resource-leaks.ts waits for their calls to complete.
+    // Give most downloads no timeout, as most clients have none. oracles/resource-leaks.ts waits for such calls to
+    // complete.
     const timeoutMs = rng.oneIn(6) ? rng.between(0, 5 * sim.config.machine.storageMs) : null;
     process.deliver(() => {
       if (node.state !== "up") return;

@@ -133,8 +133,8 @@ function logDebuggerWarning(message: string, fields?: LogFields): void {
 }
 
 /**
- * Returns the configuration of the cluster in the directory, or creates one. Throws {@link ClusterConfigError}, also if
- * one of its ports is in use.
+ * Returns the configuration of the cluster in the directory, or creates a configuration if there is none. Throws
+ * {@link ClusterConfigError}, for example if one of the cluster's ports is in use.
  */
 async function loadOrCreateConfig(
   directory: string,

@@ -117,7 +117,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   #isPaused = false;
   /** The caller whose permissions are rechecked. Null until a watcher is created, and for streams without rechecks. */
   #caller: StreamCaller | null = null;
-  /** True while events are held back because permissions changed and not all watchers have been rechecked. */
+  /** True while events are held back, from a change of permissions until every watcher has been rechecked. */
   #isHeld = false;
   /** The watchers whose permissions remain to be rechecked. */
   #unchecked: Iterator<Watcher> | null = null;
@@ -228,7 +228,10 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     }
   }
 
-  /** Responds to a failed create as etcd does: one message with both `created` and `canceled` set, and no watch ID. */
+  /**
+   * Responds to a failed request to create a watcher as etcd does: with one message that has both `created` and
+   * `canceled` set, and no watch ID.
+   */
   #reject(cancelReason: string): void {
     this.#control(NO_WATCH_ID, { created: true, canceled: true, cancelReason });
   }
@@ -371,8 +374,8 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   }
 
   /**
-   * Sends events in fragments of about the maximum request size. Returns false, having sent nothing, if one message is
-   * enough.
+   * Sends events in fragments, each about as large as the maximum request size. If the events fit into one message,
+   * sends nothing and returns false.
    */
   #deliverFragments(watcher: Watcher, revision: number, events: SharedEvents): boolean {
     const { responseHeader: header } = this.#member;
@@ -490,8 +493,8 @@ function reasonOf(rejection: ErrorKind): string {
 }
 
 /**
- * Converts a range end to the hub's form: null for a single key (empty), "open" for all keys from the start key on (one
- * zero byte).
+ * Converts a range end to the watch hub's form. An empty range end, which selects a single key, becomes null. A single
+ * zero byte, which selects all keys from the start key on, becomes "open".
  */
 function boundOf(rangeEnd: Uint8Array): Uint8Array | "open" | null {
   if (rangeEnd.length === 0) return null;
