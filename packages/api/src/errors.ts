@@ -106,7 +106,8 @@ const ROWS = {
   NoInflightDowngrade: ["FailedPrecondition", "etcdserver: no inflight downgrade job"],
   UnknownMethod: ["Unknown", "etcdserver: unknown method"],
 
-  // Locks and elections. Any other error from these two services keeps its message, but its code becomes Unknown.
+  // // Errors about locks and elections. If the Lock or Election service fails with an error that is not in this group,
+  // the client receives that error's message with the code Unknown.
   LeaderFieldMissing: ["Unknown", '"leader" field must be provided'],
   ElectionNoLeader: ["Unknown", "election: no leader"],
   ElectionNotLeader: ["Unknown", "election: not leader"],

@@ -35,7 +35,7 @@ export type PermissionClass =
 export type LearnerRule = "refused" | "served" | "serializable";
 
 export interface MethodRow {
-  /** As in the :path of an HTTP/2 request. */
+  /** The method's path, as it appears in the :path header of an HTTP/2 request. */
   readonly path: string;
   readonly kind: MethodKind;
   /** Full message names, without the leading dot. */

@@ -38,7 +38,7 @@ export class Lock {
     return this;
   }
 
-  /** Acquires the lock. Rejects with EtcdLockFailedError if it is held. */
+  /** Acquires the lock. Rejects with EtcdLockFailedError if the lock is already held. */
   async acquire(): Promise<this> {
     const lease = this.#view.lease(this.#ttl);
     this.#lease = lease;

@@ -71,8 +71,8 @@ export class BodyMemoryLimiter {
   }
 
   /**
-   * Records that `body` has received data and now uses `bytes`. Evicts other bodies if the limit is exceeded, and
-   * `body` itself as a last resort.
+   * Records that `body` has received data and now uses `bytes` of memory. If the memory limit is exceeded, evicts other
+   * bodies first, and evicts `body` itself only as a last resort.
    */
   grew(body: IncomingBody, bytes: number): void {
     this.release(body);

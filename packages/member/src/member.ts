@@ -67,9 +67,9 @@ export interface MemberCallbacks {
   /** Sends the responses written since the last call. */
   flush(): void;
   /**
-   * Called on a fatal error; the process must exit. For some errors the process may keep running if it closes all
-   * connections immediately and stops the member: {@link MemberHalted}, LogRollbackDetected, HistoryDiverged,
-   * ObserverDiverged and ObserverCloned.
+   * Called on a fatal error. The process must exit, unless the error is {@link MemberHalted}, LogRollbackDetected,
+   * HistoryDiverged, ObserverDiverged or ObserverCloned. After one of those errors the process may keep running,
+   * provided that it closes all connections immediately and stops the member.
    */
   failed(error: Error): void;
   /**
@@ -231,7 +231,8 @@ export class Member implements MemberView {
     this.permissionRecheck = new PermissionRecheck(timers, flush);
     this.watchReplay = new SlicedTask(timers, () => {
       const isMore = state.hub.step();
-      // Resume compaction, which may have been waiting until slow watchers received the events that it will remove.
+      // // Resume compaction. It might have paused so that slow watchers could first receive the events that it will
+      // remove.
       state.resumeCompaction();
       flush();
       return isMore;
@@ -397,8 +398,8 @@ export class Member implements MemberView {
     if (this.#isHalted) return;
     const { voters } = this.state.confState;
     if (voters.length === 1 && voters[0] === this.id) this.consensus.campaign();
-    // Shortening the election timeout does not disrupt an existing leader: its heartbeat arrives well within the
-    // remaining ticks, and its followers would reject the vote request anyway.
+    // // Shortening this member's election timeout does not disrupt an existing leader. The leader's heartbeat arrives
+    // well before the shortened timeout expires, and the leader's followers would reject a vote request anyway.
     else if (advanceFirstElection) this.consensus.advanceElection(electionTicks - FIRST_ELECTION_TICKS);
     if (this.consensus.appliedIndex > 0) this.#announce();
     else this.#isUnknown = true;
@@ -640,7 +641,8 @@ export class Member implements MemberView {
     this.leaderLease.tick();
     const { lastTickMs } = consensus;
     consensus.tick();
-    // A late tick means that the followers have had no heartbeat since the previous one.
+    // // A leader sends heartbeats on each tick. If this tick is late, the followers have had no heartbeat since the
+    // previous tick.
     const isLate = consensus.lastTickMs - lastTickMs > 2 * this.options.heartbeatMs;
     if (isLate && consensus.isLeader) this.counters.heartbeatsLate += this.state.membership.members().length - 1;
     this.leadership.tick();

@@ -23,8 +23,8 @@ export function addedMemberIdOf(peerUrls: readonly string[], unixSeconds: number
 }
 
 /**
- * Returns a cluster's ID: the same kind of hash over the IDs of its initial members, in ascending order and eight bytes
- * each.
+ * Returns a cluster's ID: the first eight bytes, big-endian, of the SHA-1 of its initial members' IDs. The member IDs
+ * are hashed in ascending order, as eight bytes each.
  */
 export function clusterIdOf(memberIds: readonly bigint[]): bigint {
   const hash = createHash("sha1");

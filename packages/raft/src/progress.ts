@@ -113,7 +113,7 @@ export class Progress {
   /** The highest commit index sent to the member: the one it would know if no message were lost. */
   sentCommit: Index = 0 as Index;
   state: ProgressState = ProgressState.Probe;
-  /** In state Snapshot the index of the snapshot that is being sent, otherwise 0. */
+  /** The index of the snapshot that is being sent to the member; 0 unless the state is Snapshot. */
   pendingSnapshot: Index = 0 as Index;
   /** True if the leader has received a message from the member since the last quorum check. */
   recentActive: boolean;

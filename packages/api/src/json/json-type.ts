@@ -5,7 +5,9 @@ import { type Field, type MessageType, messageOf } from "../messages/message-typ
 export class JsonField {
   readonly number: number;
   readonly tag: number;
-  /** The tag of a packed repeated field; the same as `tag` for all other fields. */
+  /**
+   * For a repeated field that can be packed, the tag of the packed encoding. For all other fields, the same as `tag`.
+   */
   readonly packedTag: number;
   readonly kind: Field["kind"];
   readonly isRepeated: boolean;

@@ -22,7 +22,10 @@ export function occurrencesOf(reading: number): number[] {
   return [...new Set(candidates)].filter((timeMs) => readingAt(timeMs) === reading);
 }
 
-/** Returns the Unix time (ms) at which the local clock first shows `reading`, or skips over it. */
+/**
+ * Returns the Unix time (ms) at which the local clock first shows `reading`. If the clock skips `reading`, as when
+ * daylight saving time begins, returns the time at which the clock jumps.
+ */
 export function firstTimeOf(reading: number): number {
   const [first] = occurrencesOf(reading);
   if (first !== undefined) return first;

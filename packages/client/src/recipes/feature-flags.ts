@@ -139,7 +139,8 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
   }
 
   /**
-   * Resolves when the flags have reached `revision`. Without a revision, resolves when they are loaded and up to date.
+   * Resolves when this process's copy of the flags has caught up with the store revision `revision`. If `revision` is
+   * omitted, resolves when the flags are loaded and up to date.
    */
   async reach(revision?: number, options: CallOptions = {}): Promise<void> {
     if (revision !== undefined && this.revision >= revision) return;
@@ -283,7 +284,7 @@ export class FlagsAtRevision<Defaults extends Readonly<Record<string, FlagValue>
     this.#entries = new Map([...entries].map((entry) => [entry.key, entry]));
   }
 
-  /** Returns the flag's value for `user` at that revision. */
+  /** Returns the value that the flag had for `user` at the revision of this snapshot. */
   get<Flag extends keyof Defaults & string>(flag: Flag, user?: string): FlagType<Defaults[Flag]> {
     return valueFor(this.#defaults, flag, this.#entries.get(flag), user);
   }

@@ -21,7 +21,10 @@ interface HistoryViewProps {
   readonly revision: number;
   /** The past point in time being viewed, which is read-only; null for the present. */
   readonly past: Past | null;
-  /** Called with the new revision after a restore, or with null if a concurrent write prevented it. */
+  /**
+   * Called after the user has tried to restore an old version of the key. Receives the key's new revision, or null if a
+   * concurrent write prevented the restore.
+   */
   readonly onChanged: (revision: number | null) => void;
 }
 
@@ -181,7 +184,7 @@ interface Versions {
   readonly next: number | null;
 }
 
-/** A page holds at most this many versions or bytes, whichever limit is reached first. */
+/** A page of the history holds at most VERSIONS versions and at most BYTES bytes. */
 const VERSIONS = 20;
 const BYTES = 4 * 1024 * 1024;
 

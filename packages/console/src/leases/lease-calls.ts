@@ -77,7 +77,7 @@ export async function grantLease(member: Member, seconds: number): Promise<strin
   return hexOfId((await member.write<{ ID: string }>("/v3/lease/grant", { TTL: `${seconds}` })).ID);
 }
 
-/** Revokes a lease. Succeeds if the lease no longer exists. */
+/** Revokes a lease. It is not an error if the lease no longer exists. */
 export async function revokeLease(member: Member, id: string): Promise<void> {
   try {
     await member.call("/v3/lease/revoke", { ID: decimalOfId(id) });

@@ -33,21 +33,22 @@ export interface IdentityRecord {
   readonly memberId: string;
   readonly history: History | null;
   /**
-   * The record of a --force-new-cluster start that is not yet known to have taken effect: the start may have been
-   * interrupted before it changed the WAL. The record replaces `history` once the member is ready.
+   * The history that a --force-new-cluster start created, as long as that start is not known to have taken effect. (The
+   * start might have been interrupted before it changed the WAL.) Once the member is ready, this value replaces
+   * `history`.
    */
   readonly forced: History | null;
   /**
-   * This member's address and move counter. Null unless the member can change its address, which requires that it uses
-   * the built-in CA and has served clients.
+   * This member's address, and a counter of its address changes. Null unless the member can change its address. A
+   * member can do so only if it uses the built-in CA and has served clients.
    */
   readonly incarnation: (Incarnation & { readonly stage: MoveStage }) | null;
   /** The new address and the address change counter of each other member that has moved, by member ID. */
   readonly others: Readonly<Record<string, Incarnation>>;
   /**
-   * The history IDs (history.ts) of clusters known to be mere copies of this cluster, such as test restores, oldest
-   * first. A restored cluster counts as a copy if it contacted this member while the member whose data it uses was
-   * still running. This member never stops in favor of a copy.
+   * The history IDs (history.ts) of clusters that are known to be mere copies of this cluster, such as test restores.
+   * The oldest comes first. A restored cluster uses the data of some original member. It is a copy if it contacted this
+   * member while that original member was still running. This member never stops in favor of a copy.
    */
   readonly copies?: readonly string[];
 }
@@ -101,9 +102,9 @@ export class MemberIdentity {
 
   get claim(): Claim {
     const { history, incarnation } = this.#record;
-    // Choose the URL to send with this member's address change counter. A member configured with etcd's flags never
-    // increments that counter when its URL changes. If it sent the same counter with a different URL, peers would
-    // reject it as a stale copy.
+    // // A member configured with etcd's flags does not increment its address change counter when its URL changes. If
+    // that counter is above 0, such a member sends the URL that was recorded with the counter. If it sent the same
+    // counter with a different URL, peers would reject the member as a stale copy.
     const peerUrl =
       !this.#canMove && incarnation !== null && incarnation.number > 0 ? incarnation.peerUrl : this.peerUrl;
     return { process: idText(this.process), number: incarnation?.number ?? 0, historyId: history?.id ?? "", peerUrl };

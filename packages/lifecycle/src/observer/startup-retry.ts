@@ -16,8 +16,8 @@ const BACKOFF = new Backoff({ minMs: 250, maxMs: 3000, factor: 1.2 });
 const REPEAT_MS = 30_000;
 
 /**
- * Retries `attempt` with backoff while it resolves with a string, the human-readable reason to retry. Rejects if
- * `attempt` rejects.
+ * Calls `attempt` repeatedly, with backoff, until it resolves with an object, and resolves with that object. To ask for
+ * a retry, `attempt` resolves with a string that gives the reason. Rejects if `attempt` rejects.
  */
 export async function untilDone<T extends object>(
   attempt: () => Promise<T | string>,

@@ -89,9 +89,9 @@ export interface PeerNetworkCallbacks {
 }
 
 export interface OutgoingSnapshot {
-  /** The MsgSnap to send: index, term and configuration are those of the file. */
+  /** The MsgSnap to send. Its index, term and configuration describe the snapshot file. */
   readonly message: Message;
-  /** The path of the file, in the requested format. */
+  /** The path of the snapshot file, which has the format that was passed to `openSnapshot`. */
   readonly path: string;
   readonly sizeBytes: number;
   /** Call once when the file is no longer needed, whether or not the transfer succeeded. */
@@ -150,8 +150,9 @@ export class CommitNotifier {
   }
 
   /**
-   * Returns true if the message is delayed. Otherwise the caller sends it, and any delayed message for the same
-   * follower is dropped.
+   * Delays the message if it only carries a commit index for which no client is waiting, and then returns true. If it
+   * returns false, the caller must send the message. A MsgApp that is not delayed supersedes any delayed message for
+   * the same follower, so that delayed message is dropped.
    */
   holds(message: Message): boolean {
     if (message.type !== MessageType.App) return false;

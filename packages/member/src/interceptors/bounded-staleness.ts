@@ -167,7 +167,10 @@ function hasBound(call: ServerCall): boolean {
   return call.metadata(MAX_AGE) !== undefined || call.metadata(MIN_REVISION) !== undefined;
 }
 
-/** Runs `inspect`. Also returns null for a malformed or oversized request, which the method itself rejects. */
+/**
+ * Returns the result of `inspect`, or null if the request is malformed or oversized. The RPC method's own handler
+ * rejects such a request later.
+ */
 function inspected(inspect: Inspect, call: ServerCall, buffer: Uint8Array, start: number, end: number): Read | null {
   try {
     return inspect(call, buffer, start, end);
@@ -178,7 +181,7 @@ function inspected(inspect: Inspect, call: ServerCall, buffer: Uint8Array, start
   }
 }
 
-/** A stream is paused while its buffered messages take this many bytes, which is about 200 typical messages. */
+/** A watch stream is paused once its buffered requests total this many bytes, which is about 200 typical requests. */
 const STREAM_WAITING_BYTES_MAX = 64 * 1024;
 
 /**

@@ -197,8 +197,8 @@ export class Proposals {
    */
   termBegan(term: number): void {
     for (const pending of this.#pending.proposedBefore(term)) {
-      // Do not propose these again: the next leader makes its own decisions about lease expiry, and a disconnected
-      // client may have retried on another member.
+      // // Skip two kinds of proposals. A lease expiry is tied to one leader's term, and the next leader makes its own
+      // decisions about expiry. A client that has disconnected might have retried its proposal on another member.
       if (pending.leaderTerm !== null || !pending.isWanted) continue;
       pending.proposedTerm = 0;
       this.#deps.consensus.propose(pending);
@@ -280,8 +280,8 @@ export class Proposals {
   }
 
   /**
-   * Drops membership changes whose calls were canceled. A change forwarded by a peer has no call, and times out
-   * instead.
+   * Drops the pending membership changes whose calls were canceled. A change that a peer forwarded has no call. Such a
+   * change fails with a timeout if it started before `beforeMs`.
    */
   #expireChanges(beforeMs: number): void {
     for (const pending of this.#changes.values()) {

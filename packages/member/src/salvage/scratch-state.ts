@@ -78,7 +78,7 @@ export class ScratchState {
     return new DatabaseFiles(this.#disk, this.#directory).state;
   }
 
-  /** Writes the state to a new bbolt file, then closes it. */
+  /** Writes the state to a new bbolt file, and then closes the state. */
   closeInto(snapshotPath: string): void {
     this.#flush();
     this.#run((done) => this.#storage.writeSnapshot(snapshotPath, done, { lifetime: "process" }));

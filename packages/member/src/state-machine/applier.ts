@@ -193,14 +193,16 @@ export class Applier {
   #finish({ index, term }: Entry): void {
     const { store, backend, auth } = this.#state;
     const { names, permissions, error } = this.#outcome;
-    // Compacting an already compacted revision counts as a success.
+    // // For the counters, a request to compact an already compacted revision is a success, although it returns an
+    // error.
     this.#counters.applied.count(this.#request.op, error === null || error === "Compacted");
     this.#term = term;
     this.#outcome.revision = store.revision;
     if (store.revision > this.#revision) this.#metadataRecorder.stamp(store.revision, this.#request);
-    // Subtract this entry's extra costs from the work allowed in this event-loop turn. One cost is the users, roles and
-    // permissions that it listed, because auth listings go through Raft too. Another is combining the permissions of a
-    // user's roles, which any entry may trigger.
+    // // Subtract this entry's extra costs from the work allowed in this event-loop turn. The costs are:
+    // - the users, roles and permissions that the entry listed (requests to list them go through Raft too);
+    // - combining the permissions of a user's roles, which any entry might trigger;
+    // - the bytes that the entry's writes read and copied.
     this.#budget.left -= names.length + permissions.length + auth.takeSteps() + store.takeCopied();
     backend.applied(index, term);
     this.#callbacks.entryApplied(this.#request.idHigh, this.#request.idLow, this.#outcome);
@@ -292,7 +294,7 @@ export class Applier {
     return rejection !== null;
   }
 
-  /** Hot path: a plain put allocates nothing here. */
+  /** Applies a put request. Hot path: this method allocates nothing for a plain put. */
   #applyPut(buffer: Uint8Array, start: number, end: number): SlicedWork<void> | null {
     const { store, lessor } = this.#state;
     const put = this.#put;

@@ -34,8 +34,8 @@ export interface RevisionsAtTime {
   /** The last revision known to have been created before the requested time; 0 if there is none. */
   readonly revisionBefore: number;
   /**
-   * A lower bound: no revision below this one is known to have been created at or after the requested time. At most
-   * `revisionBefore` + 1.
+   * The lower of `revisionBefore` + 1 and `revisionAfter`, or `revisionBefore` + 1 if `revisionAfter` is 0. No revision
+   * below this one is known to have been created at or after the requested time.
    */
   readonly firstRevisionSince: number;
   /** The first revision known to have been created at or after the requested time; 0 if there is none. */
@@ -79,9 +79,9 @@ export class RevisionMetadataTable {
   }
 
   /**
-   * Returns the revisions that were created just before and just after `timeMs` (Unix time, above 0). A metadata row
-   * that contains a time after `credibleUntilMs` was written while a clock was wrong. Such a row is not accepted as
-   * evidence that its revisions are recent.
+   * Returns the revisions that were created just before and just after `timeMs` (Unix time, above 0). If a metadata row
+   * contains a time after `credibleUntilMs`, a clock is assumed to have been wrong. That row is then ignored in the
+   * search for the first revision after `timeMs`.
    */
   revisionsAtTime(timeMs: number, credibleUntilMs: number = Number.POSITIVE_INFINITY): RevisionsAtTime {
     const rows = this.#allRows();

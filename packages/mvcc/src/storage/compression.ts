@@ -51,8 +51,9 @@ const GOOD_BYTES = 32;
 const HASHED_BYTES = 8;
 const DICTIONARY_HASH_BITS = 16;
 /**
- * The initial size of the dictionary's hash table, in bits, used until the dictionary exceeds a quarter of the table
- * size. Starting small keeps the many small, short-lived files cheap.
+ * The dictionary's hash table starts with 2 to the power of this many entries. The table is enlarged once the
+ * dictionary's size in bytes exceeds a quarter of the entry count. Starting small keeps the many small, short-lived
+ * files cheap.
  */
 const FIRST_DICTIONARY_HASH_BITS = 12;
 const RECORD_HASH_BITS = 13;
@@ -117,8 +118,11 @@ export class Compressor {
   }
 
   /**
-   * Compresses `bytes[start, end)` into {@link output} and returns the compressed length, or -1 if less than an eighth
-   * would be saved.
+   * Compresses `bytes[start, end)` into {@link output} and returns the compressed length. Returns -1 if the record
+   * should be stored uncompressed, which happens in these cases:
+   * - Compression would save less than an eighth of the record's size.
+   * - The record is too small or too large.
+   * - Compression was not tried, because many consecutive records were incompressible.
    */
   compress(bytes: Uint8Array, start: number, end: number): number {
     const sizeBytes = end - start;

@@ -31,15 +31,16 @@ type TaskOf<Kind extends Task["kind"]> = Extract<Task, { kind: Kind }>;
  */
 const CHECK_INTERVAL_BYTES = 8 * 1024 * 1024;
 /**
- * The space to leave free while writing a snapshot and while building a database. Scaled down for volumes below 2 GiB.
+ * The disk space to leave free: SNAPSHOT_RESERVE_BYTES while writing a snapshot, and BUILDING_RESERVE_BYTES while
+ * building a database. Both are scaled down for volumes below 2 GiB.
  */
 const SNAPSHOT_RESERVE_BYTES = 256 * 1024 * 1024;
 const BUILDING_RESERVE_BYTES = 32 * 1024 * 1024;
 const LARGE_VOLUME_BYTES = 2 * 1024 ** 3;
 
 /**
- * Runs a snapshot task, polling `isCancelled` about every millisecond. Errors are returned; only failed assertions
- * throw.
+ * Runs a snapshot task, and polls `isCancelled` about every millisecond. Returns any error as part of the outcome,
+ * except that a failed assertion is thrown.
  */
 export function runTask(platform: StorageDisk, task: Task, isCancelled: () => boolean): TaskOutcome {
   const checkCancelled = (): void => {

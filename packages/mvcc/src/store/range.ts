@@ -63,7 +63,10 @@ export function readRevision(state: StoreState, current: number, requested: numb
   return revision;
 }
 
-/** Throws {@link FutureRevisionError} or {@link CompactedError}. */
+/**
+ * Throws {@link FutureRevisionError} if `revision` is above `current`, and {@link CompactedError} if it is below
+ * `compactRevision`.
+ */
 export function checkRevision(revision: number, current: number, compactRevision: number): void {
   if (revision > current) throw new FutureRevisionError(revision, current);
   if (revision < compactRevision) throw new CompactedError(revision, compactRevision);
@@ -287,9 +290,11 @@ function limitOf({ limit }: RangeInput): number {
 }
 
 /**
- * Returns the maximum number of filtered keys to collect. QUIRK, as in etcd: sort order NONE counts as key order here,
- * even with another sort target. A limited, unfiltered range then collects the first limit + 1 keys in key order, and
- * only those are sorted and truncated.
+ * Returns the maximum number of keys to collect from those that pass the filters.
+ *
+ * QUIRK, as in etcd: a request with sort order NONE is limited in key order, even if its sort target is not the key. If
+ * such a request has a limit and no filter, only the first limit + 1 keys in key order are collected. Those keys are
+ * then sorted and truncated.
  */
 function keptMax(range: RangeInput): number {
   if (range.countOnly) return 0;
@@ -322,7 +327,7 @@ export interface KeyVersions {
    * value at that revision.
    */
   readonly versions: readonly KeyVersion[];
-  /** True if older uncompacted versions exist. */
+  /** True if the key has uncompacted versions that are older than those in `versions`. */
   readonly more: boolean;
 }
 

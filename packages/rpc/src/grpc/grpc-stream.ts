@@ -295,8 +295,8 @@ export abstract class GrpcStream extends Stream {
   }
 
   /**
-   * Resumes sending a message that is produced incrementally. Call this when its `BodySource` has data again, after
-   * returning null.
+   * Resumes sending a message that is produced incrementally. Call this when a `BodySource` that had returned null has
+   * data again.
    */
   protected sourceReady(): void {
     if (this.sending === null || !this.sending.isSourceWaiting) return;

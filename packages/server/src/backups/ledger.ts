@@ -80,9 +80,9 @@ export class Ledger {
   }
 
   /**
-   * Names a new backup, and durably records that this cluster wrote it. This happens before the backup is stored, so
-   * that a crash cannot leave a backup that the cluster does not recognize. See {@link seriesToContinue} for `listed`
-   * and `hasAllReports`. Rejects with file system errors.
+   * Chooses the name of a new backup, and durably records that this cluster wrote the backup. Call this before storing
+   * the backup, so that a crash cannot leave a backup that the cluster does not recognize. See {@link seriesToContinue}
+   * for `listed` and `hasAllReports`. Rejects with file system errors.
    */
   async add(
     snapshot: Omit<Backup, "name" | "series">,

@@ -5,7 +5,7 @@ import { type ClientTrust, clientContext, connectAsClient, SystemTrust } from "@
 import { readPair, readTrustedByClient } from "./pem-files.ts";
 
 export interface ClientTlsOptions {
-  /** The client's certificate and key; both or neither. */
+  /** The files with the client's certificate and key. Either both are set, or both are null. */
   readonly certFile: string | null;
   readonly keyFile: string | null;
   /** The file with the trusted CAs, or null for the system's trust store. */

@@ -18,11 +18,15 @@ type MembershipScenario = Generator<() => boolean, void>;
 
 /** A scenario is abandoned after waiting this long for one condition. */
 const TIMEOUT_MS = 15_000;
-/** The strict reconfiguration check counts a connection once it is 5 s old, measured by a clock that may run slow. */
+/**
+ * How long to wait until etcd's strict reconfiguration check treats a peer as connected. The check requires a
+ * connection to be 5 s old. This wait is longer, because a member's clock might run slow.
+ */
 const STEADY_AFTER_MS = 6200;
 /**
- * The duration of a fault in these scenarios. A removed member exits one second after it learns of its removal, and a
- * leader notices a lost quorum within two election timeouts.
+ * A fault in these scenarios lasts MISHAP_TIMEOUTS election timeouts, but at least MISHAP_MS_MIN. It must last that
+ * long because a leader takes up to two election timeouts to notice a lost quorum, and a removed member exits one
+ * second after it learns of its removal.
  */
 const MISHAP_TIMEOUTS = 3;
 const MISHAP_MS_MIN = 1500;
@@ -78,8 +82,8 @@ function faultOf(scenarioOf: (context: FaultContext) => MembershipScenario): Fau
 }
 
 /**
- * Crashes one of three voters after a quiet period. The strict reconfiguration check must reject a fourth voter and
- * allow a replacement.
+ * Crashes one of three voters after a quiet period, and then asks to add a fourth voter. etcd's strict reconfiguration
+ * check must reject that request, but must allow the crashed voter to be replaced.
  */
 function* steady({ cluster, rng, lastsMs }: FaultContext): MembershipScenario {
   const { operator, serviceManager, sim } = cluster;
@@ -118,8 +122,8 @@ function* smallest(context: FaultContext): MembershipScenario {
 }
 
 /**
- * Adds a learner to a single-voter cluster, and then a second voter, while the leader's messages to the learner are
- * dropped.
+ * Grows a single-voter cluster to two voters. First adds a learner. Then either promotes that learner or adds another
+ * member as a voter, while the leader's outgoing messages are dropped.
  */
 function* grow({ cluster }: FaultContext, leader: SimNode, growth: (typeof GROWTHS)[number]): MembershipScenario {
   const { operator } = cluster;

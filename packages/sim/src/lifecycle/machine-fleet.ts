@@ -49,8 +49,9 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
   /** The time at which a partition last healed. */
   healedMs = 0;
   /**
-   * One list of removed member IDs for each --force-new-cluster start. A start is dropped from the list if its member
-   * gives way to the old cluster. The checkers use these IDs to tell the forced cluster from the old one.
+   * For each --force-new-cluster start, the IDs of the members that the start removed. A start's entry is deleted if
+   * the member that was started with that flag gives way to the old cluster. The checkers use these IDs to tell the
+   * forced cluster from the old one.
    */
   forcedOut: readonly (readonly NodeId[])[] = [];
 

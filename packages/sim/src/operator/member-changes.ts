@@ -96,8 +96,8 @@ export class MemberChanges implements Actor {
   }
 
   /**
-   * Adds a learner if there is none, and sends requests that should be rejected or change little. None of them can cost
-   * the cluster its quorum.
+   * Adds a learner if there is none. Then sends membership requests that should either be rejected or change little.
+   * None of these requests can cost the cluster its quorum.
    */
   #tryLearner(rng: Prng): void {
     const { operator, sim } = this.#cluster;

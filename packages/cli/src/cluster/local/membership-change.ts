@@ -84,8 +84,9 @@ export function notRunning(directory: string): CommandFailure {
 }
 
 /**
- * Returns the directory of the `quorate cluster up` cluster that a command may refer to. Null if there is none, or if
- * the endpoints or --client-file name another cluster.
+ * Returns the directory of the local cluster (the one that `quorate cluster up` runs), if the command might be meant
+ * for that cluster. Returns null if there is no local cluster, if --client-file is given, or if the endpoints name
+ * another cluster.
  */
 export function localDirectoryOf(values: OptionValues): string | null {
   const directory = directoryOf(values);
@@ -280,8 +281,8 @@ function joinViaSupervisor(
 }
 
 /**
- * Asks `cluster up` to update its processes to match the member list, and retries until that succeeds. Resolves with
- * whether each member is running.
+ * Asks `cluster up` to update its processes to match the member list. Resolves with one outcome per member, which says
+ * whether that member is running. Retries for up to SETTLED_WITHIN_MS, and then rejects with {@link CommandFailure}.
  */
 async function untilSettled(control: ControlClient): Promise<readonly Outcome[]> {
   for (

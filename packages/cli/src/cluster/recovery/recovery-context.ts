@@ -21,7 +21,10 @@ export interface RecoveryContext {
   readonly isRunning: boolean;
   /** The cached member list of this machine's member; null if there is none. */
   readonly cachedMembers: CachedMemberList | null;
-  /** For a cluster of `cluster up`: its directory, and the data directories of all its members by peer URL. */
+  /**
+   * The local cluster that `quorate cluster up` manages, or null if the command does not operate on one. Holds the
+   * cluster's directory, and each member's data directory by peer URL.
+   */
   readonly local: {
     readonly directory: string;
     readonly members: ReadonlyMap<string, LocalMember>;
@@ -40,7 +43,8 @@ interface LocalMember {
  * Rejects with a user-facing Error.
  */
 export async function openRecoveryContext(values: OptionValues): Promise<RecoveryContext> {
-  // Imported lazily: this module loads the storage engine, and shell completion imports this file.
+  // // Import the recovery module lazily, because it loads the storage engine. A static import would make shell
+  // completion, which imports this file, load the engine too.
   const { isRunningIn, readCachedMemberList, RecoveryTarget } = await import("@quorate/server/recovery");
   const [caFile, certFile, keyFile] = ["cacert", "cert", "key"].map((name) => textOf(values, name));
   const tls =
@@ -100,8 +104,10 @@ async function localCluster(given: string | undefined): Promise<RecoveryContext[
 }
 
 /**
- * Reads a copy of the data. If it is unreadable, prints the reason and resolves with null. Rejects with
- * {@link CommandFailure} if only its WAL is missing, and as {@link throwUnlessAboutCopy} does.
+ * Reads a copy of the cluster's data: the one at `path`, or by default the member's own data directory. If the copy is
+ * unreadable, prints the reason and resolves with null. Rejects instead in these cases:
+ * - The member's own data is unreadable and its WAL directory is missing ({@link CommandFailure}).
+ * - {@link throwUnlessAboutCopy} rethrows the error.
  */
 export function readCopyOrWarn(recoveryTarget: RecoveryTarget, path?: string): Promise<Copy | null> {
   return recoveryTarget.read(path).catch((error: Error) => {

@@ -13,8 +13,8 @@ import type { Connection, Session } from "../session.ts";
 import type { Range } from "./key-value.ts";
 
 /**
- * A check takes a minute or more. Tests set this environment variable to a fraction, such as 0.05, to scale the load
- * down.
+ * An environment variable that scales down the load of `quorate ctl check`. Tests set it to a fraction, such as 0.05,
+ * because a full check takes a minute or more.
  */
 const SHARE_VARIABLE = "QUORATE_CHECK_SHARE";
 /** The timeout of one request. */

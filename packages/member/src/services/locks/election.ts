@@ -63,7 +63,8 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
         },
       },
     ],
-    // Do not grant a lease for a Resign request that has none. etcd grants one in that case, but never uses it.
+    // // Unlike etcd, do not grant a lease when a Resign request has no lease. etcd never uses the lease that it
+    // grants.
     unary("/v3electionpb.Election/Resign", ResignRequest, (call, { leader }) => {
       if (leader === undefined) return failWith(call, "LeaderFieldMissing");
       const { key, rev } = leader;
@@ -115,8 +116,8 @@ function proclaim(
 }
 
 /**
- * Implements Election.Observe: streams the current leader, each value that it proclaims, and the next leader after its
- * key is deleted.
+ * Implements Election.Observe. Streams the current leader and each value that this leader proclaims. When the leader's
+ * key is deleted, continues with the next leader.
  *
  *   find leader ─┬─ a leader ─────────────────────▶ send ─▶ watch its key ── deleted ─▶ find leader
  *                └─ none ─▶ wait for the first put ─▶ send ─┘

@@ -77,8 +77,8 @@ export class UnreadResponses {
    */
   #mark = 0;
   /**
-   * The bytes of responses sent before the stream position `#mark`. The next field counts the bytes sent after that
-   * position.
+   * `#olderBytes` is the size of the responses sent before the stream position `#mark`. `#newerBytes` is the size of
+   * the responses sent after that position.
    */
   #olderBytes = 0;
   #newerBytes = 0;
