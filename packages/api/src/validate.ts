@@ -11,9 +11,9 @@ import type { ErrorKind } from "./errors.ts";
 import type { DeleteRangeView, PutView, RangeView } from "./fast-codecs/kv-requests.ts";
 
 /**
- * The default limit on the total number of compares and operations in a txn, including its nested txns. --max-txn-ops
- * does not bound this total. Decoding and checking this many takes about 50 ms. If three times --max-txn-ops is larger,
- * that value is the limit instead.
+ * The default limit on the total number of compares and operations in a txn, including its nested txns. The limit is
+ * needed because --max-txn-ops does not bound this total. Decoding and checking a txn at the limit takes about 50 ms.
+ * If three times --max-txn-ops is larger than this default, that product is the limit instead.
  */
 export const TXN_PARTS_MAX = 32_768;
 

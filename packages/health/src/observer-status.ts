@@ -15,8 +15,8 @@ export interface Observer extends Omit<SeenObserver, "line"> {
 /** The states that an observer (read replica) can be in, the most severe first. Observers are sorted in this order. */
 const CONDITIONS: readonly ObserverCondition[] = ["gone", "silent", "sourceless", "behind", "fetching", "well"];
 /**
- * The minimum time without a message before an observer (read replica) is reported as silent. The limit is three
- * election timeouts if that is longer. An observer sends four keepalives per election timeout.
+ * An observer (read replica) is reported as silent after it has sent no message for this long, or for three election
+ * timeouts if that is longer. An observer sends four keepalives per election timeout.
  */
 const SILENT_LEAST_MS = 3000;
 const SILENT_ELECTIONS = 3;
@@ -26,8 +26,8 @@ const SILENT_ELECTIONS = 3;
  */
 const LAGGING_MS = 3000;
 /**
- * How far apart two members' timestamps may be and still refer to the same event. They differ because members count
- * time in heartbeats, and are queried at different moments.
+ * The maximum difference between the times that two members report for the same event. The times differ because members
+ * measure time in heartbeats, and because they are queried at different moments.
  */
 const SAME_MOMENT_MS = 1000;
 /**
@@ -104,9 +104,9 @@ export function conditionOf(seen: SeenObserver, silenceLimitMs: number = SILENT_
 export function forPeerPort(report: SelfReport): SelfReport {
   const { observers } = report;
   if (observers === undefined || observers.listed.length === 0) return report;
-  // When truncating the list, drop observers with a broken replication stream before any with an open stream. Such an
-  // observer may now be connected to another member, whose truncated list omits it. The broken stream alone would then
-  // wrongly suggest that the observer is gone.
+  // When truncating the list, drop observers with a broken replication stream before those with an open stream. An
+  // observer with a broken stream might now be connected to another member, whose truncated list omits it. Reporting
+  // only the broken stream would then wrongly suggest that the observer is gone.
   const rank = (seen: SeenObserver): number =>
     seen.line === "open"
       ? rankOf({ ...seen, condition: conditionOf(seen, silenceLimitOf(report)) })

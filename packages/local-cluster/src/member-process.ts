@@ -133,7 +133,7 @@ export class MemberProcess {
     this.#child!.kill("SIGSTOP");
   }
 
-  /** Continues a suspended process (SIGCONT). Throws if it is not running. */
+  /** Continues a suspended process (SIGCONT). Throws if the process has exited. */
   resume(): void {
     this.#requireRunning("resumed");
     this.#state = "running";
@@ -187,8 +187,8 @@ export function exitReason(written: string): string {
   const logged = lines.flatMap(fieldsOf);
   const startFailure = logged.findLast(({ msg }) => msg.startsWith(START_FAILURE_PREFIX));
   if (startFailure !== undefined) return startFailure.msg.slice(START_FAILURE_PREFIX.length);
-  // An invalid flag is reported in plain text, before logging starts. For an uncaught error, Node prints source code
-  // before the message.
+  // Fall back to the plain-text lines. An invalid flag is reported in plain text, because logging has not started yet.
+  // For an uncaught error, search for the message line, because Node prints source code before it.
   const plain = lines.filter((line) => fieldsOf(line).length === 0);
   const thrown = plain.find((line) => THROWN.test(line))?.replace(THROWN, "");
   const last = logged.at(-1);

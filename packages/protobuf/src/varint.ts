@@ -23,7 +23,10 @@ const TWO_32 = 0x1_0000_0000;
 // A 64-bit scratch buffer for splitting a bigint without allocating. Each call writes it before reading it.
 const cell = new DataView(new ArrayBuffer(8));
 
-/** Returns the varint size of `value` in bytes. It must be an integer in ±(2^53 - 1), which is not checked. */
+/**
+ * Returns the varint size of `value` in bytes. `value` must be an integer in ±(2^53 - 1). The function does not check
+ * this.
+ */
 export function varintSize(value: number): number {
   if (value < 0x80) return value >= 0 ? 1 : VARINT_SIZE_MAX;
   if (value < 0x4000) return 2;

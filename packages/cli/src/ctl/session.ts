@@ -22,9 +22,12 @@ import { programNameOf } from "./user-agent.ts";
 export interface CommandIo {
   readonly environment: NodeJS.ProcessEnv;
   readonly stdin: Readable;
-  /** True if errors are followed by hints, because a person reads stderr. */
+  /** True if a person reads stderr. Error messages are then followed by hints. */
   readonly showsHints: boolean;
-  /** True if stdin, stdout and stderr are all a terminal. Only then are notices printed that would disturb a script. */
+  /**
+   * True if stdin, stdout and stderr are all a terminal. Notices are printed only in that case, because they would
+   * disturb a script.
+   */
   readonly isInteractive: boolean;
   /** Draws progress indicators on stderr. */
   readonly progress: Screen;
@@ -49,8 +52,8 @@ export function outputOf({ out, err }: CommandIo): Output {
 }
 
 /**
- * The delay after a command's timeout before an outage is reported. A command that times out fails within this time,
- * and prints its own error message instead.
+ * An outage is reported only after it has lasted this much longer than --command-timeout. The margin lets a command
+ * that times out fail first, and print its own error message instead.
  */
 const TIMEOUT_MARGIN_MS = 1_000;
 
@@ -86,9 +89,9 @@ export class Session {
   }
 
   /**
-   * Returns the session's connection, creating it on the first call. `timeoutMs` is the default timeout of calls;
-   * Infinity means no limit. Default: --command-timeout. Throws CommandError for invalid flags or environment
-   * variables.
+   * Returns the session's connection, creating it on the first call. `timeoutMs` is the timeout for calls that do not
+   * set their own, and Infinity means no limit. If `timeoutMs` is omitted, --command-timeout applies. Throws
+   * CommandError for invalid flags or environment variables.
    */
   async connect(timeoutMs?: number): Promise<Connection> {
     if (this.#connection !== null) return this.#connection;
@@ -203,9 +206,9 @@ export class Session {
 }
 
 /**
- * Returns the credentials from --user and --password. The password may follow the name as `name:password`; if it is
- * missing, `ask` prompts for it. Returns null if no user is given, and for an empty password, since such users
- * authenticate by client certificate.
+ * Returns the credentials from --user and --password. The password may follow the name as `name:password`. If no
+ * password is given, `ask` prompts for one. Returns null if no user is given. Also returns null if the password is
+ * empty, because a user without a password authenticates by client certificate.
  */
 export async function userOf(user: string, password: string, ask: () => Promise<string>): Promise<User | null> {
   if (user === "") return null;

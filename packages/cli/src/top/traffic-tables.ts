@@ -125,7 +125,7 @@ function linesOf(rows: readonly Row[], table: UsageTable, { columns, sort }: Vie
   }
 }
 
-/** Names are not truncated below this width, at which they would become meaningless. */
+/** Names are never truncated to fewer than this many characters, because shorter names would be meaningless. */
 const CUT_WIDTH_MIN = 15;
 
 /**

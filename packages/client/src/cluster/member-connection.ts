@@ -300,8 +300,9 @@ class LivenessMonitor {
     const options = { deadlineMs: this.#platform.clock.monotonicMs() + HEALTH_MS };
     this.#rpc.unary(HEALTH, NO_BYTES, options, (error) => {
       if (this.#timer === null) return;
-      // Any response to the health check, even an error, shows that the member is alive. A timeout is ignored if data
-      // has arrived too, which can happen after this process was paused.
+      // Any response to the health check, even an error, shows that the member is alive. A timeout of the check is
+      // ignored if other data has arrived from the member. That combination can occur after the client's own process
+      // was paused.
       if (this.isHeard || error?.code !== StatusCode.DeadlineExceeded) this.start();
       else this.#end("the member has stopped answering");
     });

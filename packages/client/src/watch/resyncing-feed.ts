@@ -30,7 +30,10 @@ export interface Changes {
    * know which keys the receiver already has. The flag is set only on the last batch of such a key listing.
    */
   readonly isWhole: boolean;
-  /** True if no more events follow for the last revision in this batch, or for the current listing of all keys. */
+  /**
+   * True if this batch completes its last revision, which means that no more events of that revision follow. For events
+   * that come from listing the keys, true if this batch completes the listing.
+   */
   readonly endsRevision: boolean;
   readonly sizeBytes: number;
 }
@@ -39,8 +42,8 @@ export interface FeedReceiver {
   /** Called with each batch of changes. `changes.events` may be empty. */
   changed(changes: Changes): void;
   /**
-   * Called when all changes up to `revision` have been delivered. `isListed` is true if they came from listing the
-   * keys, in which case the store may have been restored or recreated.
+   * Called when all changes up to `revision` have been delivered. `isListed` is true if the changes were found by
+   * listing the keys. In that case the store might have been restored or recreated.
    */
   progressed(revision: number, isListed: boolean): void;
   failed(error: StoreError): void;
@@ -52,13 +55,14 @@ export interface FeedOptions {
   readonly prevKv?: boolean | undefined;
   readonly only?: "put" | "delete" | undefined;
   /**
-   * If true, the feed recovers from a compaction by listing the keys again and delivering the differences. "from
-   * nothing" does the same, and also begins by delivering all existing keys.
+   * If true, the feed recovers from a compaction by listing the keys again and delivering the differences. With the
+   * value "from nothing", the feed recovers in the same way, and also begins by delivering all existing keys.
    */
   readonly resync?: boolean | "from nothing" | undefined;
   /**
-   * Limits how stale the watch's member may be. If `from` is 0, it also sets the minimum start revision. It does not
-   * apply to listing the keys, which always uses linearizable reads.
+   * Limits how stale the data of the member that serves the watch may be. If `from` is 0, the bound also sets the
+   * minimum revision at which the watch starts. The bound does not apply to listing the keys, which always uses
+   * linearizable reads.
    */
   readonly bound?: Bound | undefined;
 }
@@ -180,7 +184,10 @@ export class Feed implements Receiver {
     this.#receiver.failed(error);
   }
 
-  /** True during the initial listing of a replica, whose caller should get an error rather than wait forever. */
+  /**
+   * True during the initial key listing of a feed that starts "from nothing", as the feed of a client-side replica
+   * does. A failure of that listing is not retried, because the caller should get an error rather than wait forever.
+   */
   get #isOpening(): boolean {
     return this.#options.resync === "from nothing" && this.#subscription.next === 0;
   }

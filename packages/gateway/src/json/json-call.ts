@@ -45,7 +45,10 @@ export class JsonCall
   readonly path: string;
   readonly connection: ServerPeer;
   readonly deadlineMs: number;
-  /** The time at which the method was invoked, so that a slow upload does not count as a slow call. */
+  /**
+   * The time at which the gRPC method was invoked. The call's duration is measured from this time, so that a slow
+   * upload does not count as a slow call.
+   */
   openedMs = 0;
   /** As in etcd, a client certificate never authenticates a user through the JSON gateway. */
   readonly peerCommonName = null;

@@ -22,7 +22,10 @@ import { checkParameters, isGiven, revisionOf, secondsOf } from "./query-paramet
 import type { ViewContext } from "./streaming-reads.ts";
 import { readCurrentRevision } from "./streaming-reads.ts";
 
-/** The default and maximum duration of a long poll. Many proxies time out after one minute. */
+/**
+ * The default and the maximum duration of a long poll. The default is short because many proxies time out after one
+ * minute.
+ */
 const TIMEOUT_SECONDS = 30;
 const TIMEOUT_SECONDS_MAX = 3600;
 

@@ -1,6 +1,6 @@
 /**
- * Classifies the contents of a data directory, from which the supervisor's state machine decides how to start.
- * Read-only.
+ * Classifies the contents of a data directory, without writing to it. The supervisor's state machine uses the result to
+ * decide how to start the member.
  */
 import { databasesIn, isRepairUnfinished } from "@quorate/member";
 import { type Disk, throwIfBroken } from "@quorate/platform";

@@ -26,15 +26,17 @@ export interface RepairFacts {
   readonly canRun: boolean;
   readonly forcesNewCluster: boolean;
   /**
-   * True if the member has --join-secret. Such a machine must stop waiting for a database and ask for a join token
-   * instead. Only then does it tell machines without data that a cluster exists.
+   * True if the member was started with --join-secret. Such a member must stop waiting for a database, and ask for a
+   * join token instead. The reason is that a member tells machines without data that a cluster exists only once it is
+   * asking for a token.
    */
   readonly hasSecret: boolean;
 }
 
 /**
  * Returns true if a member with a corrupt database should keep waiting, without a time limit, for another member to
- * respond and supply an intact database. This is like waiting for the other members to elect a leader.
+ * respond and supply an intact database. A healthy member waits in the same way for the other members to elect a
+ * leader.
  */
 export function waitsForDonors({ canRun, forcesNewCluster, hasSecret }: RepairFacts): boolean {
   return !canRun && !forcesNewCluster && !hasSecret;

@@ -1,6 +1,7 @@
 /**
  * Batches linearizable reads into rounds. All reads that are waiting when a round begins share one ReadIndex request,
- * by which Raft confirms the leader and its commit index. Consensus calls this once per turn and once per tick.
+ * by which Raft confirms the leader and its commit index. The Consensus class drives the batcher once per event-loop
+ * turn and once per Raft tick.
  *
  *   wait ──▶ waiting ──begin──▶ round ──confirm(index)──▶ confirmed ──applied ≥ index──▶ readReady
  *                                 │ 500 ms without a response, or a new leader's first entry: retry with a new ID
@@ -197,8 +198,9 @@ export interface ReadWaiter {
 export type ReadFailure = "LeaderChanged" | "Timeout" | "Stopped";
 
 /**
- * The most waiting reads that are notified per event-loop turn; serving this many takes about 20 ms. A hundred clients
- * with a hundred reads each still fit into one turn, which is cheapest.
+ * The maximum number of waiting reads that are notified per event-loop turn. Serving this many takes about 20 ms.
+ * Notifying all reads in one turn is cheapest, and this limit still allows that for a hundred clients with a hundred
+ * reads each.
  */
 const NOTIFIED_PER_TURN = 10_000;
 

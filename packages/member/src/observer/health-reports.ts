@@ -9,8 +9,9 @@ import type { MemberView } from "../member-view.ts";
 import type { ConnectedObserver } from "./replication-sender.ts";
 
 /**
- * An observer (a read replica) reports which members it cannot reach. That list is not validated, so the health report
- * shows at most this many. A real cluster has fewer members.
+ * The maximum number of members that the health report lists as unreachable from one observer (a read replica). The
+ * limit is needed because the observer supplies that list, and the list is not validated. A real cluster has fewer
+ * members than this.
  */
 const UNREACHED_MAX = 16;
 

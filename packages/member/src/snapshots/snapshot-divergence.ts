@@ -34,8 +34,9 @@ export function lacksWritesOf(own: History, received: History): boolean {
 }
 
 /**
- * True if `received` has a record at or after `firstRevision` that `own` lacks. `own` has all its records from that
- * revision on. `received` may have compacted some of those records, but must not have different records.
+ * True if `received` has a record that `own` lacks, between `firstRevision` and the latest revision of `own`. Compares
+ * at most RECORDS_MAX records. `own` must not have compacted any record from `firstRevision` on. A record that only
+ * `own` has does not count as a difference, because `received` might have compacted it.
  */
 function differFrom(firstRevision: number, own: History, received: History): boolean {
   let count = 0;

@@ -42,9 +42,9 @@ export class Donor {
     // If the end of the manifest (the database's journal of commits) is lost, the last transaction found in the files
     // may be incomplete.
     const end = files.isManifestComplete ? files.revision : Math.max(files.state.revision, files.revision - 1);
-    // This database (the donor) supplies records only up to `lastRevision`. If the donor was compacted beyond
-    // `lastRevision`, any record that it lacks may have been superseded by one of its later, ignored records. So in
-    // that case all revisions count as unknown.
+    // This database (the donor) supplies records only up to `lastRevision`, and its later records are ignored. If the
+    // donor was compacted beyond `lastRevision`, the compaction might have removed any earlier record that one of the
+    // ignored records superseded. So in that case all revisions count as unknown.
     const from = { main: scheduled > lastRevision ? 0 : end + 1, sub: 0 };
     const holes = files.holes.filter((hole) => comparePositions(hole.from, from) < 0);
     this.unknown = [...holes, { from, until: { main: Number.POSITIVE_INFINITY, sub: 0 } }];

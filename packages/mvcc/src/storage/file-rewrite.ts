@@ -65,8 +65,8 @@ export function withNeighbors(
 }
 
 /**
- * Incrementally copies the live records of adjacent files into a new file. Commits run between calls to `step`, and may
- * drop records that were already copied.
+ * Incrementally copies the live records of adjacent files into a new file. Database commits run between calls to
+ * `step`, and such a commit might drop records that were already copied.
  */
 export class Rewrite implements RecordVisitor {
   readonly sources: readonly RevisionFile[];

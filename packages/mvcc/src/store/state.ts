@@ -31,7 +31,8 @@ export class OperationCounts {
   ranges = 0;
   txns = 0;
   /**
-   * The number of compaction steps that scanned records. The next field counts the steps that scanned the key index.
+   * `recordSlices` is the number of compaction steps that scanned records. `indexSlices` is the number of compaction
+   * steps that scanned the key index.
    */
   recordSlices = 0;
   indexSlices = 0;
@@ -168,8 +169,8 @@ class RevisionBumps {
   }
 
   /**
-   * Forgets the revision bumps (by snapshot restores) whose marker records a compaction at `revision` discards, and
-   * calls `removed` for each.
+   * Forgets each revision bump whose empty marker record is discarded by a compaction at `revision`. Calls `removed`
+   * with the revision of each such bump.
    */
   compact(revision: number, removed: (main: number) => void): void {
     const kept = this.keptAt(revision);

@@ -253,9 +253,9 @@ export class ClosedStreams {
   }
 
   /**
-   * Removes the stream from the list of recently closed streams, on which any frame is a protocol error. Called when
-   * this side stops tracking a stream that the peer has not closed yet, because the peer's frames on that stream are
-   * still legal.
+   * Removes the stream from the list of recently closed streams. Called when this side stops tracking a stream that the
+   * peer has not closed yet. The peer's frames on that stream are still legal, but any frame on a stream in the list is
+   * treated as a protocol error.
    */
   #forgetRecentlyClosed(id: number): void {
     const at = this.#recentlyClosed.indexOf(id);

@@ -2,8 +2,9 @@
  * The retention policy: decides which of a cluster's backups is the latest, and which have expired. backup-ownership.ts
  * decides which backups belong to the cluster.
  *
- * A retention span is not measured by the clock alone. It is also counted in backups, and in days that have a backup.
- * So neither a month without backups nor a clock jump makes all existing backups expire.
+ * A retention period is not measured by the clock alone. The policy also keeps as many of the newest backups as would
+ * normally be made in that period. When it keeps one backup per day, it counts only the days that have a backup. So
+ * neither a month without backups nor a clock jump makes all existing backups expire.
  */
 
 import { assert } from "@quorate/platform";

@@ -101,17 +101,18 @@ LOOPBACK.addAddress("::1", "ipv6");
 
 /**
  * Returns the host names that browsers may use for a member that listens only on loopback addresses. Without this
- * check, any web page could point its own DNS name at 127.0.0.1 (DNS rebinding) and count as same-origin. If a member
- * listens on other addresses, its host names are unknown, so only --host-whitelist restricts them.
+ * restriction, any web page could point its own DNS name at 127.0.0.1 (DNS rebinding) and count as same-origin. If a
+ * member listens on other addresses, its host names are unknown, so only --host-whitelist restricts them.
  *
- * The names are lowercase and exclude those that always mean this host. Null allows every name.
+ * The returned names are lowercase. Names that always refer to this host are allowed without being listed. Returns null
+ * if every name is allowed.
  */
 export function pageHostsOf(
   values: SettingValues,
   { listenClientUrls, listenClientHttpUrls, advertiseClientUrls }: Addresses,
 ): readonly string[] | null {
   const ports = [...listenClientUrls, ...listenClientHttpUrls].filter(({ path }) => path === "");
-  // A browser can reach a Unix socket only through a proxy.
+  // Unix sockets are left out of `ports`, because a browser can reach a Unix socket only through a proxy.
   if (ports.length === 0 || !ports.every(isLoopback)) return null;
   // --host-whitelist already applies to every request, from browsers or not.
   if (values.isSet("host-whitelist")) return null;

@@ -17,7 +17,9 @@ export class JoiningMember {
   readonly #own: { readonly code: string; readonly peerUrl: string };
   readonly #client: JoinClient;
 
-  /** Throws BadJoinToken. `peerUrl` is the URL that this member advertises to its peers. */
+  /**
+   * `peerUrl` is the URL that this member advertises to its peers. Throws BadJoinToken if `token` cannot be decoded.
+   */
   constructor(token: string, peerUrl: string, deps: JoinClientDeps) {
     const joinToken = decodeJoinToken(token);
     this.#memberId = joinToken.memberId;
@@ -25,7 +27,9 @@ export class JoiningMember {
     this.#client = joinClientOf(joinToken, deps);
   }
 
-  /** Obtains and stores this member's certificate. Rejects with {@link BootstrapError}, without changing anything. */
+  /**
+   * Obtains and stores this member's certificate. On failure, rejects with {@link BootstrapError} and changes nothing.
+   */
   async obtainCertificate(ca: BuiltInCa): Promise<void> {
     const answer = await this.certificateFor(ca);
     ca.accept(answer.certificate, answer.authority, this.#own.code);

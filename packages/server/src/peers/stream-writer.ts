@@ -45,8 +45,8 @@ export class StreamWriter {
   #queuedBytes = 0;
 
   /**
-   * The sizes of the unfinished socket writes, in order. The following fields hold their sum, and the time at which a
-   * write last finished.
+   * The sizes of the unfinished socket writes, in order. `#pendingBytes` is the sum of these sizes. `#lastProgressMs`
+   * is the time at which a write last finished, or at which a write began on an idle socket.
    */
   readonly #pending: number[] = [];
   #pendingBytes = 0;

@@ -37,8 +37,8 @@ const DRAIN_MS = 1000;
 /** The longest time that startup waits for the JIT warm-up. On an idle host the warm-up takes half of this time. */
 const WARM_UP_MS = 300;
 /**
- * The delay before the JIT warm-up, during which the member connects to its peers. The leader can then prepare the
- * entries that this member lacks while the warm-up runs.
+ * The delay before the JIT warm-up. The member connects to its peers during this delay. While the warm-up runs, the
+ * leader can then prepare the entries that this member lacks.
  */
 const CONNECT_MS = 30;
 /** The longest time that a stopping leader waits for the leadership transfer. */
@@ -204,8 +204,8 @@ export class RunningServer {
   }
 
   /**
-   * Resolves when the member may take part in Raft at its current address, or is stopping. Resolves with null if there
-   * is no address change to perform.
+   * Resolves when the member is allowed to take part in Raft at its current address, or when the member is stopping.
+   * The result is the address change in progress, or null if there is no address change to perform.
    */
   async #fenceOldAddress(): Promise<Move | null> {
     const { config, joinController, member, identity, identityMonitor, listedMembers, listeners, handlers, log } =
@@ -226,8 +226,8 @@ export class RunningServer {
         listeners.openToEarlyProbes();
       },
       waiting: (text) => {
-        // While the member waits to change its address, a disaster recovery on this host or another one may replace the
-        // cluster. Check for both cases.
+        // While the member waits to change its address, a disaster recovery might replace the cluster. Check for a
+        // recovery on this host, and ask the other members about a recovery on another host.
         this.#recovery.checkForStagedDirectory();
         void this.#recovery.askOthers();
         if (text === lastLogged) return;
@@ -260,9 +260,9 @@ export class RunningServer {
   }
 
   /**
-   * Call before the final {@link stop}. If the member's StatefulSet was scaled down, the member leaves the cluster, and
-   * is interrupted as a result. With --keep-quorum, the promise resolves only when the quorum no longer needs the
-   * member, or when `isUrgent` returns true.
+   * Prepares the member for shutdown. Call it before the final {@link stop}. If the member's StatefulSet was scaled
+   * down, the member leaves the cluster, which triggers the `onInterrupted` callback. With --keep-quorum, the promise
+   * resolves only when the quorum no longer needs the member, or when `isUrgent` returns true.
    */
   async prepareStop(isUrgent: () => boolean): Promise<void> {
     const { guard } = this.#opened;

@@ -39,8 +39,8 @@ export function freeAddressBytesOf({ maps, limits, status }: AddressSpaceFacts):
 }
 
 /**
- * Returns the largest gap between two mappings, which `maps` lists in ascending order. The stack is the last user-space
- * mapping.
+ * Returns the size of the largest gap between two user-space mappings. `maps` lists the mappings in ascending order. No
+ * gap follows the stack, because the stack is the last user-space mapping. Returns Infinity if `maps` lists no mapping.
  */
 function largestGap(maps: string): number {
   let end = 0;
@@ -63,8 +63,8 @@ export function codeRangeLimit(freeBytes: number = freeAddressBytes()): { readon
 }
 
 /**
- * Throws an Error with the code "ENOMEM" if there is too little address space for a thread, where V8 would abort the
- * process.
+ * Throws an Error with the code "ENOMEM" if there is too little address space for a new thread. V8 would abort the
+ * process if the thread were started anyway.
  */
 export function checkThreadSpace(freeBytes: number = freeAddressBytes()): void {
   if (freeBytes >= THREAD_LEAST_BYTES) return;

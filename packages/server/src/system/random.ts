@@ -17,8 +17,8 @@ export class MachineRandom implements Random {
     if (!Number.isInteger(bound) || bound < 1 || bound > BOUND_MAX) {
       throw new RangeError(`random bound ${bound} is not an integer from 1 to 2^32`);
     }
-    // Rejection sampling: discard values above the last multiple of `bound`, which would bias the result toward small
-    // numbers.
+    // Rejection sampling: discard values at or above the last multiple of `bound`, because they would bias the result
+    // toward small numbers.
     const complete = BOUND_MAX - (BOUND_MAX % bound);
     for (;;) {
       const value = this.#next();

@@ -93,7 +93,10 @@ export class KvOperationGenerator {
     return { kind: "put", key, value: rng.oneIn(10) ? null : tag.padEnd(this.#space.valueBytes, "_"), prevKv };
   }
 
-  /** Returns a transaction that may write a key twice, in the branch that executes or in the other branch. */
+  /**
+   * Returns a transaction that might write a key twice. The writes are either in the branch that executes or in the
+   * other branch.
+   */
   #overlappingTxn(tag: string): Txn {
     const writes = this.#some(2, 4, () => this.#change(tag, this.#rng.pick(this.#space.groups)));
     const isAccepted = !this.#rng.oneIn(4);

@@ -45,9 +45,9 @@ export class SimRun {
   readonly steps: Step[];
   phase: Phase = "faults";
   /**
-   * A stand-in for the history ID, which members and observers store to tell the data histories before and after a
-   * disaster recovery apart. The production code that maintains the real ID runs only in the simulations under
-   * lifecycle/.
+   * A stand-in for the history ID. Members and observers store that ID to distinguish the data history before a
+   * disaster recovery from the history after it. The production code that maintains the real ID runs only in the
+   * simulations under lifecycle/.
    */
   historyId = 1n;
   #load: "high" | "low" | "idle" = "high";

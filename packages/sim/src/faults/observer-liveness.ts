@@ -10,12 +10,13 @@ import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
 /**
- * The time within which an observer (a read replica) must serve despite a fault, in election timeouts. Time counts only
- * while a member that the observer can reach accepts writes. Detecting a silently broken stream takes ten timeouts, and
- * the backoff between two database fetches takes up to 30.
+ * The time within which an observer (a read replica) must serve despite a fault, in election timeouts. The time elapses
+ * only while a member that the observer can reach accepts writes. The limit allows for two delays: the observer needs
+ * ten timeouts to detect a silently broken stream, and it waits up to 30 timeouts between two downloads of the
+ * database.
  */
 const SERVES_WITHIN_TIMEOUTS = 45;
-/** Extra time for a database request that never gets a response. */
+/** Time added to the observer's deadline, in case its request to download the database never gets a response. */
 const SLACK_MS = 20_000;
 /**
  * The possible durations for which the observer (a read replica) is partitioned at first, in election timeouts. After
@@ -27,7 +28,9 @@ const PARTITIONED_TIMEOUTS = [0, 3, 14, 14];
 interface LastingFault {
   /** Describes the fault in the trace, after the member's name. */
   readonly text: string;
-  /** True if the other members must form a majority without the affected member. */
+  /**
+   * True if the fault keeps the affected member from voting. The other members must then form a majority without it.
+   */
   readonly costsVote: boolean;
   /** Injects the fault, and returns the functions that undo it. */
   begin(cluster: Cluster, member: SimNode, observer: SimNode): (() => void)[];

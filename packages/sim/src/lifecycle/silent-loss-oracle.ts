@@ -1,6 +1,6 @@
 /**
  * Checks that no acknowledged write is lost silently. Each write must be in the surviving cluster's history, or else in
- * a data directory on a machine that `cluster status` (packages/health) reports. The exception is a restore: the
+ * a data directory that `cluster status` (packages/health) reports to the operator. The exception is a restore: the
  * operator who restores a backup accepts the loss of the writes that the backup lacks.
  */
 import type { Finding } from "@quorate/health";

@@ -67,7 +67,8 @@ export class VersionUpgrades implements Actor {
 
   afterEvent(node: SimNode): void {
     const { options, state } = node.member;
-    // Skip a stopping member, which may still finish installing a snapshot from a cluster of the higher version.
+    // Skip a member that is stopping, because it might still finish installing a snapshot from a cluster of the higher
+    // version.
     if (state.membership.clusterVersion !== NEW.cluster || node.state !== "up") return;
     if (options.serverVersion === OLD.server) {
       throw this.#violation("no member runs in a cluster of a higher version than its own", node.name);

@@ -81,8 +81,8 @@ export class LockQueues implements Actor {
   }
 
   /**
-   * Checks a response, to a request sent at `sentMs`, that names this key as the holder. `token` is the fencing token
-   * in the response, if any. Returns the holder's token.
+   * Checks a response that names `key` as the holder of a lock or election. `sentMs` is the time at which the request
+   * was sent. `token` is the fencing token in the response, if any. Returns the holder's token.
    */
   checkHolder(key: string, token: number | null, sentMs: number): number {
     const { time } = this.#cluster.sim;
@@ -93,7 +93,9 @@ export class LockQueues implements Actor {
     throw this.#violation("only the first in the queue is reported as the holder", detail);
   }
 
-  /** Checks a response, to a request sent at `sentMs`, that reports an election without a leader. */
+  /**
+   * Checks a response which reports that an election has no leader. `sentMs` is the time at which the request was sent.
+   */
   checkNoHolder(name: string, sentMs: number): void {
     const [first] = this.#queues.get(name)!;
     if (first === undefined || this.#filledMs.get(name)! >= sentMs) return;
@@ -157,8 +159,9 @@ export class LockQueues implements Actor {
       if (wait.outcome === "waits" && Math.min(entry.firstMs, entry.endedMs) < longAgoMs) {
         throw this.#violation("a waiter is answered when its key is the first or is gone", `${key} at ${wait.at.name}`);
       }
-      // The key in the lock's wait queue may be left over from an earlier call that failed. The member's deletion of
-      // that key is rejected if the auth state changes in the meantime.
+      // A waiter that gave up must leave the lock's wait queue, with two exceptions. First, its key might be left over
+      // from an earlier call that failed (`isOwn` is false). Second, the member's deletion of the key might have been
+      // lost (`mayBeLost`). For example, the deletion is rejected if the auth state changes in the meantime.
       const isOwn = waits.every((each) => each === wait || each.outcome === "holds");
       const mayBeLost = authOf(wait.at) !== wait.auth || wait.sentMs <= leadership.availableSinceMs;
       const isLeft = wait.outcome === "gave up" && wait.endedMs < longAgoMs && entry.endIndex === 0;
@@ -169,8 +172,9 @@ export class LockQueues implements Actor {
   }
 
   /**
-   * Checks that there was a valid reason for each deletion of a key from a lock's wait queue. A member deletes the key
-   * of a failed or abandoned call, possibly long after the client has called again.
+   * Checks that there was a valid reason for each deletion of a key from a lock's wait queue. Any failed or abandoned
+   * call with that key counts as a valid reason, because a member deletes the key of such a call, possibly long after
+   * the client has called again.
    */
   #checkEnded(): void {
     for (const { key, token, lifetime, endIndex } of this.#ended) {

@@ -45,8 +45,8 @@ export function removeAll(disk: SimDisk, path: string): void {
 }
 
 /**
- * Returns the file operations with which a member puts a new data directory in place and moves the old one aside. Their
- * clock only serves to give each moved directory a unique name.
+ * Returns the file operations with which a member puts a new data directory in place and moves the old one aside. The
+ * `clock` in the result serves only to give each moved directory a unique name.
  */
 export function filesOn(disk: SimDisk): Files {
   let nowMs = 0;

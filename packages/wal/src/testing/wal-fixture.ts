@@ -65,7 +65,7 @@ export function finish(disk: SimDisk, start: (done: (error: Error | null) => voi
   if (outcome !== null) throw outcome;
 }
 
-/** Returns each entry's index, term and data as a string, for comparison with deepEqual. */
+/** Returns each entry's index, term, type and data as a string, for comparison with deepEqual. */
 export function described(list: readonly Entry[]): string[] {
   return list.map((each) => `${each.index}/${each.term}/${each.type}/${Buffer.from(each.data).toString("base64")}`);
 }

@@ -67,7 +67,10 @@ export function resizeChange(memberStates: readonly MemberState[], words: readon
   return { toAdd: comes, toRemove: goes };
 }
 
-/** Returns the change that removes the member named by `word`. Throws {@link CommandFailure} if there is none, or {@link UsageError}. */
+/**
+ * Returns the change that removes the member named by `word`. Throws {@link CommandFailure} if no member matches, and
+ * {@link UsageError} if several members match.
+ */
 export function removeChange(memberStates: readonly MemberState[], word: string): Change {
   const member = findMember(memberStates, word);
   if (member !== undefined) return { toAdd: [], toRemove: [member.id] };

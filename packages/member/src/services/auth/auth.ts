@@ -235,7 +235,7 @@ function hash(
 
 /**
  * True if a user or role name is too long to be a key in Quorate's database. Such a name must be rejected before it is
- * proposed, because an etcd member in the same cluster would apply the entry.
+ * proposed, because an etcd member in the same cluster would apply the entry while Quorate members could not.
  */
 function isNameTooLong(name: string): boolean {
   return Buffer.byteLength(name) > NAME_BYTES_MAX;
