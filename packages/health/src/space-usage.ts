@@ -61,7 +61,10 @@ export interface VolumeReport {
   readonly holds: "data" | "wal";
   readonly totalBytes: number;
   readonly freeBytes: number;
-  /** The compressed size that the database has, or is about to have, on this volume. */
+  /**
+   * The compressed size of the database on this volume, including the changes that are not flushed yet. 0 for a volume
+   * that holds only the WAL.
+   */
   readonly databaseBytes: number;
   /** The bytes that can still be written before the member raises the NOSPACE alarm; negative beyond that point. */
   readonly roomBytes: number;

@@ -32,7 +32,7 @@ export interface UsageFigures {
   bytesOut: number;
   /** The number of keys that range reads scanned, including keys that were only counted. */
   scannedKeys: number;
-  /** Keys that were put or deleted. */
+  /** The number of keys that were put or deleted. */
   changes: number;
 }
 

@@ -76,8 +76,8 @@ PowerShell:
 }
 
 /**
- * The script generators, by shell name. `program` is the command to complete, which also prints the candidates:
- * "quorate" or "etcdctl".
+ * The script generators, by shell name. `program` is the command to complete: "quorate" or "etcdctl". The generated
+ * script runs that same program to get the completion candidates.
  */
 export const SCRIPTS: Readonly<Record<string, (program: string) => string>> = {
   // Bash splits words at "=" and ":", and replaces only the last part. Bash 3, which macOS ships, supports neither
@@ -143,8 +143,8 @@ complete -c ${program} -e
 complete -c ${program} -f -n __${program}_offers -a '$__${program}_offered'
 `,
 
-  // Older PowerShell versions drop empty arguments. All versions complete file names if there are no candidates, so the
-  // script then returns the word unchanged.
+  // Older PowerShell versions drop empty arguments, so the script passes an empty word as '""' there. All versions fall
+  // back to file names if there are no candidates. To prevent that, the script returns the typed word unchanged.
   powershell: (program) => `Register-ArgumentCompleter -Native -CommandName ${program} -ScriptBlock {
   param($wordToComplete, $commandAst, $cursorPosition)
   $words = @($commandAst.CommandElements | Select-Object -Skip 1 |

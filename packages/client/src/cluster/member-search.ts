@@ -62,7 +62,10 @@ export class MemberSearch {
       .join("; ");
   }
 
-  /** True if the last attempt failed to connect on every endpoint. */
+  /**
+   * True if, for every endpoint, the latest connection attempt has failed with a connection error. An endpoint that
+   * merely stayed silent does not qualify.
+   */
   get isRefused(): boolean {
     return this.#attempts.every(
       ({ member, reason }) => member === null && reason instanceof ConnectionProblem && !reason.isSilence,

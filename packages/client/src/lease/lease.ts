@@ -84,7 +84,8 @@ export class Lease implements RenewableLease {
   }
 
   /**
-   * Aborts when the lease is lost (with a LeaseLostError) or closed. Pass it to work that must stop without the lease.
+   * A signal that is aborted when the lease is lost or closed. If the lease is lost, the abort reason is a
+   * LeaseLostError. Pass the signal to work that must stop when the lease ends.
    */
   get signal(): AbortSignal {
     return this.#controller.signal;

@@ -186,7 +186,7 @@ export class QueueRequeuer {
   async #run(): Promise<void> {
     const { signal } = this.#closing;
     while (!signal.aborted) {
-      // Errors are ignored: `take` reports a lack of permission.
+      // Errors are ignored here. If the cause is a lack of permission, the consumer's call to `take` reports it.
       await this.#follow().catch(() => {});
       await pause(this.#items, AGAIN_MS, signal);
     }

@@ -309,10 +309,10 @@ class SharedStream implements StreamHandler {
   }
 
   /**
-   * Handles a progress response, and passes its revision to the watchers that it applies to. The response may predate
-   * the newest watchers, because their "created" responses can overtake it. So it applies to a watcher only in two
-   * cases: the revision has advanced since the watcher was created, or all progress requests that were pending at that
-   * time have been answered.
+   * Handles a progress response, and passes its revision to the watchers that it applies to. The response might predate
+   * the newest watchers, because their "created" responses can overtake it. So the response applies to a watcher only
+   * in two cases: the revision has advanced since the watcher was created, or all progress requests that were pending
+   * at the watcher's creation have been answered.
    */
   #progressed({ revision, memberId }: ResponseHeader): void {
     this.#isProgressOwed = false;
@@ -359,7 +359,10 @@ class SharedStream implements StreamHandler {
     if (this.endpoint !== "") this.askProgress();
   }
 
-  /** Probes the stream by creating a watcher that filters out all events, on keys that the client may read. */
+  /**
+   * Checks that the stream is alive by creating a watcher that filters out all events. The probe uses the key range of
+   * an existing watcher, because the client has permission to read that range.
+   */
   #probe(): void {
     this.#isProbed = true;
     const [watcher] = this.#created.values();
@@ -379,7 +382,10 @@ class SharedStream implements StreamHandler {
   }
 }
 
-/** The callbacks of a watcher. `refused`, `canceled`, `interrupted` and `failed` are final. */
+/**
+ * The callbacks of a watcher. Each of `refused`, `canceled`, `interrupted` and `failed` ends the watcher, and no
+ * callback follows it.
+ */
 export interface Subscriber {
   readonly request: Init<WatchCreateRequest>;
   created(header: ResponseHeader): void;
@@ -447,15 +453,17 @@ class ProgressOrder {
   }
 
   /**
-   * Finds out whether the member sends progress responses in order with events, by requesting its version. Calls `kept`
-   * if it does. Does nothing if such a request is in flight, or if an earlier one showed a version that does not.
+   * Requests the member's version, to find out whether the member sends progress responses in order with events. Calls
+   * `kept` if the member keeps that order. Does nothing if a version request is in flight, or if the member's version
+   * is already known.
    */
   find(memberId: bigint, kept: () => void): void {
     if (this.#isAsking) return;
     this.#isAsking = true;
     this.#cluster.call(status, {}).then(
       ({ header, version }) => {
-        // The client may have moved to another member meanwhile.
+        // The response might come from a different member, if the client has switched members since the request. In
+        // that case, ignore the version and allow another request.
         this.#isAsking = header?.memberId === memberId;
         this.isKept = this.#isAsking && keepsOrder(version);
         if (this.isKept) kept();

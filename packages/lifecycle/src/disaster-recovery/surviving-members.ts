@@ -1,13 +1,13 @@
 /**
  * Detects members that are still running, before --force-new-cluster removes them from the cluster.
  *
- * Any process that accepts connections at a member's peer URL counts as that member. This holds even if the process
- * hangs or is starting, or if this member's certificates have expired, because only a response can show that another
- * service has the address. The exception is a port that closes an idle connection, as a TCP proxy does when its backend
- * is down.
+ * A process that accepts connections at a member's peer URL is assumed to be that member, unless its response shows
+ * that it is another service. So the member is considered running even if the process hangs or is starting, or if this
+ * member's certificates have expired. The exception is a port that closes an idle connection, as a TCP proxy does when
+ * its backend is down.
  *
- * If this member was down while all other members were replaced, it knows none of the new members. But the new members
- * know this member and dial it several times a second, so incoming requests count too.
+ * Incoming requests also reveal running members. If this member was down while all other members were replaced, it
+ * knows none of the new members. But the new members know this member and dial it several times a second.
  */
 import type { SelfReport } from "@quorate/health";
 import { fanOut, type Survivor, type Unreachable } from "@quorate/member";

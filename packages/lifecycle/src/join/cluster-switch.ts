@@ -14,8 +14,8 @@ import type { CopyContents } from "../disaster-recovery/wal-replay.ts";
 import { decodeJoinToken } from "./join-token.ts";
 
 /**
- * Identifies the cluster to switch to: by its join token or, with a join secret or etcd's flags, by its members' peer
- * URLs.
+ * Identifies the cluster to switch to, by its join token or by its members' peer URLs. Peer URLs are sufficient if this
+ * member was started with --join-secret, or with etcd's flags instead of --address or --join.
  */
 export type SwitchRequest = { readonly token: string } | { readonly peerUrls: readonly string[] };
 
@@ -74,7 +74,7 @@ export function unmergedOfLeft(
   peerUrl: string,
   leftAtMs: number,
 ): UnmergedWrites | null {
-  // Both clusters have started empty, at revision 1, and share nothing else.
+  // The two clusters share only revision 1, the empty state in which every cluster starts.
   const rescue = { shared: 1, rescued: 1, first: 2, sharedAuthVersion: UNUSED_VERSION };
   const upTo = { term: 0, index: 0 };
   const { revision = rescue.shared, lastEntry = upTo, committedAuthVersion = UNUSED_VERSION } = copy ?? {};

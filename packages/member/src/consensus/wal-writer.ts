@@ -32,7 +32,10 @@ export interface AppendBatcherCallbacks {
   appliedIndex(): number;
   /** True if database flushes lag so far behind the applied entries that no more entries may be appended. */
   isStorageLagging(): boolean;
-  /** Returns the most bytes of entries for one write; infinite unless a volume is low on space. */
+  /**
+   * Returns the maximum total size of the entries in one WAL write, in bytes. Returns Infinity (no limit) unless a
+   * volume is low on space.
+   */
   windowBytes(): number;
   /** Returns how many more bytes fit on the WAL's volume. */
   walFreeBytes(): number;
@@ -151,7 +154,10 @@ export class AppendBatcher {
     this.#waiting.push(message);
   }
 
-  /** Starts a write with all of Raft's queued requests, unless a write is already in progress. */
+  /**
+   * Starts a WAL write with as many of Raft's queued requests as fit into one write. Does nothing if a write is already
+   * in progress.
+   */
   pump(): void {
     while (this.#saving === null && this.#waiting.length > 0) {
       this.#splitNext();
@@ -214,7 +220,7 @@ export class AppendBatcher {
     this.#waiting.splice(at, 0, first);
   }
 
-  /** Returns the most bytes of entries for the next write. */
+  /** Returns the maximum total size of the entries in the next WAL write, in bytes. */
   #batchBytes(): number {
     return Math.min(this.#callbacks.windowBytes(), this.#callbacks.walFreeBytes() / DISK_BYTES_PER_BYTE);
   }

@@ -84,8 +84,8 @@ export function proposeFor<Request extends object>(
 }
 
 /**
- * Calls `ready` once a linearizable read may be served. The call may be delayed to a later event-loop turn, if other
- * reads have used up the time of this turn.
+ * Calls `ready` once a linearizable read may be served. If other reads have used up the time of this event-loop turn,
+ * `ready` is called in a later turn.
  */
 export function afterRead(
   member: Pick<MemberView, "consensus" | "requestScheduler">,

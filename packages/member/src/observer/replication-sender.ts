@@ -134,8 +134,9 @@ export class ReplicationSender {
   }
 
   /**
-   * The Raft log must keep the entries after this index, because observers (read replicas) still need them. Counts the
-   * observers that replicate from this member or are loading its database; Infinity if there are none.
+   * The index after which the Raft log must keep all entries, because an observer (a read replica) still needs them.
+   * Only the observers that replicate from this member or are loading its database are considered. If there is no such
+   * observer, the index is Infinity, which means that no entry has to be kept.
    */
   get neededIndex(): number {
     let least = Number.POSITIVE_INFINITY;
@@ -282,8 +283,8 @@ export class ReplicationSender {
   }
 
   /**
-   * Checks whether the log of an observer (a read replica) has diverged from this member's, and returns false if so.
-   * The check is postponed until this member has applied the observer's last index.
+   * Returns false if the log of an observer (a read replica) is known to have diverged from this member's log. The logs
+   * are compared only once this member has applied the observer's last index.
    */
   #check(session: ObserverSession): boolean {
     const position = session.unchecked;
@@ -357,8 +358,8 @@ export class ReplicationSender {
     this.#hurry(message.from);
     const relay = (): void => consensus.relay(message.entries, message.term);
     if (space.admitsRelayed(message.entries)) relay();
-    // Relay the writes in the next event-loop turn. The NOSPACE alarm must enter the Raft log first, so that the writes
-    // are rejected when applied.
+    // The writes do not fit, so relay them only in the next event-loop turn. The delay lets the NOSPACE alarm enter the
+    // Raft log first, and the writes are then rejected when they are applied.
     else this.#options.timers.nextTurn(relay);
   }
 

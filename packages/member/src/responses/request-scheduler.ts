@@ -44,7 +44,10 @@ const MS_PER_TURN_MAX = 15;
  * requests from sockets and sending their responses counts as other work.
  */
 const MS_PER_OTHER_MS = 1.5;
-/** The memory limit for all queued requests. One client may use at most as much as remains free for the others. */
+/**
+ * The memory limit for all queued requests together. A request is rejected if its client's queued bytes, including that
+ * request, would exceed the part of this limit that is currently free.
+ */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 /** A queue's array is compacted when half of its entries, and at least this many, are served or cancelled. */
 const FINISHED_MIN = 64;

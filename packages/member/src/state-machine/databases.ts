@@ -28,8 +28,9 @@ export interface Databases {
 /** An open, unlinked snapshot file. */
 export interface OutgoingFile {
   /**
-   * Fills `into` from `position` of the file, on another thread; reads may overlap. Calls back with the number of bytes read, which
-   * is smaller than `into` only at the end of the file. Never calls back synchronously, nor after {@link close}.
+   * Reads the file from `position` into `into`, on another thread. Several reads may be in progress at once. Calls
+   * `done` with the number of bytes read, which is less than the length of `into` only at the end of the file. Never
+   * calls `done` synchronously, nor after {@link close}.
    */
   read(into: Uint8Array, position: number, done: (error: Error | null, readBytes: number) => void): void;
   close(): void;

@@ -67,8 +67,8 @@ export class Prefixes {
   }
 
   /**
-   * Returns the prefix of the key `buffer[start, end)`, without retaining the buffer. `isCostly` bypasses sampling. Hot
-   * path.
+   * Returns the prefix of the key `buffer[start, end)`, without retaining the buffer. If `isCostly` is true, a new
+   * prefix is always tracked, even when other new prefixes are only sampled. Hot path.
    */
   ofKey(buffer: Uint8Array, start: number, end: number, isCostly: boolean): Prefix {
     const cut = Math.min(end, start + PREFIX_BYTES_MAX);
@@ -95,8 +95,8 @@ export class Prefixes {
   }
 
   /**
-   * Returns the prefix that all keys of a range share, so that all pages of a listing are counted together. `rangeEnd`
-   * is as in a RangeRequest.
+   * Returns the prefix that all keys of a range share. Using the shared prefix attributes all pages of a listing to the
+   * same prefix. `rangeEnd` has the same meaning as in a RangeRequest.
    */
   ofRange(key: Uint8Array, rangeEnd: Uint8Array): Prefix {
     if (rangeEnd.length === 0) return this.ofKey(key, 0, key.length, false);

@@ -44,8 +44,8 @@ const DEFAULT_CHUNK_BYTES = 1024 * 1024;
 const DEFAULT_CACHE_BYTES = 64 * 1024 * 1024;
 
 /**
- * The number of records above which a Raft entry counts as a mass delete. No request is large enough to put this many
- * keys, so only a delete can write more.
+ * A Raft entry that writes more than this many records is treated as a mass delete. Only a delete can write so many
+ * records, because no request is large enough to put that many keys.
  */
 const LARGE_ENTRY_RECORDS = 250_000;
 
@@ -313,8 +313,8 @@ export class Backend {
 
   /**
    * Starts a durable commit of everything up to the last `applied` call. Only one flush may run at a time, and `done`
-   * is never called synchronously. After an error the process should exit, and every later flush reports the same
-   * error. After a {@link StorageFullError} the state is as it was before the call.
+   * is never called synchronously. A {@link StorageFullError} leaves the state as it was before the call. After any
+   * other error the process should exit, and every later flush reports the same error.
    */
   flush(done: (error: Error | null) => void): void {
     assert(!this.#isFlushing, "one flush at a time");

@@ -1,8 +1,10 @@
 /**
  * Reads the readable commits of a possibly corrupt manifest (the database's journal, storage/manifest.ts) without
- * modifying it. A commit's checksum includes its offset, so commits after an unreadable one can still be found. Their
- * changes to the list of files and blocks are unusable, because each such change builds on the previous one. Their
- * metadata table rows and their checksums of compression dictionaries are still usable.
+ * modifying it. A commit's checksum includes its offset, so commits after an unreadable one can still be found.
+ *
+ * Those later commits are only partly usable. Their changes to the list of files and blocks are unusable, because each
+ * such change builds on the previous one. Their metadata table rows and their checksums of compression dictionaries are
+ * usable.
  */
 
 import { type Corruption, type Disk, flippedBitText, readOrZeroes } from "@quorate/platform";

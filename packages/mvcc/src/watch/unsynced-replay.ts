@@ -30,7 +30,8 @@ export class UnsyncedReplay implements MatchListener {
   readonly #scan: HistoryScan;
   #isReading = false;
   /**
-   * The watchers selected for the current history replay, and how many of those watchers have received their events.
+   * `#chosen` holds the watchers selected for the current history replay. `#at` is the index of the next watcher in
+   * `#chosen` to receive its events.
    */
   readonly #chosen: Watcher[] = [];
   #at = 0;

@@ -66,7 +66,7 @@ export class JwtTokens implements Tokens {
   readonly #log: Log;
   /** The cache of verified tokens, oldest first. */
   readonly #verified = new Map<string, Verified>();
-  /** The calls waiting for each token that is being verified, or is still in the queue. */
+  /** For each token that is queued for verification or being verified, the calls that wait for the result. */
   readonly #waiting = new Map<string, Done[]>();
   readonly #queue = new FairQueue<Unverified>({ max: WAITING_TOKENS_MAX, sourceOf: ({ source }) => source });
   #waitingCalls = 0;

@@ -174,7 +174,8 @@ function checked(identity: Identity, describe: (variable: string) => string): Id
     if (/\p{Cc}/u.test(value)) {
       throw new CredentialsError(`${describe(name)} has a line break or another control character inside`);
     }
-    // The secret key is never sent in a header, and some servers allow any characters in it.
+    // The secret key is exempt from the ASCII check, because it is never sent in a header and some servers allow any
+    // characters in it.
     if (name !== "AWS_SECRET_ACCESS_KEY" && /\P{ASCII}/u.test(value)) {
       throw new CredentialsError(`${describe(name)} has a character that is not ASCII, such as a typographic quote`);
     }

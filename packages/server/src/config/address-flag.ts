@@ -79,7 +79,8 @@ export function withAddress(
   if (given === "" && !values.isSet("join")) {
     if (more.length > 0) throw new ConfigError("--certificate-names is for the certificates that --address makes");
     if (newPeerUrls.length > 0) throw new ConfigError("--new-addresses is for members with --address or --join");
-    // The result is unused. The call only throws if a flag that requires --join is set.
+    // The result is unused. This call is made only for its validation: it throws if the user has set a flag that
+    // requires --join.
     autoBootstrapOf(values, { name: "", host: "" });
     return { settings, builtInCa: null };
   }

@@ -43,7 +43,7 @@ const EFFECTIVE_VALUES: Readonly<Record<string, (config: Config) => string>> = {
   "raft-write-timeout": (config) => `${config.raftWriteTimeoutMs}ms`,
 };
 
-/** List flags that etcd's configuration file expresses as a single string. */
+/** The flags whose value is a list, but is written as a single string in etcd's configuration file. */
 const TEXT_IN_FILES: ReadonlySet<string> = new Set(["cors", "host-whitelist"]);
 
 /**

@@ -51,8 +51,8 @@ import { givenSeeds, seedsInDns } from "./seed-urls.ts";
 
 const POLL_INTERVAL_MS = 1000;
 /**
- * How often the observer checks whether its certificate needs renewal. A machine that was suspended for months has a
- * valid certificate again within this time.
+ * How often the observer checks whether its certificate needs renewal. The interval is short so that a machine that
+ * resumes after months of suspension gets a valid certificate within this time.
  */
 const RENEW_EVERY_MS = 5000;
 const RESPONSE_TIMEOUT_MS = 2000;
@@ -65,8 +65,8 @@ export class ObserverController {
   #state: ObserverState;
   #inDns: readonly string[] = [];
   /**
-   * Requests a join token from the cluster with the join secret. Null without --join-secret, in which case the
-   * discovery module is not loaded.
+   * A function that uses the join secret to request a join token from the cluster. Null without --join-secret, in which
+   * case the discovery module is not loaded.
    */
   #askForJoinToken: (() => Promise<Decision>) | null = null;
   #hasEntered = false;
@@ -202,9 +202,9 @@ export class ObserverController {
   }
 
   /**
-   * Updates observer.json, which marks the data directory as that of an observer (a read replica). Call it after the
-   * directory is opened. Throws BootstrapError if the directory is a voter's and --observer was given, and file system
-   * errors.
+   * Updates observer.json, which marks the data directory as that of an observer (a read replica). Call this method
+   * after the directory is opened. Throws BootstrapError if --observer was given but the directory belongs to a voter.
+   * Also throws file system errors.
    */
   adopt({ id, isObserver, state: { membership }, initialPeers: firstPeers }: MemberResources): void {
     const { dataDirectory, observes } = this.#config;
@@ -219,8 +219,8 @@ export class ObserverController {
   }
 
   /**
-   * Call when the member has started. `obsolete` is called, possibly more than once, if the cluster that this observer
-   * (a read replica) follows has been replaced by another cluster.
+   * Starts the observer's periodic tasks. Call this method when the member has started. `obsolete` is called, possibly
+   * more than once, if the cluster that this observer (a read replica) follows has been replaced by another cluster.
    */
   start(member: Member, client: PeerClient, intervals: Intervals, obsolete: (news: Resync) => void): void {
     intervals.every(RENEW_EVERY_MS, () => void this.#certificate?.renewIfDue(this.seeds));
@@ -270,8 +270,8 @@ export class ObserverController {
         return answer.kind === "answered" ? answer.news : null;
       },
       isOtherCaFound: async () => {
-        // With --join TOKEN, do not look for a replacement cluster that has another CA. Discarding the local data to
-        // follow that cluster would not help, because this process would restart with the same certificate.
+        // With --join TOKEN, do not look for a replacement cluster that has another CA. This observer could not follow
+        // such a cluster even if it discarded its data, because the process would restart with the same certificate.
         if (this.#config.builtInCa?.joinToken !== null) return false;
         const decision = await this.#askForJoinToken?.();
         return decision?.kind === "join" && !this.#certificate!.isBy(decision.token);

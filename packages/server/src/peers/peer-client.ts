@@ -216,8 +216,9 @@ export class PeerClient {
   }
 
   /**
-   * Detects a split brain: sends a short description of our cluster to the process at `own.claimedUrl`, and receives
-   * one of its cluster. "unsupported" means that the process is etcd or an earlier release.
+   * Checks for a split brain: sends a short description of our cluster to the process at `own.claimedUrl`, and receives
+   * a description of that process's cluster. The result "unsupported" means that the process is etcd or an earlier
+   * release.
    */
   summary(
     own: CallerSummary,

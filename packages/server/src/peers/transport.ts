@@ -296,7 +296,10 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     this.#remotes.clear();
   }
 
-  /** @internal Called by the transport's streams and handlers, like the methods below. */
+  /**
+   * @internal Handles a Raft message from a peer. The transport's streams and handlers call this method and the methods
+   * below.
+   */
   received(message: Message, via: NodeId | null): Received {
     if (this.#isStopped) return "refused";
     const { local, log } = this.#deps;
@@ -440,7 +443,8 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
   }
 
   /**
-   * Registers a sender's ID and URLs. Anyone who knows the cluster ID can send these, so invalid values are ignored.
+   * Registers the ID and URLs that a sender has announced. Invalid values are ignored, because anyone who knows the
+   * cluster ID can send an ID and URLs.
    */
   #introduce(id: NodeId, urls: readonly string[]): void {
     if (id !== 0n && !this.#owner.isRemoved(id)) this.addRemote(id, urls);

@@ -65,8 +65,8 @@ export class RecoveryMonitor {
   }
 
   /**
-   * After a disaster recovery has replaced this cluster, the member sends its final Raft log position to the new
-   * cluster. Resolves when that request has succeeded or failed. See {@link LineageInquiry.reported}.
+   * Resolves when this member's report to the new cluster has succeeded or failed. The member sends that report, its
+   * final Raft log position, after a disaster recovery has replaced this cluster. See {@link LineageInquiry.reported}.
    */
   reported(): Promise<void> {
     return this.#inquiry.reported();

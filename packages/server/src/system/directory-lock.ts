@@ -67,8 +67,8 @@ export class DirectoryLock {
   }
 
   /**
-   * True if any process holds the directory, even in another container. False if that cannot be determined. Modifies no
-   * file.
+   * True if any process holds the directory's lock, even a process in another container. False if no process holds the
+   * lock, or if the check fails. Modifies no file.
    */
   static async isHeld(directory: string): Promise<boolean> {
     const path = `${directory}/${FILE}`;
@@ -125,8 +125,8 @@ function holderInPidFile(directory: string): string | null {
 }
 
 /**
- * Creates the PID file. Its text may be missing if the disk is full or another user owns the
- * file.
+ * Creates the PID file. Failing to write the text is not an error as long as the file exists. That can happen if the
+ * disk is full or another user owns the file.
  */
 function writePidFile(file: string): void {
   const note = `process ${process.pid} on ${hostname()} uses this directory.\n`;

@@ -186,8 +186,8 @@ export class KvWorkload implements Actor {
   }
 
   /**
-   * Reads from members that are still in an older term when another member applies a write, and from members that were
-   * just elected or started.
+   * Tries to provoke stale reads in two situations. When a member applies a write, sends reads to the members that are
+   * still in an older term. When a member has just been elected or started, sends a read to that member.
    */
   #probeForStaleReads(): void {
     const cluster = this.#cluster;

@@ -40,8 +40,9 @@ const PATTERNS: readonly RegExp[] = [
 ];
 
 /**
- * The short operations during which a crash may be injected, keyed by the name of the event that starts each one. A
- * crash there is `rarity` times less likely than a crash during startup. It happens within the next `calls` disk calls.
+ * The short operations during which a crash might be injected, keyed by the name of the event that starts each one. A
+ * crash during such an operation is `rarity` times less likely than a crash during startup. The crash happens within
+ * `calls` disk calls after the event.
  */
 const BRIEF_TRIGGERS = new Map([
   ["long save begins", { rarity: 10, calls: 1 }],
@@ -111,8 +112,8 @@ export function failPowerAfterNextStart({ cluster, victim, rng, lastsMs, undoLat
 export class CrashPoints implements Actor {
   readonly #cluster: Cluster;
   /**
-   * One in this many first starts of a member is interrupted by a crash. The next two fields do the same for restarts
-   * and snapshot installations. 0 means never.
+   * On average, a crash interrupts one in this many first starts of a member; 0 means never. `#startsOneIn` is the same
+   * rate for restarts, and `#installationsOneIn` for snapshot installations.
    */
   readonly #firstStartsOneIn: number;
   readonly #startsOneIn: number;
@@ -145,7 +146,8 @@ export class CrashPoints implements Actor {
     }
     const isRepair = name === "whole database is fetched";
     if (!isRepair && name !== "snapshot is installed" && name !== "snapshot arrives") return;
-    // Prefer the last step of a snapshot installation, which is the rarest and the most error-prone.
+    // Inject faults twice as often when a snapshot is installed as when it arrives, because that last step is the
+    // rarest and the most error-prone.
     const oneIn = name === "snapshot arrives" ? 2 * this.#installationsOneIn : this.#installationsOneIn;
     const rng = this.#step("installations", isRepair ? 2 : oneIn);
     if (rng === null) return;
@@ -193,8 +195,8 @@ function arm({ sim, serviceManager }: Cluster, node: SimNode, { pattern, later, 
     sim.coverage.reach(`${how} of one that is ${node.state} at ${text.replace(/[0-9a-f]{6,}|\d+/g, "")}`);
     sim.trace.line(node.name, () => `crashes at the disk call: ${text}`);
     if (call === "writeDurably") {
-      // Crash in the next event: the bytes are already in the page cache, and the write would complete in a later
-      // event.
+      // Crash the process in the next simulated event. By then the written bytes are in the page cache, but the write
+      // has not completed.
       process.deliver(() => serviceManager.end(node, how, downMs));
       return null;
     }

@@ -31,8 +31,8 @@ interface Grant extends Required<KeyRange> {
 
 export interface AuthState {
   /**
-   * The index of the entry that produced this state. `sinceMs` is the simulated time at which the first member applied
-   * that entry.
+   * `index` is the index of the Raft entry that produced this state. `sinceMs` is the simulated time at which that
+   * entry was first applied on any member.
    */
   readonly index: number;
   readonly sinceMs: number;
@@ -43,7 +43,10 @@ export interface AuthState {
 
 export type Access = "read" | "write";
 
-/** The errors that the model predicts for auth changes. Other errors depend on the caller. */
+/**
+ * The errors that the model predicts for auth changes. The model does not predict other errors, because they depend on
+ * who made the request.
+ */
 export const MODEL_REJECTIONS: readonly ErrorKind[] = [
   "InvalidAuthManagement",
   "PermissionNotGranted",

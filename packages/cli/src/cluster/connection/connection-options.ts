@@ -120,8 +120,8 @@ async function peerEndpointsIfDiverged(given: string | undefined): Promise<strin
 }
 
 /**
- * Returns all endpoints of the cluster that `quorate cluster up` runs in the working directory, or null if none runs.
- * With only one endpoint, a single killed member would make the cluster appear down.
+ * Returns all endpoints of the cluster that `quorate cluster up` runs in the working directory, or null if no cluster
+ * runs there. One endpoint would not be enough, because killing that one member would make the cluster appear down.
  */
 async function endpointsOfLocalCluster(): Promise<string | null> {
   const directory = resolve(DIRECTORY_DEFAULT);

@@ -168,7 +168,8 @@ async function roll(
   // Fetch the status again: the leader and the unreachable members may have changed since the plan was printed.
   for (let seen = await fetchStatus(connection); left.length > 0; ) {
     const [member, ...rest] = rollOrder(left, seen.report) as [MemberStatus, ...MemberStatus[]];
-    // If no endpoint responds, a rollback runs only for the member whose restart has failed.
+    // If no endpoint responds, only the first member of a rollback is treated as down, which skips the health check.
+    // That member is the one whose restart failed.
     const isDown =
       seen.report === null
         ? touched === null && left === members
@@ -204,9 +205,9 @@ async function roll(
 }
 
 /**
- * Runs a member's restart command, and waits until the member has gone down. `probe` is a connection to the member, and
- * breaks at that moment. The wait is needed because the command may be wrong, or may exit long before it takes effect.
- * Resolves with null on success, or else with the start of an error message.
+ * Runs a member's restart command, and waits until the member has gone down. `probe` is a connection to the member,
+ * which breaks when the member goes down. The wait is needed because the command might be wrong, or might exit long
+ * before it takes effect. Resolves with null on success, or else with the start of an error message.
  */
 async function restart(command: string, probe: Endpoint | null, waitMs: number): Promise<string | null> {
   const isSameProcess = async (): Promise<boolean> =>

@@ -1,7 +1,7 @@
 /**
- * A check of `quorate cluster status`: has the validity period of the trusted built-in CA certificate begun? No other
- * check would notice a certificate that is not yet valid. Members of earlier releases do not report when their
- * certificates become valid, and local connections do not use TLS.
+ * Checks, for `quorate cluster status`, that the validity period of the trusted built-in CA certificate has begun. No
+ * other check would notice a certificate that is not yet valid, for two reasons. Members of earlier releases do not
+ * report when their certificates become valid, and local connections do not use TLS.
  */
 import { readFileSync } from "node:fs";
 import { type Finding, timeText } from "@quorate/health";
@@ -9,7 +9,7 @@ import { isBuiltInCaFile } from "@quorate/server/local-ca";
 
 /**
  * Returns a finding (a problem for `cluster status` to report) if the command trusts a built-in CA certificate that is
- * not yet valid. `caFile` is a path or PEM text; null if the command uses the system's trust store.
+ * not yet valid. `caFile` is a path or PEM text. `caFile` is null if the command uses the system's trust store.
  */
 export function trustedCaFindings(caFile: string | null, nowMs: number): Finding[] {
   if (caFile === null || !isBuiltInCaFile(caFile)) return [];

@@ -75,7 +75,7 @@ export class Mirror {
     await this.retry("source", async () => {
       revision = (await this.#source.get(prefix || "foo")).readRevision;
     });
-    // The start revision `from` may be later than the source's current revision.
+    // If the source has not reached the start revision `from` yet, keep the watch that is already open.
     if (revision < from) await this.#follow(latest, from - 1);
     else {
       latest.close();

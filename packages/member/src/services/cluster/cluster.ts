@@ -74,7 +74,7 @@ export function clusterMethods(member: ClusterServiceMember, leaderLink: LeaderL
       reconfiguration.remove(ID, call, respondRemoved);
     }),
     unary("/etcdserverpb.Cluster/MemberUpdate", MemberUpdateRequest, (call, { ID, peerURLs }) => {
-      // etcd does not validate these URLs, and every member then crashes when it dials a malformed one.
+      // Reject malformed peer URLs. etcd accepts them here, and each etcd member then crashes when it dials such a URL.
       if (peerUrlsOf(peerURLs) === null) return failWith(call, "MemberBadUrls");
       const respondUpdated = changed(call, (members) =>
         respond(call, MemberUpdateResponse, { header: headerOf(member, 0), members: members.map(messageOf) }),
@@ -184,8 +184,8 @@ type ServedMember = Pick<
 type ChangeDone = (members: readonly ClusterMember[], error: ErrorKind | null) => void;
 
 /**
- * Like {@link ChangeDone}, for a promotion. "NotLeader" means forward to the leader, which alone knows whether a
- * learner has caught up.
+ * Like {@link ChangeDone}, for a promotion. The error "NotLeader" tells the caller to forward the request to the
+ * leader, because only the leader knows whether a learner has caught up.
  */
 type PromoteDone = (members: readonly ClusterMember[], error: ErrorKind | "NotLeader" | null) => void;
 
@@ -281,7 +281,7 @@ export class Reconfiguration {
     });
   }
 
-  /** Returns all members, each with how long this member has been connected to it. */
+  /** Returns the connectivity of every member, including how long the local member has been connected to it. */
   #conditions(): MemberConnectivity[] {
     const { membership } = this.#member.state;
     const { network, options, id: ownId } = this.#member;

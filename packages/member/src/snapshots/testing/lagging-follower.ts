@@ -1,6 +1,6 @@
 /**
- * A simulated cluster with a follower that needs a snapshot, because it was partitioned for longer than the Raft log
- * reaches back.
+ * A simulated cluster with a follower that needs a snapshot. The follower was partitioned for so long that the entries
+ * it lacks were trimmed from the leader's Raft log.
  */
 import assert from "node:assert/strict";
 import { PutRequest, PutResponse } from "@quorate/api/messages";
@@ -17,7 +17,10 @@ export interface Received {
   readonly file: Uint8Array;
 }
 
-/** Returns a follower that was partitioned for too long, and a list that records the snapshots that it receives. */
+/**
+ * Returns a cluster with a follower that needs a snapshot, because the follower was partitioned for too long. Each
+ * snapshot that the follower receives is appended to the returned list `received`.
+ */
 export async function withLaggingFollower(): Promise<{
   cluster: SimulatedCluster;
   follower: ClusterMachine;
