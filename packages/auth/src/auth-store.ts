@@ -187,8 +187,8 @@ export class AuthStore {
   }
 
   /**
-   * True if authorizing this caller is fast. If false, the permissions of the caller's roles must first be combined,
-   * and there may be thousands.
+   * True if authorizing this caller is fast. If false, the permissions of the caller's roles must first be merged,
+   * which is slow if those roles have thousands of permissions.
    */
   hasCachedPermissions(caller: Identity | null): boolean {
     if (!this.#isEnabled || caller === null) return true;

@@ -61,7 +61,7 @@ export class BboltWriter {
 
   /**
    * Adds the key `key[keyStart, keyEnd)` and its value to the current bucket. The key must sort after all earlier keys
-   * in the bucket. Key and value are borrowed until return.
+   * in the bucket. Neither array is retained after the call returns.
    */
   put(
     key: Uint8Array,

@@ -31,7 +31,7 @@ const WORDS: Readonly<Record<string, readonly string[]>> = {
   "quorate completion": ["completion"],
 };
 
-/** The commands that work only with the word `ctl`. */
+/** The commands that exist only as `quorate ctl COMMAND`, and not as `quorate COMMAND`. */
 const CTL_COMMANDS: readonly string[] = [
   ...["alarm", "auth", "check", "compaction", "downgrade", "make-mirror", "move-leader", "options"],
   ...["role", "user"],

@@ -206,7 +206,9 @@ export interface UnmergedWrites extends RescuePoint {
   readonly revision: number;
   /** The last WAL entry of the old cluster's member when it contacted this cluster. */
   readonly lastEntry: LogEnd;
-  /** Present if the old member has changed users or roles. */
+  /**
+   * Present if the old cluster's member holds changes to users or roles that were made after the two clusters diverged.
+   */
   readonly hasAuthChanges?: true;
 }
 
@@ -247,7 +249,10 @@ export interface WriteTimes {
   readonly idleMs: number;
   /** How long the write in progress has taken so far; 0 if there is none. */
   readonly pendingMs: number;
-  /** The latencies of up to 16 most recent writes in the last five minutes that took a second or more. */
+  /**
+   * The latencies of the writes in the last five minutes that took a second or more. Only the 16 most recent are
+   * listed.
+   */
   readonly stallsMs: readonly number[];
 }
 
@@ -313,7 +318,10 @@ export interface Certificate {
 
 /** A client that overloads a member. */
 export interface HeavyHitter {
-  /** The rate limit that the client exceeds: bytes read, bytes written, keys scanned, or calls. */
+  /**
+   * Which of the client's rates is above the threshold for a heavy hitter: bytes read, bytes written, keys scanned, or
+   * calls.
+   */
   readonly excess: "reads" | "writes" | "scans" | "calls";
   readonly perSecond: number;
   /**

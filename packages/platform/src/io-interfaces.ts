@@ -38,12 +38,13 @@ export interface Random {
 }
 
 /**
- * A file system interface with explicit durability. The server's implementation uses `node:fs`; the simulator's loses
- * everything that was not fsynced in a crash. Paths are absolute or relative to the working directory, with `/` as the
- * separator.
+ * A file system interface with explicit durability. The server's implementation uses `node:fs`. In the simulator's
+ * implementation, a crash loses everything that was not fsynced. Paths are absolute or relative to the working
+ * directory, with `/` as the separator.
  *
- * Every failure throws, or passes to the callback, the operating system's error unchanged, with its `code` ("ENOSPC",
- * "EIO", ...). The caller decides how to handle it, but must exit the process after a failed fsync.
+ * On failure, a method throws the operating system's error or passes it to the callback. The error is unchanged and has
+ * its `code` ("ENOSPC", "EIO", ...). The caller decides how to handle it, but must exit the process after a failed
+ * fsync.
  */
 export interface Disk {
   makeDirectory(path: string): void;

@@ -114,7 +114,7 @@ class ChunkedBatch {
     return true;
   }
 
-  /** Puts the next `sectors` of the batch into the buffer. */
+  /** Encodes the batch's next sectors into the buffer. `sectors` is their number. */
   #encode(sectors: number): void {
     const { salt, sequence, startSector } = this.#location;
     const from = this.#encoded * PAYLOAD_BYTES;

@@ -137,8 +137,8 @@ export class Wal {
   }
 
   /**
-   * Creates an empty WAL, which is durable on return. An earlier crash leaves either no WAL or a complete one. Throws
-   * WalExistsError, WalTooLargeError, WalNoSpaceError, WalIoError.
+   * Creates an empty WAL, which is durable on return. A crash during this call leaves either no WAL or a complete one.
+   * Throws WalExistsError, WalTooLargeError, WalNoSpaceError, WalIoError.
    */
   static create(options: CreateOptions): Wal {
     return new Wal(createLog({ ...options, segmentBytes: options.segmentBytes ?? DEFAULT_SEGMENT_BYTES }));
@@ -194,7 +194,7 @@ export class Wal {
     return this.sizeBytes - Math.max(0, this.#sectorCount * SECTOR_BYTES - this.#allocatedEnd);
   }
 
-  /** The preallocated bytes that the WAL can still write without free space on the volume. */
+  /** The number of bytes that the WAL can still write into preallocated space, even if the volume is full. */
   get preparedBytes(): number {
     return this.#allocatedEnd - this.#position * SECTOR_BYTES + this.#spares.filledBytes;
   }
@@ -237,9 +237,10 @@ export class Wal {
   }
 
   /**
-   * Makes entries and hard state durable; at least one of the two must be given. The entries have consecutive indexes,
-   * and continue the log or overwrite entries that are not committed. `entries` and their data are borrowed until
-   * `done`. Throws WalTooLargeError, having written nothing, or the error that made the log unusable.
+   * Makes entries and hard state durable; at least one of the two must be given. The entries must have consecutive
+   * indexes. They either continue the log or overwrite uncommitted entries. `entries` and their data are borrowed until
+   * `done` is called. Throws WalTooLargeError before writing anything. If an earlier error has made the WAL unusable,
+   * throws that error.
    */
   save(entries: readonly Entry[], hardState: HardState | null, done: SaveDone): void {
     this.#assertIdle();

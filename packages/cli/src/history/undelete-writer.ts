@@ -27,7 +27,10 @@ export interface Target {
   txn(request: Init<TxnRequest>): Promise<TxnResponse>;
   /** Waits before a failed round of pipelined transactions is retried. */
   pause(): Promise<void>;
-  /** Called once per key, with its final outcome. For "written-since", the row has the revision of that write. */
+  /**
+   * Called once per key, with its final outcome. If the outcome is "written-since" (the key was written again after its
+   * deletion), `row` has the revision of that later write.
+   */
   settled(row: Row, outcome: KeyOutcome): void;
   /** Checked before each round of pipelined transactions; true stops the restore. */
   isStopped(): boolean;
@@ -41,8 +44,8 @@ const ROUND_BYTES = 4 * 1024 * 1024;
  */
 const TRANSACTION_BYTES = 512 * 1024;
 /**
- * How many times in a row a batch of pipelined transactions (a round) may get no response. That many attempts take
- * longer than a leader election.
+ * The restore fails after this many consecutive rounds without any response. A round is a group of pipelined
+ * transactions. This many attempts take longer than a leader election.
  */
 const FAILED_ROUNDS_MAX = 5;
 
@@ -128,8 +131,9 @@ class PipelinedWriter {
   }
 
   /**
-   * Handles a transaction's response, and returns the batches of keys to retry, as `#failed` does. `isFirst` is true
-   * for the first transaction of a pipelined round. Only that one is not conditional on a preceding transaction.
+   * Handles a transaction's response, and returns the batches of keys to retry. `#failed` does the same for an error.
+   * `isFirst` is true for the first transaction of a round (a group of pipelined transactions). Every other transaction
+   * is conditional on the one before it.
    */
   #responded(batch: Batch, { header, succeeded, responses }: TxnResponse, isFirst: boolean): Batch[] {
     const { rows, isInDoubt } = batch;

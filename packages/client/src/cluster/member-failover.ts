@@ -1,8 +1,8 @@
 /**
  * Selects the member that serves this client, and fails over. All calls go to one member until its connection is lost,
- * it loses its leader, or it rejects the client's token. Meanwhile calls wait, each until its own deadline. With
- * latency-aware routing, the client also moves between healthy members (latency-routing.ts). Serializable reads do not
- * wait: they use the previous member if it still responds.
+ * it loses its leader, or it rejects the client's token. During the failover or token renewal that follows, calls wait,
+ * each until its own deadline. Serializable reads do not wait: they use the previous member if it still responds. With
+ * latency-aware routing, the client also moves between healthy members (latency-routing.ts).
  *
  *               a call needs a member              ready                   token rejected
  *     idle ────────────────────────────▶ searching ─────▶ serving ─────────────────────────▶ renewing
@@ -114,7 +114,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   #markerLease: MarkerLease;
   readonly #waiters: Set<Waiter> = new Set();
   #search: MemberSearch | null = null;
-  /** The member from which a new token is being requested. */
+  /** The member from which the client is requesting a new auth token; null if it is not requesting one. */
   #renewing: Member | null = null;
   /**
    * The previous member, if the client left it because it was lagging or had no leader. Its connection stays open for
@@ -167,8 +167,8 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   }
 
   /**
-   * Returns the previous member if it can still serve serializable reads, or null. Keeps searching for a healthy
-   * member.
+   * Returns the member that the client used before the failover, if that member can still serve serializable reads;
+   * otherwise null. If it returns a member, this method also starts the search for a healthy one.
    */
   fallback(): Member | null {
     if (this.#fallback !== null) this.#startSearch();

@@ -77,7 +77,7 @@ export class LeaseKeepAlive {
       this.#askNext();
       return;
     }
-    // A stream that is still waiting for a member has not timed out.
+    // A renewal cannot time out while its stream is still waiting for a member to connect to.
     const isSilent = this.#stream !== null && this.#stream.endpoint !== "";
     if (isSilent && this.#cluster.platform.clock.monotonicMs() - requestedMs >= lease.renewalTimeoutMs) {
       this.#stream!.abandon();

@@ -50,7 +50,8 @@ export interface SubscriptionStart {
    */
   readonly awaitsStart?: boolean | undefined;
   /**
-   * Without a start revision: do not start before this revision, and fail if the store has not reached it. Default: 0.
+   * The lowest revision at which the watch may start. The watch fails if the store has not reached this revision.
+   * Applies only if no start revision is given. Default: 0.
    */
   readonly minRevision?: number | undefined;
 }
@@ -86,7 +87,7 @@ export class Subscription implements Subscriber {
    * member's "created" response may be too high, because the watcher can see changes before that response is sent.
    */
   #isBeginning = false;
-  /** True while the start revision may still be in the future. */
+  /** True while the requested start revision might be one that the store has not reached yet. */
   #awaitsStart: boolean;
   /**
    * True if the store has not reached the requested start revision yet. The next watcher is then created without a
@@ -136,7 +137,10 @@ export class Subscription implements Subscriber {
     this.#watcher = null;
   }
 
-  /** Sets the next revision to deliver. `store` is the response header of the store that this revision refers to. */
+  /**
+   * Sets the next revision to deliver. `store` is a response header that identifies the store to which the revision
+   * belongs.
+   */
   moveTo(next: number, store: ResponseHeader | null): void {
     this.#next = next;
     this.#passed = 0;
@@ -170,8 +174,9 @@ export class Subscription implements Subscriber {
     this.#tokensRefused = 0;
     this.#told = 0;
     const isEarly = this.#awaitsStart && header.revision < this.#next - 1;
-    // Check whether this watcher may have missed events. That can happen if it was created without a start revision,
-    // and the store has reached the requested start revision in the meantime.
+    // Replace the watcher in two cases. In the first, it was created with a start revision that the store has not
+    // reached yet. In the second, it was created without a start revision, and the store has reached the requested
+    // start revision in the meantime, so the watcher might have missed events.
     if (isEarly ? !this.#isEarly : this.#isEarly && header.revision >= this.#next) {
       this.#isEarly = isEarly;
       this.#replace();

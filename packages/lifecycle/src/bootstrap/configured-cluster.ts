@@ -11,7 +11,7 @@ import type { DiscoveryDeps, MemberList, NameService } from "./discovery-deps.ts
 import { type BootstrapConfig, type ClusterMember, formatClusterMap, hasDuplicateUrl } from "./initial-cluster.ts";
 import { replaceAdvice } from "./operator-advice.ts";
 
-/** The timeout for a peer's member list, when startup can proceed without the response. */
+/** The timeout for fetching a peer's member list, in the cases where startup can proceed without the response. */
 const LIST_TIMEOUT_MS = 1_000;
 
 /** The part of the configuration that names the members and specifies how to discover them. */

@@ -1,8 +1,8 @@
 /**
  * Decides whether to cancel a pending `cluster rescue` (recovery from quorum loss). That command prepares a new data
- * directory, and the member may switch to the directory much later. If the old cluster has regained a quorum in the
- * meantime, it may have acknowledged writes that the prepared data lacks. The new cluster would then shut down a
- * working cluster.
+ * directory, and the member might switch to the directory much later. If the old cluster has regained a quorum in the
+ * meantime, it might have acknowledged writes that the prepared data lacks. Completing the rescue would then shut down
+ * the old cluster, although that cluster works.
  */
 import { hasMajority } from "@quorate/health";
 import type { Member } from "@quorate/member";

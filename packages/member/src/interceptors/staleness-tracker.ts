@@ -30,8 +30,8 @@ export interface StalenessTrackerDeps {
   readonly state: Pick<StateMachine, "store">;
   readonly counters: Pick<MemberCounters, "boundRefusals" | "boundWaits" | "boundWatchesEnded">;
   /**
-   * Sends buffered client responses. Needed for responses written outside the Raft processing loop, which otherwise
-   * sends them.
+   * Sends buffered client responses. The Raft processing loop sends the responses that are written while it runs. Code
+   * that writes a response outside that loop must call this function.
    */
   readonly flush: () => void;
 }
@@ -144,8 +144,8 @@ export class StalenessTracker {
   }
 
   /**
-   * Registers a stream to be failed when the data is older than `maxAgeMs` and cannot be refreshed. The bound is raised
-   * to at least one election timeout.
+   * Registers a stream that must fail if the member's data becomes older than `maxAgeMs` and cannot be refreshed. If
+   * `maxAgeMs` is shorter than one election timeout, the election timeout is used instead.
    */
   keep(call: ServerCall, maxAgeMs: number): void {
     if (maxAgeMs === Number.POSITIVE_INFINITY) return;
@@ -155,8 +155,8 @@ export class StalenessTracker {
   }
 
   /**
-   * Resumes waiting calls. Call at the end of each event-loop turn. Hot path: two comparisons if there is no new round
-   * and no waiting call.
+   * Resumes the waiting calls for which the data is now fresh enough. Call at the end of each event-loop turn. Hot
+   * path: it costs only two comparisons if no ReadIndex round has completed since the last turn and no call is waiting.
    */
   release(): void {
     const { consensus, state } = this.#deps;

@@ -112,7 +112,10 @@ export class MemberConnection {
     return this.#stream?.waitingBytes ?? 0;
   }
 
-  /** Redials after the backoff, and closes an idle stream. Call once per heartbeat interval. */
+  /**
+   * Redials once the backoff has elapsed, and closes a stream on which the member has been silent for too long. Call
+   * once per heartbeat interval.
+   */
   tick(): void {
     this.#silentTicks++;
     this.#ticksSinceStatus++;

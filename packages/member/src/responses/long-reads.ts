@@ -72,8 +72,8 @@ export class LongReads {
   }
 
   /**
-   * Schedules a read from the next event-loop turn on. If that exceeds the limit even after dropping cancelled reads,
-   * one read is rejected.
+   * Schedules a read, which starts running in the next event-loop turn. If there are then more than READS_MAX reads,
+   * even after dropping the cancelled ones, one read is rejected.
    */
   add(read: LongRead): void {
     if (this.#isStopped) return read.abandon("stopped");
@@ -127,8 +127,8 @@ export class LongReads {
   }
 
   /**
-   * Rejects a read of the client that uses the most memory. If possible it rejects `latest`, the read whose growth
-   * exceeded the memory limit.
+   * Frees memory by rejecting one read of the client that uses the most memory. `latest` is the read whose growth
+   * exceeded the memory limit. If it belongs to that client, it is the read that is rejected.
    */
   #shedLoad(latest: LongRead): void {
     const heldBytesOf = ({ heldBytes }: LongRead): number => heldBytes;

@@ -185,7 +185,10 @@ export class SnapshotInstallation {
     if (this.#received !== null) this.#discard(this.#received);
   }
 
-  /** Creates the state for the new database, without loading its keys yet. Throws if it does not match the message. */
+  /**
+   * Creates the state for the received database, without loading its keys yet. Throws if the database does not match
+   * `metadata`, which the leader's snapshot message announced.
+   */
   #stateOver(
     storage: AppliedState["backend"]["storage"],
     metadata: SnapshotMetadata,
@@ -246,8 +249,8 @@ export class SnapshotInstallation {
   }
 
   /**
-   * True if the snapshot lacks writes that are applied here. Raft cannot detect that, because the leader's log no
-   * longer has the entries to compare.
+   * True if the snapshot lacks writes that this member has already applied. Raft cannot detect the missing writes,
+   * because the leader's log no longer has the entries to compare.
    */
   #wouldLoseWrites(received: AppliedState, { term }: Message): boolean {
     const { consensus, state } = this.#deps;

@@ -25,13 +25,13 @@ export class MemberHalted extends Error {
 /** A watch stream that must be closed when the history is corrupt. */
 export interface HistoryReader {
   /**
-   * Called when the history up to `revision` is partly unreadable. The reader must deliver no more events, and must not
-   * call the watch hub yet.
+   * Called when the history up to `revision` is partly unreadable. The reader must deliver no more events. It must not
+   * call the watch hub (the event dispatcher) from this method, because the hub is in the middle of a read.
    */
   historyLost(error: StorageCorruptError, revision: number): void;
 }
 
-/** The most distinct corrupt locations that are logged. A failing disk has thousands. */
+/** The maximum number of distinct corrupt locations to log. A failing disk has thousands of them. */
 const LOGGED_MAX = 100;
 
 export class CorruptionTracker {
@@ -57,7 +57,10 @@ export class CorruptionTracker {
     this.#text ??= text;
   }
 
-  /** Call when the database was replaced or is intact again. Returns true if corruption was known. */
+  /**
+   * Clears the record of corruption. Call when the database was replaced or is intact again. Returns true if the
+   * database was marked as corrupt before this call.
+   */
   forget(): boolean {
     const wasKnown = this.#text !== null;
     this.#text = null;

@@ -8,8 +8,8 @@ import type { HeavyHitter } from "@quorate/health";
 /** A client's rates are averaged over this window. */
 export const HEAVY_HITTER_WINDOW_MS = 15_000;
 /**
- * A client with fewer calls than this is never reported as a heavy hitter: so few calls are just one or two listings,
- * however large.
+ * The minimum number of calls for a client to be reported as a heavy hitter. Fewer calls amount to just one or two
+ * listings of keys, and those should not be reported however large they are.
  */
 const CALLS_MIN = 10;
 const REPORTED_MAX = 5;

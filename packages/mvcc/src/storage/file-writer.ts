@@ -42,7 +42,10 @@ export class FileWriter {
     this.#pendingOffset = file.endOffset;
   }
 
-  /** Appends a record newer than all previous ones. Its bytes are borrowed until return. Hot path: see bench/put.ts. */
+  /**
+   * Appends a record, which must be newer than all previous records. `bytes` is not retained after the call returns.
+   * Hot path: see bench/put.ts.
+   */
   add(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void {
     const pending = this.#pending;
     if (this.#recordCount === 0) {

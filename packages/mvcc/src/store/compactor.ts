@@ -252,8 +252,9 @@ function decodeRevision(bytes: Uint8Array): number {
 }
 
 /**
- * Processing one small record takes as long as traversing this many revision nodes in the key index. The next constant
- * gives the equivalent number of bytes. These ratios limit how much work one compaction step does.
+ * The cost of compaction work, relative to processing one small record. Traversing NODES_PER_RECORD revision nodes in
+ * the key index takes as long as one such record, and so does processing BYTES_PER_RECORD bytes. These ratios are used
+ * to limit the work of one compaction step.
  */
 const NODES_PER_RECORD = 4;
 const BYTES_PER_RECORD = 4096;
@@ -263,7 +264,8 @@ const BYTES_PER_RECORD = 4096;
  * and drops those that the compaction does not keep.
  *
  * The scan runs oldest first, in disk order, so that dropped records are adjacent and their space can mostly be freed
- * without rewriting. The index decides what to keep, so it must not be compacted until this phase ends.
+ * without rewriting. The key index must not be compacted until this phase ends, because the scan uses the index to
+ * decide which records to keep.
  */
 class RecordSweep implements RecordVisitor {
   /** The compaction hash in progress. Null if no hash is computed, or if unreadable records had to be skipped. */
@@ -271,8 +273,8 @@ class RecordSweep implements RecordVisitor {
   /** The corruption error that prevents this compaction from continuing, or null. */
   blockingError: StorageCorruptError | null = null;
   /**
-   * Set when the compaction has hit unreadable records. `search` checks the key index for whether the compaction must
-   * keep any of those records.
+   * The state of a compaction that has hit unreadable records; null otherwise. `search` looks in the key index to find
+   * out whether the compaction must keep any of those records.
    */
   #corrupt: { readonly error: StorageCorruptError; readonly search: NeededRecordSearch } | null = null;
   readonly #state: StoreState;

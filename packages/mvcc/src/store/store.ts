@@ -216,8 +216,8 @@ export class Store {
   }
 
   /**
-   * Returns the estimated cost of the bytes that writes have read and copied since the last call, where changing one
-   * key costs 1. See {@link WriteTxn.takeCopied}.
+   * Returns the estimated cost of the bytes that write operations have read and copied since the last call of this
+   * method. The unit is the cost of changing one key. See {@link WriteTxn.takeCopied}.
    */
   takeCopied(): number {
     return this.#write.takeCopied();
@@ -296,9 +296,10 @@ export class Store {
   }
 
   /**
-   * Prevents compaction from removing data visible at `revision` until `unpin`. Reads and responses that span
-   * event-loop turns need this. Compactions are still accepted, and new reads below them are rejected. Throws
-   * CompactedError or FutureRevisionError, unless an older pin already protects the revision.
+   * Prevents compaction from removing data visible at `revision` until `unpin` is called. Reads and responses that span
+   * event-loop turns need this protection. A compaction beyond `revision` is still accepted, and new reads below its
+   * compact revision are then rejected. Throws FutureRevisionError if the store has not reached `revision`. Throws
+   * CompactedError if `revision` is compacted and no existing pin protects it.
    */
   pin(revision: number): void {
     const { revision: current } = this.#state;
@@ -390,7 +391,10 @@ export class Store {
     return this.#compactor.step(budget);
   }
 
-  /** True if the pending compaction must keep unreadable records and cannot proceed. The next compaction retries. */
+  /**
+   * True if the pending compaction cannot proceed, because some records that it has to keep are unreadable. The work is
+   * retried when the next compaction is accepted.
+   */
   get isCompactionStuck(): boolean {
     return this.#compactor.isStuck;
   }
@@ -477,8 +481,9 @@ export class StoreOpening {
   }
 
   /**
-   * Indexes `budgetRecords` records, at about a microsecond each, or attaches as many keys. Returns false once the
-   * store is open.
+   * Does one step of opening the store. The first steps each add `budgetRecords` records to the key index, at about a
+   * microsecond per record. The later steps each attach that many keys to their leases. Returns false once the store is
+   * open.
    * @throws RecordCorruptError
    */
   step(budgetRecords: number): boolean {

@@ -102,7 +102,7 @@ export abstract class Transport implements SchedulerOwner {
   isDraining = false;
   /** Why the socket broke, if it did. */
   socketError: Error | null = null;
-  /** Whether the socket keeps no reference to bytes that it has written; see `Output.flush`. */
+  /** True if the socket does not retain a buffer once it has written the buffer's bytes; see `Output.flush`. */
   socketKeepsNothing = false;
   /** Counts this connection's partially received messages against the memory limit of all connections. */
   readonly torn: BudgetShare;

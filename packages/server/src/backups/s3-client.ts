@@ -80,7 +80,10 @@ export function backOff({ backoffMs }: Timing, count: number): Promise<void> {
   return sleep(backoff.delayMs(count + 1) * (0.5 + Math.random() / 2));
 }
 
-/** The SDK's credential chain reads `process.env` directly, so the AWS_* environment variables are cleaned in place. */
+/**
+ * Strips surrounding whitespace and quotes from the AWS_* environment variables. They are changed in `process.env`
+ * itself, because the SDK's credential chain reads them from there.
+ */
 function prepareProcessVariables(): void {
   for (const [name, value = ""] of Object.entries(process.env)) {
     if (name.startsWith("AWS_")) process.env[name] = cleanValue(value);

@@ -49,8 +49,9 @@ export class FindingLog {
 
   /**
    * Starts the periodic cluster diagnosis. A new member (`isNewMember`) also collects one cluster report immediately,
-   * without logging. It may be replacing another member, and that member may be removed before the first periodic
-   * check.
+   * without logging. Collecting a report copies the other members' records of unmerged writes (writes lost in a
+   * disaster recovery). The new member cannot wait for the first periodic check, because a member that it replaces
+   * might be removed before then.
    */
   start(isNewMember = false): void {
     if (isNewMember) void this.#collect().catch(throwIfBroken);

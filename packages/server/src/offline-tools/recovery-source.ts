@@ -103,7 +103,8 @@ export function readSnapshot(
 ): Copy {
   const source = new SnapshotFile(snapshotPath);
   try {
-    // A copy of etcd's database file has no digest.
+    // Verify the digest if there is one. A missing digest is an error only for a backup, because a plain copy of etcd's
+    // database file never has one.
     if (source.hasDigest) source.checkDigest();
     else if (backupOf(basename(path, ".gz")) !== null) {
       throw new RefusedError(`the backup ${path} is incomplete: it lacks its digest`);

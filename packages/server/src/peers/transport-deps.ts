@@ -36,7 +36,10 @@ export interface TransportDeps {
   readonly position?: (() => string) | undefined;
 }
 
-/** The result of handling an incoming message. `mismatched` means that it was addressed to another member. */
+/**
+ * The result of handling an incoming message. `stepped` means that it was passed to Raft. `mismatched` means that it
+ * was addressed to another member. `refused` means that it was invalid, or that the transport has stopped.
+ */
 export type Received = "stepped" | "removed sender" | "mismatched" | "refused";
 
 /**
@@ -49,11 +52,11 @@ export interface PeerEvents {
    * unknown.
    */
   received(message: Message, via: NodeId | null): Received;
-  /** Messages to this member may have been lost. */
+  /** Messages to the peer `id` might have been lost. */
   unreachable(id: NodeId): void;
-  /** The member was reachable before and now refuses connections, so its process has exited. */
+  /** The peer `id` was reachable before and now refuses connections, which means that its process has exited. */
   gone(id: NodeId): void;
-  /** A snapshot transfer to this member has finished or failed. */
+  /** A snapshot transfer to the peer `id` has finished or failed. */
   snapshotEnded(id: NodeId, status: "finished" | "failed"): void;
   /** Asks the local member for the snapshot file to send with a MsgSnap. */
   openSnapshot(
@@ -66,7 +69,7 @@ export interface PeerEvents {
    * `supersession` is the response header that identifies the new cluster. Otherwise it is "".
    */
   streamRejected(by: NodeId, supersession: string): void;
-  /** The peer `by` reported that this member was removed from the cluster. */
+  /** The peer `by` reported that the local member was removed from the cluster. */
   removedFromCluster(by: NodeId): void;
 }
 

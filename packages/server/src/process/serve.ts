@@ -199,8 +199,8 @@ class ProcessLifecycle implements ServerListener {
   }
 
   #signalled(signal: StopSignal): void {
-    // Only SIGINT aborts the wait of --keep-quorum. A second SIGTERM does not, because a container runtime repeats
-    // SIGTERM when the runtime itself restarts.
+    // With --keep-quorum, the shutdown can involve a wait, which only SIGINT aborts. A second SIGTERM does not abort
+    // it, because a container runtime repeats SIGTERM when the runtime itself restarts.
     this.#isInterrupted ||= signal === "SIGINT";
     if (this.#phase === "stopping") return;
     this.#options.log.info("received signal; shutting down", {
@@ -230,8 +230,8 @@ class ProcessLifecycle implements ServerListener {
   }
 
   /**
-   * Re-raises the signal so that the parent process sees it, as with etcd. PID 1 of a container has no parent and exits
-   * with 0.
+   * Terminates the process by re-raising the signal, as etcd does, so that the parent process sees the signal. If this
+   * process is PID 1 of a container, it has no parent and exits with 0 instead.
    */
   #exitBySignal(signal: StopSignal): void {
     if (process.pid === 1) {

@@ -11,7 +11,10 @@ export const KEEP_ALIVE_MS = 30_000;
 const PROBE_INTERVAL_MS = 15_000;
 const PROBE_COUNT = 9;
 
-/** Enables TCP keep-alive. Has no effect on a Unix socket. Node before 24.19 sends ten probes, a second apart. */
+/**
+ * Enables TCP keep-alive. Has no effect on a Unix socket. Node before 24.19 ignores the probe interval and count that
+ * are passed here, and sends ten probes, a second apart.
+ */
 export function keepAlive(socket: Socket): void {
   const begin = (): void => void socket.setKeepAlive(true, KEEP_ALIVE_MS, PROBE_INTERVAL_MS, PROBE_COUNT);
   // If keep-alive is set before the socket has connected, libuv uses its own intervals.

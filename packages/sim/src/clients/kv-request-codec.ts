@@ -67,8 +67,8 @@ function call<Request extends object, Response extends object>(
 }
 
 /**
- * Merges the chunks of a RangeStream response into one response. Earlier chunks carry only keys; the last chunk also
- * has all other fields.
+ * Merges the chunks of a RangeStream response into one response. Every chunk carries key-value pairs (`kvs`). All other
+ * fields are taken from the last chunk, the only one that has them.
  */
 function readChunks(messages: readonly Buffer[]): KvResponse {
   const chunks = messages.map((bytes) => RangeStreamResponse.decode(bytes, 0, bytes.length).rangeResponse!);

@@ -8,8 +8,8 @@ import type { SimRun } from "../engine/simulation-run.ts";
 import { ProcessEnded } from "./process.ts";
 
 /**
- * Runs before a disk call, and may return an error to fail the call with. An intercepted "open" is one that creates its
- * file.
+ * A fault that runs before a disk call. If it returns an error, the disk call fails with that error. An "open" call is
+ * intercepted only if it creates the file.
  */
 export type CallFault = (call: SimDiskCall, path: string) => Error | null;
 /** Observes a disk call. `error` is the error that the call is about to fail with, or null. */

@@ -49,8 +49,8 @@ export const PROCESS_FAULTS: readonly Fault[] = [
     name: "clockJump",
     profiles: ["leases"],
     inject({ cluster, victim, rng }) {
-      // Skip paused members: a member cannot notice a pause if its monotonic clock stops and its wall clock is set back
-      // by the same amount.
+      // Skip paused members. A pause can stop the member's monotonic clock. If the wall clock were also set back by the
+      // length of the pause, the member could not notice that it was paused.
       if (victim.process.isSuspended) return false;
       const byMs = rng.between(-1, 1) * rng.pick([1000, 60_000, 400 * DAY_MS]);
       cluster.sim.trace.line(victim.name, () => `WALL CLOCK JUMPS by ${(byMs / 1000).toFixed(1)} s`);

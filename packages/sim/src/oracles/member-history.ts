@@ -19,7 +19,10 @@ export interface MemberList {
   readonly index: number;
   readonly members: readonly Listed[];
   readonly removed: readonly NodeId[];
-  /** The change that produced this list. Null for the first list, and after a change that had to be rejected. */
+  /**
+   * The change that produced this list. Null for the first list. Also null if the entry at `index` is a change that
+   * members must reject, in which case this list repeats the previous one.
+   */
   readonly change: MembershipChange | null;
 }
 
@@ -32,7 +35,7 @@ export class MemberHistory {
   /** Listeners for each change that takes effect. They must not terminate a process. */
   readonly onChange: ((change: MembershipChange, node: SimNode) => void)[] = [];
 
-  /** At this point the cluster must have only the machines of its initial members. */
+  /** When this constructor runs, the cluster must have only the machines of its initial members. */
   constructor(cluster: ClusterView) {
     const members = cluster.nodes.map(({ id, name }) => ({ id, peerUrls: [peerUrlOf(name)], isLearner: false }));
     this.lists = [{ index: members.length, members, removed: [], change: null }];

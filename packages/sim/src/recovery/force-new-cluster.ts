@@ -120,7 +120,10 @@ class ForcedCluster implements Actor {
     history.lists[0] = { ...history.latest, members, removed: membership.removedIds() };
   }
 
-  /** Grows the cluster again, and restarts the survivor at some point. Returns false once both are done. */
+  /**
+   * Adds a second member to the cluster, and later restarts the survivor (the member that was started with
+   * --force-new-cluster). Call repeatedly. Returns false once both steps are done.
+   */
   #regrow(rng: Prng): boolean {
     const { sim, operator, serviceManager } = this.#next;
     const node = this.#node;
@@ -186,8 +189,8 @@ export class MistakenForce implements Actor {
 
   #step(rng: Prng): void {
     const { sim, serviceManager } = this.#cluster;
-    // Choose a member that has applied its whole log. Unapplied removals could legitimately leave it as the only
-    // member.
+    // Choose a member that has applied its whole log. Otherwise the log might hold unapplied removals of all other
+    // members, and --force-new-cluster would then be legitimate.
     const hasOthers = ({ member, raft, disk }: SimNode): boolean =>
       member.state.membership.members().length > 1 &&
       member.consensus.appliedIndex === raft.lastIndex &&

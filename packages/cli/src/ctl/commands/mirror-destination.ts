@@ -71,9 +71,9 @@ export class Destination {
   }
 
   /**
-   * Records that a write has an unknown outcome. `fence` is the key and mod revision on which the write was
-   * conditional. That key will be rewritten, which invalidates the write. Writes that were conditional on an earlier
-   * revision are already invalid.
+   * Notes that a write has an unknown outcome. `fence` is the key and mod revision on which the write was conditional.
+   * If that is the current fence, its key will be rewritten, so that the write can no longer be applied. If the fence
+   * has changed since, the write is already invalid.
    */
   #doubt(fence: Fence | null): void {
     if (fence !== null && fence === this.#fence) this.#isInDoubt = true;

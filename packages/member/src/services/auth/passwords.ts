@@ -50,8 +50,9 @@ export interface PasswordCheck {
 export const BCRYPT_INPUT_BYTES = 72;
 
 /**
- * Truncates a password to 73 characters, which contain at least the 72 bytes that bcrypt uses. (bcrypt appends a NUL to
- * a shorter password and repeats it up to 72 bytes.) So a huge password takes no extra memory while it is queued.
+ * Truncates a password to 73 characters, so that a huge password takes no extra memory while it is queued. The result
+ * contains at least the 72 bytes that bcrypt uses. (To a shorter password, bcrypt appends a NUL, and then repeats the
+ * result up to 72 bytes.)
  */
 export function truncatedForBcrypt(password: string): string {
   return truncated(password, BCRYPT_INPUT_BYTES + 1);
