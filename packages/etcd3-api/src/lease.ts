@@ -195,7 +195,10 @@ export class Lease extends EventEmitter {
     }
   }
 
-  /** Returns the KV calls for `lease.put`. If a put fails with "lease not found", they also mark this lease as lost. */
+  /**
+   * Returns the KV calls for `lease.put`. The returned `put` also marks this lease as lost if it fails with "lease not
+   * found".
+   */
   #calls(): KeyCalls {
     const kv = new KVClient(this.#pool);
     return {

@@ -40,7 +40,10 @@ export function rangeOfPrefix(prefix: Uint8Array): KeyRange {
 export interface HistoryBounds {
   /** The cluster ID, in hexadecimal. */
   readonly clusterId: string;
-  /** The oldest revision at which keys can be read; changes are available after it. 0 if nothing was compacted. */
+  /**
+   * The compaction revision: the oldest revision at which keys can be read. Only the changes after this revision are
+   * available. 0 if nothing was compacted.
+   */
   readonly compactRevision: number;
   readonly revision: number;
 }

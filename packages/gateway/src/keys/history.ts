@@ -111,7 +111,7 @@ class VersionLines implements ExchangeOwner {
   readonly #stamps: ReadonlyMap<number, Stamp>;
   #next = 0;
   /**
-   * The revision at which to read the key's next version: a revision at which that version is the key's current value.
+   * The revision at which to read the next version to send. At this revision, that version is the key's current value.
    */
   #readAt: number;
   #call: RunningCall | null = null;

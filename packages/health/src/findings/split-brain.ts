@@ -62,8 +62,8 @@ export function withSplits(report: ClusterReport, hasQuorum: boolean, found: rea
     const other = clusterAt(member, members);
     return other === undefined ? [] : displacedFinding(member, other, report, hasQuorum);
   });
-  // Report each other cluster that has connected to a member, once. Skip a cluster that also responds at a member's
-  // address, because that case is reported separately.
+  // Create one report for each other cluster that has connected to a member. Skip a cluster that also responds at a
+  // member's address, because that case is reported separately.
   const callers = all.filter((each) => {
     const same = all.filter(({ clusterId }) => clusterId === each.clusterId);
     return same[0] === each && same.every(({ isCaller }) => isCaller);

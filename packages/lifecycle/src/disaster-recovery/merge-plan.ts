@@ -26,8 +26,8 @@ import { assert } from "@quorate/platform";
  */
 export interface Fork extends Pick<RescueRevisions, "shared" | "rescued" | "first"> {
   /**
-   * True if the operator supplied the revision at which the old member's data and the cluster diverged, so that it may
-   * be wrong. Default: false.
+   * True if the operator supplied the revision at which the old member's data and the cluster diverged. Such a revision
+   * might be wrong. Default: false.
    */
   readonly isAssumed?: boolean;
 }

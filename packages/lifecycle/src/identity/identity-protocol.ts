@@ -44,9 +44,7 @@ export type MoveRequest =
    * `oldUrls` are the previous peer URLs in the moving member's data directory.
    */
   | { readonly step: "look"; readonly oldUrls: readonly string[] }
-  /**
-   * Asks the receiver to durably record the sender's new address and incarnation number (its count of address changes).
-   */
+  /** Asks the receiver to durably record the sender's new address and incarnation number (address change counter). */
   | { readonly step: "record" };
 
 export interface IdentityResponse {
@@ -61,8 +59,8 @@ export interface IdentityResponse {
 export interface Testimony {
   readonly finding: MoveFinding;
   /**
-   * How many times the moving member has changed its address, according to the responding member; 0 if the responding
-   * member has no record of a change.
+   * The moving member's incarnation number, as the responding member has recorded it; 0 if none is recorded. The
+   * incarnation number is a counter that grows each time a member moves to a new address.
    */
   readonly number: number;
   /** The responding member's member list. IDs are hexadecimal. */

@@ -50,7 +50,10 @@ export function planObserverCertificate(facts: ObserverCertificateFacts): Observ
 export interface OpenedObserverFacts {
   /** The WAL was created for an observer. */
   readonly isObserver: boolean;
-  /** True if the member list has this member as a learner; undefined if it is not listed. */
+  /**
+   * True if the member list has this member as a learner, false if it has this member as a voter, and undefined if this
+   * member is not listed.
+   */
   readonly isLearner: boolean | undefined;
   /**
    * True if the data directory has the file that marks it as belonging to an observer (read replica), or this process

@@ -176,7 +176,8 @@ const UNRESERVED_BYTES = (BYTES_MAX / 8) * 7;
 const SHARE = 8;
 
 /**
- * Limits pending writes, and shares the last eighth of the capacity fairly among clients. One client may fill the rest:
+ * Limits pending writes, and shares the last eighth of the capacity (the reserve) fairly among clients. A single client
+ * may fill the first seven eighths:
  *
  *     ├───────────── first come, first served ────────────┼── reserve ────┤
  *                                                  7/8 used             all used

@@ -48,7 +48,7 @@ import { candidateEntries, contiguousEntriesAfter, contradicts, gapsAfter } from
 
 export interface SalvageOptions extends ScratchPlatform {
   readonly files: MemberFiles;
-  /** Snapshots in bbolt format that may belong to the same cluster. */
+  /** The paths of backups (snapshots in bbolt format) that might be from this member's cluster. */
   readonly backupPaths: readonly string[];
   /**
    * The files of other members, keyed by data directory, from which missing data may be taken. They may be corrupt too,
@@ -69,7 +69,7 @@ export interface SalvageOptions extends ScratchPlatform {
 }
 
 export interface Salvage {
-  /** Null if nothing was lost. */
+  /** What could not be recovered; null if nothing was lost. */
   readonly loss: Loss | null;
   readonly lastEntry: { readonly index: number; readonly term: number };
   /** The number of WAL entries that were replayed. */
@@ -400,9 +400,9 @@ function flushedOf(base: DatabaseState, database: DatabaseFiles): number {
 }
 
 /**
- * True if both sets of tables store the same auth revision. Used after a database commit was lost. An outdated auth
- * revision would show that auth rows were lost with that commit, but not if a later commit has changed the auth
- * revision again.
+ * True if both sets of tables store the same auth revision. Used after a database commit was lost. If auth rows were
+ * lost with that commit, the stored auth revision is outdated, which reveals the loss. But a later commit that changes
+ * the auth revision again hides the loss.
  */
 function hasSameAuthRevision(one: Tables, other: Tables): boolean {
   const revisionIn = (tables: Tables): string =>

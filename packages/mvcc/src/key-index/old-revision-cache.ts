@@ -109,8 +109,8 @@ export class OldRevisionCache {
   /** The cache of the most recently read revision. */
   #current: CachedRevision | null = null;
   /**
-   * Among the cached revisions that are newer than the one being read (#current), the cache of the oldest. Null if no
-   * newer revision is cached.
+   * The cache of the oldest cached revision that is newer than the revision being read (#current). Null if no newer
+   * revision is cached.
    */
   #newer: CachedRevision | null = null;
 

@@ -9,7 +9,8 @@
  */
 
 /**
- * The latency above which a read counts as slow. A faster read blocks the event loop no longer than a prefetch does.
+ * The latency above which a read counts as slow. Prefetching would not help a faster read, because a prefetch itself
+ * blocks the event loop for at least as long.
  */
 const SLOW_MS = 0.15;
 const COPIED_BYTES_PER_MS = 500_000;

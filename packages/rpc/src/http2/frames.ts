@@ -322,8 +322,8 @@ export class FrameReader {
 }
 
 /**
- * The number of bytes read between checks of the clock. A check is then cheap: it takes a thousandth of the time that
- * this many bytes of frames can take to process.
+ * The number of bytes read between checks of the clock. At this interval the checks are cheap: processing this many
+ * bytes of frames can take a thousand times as long as one check.
  */
 const BYTES_PER_CLOCK_CHECK = 4096;
 /** A partial-frame buffer larger than this is released once the frame is complete. */

@@ -63,7 +63,7 @@ export function hasEffect(name: string): boolean {
 }
 
 /**
- * Returns the feature gates that the user has turned off in vain: they are on by default, and have no effect in
+ * Returns the feature gates that are on by default and that the user has turned off, although they have no effect in
  * Quorate.
  */
 export function gatesWithoutEffect(gates: FeatureGates): GateName[] {

@@ -123,8 +123,8 @@ export class HttpClient {
       // member on a slow link does not appear to be down.
       if (!spec.isFrequent)
         request.on("socket", (socket) => socket.once("connect", restartTimer).once("secureConnect", restartTimer));
-      // Once the response has started, `read` detects a broken connection itself, and closes its files before it
-      // rejects.
+      // Once the response has started, leave connection errors to `read`. It detects a broken connection itself, and
+      // can then close its files before the request is rejected.
       let hasResponse = false;
       request.on("error", (error) => hasResponse || reject(error));
       request.on("close", () => {

@@ -321,7 +321,10 @@ export class EarlyRequests {
 export function withBoundPorts(config: Config, portOf: (url: ServiceUrl) => number): Config {
   const listened = (urls: readonly ServiceUrl[]): ServiceUrl[] =>
     urls.map((url) => (isOpen(url) ? withPort(url, portOf(url)) : url));
-  /** Resolves each advertised URL with port 0 to a listen URL with port 0, preferring one with the same host. */
+  /**
+   * Replaces port 0 in each advertised URL with the bound port of a listen URL that was also configured with port 0. A
+   * listen URL with the same host is preferred.
+   */
   const advertised = (texts: readonly string[], urls: readonly ServiceUrl[]): string[] => {
     const chosen = urls.filter(isOpen);
     return texts.map((text) => {

@@ -106,10 +106,10 @@ export class HttpRouter {
       exchange.respond(rejection.status, rejection.headers, rejection.body);
       return false;
     }
-    // Reject a client certificate with a common name, as etcd does. etcd's reason is that its JSON gateway calls the
-    // services under its own identity, not the client's. Requests from the web console are exempt, because the console
-    // needs this API and a browser cannot omit its certificate. In neither case is the common name used for
-    // authentication.
+    // Reject a JSON API request whose client certificate has a common name, as etcd does. etcd's reason is that its
+    // JSON gateway calls the services under its own identity, not the client's. Requests from the web console are
+    // exempt, because the console needs this API and a browser cannot omit its certificate. Even for those requests,
+    // the common name is not used for authentication.
     const isOwnPage = request.header("sec-fetch-site") === "same-origin";
     const isNamed = name === "json" && !isOwnPage && Boolean(exchange.connection.peerCommonName);
     if (isNamed && this.#deps.isAuthEnabled()) {

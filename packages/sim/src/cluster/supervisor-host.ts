@@ -53,7 +53,7 @@ export interface HostEnvironment {
   /** The operations through which the machine obtains a join token. */
   readonly readmission: Omit<ReadmissionHost, "close" | "quarantine">;
   /**
-   * Takes the operator's pending request to switch this machine to another cluster. Returns null if the request is
+   * Consumes the operator's pending request to switch this machine to another cluster. Returns null if the request is
    * rejected. Otherwise returns a function to call once the member's old files have been moved aside.
    */
   switchCluster(): (() => void) | null;
@@ -247,7 +247,10 @@ export class SimHost implements Host, NodeHost {
     return { kind: outcome === "admitted" ? "done" : outcome };
   }
 
-  /** Reports a failed action in an event of the process. A failed repair counts as declined, as in the server. */
+  /**
+   * Reports that an action has failed. The report runs as an event of the simulated process. A failed repair has the
+   * outcome "declined", as in the real server.
+   */
   #failed({ kind }: Action, error: Error): Promise<Outcome> {
     const process = this.#process;
     return new Promise((resolve) => {

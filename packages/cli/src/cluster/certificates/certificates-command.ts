@@ -129,8 +129,8 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
 type Read = (contents: Uint8Array | string) => X509Certificate[];
 
 /**
- * Returns the built-in CA of the member on this machine. Null if there is none, if this user cannot read its files, or
- * if a flag names the cluster.
+ * Returns the built-in CA of the member on this machine. Returns null if there is none, or if this user cannot read its
+ * files. Also returns null if --endpoints or --client-file selects the cluster and --data-dir is not given.
  */
 function localCaOf(flags: OptionValues, read: Read): LocalCa | null {
   const isNamed = flags.endpoints !== undefined || flags["client-file"] !== undefined;

@@ -111,8 +111,8 @@ async function firstFree(
 }
 
 /**
- * Moves the member's data directory into aside/, and returns its new path, or null if it does not exist. Throws file
- * system errors.
+ * Moves the member's data directory into aside/, and returns the new path. Returns null if the member has no data
+ * directory. Throws file system errors.
  */
 export function quarantine(directory: string, name: string): string | null {
   if (!existsSync(join(directory, name))) return null;
