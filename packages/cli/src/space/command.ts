@@ -64,7 +64,7 @@ export const space: CtlCommand = {
       if (misplaced !== undefined) throw badArguments(`--${misplaced.name} is for quorate space free`);
       return show(session, bytesOf(prefix ?? ""), sinceMs).catch(explainRootOnly);
     }
-    // An empty prefix may come from an unset shell variable.
+    // Reject an empty prefix, because it might come from an unset shell variable.
     if (prefix === "") throw badArguments("the prefix is empty, which would delete all keys");
     if ((prefix === undefined) !== values.isTrue("history")) {
       throw badArguments("space free takes either a prefix to delete, or --history to delete no keys");
@@ -74,7 +74,8 @@ export const space: CtlCommand = {
 };
 
 /**
- * Rethrows a permission error with its own message, because the usual hint to grant a key permission would not help.
+ * Rethrows `error`. A permission error is replaced with one that says that the command needs the root role, because the
+ * usual hint to grant a key permission would not help.
  */
 function explainRootOnly(error: unknown): never {
   if (!(error instanceof StoreError) || error.code !== "PERMISSION_DENIED") throw error;

@@ -24,7 +24,7 @@ import type { Method } from "./rpc-methods.ts";
 import type { BoundedRead } from "./staleness-bounds.ts";
 
 export interface CallLimits extends WaitLimits {
-  /** A member without a leader may serve the call from its local data. */
+  /** If true, a member without a leader is allowed to serve the call from its local data. */
   readonly isSerializable?: boolean | undefined;
   /** The staleness bound of a Range. Default: none beyond the request's `serializable` flag. */
   readonly bound?: Bound | undefined;
@@ -140,8 +140,8 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
     }
     const rejection = responseSizeError(response!.length, this.#members);
     if (rejection !== null) {
-      // The response is too large, but the call succeeded on the member. So even a write is not reported as having an
-      // unknown outcome.
+      // The response is too large, but the call succeeded on the member. The outcome is therefore known, so do not
+      // report an "unknown outcome" error, even for a write.
       this.#fail(toStoreError(rejection, this.#member!.endpoint.url, false));
       return;
     }
@@ -195,7 +195,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
     this.#fail(reason);
   }
 
-  /** Fails the call on timeout, when it was certainly not applied. */
+  /** Fails a call that has timed out and was certainly not applied. */
   #late(): void {
     const { current } = this.#members;
     const error = this.#lastError;

@@ -50,8 +50,8 @@ export async function withWaitLimits<Result>(
     });
     return await Promise.race([wait(own.signal), aborted]);
   } catch (error) {
-    // Point the error's stack trace at the caller. Passing the signals (`sources`) exempts their abort reasons, which
-    // other calls share.
+    // Point the error's stack trace at the caller. If the error is the abort reason of one of the signals in `sources`,
+    // it is left unchanged, because other calls share that error object.
     throw atCaller(error, sources);
   } finally {
     // Cancel any operations that the `wait` callback has left running.

@@ -151,7 +151,10 @@ interface RowProps {
   /** The point in time from the URL. The tree is read-only unless this is "", the present. */
   readonly moment: string;
   readonly explain: (error: Error) => Error;
-  /** `onNew` and `onDelete` receive the group's prefix. */
+  /**
+   * `onNew` and `onDelete` handle the "New" and "Delete" buttons of a row that groups the keys under a prefix. Both
+   * receive that prefix.
+   */
   readonly onNew: (prefix: string) => void;
   readonly onDelete: (prefix: string) => void;
 }

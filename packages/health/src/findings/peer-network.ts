@@ -31,8 +31,8 @@ export function partitionFindings(report: ClusterReport): Finding[] {
 }
 
 /**
- * etcd recommends an election timeout of ten round trips. With only four round trips, one lost packet is enough to
- * trigger an election.
+ * Election timeouts, as multiples of the round-trip time. etcd recommends ten round trips. If the timeout is only four
+ * round trips, one lost packet is enough to trigger an election.
  */
 const ROUND_TRIPS_ADVISED = 10;
 const ROUND_TRIPS_LEAST = 4;

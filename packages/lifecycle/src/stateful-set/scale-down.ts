@@ -41,7 +41,7 @@ const LEAVE_MS = 20_000;
 const RETRY_MS = 200;
 const ASK_ATTEMPTS = 3;
 const REQUEST_TIMEOUT_MS = 2000;
-/** The timeout for a membership change: a proposal that is lost in an election never completes. */
+/** The timeout for a membership change. It is needed because a proposal that is lost in an election never completes. */
 const CHANGE_MS = 5000;
 const STOPS = "the member that was asked stops";
 
@@ -71,7 +71,10 @@ export class ScaleDown {
     intervals.every(CHECK_EVERY_MS, () => void this.#removeGone());
   }
 
-  /** Call before the member stops. Resolves with whether it has left the cluster. */
+  /**
+   * Removes this member from the cluster if the StatefulSet has scaled its pod away. Call before the member stops.
+   * Resolves with true if the member has left the cluster.
+   */
   async leave(): Promise<boolean> {
     const { clock, timers, log } = this.#deps;
     const member = this.#member;

@@ -86,8 +86,8 @@ export class SampledTimes {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #seconds: Histogram;
   /**
-   * The duration of the last operation that was timed. The next field counts the operations that are assumed to have
-   * taken as long, and are not yet added to the histogram.
+   * `#sampledSeconds` is the duration of the last operation that was timed. `#unrecorded` is the number of operations
+   * that are assumed to have taken equally long, and that are not in the histogram yet.
    */
   #sampledSeconds = 0;
   #unrecorded = 0;

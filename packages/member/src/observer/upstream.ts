@@ -137,8 +137,8 @@ export class Upstream implements PeerNetwork {
    */
   #unconfirmedBytes = 0;
   /**
-   * The highest applied index of any member, sampled once per election timeout. The previous sample, `#dueIndex`, is
-   * the index that a member must have applied to count as up to date.
+   * `#highestIndex` is the highest applied index of any member, sampled once per election timeout. `#dueIndex` is the
+   * previous sample. A member or this observer is up to date if it has applied `#dueIndex`.
    */
   #highestIndex = 0;
   #dueIndex = 0;
@@ -177,8 +177,9 @@ export class Upstream implements PeerNetwork {
       ended: () => this.#reevaluate(),
     };
     this.#fetch = new DatabaseFetch(deps, options, {
-      // Ask the member that sent the database to keep the Raft log entries that follow it. Otherwise the member keeps
-      // them only briefly after the transfer, and loading the database can take longer than that.
+      // Ask the member that sent the database to keep the Raft log entries that are newer than that database. Otherwise
+      // the member keeps those entries only briefly after the transfer, and loading the database can take longer than
+      // that.
       arrived: (donor) => {
         this.#sendProgress(donor);
         donor.flush();
@@ -469,9 +470,9 @@ export class Upstream implements PeerNetwork {
     if (leader.id !== before.id || leader.term !== before.term) this.#reportLeaderToRaft();
     if (this.#fetch.isUnderWay) this.#fetch.checkDonor();
     else this.#chooseSource(usable);
-    // Send requests directly to the leader if it is connected. Otherwise use the member that this observer replicates
-    // from. That is fastest, because the leader sends new commit indexes without delay to a follower that has forwarded
-    // a request.
+    // Send requests directly to the leader if it is connected. Otherwise send them through the member that this
+    // observer replicates from. That member is the fastest alternative, because the leader sends new commit indexes
+    // without delay to a follower that has forwarded a request.
     const direct = led.find(({ status }) => status!.id === leader.id);
     this.#route = direct ?? led.find((each) => each === this.#source) ?? led[0] ?? null;
     this.flush();

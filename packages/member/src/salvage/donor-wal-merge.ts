@@ -50,8 +50,9 @@ function lastSharedIndex(log: LogReading, donor: LogReading): number {
   const shared = Math.max(committedInBoth(log, donor), ...ofSameTerm);
   const isPrefix = shared >= (log.entries.at(-1)?.index ?? 0);
   if (!isPrefix) return shared;
-  // Check that the other member's WAL (`donor`) has reached this member's term. If it has not, a later leader may have
-  // overwritten its uncommitted entries, and the replacements may have been in the lost end of this member's WAL.
+  // Check that the other member's WAL (`donor`) has reached this member's term. If it has not, a later leader might
+  // have overwritten the donor's uncommitted entries. The replacement entries might have been in the lost end of this
+  // member's WAL.
   const isDonorCurrent = (donor.entries.at(-1)?.term ?? 0) >= (log.hardState?.term ?? Infinity);
   return isDonorCurrent ? Infinity : Math.max(shared, donor.hardState?.commit ?? 0);
 }

@@ -59,8 +59,8 @@ export class LargestPrefixes {
 }
 
 /**
- * Returns the longest key prefix that holds more than half of the bytes. If there is none, returns the largest prefix
- * that holds more than a tenth.
+ * Returns the longest key prefix that holds more than half of `totalBytes`. If there is none, returns the prefix that
+ * holds the most bytes, provided that it holds more than a tenth. Otherwise returns undefined.
  */
 function heaviestOf(
   parts: readonly PrefixUsage[],

@@ -28,7 +28,10 @@ import { LONG_VALUE_BYTES, type WriteTxn } from "./write-txn.ts";
 export interface PutResult {
   /** The revision for the response header. */
   readonly revision: number;
-  /** The previous record, if there was one; null unless prev_kv was requested. */
+  /**
+   * A list with the key's previous record, or an empty list if the key did not exist. Null unless prev_kv was requested
+   * and a client of this member is waiting.
+   */
   readonly prevKv: RecordList | null;
 }
 
@@ -420,7 +423,10 @@ function keepsOld(put: PutInput): boolean {
  * Quorate rejects the txn before it starts.
  */
 interface EarlierWrites {
-  /** All keys from this one on are deleted; null if no keys are. */
+  /**
+   * The txn's earlier operations delete this key and all greater keys. Null if none of them deletes a range without an
+   * upper bound.
+   */
   deletedFrom: Uint8Array | null;
 }
 

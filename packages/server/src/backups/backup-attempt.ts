@@ -46,8 +46,9 @@ export interface AttemptResult {
 /** The timeout for listing or deleting backups. */
 export const SHORT_TIMEOUT_MS = 60_000;
 /**
- * The timeout for the test restore and for the upload, plus one second per {@link SLOWEST_BYTES_PER_SECOND} bytes. For
- * S3 the timeout restarts whenever the transfer makes progress.
+ * The base timeout for the test restore and for the upload. One second is added for every
+ * {@link SLOWEST_BYTES_PER_SECOND} bytes of the backup. For S3 the timeout restarts whenever the transfer makes
+ * progress.
  */
 const LONG_TIMEOUT_MS = 5 * 60_000;
 const SLOWEST_BYTES_PER_SECOND = 256 * 1024;

@@ -50,8 +50,8 @@ export class BucketRequests extends NodeHttpHandler {
   }
 
   /**
-   * Called by the SDK for each attempt of a request. Both the request and reads of the body fail with an Error that
-   * names the server.
+   * Called by the SDK for each attempt of a request. If the request fails, or reading the response body fails, the
+   * Error names the server.
    */
   override async handle(request: Request, options: Options = {}): Promise<Handled> {
     const abortSignal = options.abortSignal as AbortSignal | undefined;

@@ -147,7 +147,9 @@ const IDLE_GRACE_MS = 60_000;
  * previous one stopped.
  */
 const SCAN_LIMIT = 100;
-/** The minimum interval between two warnings of the same kind. Rejected clients retry every second. */
+/**
+ * The minimum interval between two warnings of the same kind. It is needed because rejected clients retry every second.
+ */
 const LOG_INTERVAL_MS = 10_000;
 
 /**
@@ -253,9 +255,9 @@ export class ConnectionLimiter {
   }
 
   /**
-   * Gives a long-lived connection slot to a connection that uses HTTP/2, or will after its TLS handshake. Returns false
-   * if all slots are taken, and the caller must then reject the connection. With `mayOverflow`, the connection is
-   * instead served without a slot, until a new connection evicts it.
+   * Gives a long-lived connection slot to a connection that uses HTTP/2, or will use it after its TLS handshake. If all
+   * slots are taken, returns false, and the caller must reject the connection. With `mayOverflow`, returns true even
+   * then: the connection is served without a slot, until a new connection evicts it.
    */
   takeSlot(connection: Connection, mayOverflow = false): boolean {
     if (this.#slotHolders.has(connection)) return true;
@@ -274,8 +276,8 @@ export class ConnectionLimiter {
   }
 
   /**
-   * Records the start of an HTTP/1.1 request. Another member's request (`isMember`) takes a long-lived connection slot,
-   * so that the request has no time limit.
+   * Records the start of an HTTP/1.1 request. If the request comes from another member (`isMember`), the connection
+   * takes a long-lived slot if one is available. The request then has no time limit.
    */
   requestStarted(connection: Connection, isMember = false): void {
     const requests = this.#requests.get(connection) ?? 0;
@@ -350,7 +352,10 @@ export class ConnectionLimiter {
     return newest;
   }
 
-  /** True if a connection slot is free. If none is, it tries to free one by evicting an unused connection. */
+  /**
+   * Returns true if a connection slot is available. If all slots are taken, first tries to free one by evicting an
+   * unused connection.
+   */
   #hasSlot(): boolean {
     if (this.#slotHolders.size < this.slots) return true;
     const unused = this.#unused();

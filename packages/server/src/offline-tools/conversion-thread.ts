@@ -32,7 +32,8 @@ const MEBIBYTE = 1024 * 1024;
  * Rejects with a copy of the thread's error.
  */
 export function convertInThread(request: ConversionRequest, log: Log): Promise<void> {
-  // The thread starts right after the process, so an upgrade cannot have removed its script yet.
+  // The worker's script is still on disk: the thread starts right after the process does, so an upgrade cannot have
+  // removed the script yet.
   const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
   const worker = new Worker(new URL(`./conversion-worker.${extension}`, import.meta.url), {
     name: "quorate-conversion",

@@ -83,8 +83,9 @@ export class Pipeline {
   }
 
   /**
-   * Returns the error described by the response to a posted message or snapshot, or null if it was accepted. Status 403
-   * means that this member was removed from the cluster, which is also reported to the transport.
+   * Interprets the peer's response to a posted message or snapshot. Returns a description of the error, or null if the
+   * peer accepted the request. Status 403 means that this member was removed from the cluster; this method also reports
+   * that removal to the transport.
    */
   problemOf(status: number, body: string, clusterId: string): string | null {
     const { local, log, events } = this.#deps;

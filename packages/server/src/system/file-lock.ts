@@ -13,11 +13,14 @@ import { pathToFileURL } from "node:url";
 import { isMainThread } from "node:worker_threads";
 
 /**
- * The maximum length of a lock file's path. The limit is SQLite's, through which the lock is usually taken. It also
- * applies without SQLite, so that a directory works with every Node version.
+ * The maximum length of a lock file's path. The limit comes from SQLite, through which the lock is usually taken. The
+ * limit is enforced without SQLite too, so that a directory works with every Node version.
  */
 const PATH_BYTES_MAX = 511;
-/** The maximum number of attempts, if the file keeps being removed between opening and locking it. */
+/**
+ * The maximum number of attempts to take the lock. Another attempt is needed if the file was removed after this process
+ * opened it, but before this process locked it.
+ */
 const ATTEMPTS_MAX = 20;
 
 export class FileLock {
@@ -165,7 +168,10 @@ export function sqliteLocker(): LockFile | null {
   };
 }
 
-/** Tries to take the lock through `connection`, and closes the connection on failure. */
+/**
+ * Tries to take the lock through `connection`. Returns true if it took the lock, and false if the lock is already held.
+ * Closes the connection unless it took the lock.
+ */
 function isLockedBy(connection: DatabaseSync): boolean {
   try {
     // Take the lock with BEGIN IMMEDIATE. It needs a single file lock, so one of several concurrent attempts wins; with

@@ -23,7 +23,7 @@ const LEASES_MAX = 4;
 const KEYS = ["a", "b", "c", "d"].map((name) => LEASED_PREFIX + name);
 /**
  * The number of keys in one batch of a bulk write. A batch must fit into a transaction branch, which is limited to 128
- * operations. Three batches are more keys than a lease revocation deletes in one event-loop turn.
+ * operations. Three batches together hold more keys than a lease revocation deletes in one event-loop turn.
  */
 const BULK_KEYS = 90;
 /**

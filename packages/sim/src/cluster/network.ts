@@ -24,8 +24,8 @@ import { ProcessEnded } from "./process.ts";
 interface Link {
   readonly rng: Prng;
   /**
-   * The number of active faults that cut this link. `stalls` is the number of active faults that hold back the link's
-   * messages.
+   * `cuts` is the number of active faults that cut this link. `stalls`, below, is the number of active faults that hold
+   * back the link's messages.
    */
   cuts: number;
   /**
@@ -140,8 +140,7 @@ export class SimNetwork implements MessageCarrier {
 
   /**
    * Called when a member's process has exited. Each connected member notices the broken connection either immediately
-   * or never. Occasionally the members also get a false report that another member has disconnected, although that
-   * member is still running.
+   * or never. Occasionally the disconnect is instead reported for a random member, which might still be running.
    */
   ended({ id, isObserver }: SimNode): void {
     if (isObserver) return;
@@ -175,8 +174,8 @@ export class SimNetwork implements MessageCarrier {
   }
 
   /**
-   * Transmits a request or response that is not a Raft message. If it is lost, `broken` is sometimes called instead of
-   * `arrive`.
+   * Transmits a request or response that is not a Raft message, and calls `arrive` when it arrives. If it is lost,
+   * either `broken` is called or no callback is, at random.
    */
   carryRequest(from: NodeId, to: NodeId, arrive: () => void, broken: () => void): void {
     const { conditions } = this;

@@ -41,8 +41,8 @@ export function keyModel(operations: readonly Operation[]): Model<Operation, Key
     ...key,
     effect: ({ input }) => effect(input, observed),
     // Try operations in Raft log order where the responses reveal that order: a read comes after the write whose
-    // revision it saw. Writes with an unknown outcome are tried last if some client read their value. That keeps them
-    // available to explain that read.
+    // revision it saw. Among the writes with an unknown outcome, those whose value some client has read are tried last.
+    // Such a write then stays available to explain the read.
     rank: (op) =>
       op.output !== null
         ? op.output.revision * 2 + (changedStore(op) ? 0 : 1)

@@ -19,14 +19,17 @@ interface DurableState {
   readonly log: DurableLog;
   /** A WAL write that has not been reported as durable yet. `firstIndex` is 0 if a snapshot replaces the log. */
   pending: { readonly firstIndex: number; readonly hardState: HardState | null } | null;
-  /** The highest index that the database has reported as durable, or has contained at a start. */
+  /** The highest index that the database has reported as durable, or that it contained when the member started. */
   flushedIndex: number;
   /** True if a repair may have replaced the database with another member's since the last start. */
   isRepaired: boolean;
 }
 
 export class Durability {
-  /** Called with the entries that have become durable in a WAL, and with those that a start has found there. */
+  /**
+   * Called with the entries that have become durable in a WAL, and with the entries that a member finds in its WAL at
+   * startup.
+   */
   onDurable: (id: NodeId, log: DurableLog, entries: readonly Entry[]) => void = () => {};
   readonly #cluster: ClusterView;
   readonly #durable = new Map<NodeId, DurableState>();
@@ -43,7 +46,10 @@ export class Durability {
     return this.#durable.get(id)?.log;
   }
 
-  /** Call when the member's disk was lost or replaced, so that its next start may find any contents. */
+  /**
+   * Forgets what the member's disk must contain, so that any contents are accepted at the member's next start. Call
+   * when the disk was lost or replaced.
+   */
   forget(id: NodeId): void {
     this.#durable.delete(id);
   }

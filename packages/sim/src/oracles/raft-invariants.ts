@@ -66,11 +66,13 @@ export class RaftInvariants implements Actor {
   readonly #running: Map<NodeId, Watched> = new Map();
   readonly #leaders: Map<number, NodeId> = new Map();
   readonly #votes: Map<string, NodeId> = new Map();
-  /** By index, every entry that was ever durable on any member, one per term. */
+  /**
+   * For each log index, every entry that was ever durable there on any member. An index has at most one entry per term.
+   */
   readonly #entries: KnownEntry[][] = [];
   /** The index at which each operation was applied, by request ID. */
   readonly #operations: Map<string, number> = new Map();
-  /** By index, the entry that was applied. */
+  /** The applied entry at each log index. */
   readonly #applied: Entry[] = [];
   /** For each log index, an upper bound for the term in which the entry was committed. */
   readonly #committedBy: number[] = [];
@@ -172,8 +174,9 @@ export class RaftInvariants implements Actor {
         );
       }
     } else if (message.type === MessageType.AppResp) {
-      // If an entry of a later term overwrites another entry within one WAL write, the member may acknowledge both
-      // entries, as if there had been two writes.
+      // Compare the index only if the disk is still in the message's term. An entry of a later term can overwrite
+      // another entry within one WAL write. The member is then allowed to acknowledge both entries, as if there had
+      // been two writes.
       if (log.term < message.term || (log.term === message.term && message.index > log.lastIndex)) {
         throw this.#verdict.violate(
           "durable-before-said",
@@ -315,8 +318,8 @@ export class RaftInvariants implements Actor {
   }
 
   /**
-   * Checks that a new leader has all entries committed in earlier terms. Its log is known once its own first entry is
-   * durable.
+   * Checks that a new leader has all entries committed in earlier terms. The check waits until the first entry of the
+   * leader's own term is durable, because only then does this checker know the leader's whole log.
    */
   #checkCompleteness(leader: Watched): void {
     const log = this.#durability.logOf(leader.id)!;
@@ -326,8 +329,8 @@ export class RaftInvariants implements Actor {
     leader.unprovenIndex = 0;
     for (let at = log.base + 1; at <= last; at++) {
       const entry = this.#applied[at];
-      // Only entries committed in earlier terms count: this leader's votes may arrive after later terms have committed
-      // more entries.
+      // Check only the entries that were committed before this leader's term. The votes that elect this leader might
+      // arrive late, after leaders of later terms have committed more entries.
       if (entry !== undefined && this.#committedBy[at]! < leader.term && !log.holds(at, entry.term)) {
         throw this.#verdict.violate(
           "leader-completeness",
@@ -380,8 +383,8 @@ export class RaftInvariants implements Actor {
     const isCommittedIn = ({ voters, votersOutgoing }: ConfState): boolean =>
       isQuorum(voters) && (votersOutgoing.length === 0 || isQuorum(votersOutgoing));
     // The bootstrap entries (term 1) need no quorum: each member writes them locally, before there is a configuration.
-    // For all other entries the leader's configuration defines the quorum, and may be newer than this member's
-    // configuration.
+    // For all other entries, the leader's configuration defines the quorum. That configuration might be newer than this
+    // member's.
     const isCommitted =
       entry.term === 1 ||
       entry.index <= this.#cluster.ledger.inheritedIndex ||

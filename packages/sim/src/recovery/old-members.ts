@@ -70,8 +70,8 @@ export class OldMembers implements Actor {
   }
 
   /**
-   * Allows the restart of an old member to fail if it already knows that a new cluster has replaced its own. The
-   * operator then decommissions its machine.
+   * Tells the simulator to accept a failed restart of an old member, if that member already knows that a new cluster
+   * has replaced the old one. After such a failure, the operator decommissions the member's machine.
    */
   opening(node: SimNode): void {
     if (!this.#superseded.has(node)) return;

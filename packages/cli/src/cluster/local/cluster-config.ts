@@ -63,8 +63,8 @@ const HOST = "127.0.0.1";
 export const DEFAULT_CLIENT_PORTS: readonly number[] = [2379, 22379, 32379, 42379, 52379, 62379, 12379];
 
 /**
- * Returns the configuration of a new cluster with consecutive port pairs from `basePort`, which must not be 0, or with
- * the default ports.
+ * Returns the configuration of a new cluster. Its members get consecutive port pairs starting at `basePort`, or the
+ * default ports if `basePort` is undefined. `basePort` must not be 0.
  */
 export function newClusterConfig(memberCount: number, basePort: number | undefined): ClusterConfig {
   const members = Array.from({ length: memberCount }, (_, i): MemberConfig => {

@@ -21,8 +21,9 @@ export async function restore(context: RecoveryContext, [given]: readonly string
   await rejectSecondRecovery(recoveryTarget, old);
   const running = old === null ? [] : await recoveryTarget.findRunningMembers(old);
   const recreation = planRecreation(context, { by: "restore", copy, old }, running, known === null ? [] : [known]);
-  // Without a cached member list, this machine does not know the old cluster's members and cannot stop them from
-  // serving. So check whether an old member still connects to this machine. The restore would then cause a split brain.
+  // Check whether a member of the old cluster still connects to this machine. If one does, the restore would cause a
+  // split brain. The check is needed if this machine has no cached member list, because it then does not know the old
+  // members and cannot stop them from serving.
   const caller =
     old === null && context.local === null ? await recoveryTarget.callerAt(recreation.own.peerUrls[0]!) : null;
   if (caller !== null) {

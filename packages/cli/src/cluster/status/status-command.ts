@@ -145,8 +145,9 @@ function commandFormatterFor(values: OptionValues, local: string | null): Comman
 }
 
 /**
- * Builds a suggested `quorate cluster` command. `rescue` works on local files and accepts no endpoints. These commands
- * never prompt for a password, so a placeholder is added.
+ * Builds a suggested `quorate cluster` command. `rescue` gets no connection flags, because it works on local files and
+ * accepts no endpoints. If the command needs a password, it gets a placeholder for one, because `quorate cluster`
+ * commands never prompt for a password.
  */
 function suggestedClusterCommand(words: string, values: OptionValues): string {
   const flags = words === "rescue" ? [] : connectionFlags(values, null);

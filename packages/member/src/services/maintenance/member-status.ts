@@ -14,7 +14,7 @@ export interface MemberStatus {
   storageVersion(): string | null;
   /** Calls `done` with whether a leader is known, after waiting for an election in progress. */
   hasLeader(done: (isKnown: boolean) => void): void;
-  /** True if the member is a learner that rejects most requests. */
+  /** True if the member is a learner, and therefore rejects most requests. False for an observer (a read replica). */
   isLearner(): boolean;
   /** Returns the types of all active alarms in the cluster. */
   alarms(): readonly ("NOSPACE" | "CORRUPT")[];
