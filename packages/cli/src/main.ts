@@ -66,8 +66,8 @@ const NO_GRPC_PROXY = `quorate: there is no gRPC proxy. Use one of these:
 `;
 
 /**
- * The names under which the program was invoked: that of a symlink to this file, and that of the Node binary in the
- * standalone archive.
+ * The two names under which the program might have been invoked. The first is the name of the script, which might be a
+ * symlink to this file. The second is the name of the Node binary, which matters in the standalone archive.
  */
 const NAMES = [process.argv[1] ?? "", process.argv0].map((path) => basename(path));
 const IS_ETCDCTL = NAMES.includes("etcdctl");

@@ -74,8 +74,8 @@ export class ShardedMap<Key extends bigint | string, Value> {
 }
 
 /**
- * Hashes all bits of an ID. Members assign IDs sequentially and clients choose their own, so any subset of the bits may
- * be constant.
+ * Returns the shard of an ID, from a hash of all the ID's bits. All bits are needed because any subset of them might be
+ * the same in every ID: members assign IDs sequentially, and clients choose their own.
  */
 function shardOfNumber(id: bigint): number {
   const low = Number(BigInt.asUintN(32, id));
@@ -91,8 +91,9 @@ function shardOfText(text: string): number {
 }
 
 /**
- * Scatters adjacent hashes with MurmurHash3's finalizer. Without it, consecutive IDs would fill all shards evenly, and
- * all would rehash in the same event-loop turn.
+ * Returns the shard for a hash, after scattering adjacent hashes with MurmurHash3's finalizer. Without the scattering,
+ * consecutive IDs would fill all shards at exactly the same rate. All shards would then rehash in the same event-loop
+ * turn.
  */
 function shardOf(hash: number): number {
   let mixed = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);

@@ -120,8 +120,8 @@ function printerOf(values: FlagValues): Printer {
 }
 
 /**
- * Returns the status of a snapshot file. For a missing file it reports a failed `stat`, not a failed `open`, as etcdutl
- * does.
+ * Returns the status of a snapshot file. For a missing file, the error names `stat` as the failed operation instead of
+ * `open`, because etcdutl's error names `stat`.
  */
 async function statusWithin(path: string): ReturnType<typeof statusOf> {
   try {
@@ -133,8 +133,8 @@ async function statusWithin(path: string): ReturnType<typeof statusOf> {
 }
 
 /**
- * Prints the KV hash, which members compare to detect corruption, of a snapshot or of a stopped member's data
- * directory.
+ * Prints the KV hash of a snapshot or of a stopped member's data directory. Members compare this hash to detect
+ * corruption.
  */
 export const hashkv: Command = {
   name: "hashkv",

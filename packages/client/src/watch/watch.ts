@@ -27,8 +27,9 @@ export interface WatchOptions {
    */
   readonly maxAge?: Duration | undefined;
   /**
-   * If `from` is not set, the watch starts only once the member has reached this revision. It fails with OUT_OF_RANGE
-   * if the store has not reached it. Default: the client's `minReadRevision`, if any.
+   * The minimum revision that the member must have reached before the watch starts. Applies only if `from` is not set.
+   * The watch fails with OUT_OF_RANGE if the store as a whole has not reached this revision. Default: the client's
+   * `minReadRevision`, if any.
    */
   readonly minReadRevision?: number | undefined;
   /** Cancels the watch; the loop throws the signal's reason. */
@@ -346,9 +347,9 @@ export class Backlog {
       for (; this.#event < events.length; this.#event++) {
         const event = events[this.#event]!;
         const revision = listedAt === 0 ? event.kv!.modRevision : listedAt;
-        // Events of a new revision complete the revision collected so far. The exception is events computed by listing
-        // the keys: they are delivered together with the incomplete revision, because only the combination is a
-        // consistent state.
+        // An event of a new revision shows that the revision collected so far is complete. Events that were computed by
+        // listing the keys are an exception. They are delivered together with the events collected so far, because only
+        // the combination is a consistent state.
         if (this.#open.length > 0 && revision !== this.#openAt && listedAt === 0)
           return this.#closeRevision(false, false);
         this.#openAt = revision;

@@ -32,7 +32,7 @@ export interface Past {
   /** The requested time, or else the revision's time; null if unknown. */
   readonly timeMs: number | null;
   /**
-   * False if the revision may not match the requested time exactly, because the timestamps of nearby changes are
+   * False if the revision might not match the requested time exactly, because the timestamps of nearby changes are
    * unknown or out of order.
    */
   readonly isExact: boolean;

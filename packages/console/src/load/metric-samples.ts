@@ -126,8 +126,9 @@ function sumOf(metrics: Metrics, name: string, isWanted: (labels: Series["labels
 }
 
 /**
- * Estimates the quantile `part` of a histogram's observations between two scrapes, in seconds, interpolated within its
- * bucket. Returns null if there were none. `name` is the histogram's name without "_bucket".
+ * Estimates a quantile of the observations that a histogram gained between two scrapes. The result is in seconds, and
+ * is interpolated within a bucket. Returns null if the histogram gained no observations. `part` selects the quantile,
+ * such as 0.99. `name` is the histogram's name without "_bucket".
  */
 function quantileBetween(
   before: Metrics,

@@ -89,8 +89,8 @@ export class DrainPoller {
   }
 
   /**
-   * Invokes `call.queueRead` once, when the client has read the queued bytes, unless the call closes first. `wait` must
-   * not be called again for the same call until then.
+   * Invokes `call.queueRead` once, when the client has read at least half of `call.awaitedBytes`. Does not invoke it if
+   * the call closes first. While a call is waiting, it must not be passed to `wait` again.
    */
   wait(call: Queued): void {
     this.#new.push(call);

@@ -87,8 +87,9 @@ class EventStream implements ExchangeOwner, ChangeListener {
   }
 
   /**
-   * Starts the watch at the current revision for a client that has seen later revisions, as after a restore from a
-   * backup. An error response would stop a browser's EventSource permanently.
+   * Starts the watch at the store's current revision, `newest`. It is used for a client that has already seen later
+   * revisions, which happens after a restore from a backup. Such a client is not rejected, because an error response
+   * would stop a browser's EventSource permanently.
    */
   watchRestored(newest: number): void {
     this.#isRestored = true;
@@ -152,8 +153,8 @@ class EventStream implements ExchangeOwner, ChangeListener {
 
   ended(failure: CallFailure | null): void {
     this.#heartbeat?.cancel();
-    // A browser reconnects automatically, perhaps to another member. If the user lacks permission, the reconnect
-    // request gets an HTTP error status.
+    // End the event stream if it has begun. A browser then reconnects automatically, perhaps to another member. If the
+    // user lacks permission, that reconnect request gets an HTTP error status.
     if (this.#heartbeat !== null) {
       if (failure !== null) this.#exchange.send(`event: ended\ndata: ${this.#endOf(failure)}\n\n`);
       this.#exchange.end();

@@ -38,9 +38,11 @@ const RETRY_MS = 500;
 const NO_RESPONSE_TIMEOUT_MS = 10_000;
 const UNATTENDED_TIMEOUT_MS = 120_000;
 /**
- * The number of consecutive failures after which the request to be added as a learner is abandoned. The member that
- * handles the request connects back to this machine, and on busy machines either step may time out. A request that
- * timed out may still have added the learner, which would block other joins.
+ * The number of consecutive failures after which this machine stops asking to be added as a learner. The request is
+ * retried for two reasons:
+ * - On busy machines the request might time out, and so might the connection that the handling member opens back to
+ *   this machine.
+ * - A request that timed out might still have added the learner. An abandoned learner would block other joins.
  */
 const ADD_LEARNER_ATTEMPTS = 3;
 
@@ -111,7 +113,8 @@ export class JoinClient {
       if (answer.kind !== "silence") heardMs = clock.monotonicMs();
       else if (clock.monotonicMs() - heardMs >= silenceMs && !mustRetry)
         throw new BootstrapError(`no member of the join token answers: ${why}. ${SILENCE_ADVICE}`);
-      // Follow a new redirect without a delay, but not twice in a row.
+      // Follow a redirect to new peers without the retry delay. Do wait if the previous redirect was already followed
+      // without the delay.
       isRedirected = isNews && !isRedirected;
       if (isRedirected) continue;
       if (why !== told) log.info("this new member has to wait", { for: wants, why });

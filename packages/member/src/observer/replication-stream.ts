@@ -52,8 +52,9 @@ export interface UpstreamLink {
   /** Opens a replication stream to the member at one of these peer URLs. Frames may be sent immediately. */
   dial(urls: readonly string[], listener: ReplicationStreamListener): ReplicationStream;
   /**
-   * Downloads that member's database, applied at least up to `leastIndex`, into a file that the caller then owns. Calls
-   * `done` once, never synchronously. Returns a function that cancels the transfer, which then fails.
+   * Downloads the database of the member at `urls` into a file that the caller then owns. The database has applied the
+   * Raft log at least up to `leastIndex`. Calls `done` once, never synchronously. Returns a function that cancels the
+   * transfer. A cancelled transfer fails.
    */
   fetchDatabase(
     urls: readonly string[],
@@ -66,8 +67,8 @@ export interface FetchedDatabase {
   readonly path: string;
   readonly metadata: SnapshotMetadata;
   /**
-   * A saved copy of the sending member's in-memory key index, if the member sent one. It may not match the downloaded
-   * database.
+   * A saved copy of the sending member's in-memory key index, if the member sent one. The copy is not guaranteed to
+   * match the downloaded database.
    */
   readonly checkpoint?: Uint8Array | undefined;
 }

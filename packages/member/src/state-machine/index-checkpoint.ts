@@ -37,7 +37,8 @@ const QUIET_REVISIONS = 50_000;
 const QUIET_CHANGES_MAX = 500;
 const SLICE = 20_000;
 /**
- * A nearly idle member saves its key index more gently: it writes this many times less per event-loop turn than usual.
+ * The divisor for the amount of the key index that is written per event-loop turn while the member is nearly idle. Such
+ * a member thus saves its key index in smaller parts than usual.
  */
 const QUIET_SLICES = 8;
 const BUFFER_BYTES = 1024 * 1024;
@@ -94,8 +95,9 @@ export class IndexCheckpointWriter {
   /** The store's count of puts and deletes at the newest checkpoint. */
   #savedChanges: number;
   /**
-   * The store's count of puts and deletes at the last call of {@link saveIfQuiet}. The next field, `#triedChanges`,
-   * holds the count at that method's last attempt to save the key index.
+   * `#checkedChanges` is the store's count of puts and deletes when {@link saveIfQuiet} was last called.
+   * `#triedChanges` is the store's count of puts and deletes when {@link saveIfQuiet} last tried to save the key index,
+   * or -1 if it has never tried.
    */
   #checkedChanges: number;
   #triedChanges = -1;

@@ -215,10 +215,12 @@ export class WatchHub {
   }
 
   /**
-   * Returns the revision up to which *every* watcher of the stream has received all events; 0 if any is lagging or
-   * there are none. A progress notification with this revision must be sent after all events that the stream has
-   * accepted so far, or it would overtake them. Revisions with no matching event count too, so even a watcher that
-   * never receives an event advances.
+   * Returns the revision up to which *every* watcher of the stream has received all events. Returns 0 if any watcher is
+   * lagging, or if the stream has no watchers. The result also advances past revisions that have no matching event, so
+   * it advances even for a watcher that never receives an event.
+   *
+   * A progress notification with this revision must be sent after all events that the stream has accepted so far.
+   * Otherwise the notification would overtake those events.
    */
   streamProgress(stream: WatchStream): number {
     this.#enter();

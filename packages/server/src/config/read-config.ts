@@ -249,7 +249,7 @@ function withoutQuotes(text: string): string {
 function suspicionAbout(value: string, { kind }: Flag): string | null {
   if (COMMENT.test(value)) return "with what looks like a comment, which needs a line of its own";
   if (withoutQuotes(value.trim()) !== value.trim()) return "with the quotes around it";
-  // Lists are trimmed anyway, so whitespace matters only in strings.
+  // Surrounding whitespace matters only for string flags, because the values of list flags are trimmed anyway.
   return kind === "string" && value !== value.trim() ? "with the blanks around it" : null;
 }
 

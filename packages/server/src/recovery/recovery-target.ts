@@ -4,7 +4,8 @@
  *
  * The directory's member may keep running, because its files are not modified here. The command builds a replacement
  * directory and stages it, that is, puts it where the member looks for one (staging-and-quarantine.ts). The member then
- * restarts from it. The other members that the new cluster keeps learn of it when they contact it (lineage.ts).
+ * restarts from the replacement directory. The new cluster might keep other members of the old cluster too. They learn
+ * of the new cluster when they contact the restarted member (lineage.ts).
  *
  *   read copies of the data ─▶ probe the members ─▶ build ─▶ stage ─▶ wait until the new cluster serves
  *   └──────────────── nothing has changed ──────────────┘
@@ -249,9 +250,9 @@ export class RecoveryTarget {
   }
 
   /**
-   * Looks for a cluster that has continued without the local member, and resolves with one of its peer URLs, or with
-   * null. Such a cluster results from a disaster recovery (`cluster rescue` or `cluster restore`), or has the old
-   * cluster ID, as after --force-new-cluster.
+   * Looks for a cluster that has continued without the local member. Resolves with one of that cluster's peer URLs, or
+   * with null if none is found. The cluster is either the result of a disaster recovery (`cluster rescue` or `cluster
+   * restore`), or it still has the old cluster ID, as after --force-new-cluster.
    */
   async replacementClusterOf({ members, clusterId, memberId }: CachedMemberList): Promise<string | null> {
     const client = this.#client;
@@ -311,8 +312,9 @@ export class RecoveryTarget {
   }
 
   /**
-   * Listens on the peer URL of a stopped member, and resolves with the address of a peer that dials it, or with null.
-   * This detects members that joined while the member was down. See `callerAt`.
+   * Listens on the peer URL of a stopped member. Resolves with the address of a peer that dials this URL, or with null
+   * if no peer does. This detects peers that joined the cluster while the stopped member was down. See the imported
+   * function `callerAt`.
    */
   callerAt(peerUrl: string): Promise<string | null> {
     return callerAt(parseUrl(peerUrl), this.#platform.timers);
@@ -327,8 +329,8 @@ export class RecoveryTarget {
   async build(plan: NewClusterPlan): Promise<(isRunning: boolean) => Promise<Bootstrap>> {
     const { by, old, along } = plan;
     const platform = this.#platform;
-    // A snapshot file does not say which cluster history it belongs to. Assume that it is the same as that of the local
-    // data directory.
+    // A snapshot file does not say which cluster history it belongs to. Assume that the snapshot belongs to the same
+    // history as the local data directory.
     const [source, ids] =
       plan.copy.roster === null ? [this.config.dataDirectory, old] : [plan.copy.path, plan.copy.roster];
     const forced = ids === null ? undefined : storedFork(source, ids, platform);
@@ -386,8 +388,8 @@ export class RecoveryTarget {
   }
 
   /**
-   * Fetches the new cluster's member list from the local member, or resolves with null if it does not respond yet.
-   * Members that are serving have client URLs.
+   * Fetches the new cluster's member list from the local member. Resolves with null if the local member does not yet
+   * respond as a member of the new cluster. In the list, the members that are serving have client URLs.
    */
   async membersOf({ clusterId, memberId, members }: Bootstrap): Promise<readonly Member[] | null> {
     const list = await this.#client.members(members.find(({ id }) => id === memberId)!.peerUrls, RESPONSE_TIMEOUT_MS);

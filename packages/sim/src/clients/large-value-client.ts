@@ -24,7 +24,10 @@ const TIMEOUT_MS = 3000;
  * would dominate the CPU time of a long run.
  */
 const WRITES_FOR_MS = 15_000;
-/** The quotas to choose from; 0 keeps the default. An empty database counts as 20 kB. */
+/**
+ * The quotas from which a simulation run chooses one. 0 selects the default quota. For scale, an empty database already
+ * uses 20 kB of the quota.
+ */
 const QUOTAS_BYTES = [0, 0, 0, 45_000];
 const HISTORY_LIMIT_BYTES = 20_000;
 /**

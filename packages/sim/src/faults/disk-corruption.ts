@@ -200,8 +200,8 @@ export function destroyDatabase(context: FaultContext): boolean {
 
 /**
  * Kills the victim, and changes one byte on its disk for its next start only, like a transient read error. That start
- * may fail with an error of one of these `kinds`. If the start succeeds, `accepted` is called. The byte is then
- * restored, so the following start shows that the failed start did no harm.
+ * is allowed to fail with an error of one of these `kinds`. If the start succeeds, `accepted` is called. The byte is
+ * restored afterwards. The following start therefore shows whether a failed start did any harm.
  */
 function forNextStart(
   context: FaultContext,

@@ -1,6 +1,6 @@
 /**
  * Faults that start a machine with the wrong data: an empty disk, an old copy of its own disk, or another cluster's
- * data. Each is injected only if the cluster's guarantees hold without the member.
+ * data. Each fault is injected only if the cluster can keep its guarantees without the affected member.
  */
 import type { Bootstrap } from "@quorate/member/testing";
 import { LogRollbackDetected, NO_NODE } from "@quorate/raft";
@@ -36,7 +36,8 @@ export const WRONG_DATA_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // The member's own disk is mounted again for the following start, so the cluster does not lose the member.
+    // Starts the member's machine once with an empty disk. The member's own disk is mounted again for the start after
+    // that, so the cluster does not lose the member.
     name: "unmountedDisk",
     profiles: ["members", "storage", "elections"],
     inject({ cluster, victim, rng, lastsMs, undoLater }) {
@@ -124,7 +125,9 @@ class OldCopy {
     this.#cluster.serviceManager.allowFailure(node, (error) => {
       this.#isDetected ||= error instanceof LogRollbackDetected;
       if (this.#isDetected) this.#cluster.sim.time.after(0, () => this.#cluster.operator.replace(node));
-      // The cluster expects no new member at this address, so the supervisor cannot rejoin and exits.
+      // After the rollback is detected, the member's supervisor (which restarts and repairs the member) might exit with
+      // an error too. That exit is allowed: the member cannot rejoin, because the cluster expects no new member at this
+      // address.
       return error instanceof LogRollbackDetected || (this.#isDetected && `${error}`.includes("as an old copy does"));
     });
   }

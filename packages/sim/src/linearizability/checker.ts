@@ -37,9 +37,11 @@ export interface Model<Op extends Timed, State> {
    */
   isTooLate(state: State, op: Op): boolean;
   /**
-   * Returns false if neither the effect nor the response of `op` depends on the previous state, as for an unconditional
-   * write. They may still depend on facts that stay true even if an earlier operation with an unknown outcome never
-   * took effect.
+   * Returns true if the effect or the response of `op` depends on the previous state. Returns false otherwise, as for
+   * an unconditional write.
+   *
+   * One kind of dependency does not count: a dependency on a fact that holds even if an earlier operation with an
+   * unknown outcome never took effect.
    */
   observes(op: Op): boolean;
   /**

@@ -32,8 +32,8 @@ type LeaderMember = Pick<
 >;
 
 /**
- * Performs all steps of the membership change that are possible right now, then calls `done` once. It does not add
- * learners; the caller does that, because it knows their IDs.
+ * Performs all steps of the membership change that are possible right now, then calls `done` once. This function does
+ * not add learners. The caller adds them, because the caller knows their IDs.
  */
 export function advanceMembershipChange(
   member: LeaderMember,

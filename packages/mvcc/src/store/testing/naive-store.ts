@@ -105,8 +105,8 @@ export class NaiveStore {
   }
 
   /**
-   * Computes HashKV. Returns null if no key is live at the revision, because the hash then depends on the compaction's
-   * progress.
+   * Computes HashKV. Returns null if the store has been compacted and no key is live at the revision, because the hash
+   * then depends on the compaction's progress.
    */
   hash(requested: number): number | null {
     const revision = requested === 0 ? this.revision : requested;

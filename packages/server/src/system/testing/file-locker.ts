@@ -1,6 +1,6 @@
 /**
- * A child process for `file-lock.test.ts`. It tries to lock a file with one of the two lockers, prints "held" or
- * "taken", and runs until it is killed or its stdin closes.
+ * A child process for `file-lock.test.ts`. It tries to lock a file with one of the two lockers. It prints "held" if it
+ * got the lock, and "taken" if another process has the lock. It then runs until it is killed or its stdin closes.
  *
  *   node file-locker.ts sqlite|description FILE
  */
