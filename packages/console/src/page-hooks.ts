@@ -100,7 +100,7 @@ export interface Followed<Value> {
   readonly ranges: readonly KeyRange[];
 }
 
-/** The minimum delay between two reads, and the delay after a failed read. */
+/** `PAUSE_MS` is the minimum delay between two reads. `RETRY_MS` is the delay after a failed read. */
 const PAUSE_MS = 1000;
 const RETRY_MS = 3000;
 /** The retry delay after a permission error, which is unlikely to resolve soon. */

@@ -30,7 +30,7 @@ export class ClientClosedError extends NamedError {
   }
 }
 
-/** A call failed with no more specific error class. */
+/** The general error for a failed call. It is used if no more specific error class applies. */
 export class GRPCGenericError extends NamedError {}
 
 abstract class RecoverableGrpcError extends GRPCGenericError {
@@ -59,7 +59,7 @@ export class GRPCDataLossError extends GRPCGenericError {}
 export class GRPCUnavailableError extends RecoverableGrpcError {}
 export class GRPCUnauthenticatedError extends GRPCGenericError {}
 
-/** etcd rejected a request with no more specific error class. */
+/** The general error for a request that etcd rejected. It is used if no more specific error class applies. */
 export class EtcdError extends NamedError {}
 
 /** The lease has expired or was revoked. */

@@ -61,13 +61,13 @@ export interface BackupsReport {
    */
   readonly killPauseMs?: number;
   /**
-   * The series of backups that the member's cluster has written. A series has a random ID, which tells this cluster's
-   * backups from those of a clone. Absent in reports from earlier releases.
+   * A list of the backup series that the member's cluster has written. Each series has a random ID, which distinguishes
+   * this cluster's backups from those of a clone. Absent in reports from earlier releases.
    */
   readonly series?: readonly BackupSeries[];
   /**
-   * The backups that the retention policy does not delete, according to the member's latest listing of the backup
-   * destination.
+   * The backups that the retention policy does not delete because they might belong to another cluster. This is based
+   * on the member's latest listing of the backup destination.
    */
   readonly kept?: KeptBackups;
 }
@@ -79,12 +79,15 @@ export interface BackupsReport {
 export interface BackupSeries {
   /** The series ID: 8 hexadecimal digits. */
   readonly id: string;
-  /** The highest Unix time and revision in the file names of this series' backups. */
+  /**
+   * `lastTimeMs` is the highest Unix time in the file names of this series' backups. `lastRevision` is the highest
+   * revision in those names.
+   */
   readonly lastTimeMs: number;
   readonly lastRevision: number;
   /**
-   * True if the member's record of this series of backups dates from before its machine last rebooted. A member cannot
-   * tell a reboot from a cloned machine, so a cloned cluster may have the same record.
+   * True if the member's record of this series of backups dates from before its machine last rebooted. A cloned cluster
+   * might then have the same record, because a member cannot tell whether its machine was rebooted or cloned.
    */
   readonly isInherited: boolean;
   /** The values of --backup-every and --backup-keep at the latest backup. */

@@ -73,7 +73,10 @@ type InitValue<V> = V extends Uint8Array | string | number | bigint | boolean | 
 
 type Bag = Record<string, unknown>;
 
-/** Bounds the decoder's recursion. A TxnResponse nests deepest, with two levels per nested txn. */
+/**
+ * The maximum nesting depth of decoded messages, which limits the decoder's recursion. The most deeply nested message
+ * is a TxnResponse, with two levels per nested txn.
+ */
 const DEPTH_MAX = 1000;
 
 /** The wire type of a single value, not packed with others. */
@@ -374,7 +377,7 @@ export const id = (number: number, protoName?: string): FieldSpec<bigint> => sca
 export const uid = (number: number, protoName?: string): FieldSpec<bigint> => scalar(number, "uid", protoName);
 export const uint32 = (number: number, protoName?: string): FieldSpec<number> => scalar(number, "uint32", protoName);
 
-/** An enum. `names` are for JSON; numbers without a name are kept. */
+/** Declares an enum field. `names` are used for JSON. A number that has no name is kept as it is. */
 export function enumeration(number: number, names: EnumNames, protoName?: string): FieldSpec<number> {
   return { ...scalar<number>(number, "enum", protoName), names };
 }
@@ -396,12 +399,15 @@ export function repeated<Value>(spec: FieldSpec<Value>): FieldSpec<readonly NonN
   return { ...(spec as FieldSpec<unknown>), isRepeated: true } as FieldSpec<readonly NonNullable<Value>[]>;
 }
 
-/** The key or the value of a map's entry, which encoders write even if it is zero. */
+/** Declares the key field or the value field of a map entry. Encoders write such a field even if it is zero. */
 export function entry<Value>(spec: FieldSpec<Value>): FieldSpec<Value> {
   return { ...spec, isAlwaysWritten: true };
 }
 
-/** A field of a oneof: undefined if unset, zero if explicitly set to zero. */
+/**
+ * Declares a field of a oneof. Its value is undefined if the field is unset, and zero only if it was explicitly set to
+ * zero.
+ */
 export function oneof<Value>(union: string, spec: FieldSpec<Value>): FieldSpec<Value | undefined> {
   return { ...(spec as FieldSpec<unknown>), oneof: union } as FieldSpec<Value | undefined>;
 }

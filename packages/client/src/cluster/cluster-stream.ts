@@ -114,7 +114,10 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     this.#call?.cancel();
   }
 
-  /** Cancels the stream because its member is unresponsive, and fails over for later calls and streams. */
+  /**
+   * Cancels the stream because its member is unresponsive. The client switches to another member for later calls and
+   * streams.
+   */
   abandon(): void {
     this.cancel();
     if (this.#member !== null) this.#members.leave(this.#member);

@@ -5,7 +5,7 @@ import { describe, type KeyRange, type Permission } from "./permissions.ts";
 
 interface PermissionListProps {
   readonly permissions: readonly Permission[];
-  /** The maximum number of permissions shown; further permissions are only counted. */
+  /** The maximum number of permissions shown. For any further permissions, only their number is shown. */
   readonly limit: number;
   /** Renders a control after each permission. */
   readonly action?: (permission: Permission) => ComponentChildren;

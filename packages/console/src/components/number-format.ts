@@ -18,7 +18,7 @@ export function countText(count: number): string {
   return Math.round(count).toLocaleString("en");
 }
 
-/** Formats a duration in seconds: 90 becomes "1 min 30 s". */
+/** Formats a duration that is given in seconds: 90 becomes "1 min 30 s". */
 export function durationText(seconds: number): string {
   if (seconds < 1) return `${seconds === 0 ? 0 : (seconds * 1000).toPrecision(2).replace(/\.0$/, "")} ms`;
   const whole = Math.round(seconds);

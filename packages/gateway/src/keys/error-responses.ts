@@ -61,7 +61,10 @@ export function respondWithFailure(request: KeyRequest, failure: CallFailure): v
   respondWithProblem(request.exchange, problemOf(failure, request));
 }
 
-/** How long to wait for the client to read the final error line, and the polling interval during that wait. */
+/**
+ * `DRAIN_TIMEOUT_MS` is how long to wait for the client to read the final error line. `DRAIN_POLL_MS` is the polling
+ * interval during that wait.
+ */
 const DRAIN_TIMEOUT_MS = 10_000;
 const DRAIN_POLL_MS = 50;
 
@@ -206,7 +209,7 @@ const KINDS: ReadonlyMap<string, ErrorKind> = new Map(
   (Object.keys(ERRORS) as ErrorKind[]).map((kind) => [ERRORS[kind].message, kind]),
 );
 
-/** True if the client's Accept header prefers JSON to plain text. */
+/** True if the client's Accept header mentions JSON. Such a client gets JSON instead of plain text. */
 export function prefersJson({ request }: Pick<HttpExchange, "request">): boolean {
   return /\bjson\b/i.test(request.header("accept") ?? "");
 }

@@ -16,7 +16,10 @@ export class DivergedPeers {
   readonly #platform: Pick<Platform, "disk" | "log">;
   readonly #ids: Set<bigint>;
 
-  /** Throws the system's error if the file exists and cannot be read. */
+  /**
+   * Loads the IDs of the diverged members from a file in the data directory. Throws the system's error if that file
+   * exists and cannot be read.
+   */
   constructor(dataDirectory: string, membership: () => Members, platform: Pick<Platform, "disk" | "log">) {
     this.#dataDirectory = dataDirectory;
     this.#membership = membership;

@@ -66,7 +66,10 @@ export interface Fork {
   readonly removedUrls: readonly string[];
   /** The last Raft log entry that the forced member had before --force-new-cluster. */
   readonly upTo: LogEnd;
-  /** The number of trailing Raft log entries that were not known to be committed. */
+  /**
+   * The number of entries at the end of the member's Raft log that were not known to be committed at the
+   * --force-new-cluster start.
+   */
   readonly uncommittedCount: number;
   /**
    * A lower bound for the counter of changes to users and roles (`authVersionOf`) at the time of the

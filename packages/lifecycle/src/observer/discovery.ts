@@ -19,7 +19,10 @@ import { isOwnLearner, type ObserverAddress } from "./learner.ts";
 
 type Unreachable = { readonly kind: "unreachable"; readonly message: string };
 
-/** Requests to members. Each call uses the first of `urls` that responds, and never rejects. */
+/**
+ * The requests that an observer sends to members while it searches for its cluster. Each call uses the first of `urls`
+ * that responds, and never rejects.
+ */
 export interface ObserverQueries {
   members(
     urls: readonly string[],

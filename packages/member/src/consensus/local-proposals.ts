@@ -112,7 +112,7 @@ export class LocalProposals {
     return proposals.splice(0, count);
   }
 
-  /** Returns false if Raft dropped the proposals. */
+  /** Passes the proposals to Raft as one batch. Returns false if Raft dropped them. */
   #proposeBatch(datas: Uint8Array[]): boolean {
     const isLeader = this.#raft.role === Role.Leader;
     const batch =

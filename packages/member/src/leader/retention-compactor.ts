@@ -1,7 +1,7 @@
 /**
- * The automatic compaction of clusters started with --address. The leader keeps the history for the retention period,
- * one day, and for less if space is short. Followers track revision ages too, so that a new leader continues where the
- * old one stopped.
+ * Compacts the history automatically in clusters that were started with --address. The leader keeps the history for the
+ * retention period of one day, or for a shorter time if space is low. Followers track the ages of revisions too, so
+ * that a new leader can continue where the old one stopped.
  *
  *   by age      at most once an hour, compact revisions older than the retention (revision-ages.ts)
  *   for space   when the history reaches 8/10 of its limit, measure it by age, and compact the oldest until half of the limit is left

@@ -112,13 +112,13 @@ export type KeepAliveOutcome =
   | { readonly kind: "timed out" }
   | Failed;
 
-/** The most leases in one renewal request to the leader. */
+/** The maximum number of leases in one renewal request to the leader. */
 export const RENEWALS_PER_REQUEST_MAX = 512;
 
 /**
- * Renews a batch of leases in order. Only the first renewal may wait; the batch stops at any later renewal that would
- * have to wait. Waiting would delay the response, and the TTLs in it would then be longer than the time that those
- * leases really have left.
+ * Renews a batch of leases in order. Only the first renewal is allowed to complete asynchronously. The batch stops at
+ * the first later renewal that does not succeed immediately. Waiting for that renewal would delay the response, and the
+ * TTLs in the response would then be longer than the time that those leases really have left.
  */
 export function renewInOrder(
   leader: Pick<PeerRequests, "leaseKeepAlive">,
@@ -194,7 +194,10 @@ export interface LeaderLink {
     withKeys: boolean,
     done: (outcome: TimeToLiveOutcome) => void,
   ): void;
-  /** `token` is the requesting client's auth token, or null if it sent none. */
+  /**
+   * Asks the leader to promote a learner. `token` is the requesting client's auth token, or null if the client sent
+   * none.
+   */
   promote(peerUrls: readonly string[], id: bigint, token: string | null, done: (outcome: PromoteOutcome) => void): void;
 }
 
@@ -230,8 +233,8 @@ interface LeaderRequestHandler<Outcome> {
 const RETRY_MS = 50;
 
 /**
- * Retries a follower's request to the leader until it responds. Used for keep-alives, lease TTLs and learner promotion,
- * because only the leader knows the remaining TTLs and the learners' progress.
+ * Retries a follower's request to the leader until the leader responds. It is used for keep-alives, lease TTLs and
+ * learner promotion, because only the leader knows the remaining TTLs and the learners' progress.
  *
  *   ┌─▶ leader known? ──yes──▶ send ──a response──▶ answered
  *   │        │ no                │ failed, or the leader changed

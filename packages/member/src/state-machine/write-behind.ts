@@ -66,7 +66,7 @@ export interface WriteBehindCallbacks {
    * retried immediately.
    */
   rejected(error: StorageFullError): boolean;
-  /** Called when a flush has completed, with the index up to which storage is durable. */
+  /** Called when a flush has completed. `marker` holds the Raft index up to which storage is durable. */
   flushed(tookMs: number, marker: SnapshotMetadata): void;
   /**
    * Called when a snapshot marker (the WAL record of how far the database is durable) is on disk. `encodeMs` is the
@@ -79,10 +79,10 @@ export interface WriteBehindCallbacks {
 /** A flush starts immediately when this much state is unflushed. */
 const FLUSH_BYTES = 16 * 1024 * 1024;
 /**
- * The limits on state that is applied but not yet flushed. Beyond them, no entries are appended until a flush
- * completes, and compactions pause. The limits bound memory use, the WAL's size, and how long a database commit blocks
- * the event loop. A commit blocks twice: once to pass storage the changed rows of small tables and the compacted
- * records, and once to enter them into storage's catalog.
+ * The limits on state that is applied but not yet flushed. Beyond these limits, no entries are appended until a flush
+ * completes, and compactions pause. The limits restrict memory use, the WAL's size, and how long a database commit
+ * blocks the event loop. A commit blocks the event loop twice. First it passes the compacted records and the changed
+ * rows of small tables to storage. Later it enters them into storage's catalog.
  */
 const LAG_BYTES = 64 * 1024 * 1024;
 const LAG_CHANGES = 24_000;
@@ -110,7 +110,10 @@ const MARKER_BYTES = 8 * 1024 * 1024;
 const TAIL_BYTES = 8 * 1024 * 1024;
 /** The bytes of entries that a leader keeps in memory while a follower is inactive. */
 const CATCH_UP_BYTES = 64 * 1024 * 1024;
-/** The most bytes of entries kept in memory for followers. A follower that needs more gets a snapshot. */
+/**
+ * The maximum size of the entries that are kept in memory for followers. A follower that needs more entries gets a
+ * snapshot.
+ */
 const NEEDED_BYTES = 256 * 1024 * 1024;
 /** Trimming the in-memory Raft log moves the remaining entries, so at least this many are removed at a time. */
 const COMPACT_LOG_ENTRIES = 2500;
@@ -132,15 +135,18 @@ export class WriteBehind {
    */
   #unmarkedBytes = 0;
   /**
-   * The bytes of entries applied since the last flush began. The next field counts the bytes of entries in the flush in
-   * progress.
+   * `#accumulatedBytes` is the size of the entries applied since the last flush began. `#flushingBytes` is the size of
+   * the entries in the flush that is in progress.
    */
   #accumulatedBytes = 0;
   #flushingBytes = 0;
   #isFull = false;
   #isClosing = false;
   #isAbandoned = false;
-  /** Set while `close` waits for a flush, which a full volume may reject. */
+  /**
+   * The function that continues `close`, or null unless `close` is waiting for a flush. It is called when that flush
+   * completes, and also if the flush fails because the volume is full.
+   */
   #resumeClosing: (() => void) | null = null;
 
   constructor(deps: WriteBehindDeps, options: WriteBehindOptions, callbacks: WriteBehindCallbacks) {
@@ -169,8 +175,8 @@ export class WriteBehind {
   }
 
   /**
-   * True if compaction may run another step, because the record removals waiting for the next flush are still below
-   * their limit.
+   * True if compaction may run another step. That is the case while the number of record removals that wait for the
+   * next flush is within its limit, and always while the volume is full.
    */
   get acceptsDrops(): boolean {
     return this.#isFull || this.#deps.backend.pendingDrops <= LAG_DROPS;
@@ -207,7 +213,10 @@ export class WriteBehind {
     this.#flush();
   }
 
-  /** Call about twice a second. */
+  /**
+   * Does periodic upkeep, as far as it is due: saves the key index, releases WAL segments early, and starts a flush.
+   * Call about twice a second.
+   */
   useSpareTime(): void {
     if (this.#isClosing) return;
     if (this.#callbacks.hasSpaceForCaches()) this.#deps.indexCheckpoint.saveIfQuiet();

@@ -1,7 +1,8 @@
 /**
- * Monitors the free space on the volumes of a member's database and WAL, and keeps the member running when it runs out.
- * disk-headroom.ts has the arithmetic. The alarm is raised by the leader (leader/disk-space-guard.ts) and by
- * proposals/space-quota.ts, which also clears it.
+ * Monitors the free space on the volumes of a member's database and WAL, and keeps the member running when the space
+ * runs out. The headroom is the space that is left before the NOSPACE alarm is due; disk-headroom.ts calculates it.
+ * Both the leader (leader/disk-space-guard.ts) and proposals/space-quota.ts raise the alarm. space-quota.ts also clears
+ * it.
  *
  *   headroom below 1 GiB     the headroom is reported to the leader, and the reserve file is created
  *   headroom below 512 MiB   the WAL is limited to three segments: entries enter one window at a time, and are flushed and released early
@@ -49,7 +50,10 @@ export const LOW_HEADROOM_BYTES: number = 1024 ** 3;
 const SHORT_HEADROOM_BYTES = 512 * 1024 * 1024;
 const WINDOWS_PER_SEGMENT = 4;
 const MEASUREMENTS_PER_HEADROOM = 8;
-/** A defragmentation may rewrite the whole database, so it must reclaim at least this share of it. */
+/**
+ * The minimum share of the database's size that must be reclaimable before this monitor starts a defragmentation. There
+ * is a minimum because a defragmentation might rewrite the whole database.
+ */
 const RECLAIMED_SHARE_MIN = 0.01;
 const RECLAIM_RETRY_MS = 10_000;
 
@@ -57,8 +61,8 @@ export class VolumeMonitor {
   /** The bytes of entries that may enter the WAL at a time. Infinite unless a volume is low on space. */
   windowBytes: number = Number.POSITIVE_INFINITY;
   /**
-   * The bytes of entries after {@link measuredIndex} that fit on disk before the NOSPACE alarm must be raised. Negative
-   * once the alarm is due.
+   * How many bytes of Raft entries after {@link measuredIndex} fit on disk before the NOSPACE alarm must be raised.
+   * Negative once the alarm is due.
    */
   headroomBytes: number = Number.POSITIVE_INFINITY;
   measuredIndex = 0;
@@ -70,8 +74,8 @@ export class VolumeMonitor {
   #unitBytes = 0;
   #isWalSeparate = false;
   /**
-   * Free disk space is measured again when the WAL's total written bytes (`writtenBytes`) reach this value. The next
-   * field, `#walFullAtBytes`, is the total at which the WAL's volume would be full.
+   * Both fields are thresholds for the total bytes written to the WAL (`writtenBytes`). At `#dueAtBytes`, free disk
+   * space is measured again. At `#walFullAtBytes`, the WAL's volume would be full.
    */
   #dueAtBytes: number = Number.POSITIVE_INFINITY;
   #walFullAtBytes: number = Number.POSITIVE_INFINITY;
@@ -100,7 +104,7 @@ export class VolumeMonitor {
     return this.#reports;
   }
 
-  /** True if enough space is free to clear an alarm. */
+  /** True if enough disk space is free to clear the NOSPACE alarm. */
   get hasEnoughSpace(): boolean {
     return !this.#deps.state.isStorageFull && this.#reports.every(({ missingBytes }) => missingBytes === 0);
   }
@@ -114,8 +118,9 @@ export class VolumeMonitor {
   }
 
   /**
-   * Measures free disk space synchronously, and frees space for the first entries if necessary. Call before the WAL is
-   * written. `markerIndex` is the index of the WAL's newest snapshot marker; the segments before it may be deleted.
+   * Measures free disk space synchronously, and frees space for the first new Raft entries if necessary. Call before
+   * anything is written to the WAL. `markerIndex` is the index of the WAL's newest snapshot marker (the record of how
+   * far the database is durable). This method may delete the segments before that marker.
    */
   start(markerIndex: number): void {
     const { disk, memberDirectory, walDirectory, wal } = this.#deps;
@@ -141,12 +146,17 @@ export class VolumeMonitor {
     this.#reserve.growTo(0);
   }
 
-  /** Call after each event-loop turn. Hot path. */
+  /**
+   * Starts measuring free disk space if enough has been written to the WAL since the last measurement. Call after each
+   * event-loop turn. Hot path.
+   */
   turnEnded(): void {
     if (this.#deps.wal.writtenBytes >= this.#dueAtBytes) this.measure();
   }
 
-  /** Call about twice a second. */
+  /**
+   * Starts measuring free disk space in the background, unless a measurement is in progress. Call about twice a second.
+   */
   measure(): void {
     if (this.#isMeasuring || this.#isStopped) return;
     const { disk, memberDirectory, walDirectory } = this.#deps;
@@ -285,7 +295,10 @@ export class VolumeMonitor {
     return wal.sizeBytes < beforeBytes;
   }
 
-  /** Starts a defragmentation if space is short and compacted records occupy some. */
+  /**
+   * Starts a defragmentation if disk space is low and compacted records take up enough of the database to be worth
+   * reclaiming.
+   */
   #reclaim(): void {
     const { backend, store } = this.#deps.state;
     const isNeeded = this.#reports.some(({ holds, missingBytes }) => holds === "data" && missingBytes > 0);

@@ -49,7 +49,10 @@ export class KeySlab {
     return this.#memoryBytes;
   }
 
-  /** The upper bound of chunk numbers, including those of freed chunks. */
+  /**
+   * The number of chunk numbers assigned so far, including those of freed chunks. Every chunk number is below this
+   * value.
+   */
   get chunkCount(): number {
     return this.#chunks.length;
   }

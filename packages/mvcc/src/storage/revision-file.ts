@@ -36,8 +36,8 @@ export class RevisionFile {
   lastMain = 0;
   lastSub = 0;
   /**
-   * The uncompressed size of all the file's records, including per-record overhead, and the part of that size that
-   * belongs to records dropped by compaction.
+   * `sizeBytes` is the uncompressed size of all the file's records, including per-record overhead. `droppedBytes` is
+   * the part of that size that belongs to records dropped by compaction.
    */
   sizeBytes = 0;
   droppedBytes = 0;
@@ -56,8 +56,9 @@ export class RevisionFile {
    */
   #dropped = new Uint8Array(0);
   /**
-   * The number of blocks already persisted in the manifest (the database's journal). The next fields give the byte
-   * range of the `#dropped` bitmap that has changed since it was persisted.
+   * `#persistedBlocks` is the number of blocks already persisted in the manifest (the database's journal).
+   * [#dirtyStart, #dirtyEnd) is the byte range of the `#dropped` bitmap that has changed since the bitmap was
+   * persisted.
    */
   #persistedBlocks = 0;
   #dirtyStart: number = Number.POSITIVE_INFINITY;

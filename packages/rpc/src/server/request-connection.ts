@@ -95,7 +95,8 @@ const MAX_STALLED_RESPONSES = 16;
 
 /**
  * The stream of a request that was rejected because of its headers, after the response has been sent. The rest of the
- * request is still read and discarded, so that protocol violations are reported and other clients can finish sending.
+ * request is still read and discarded. That way protocol violations are reported, and a client that follows the
+ * protocol can finish sending.
  */
 export class RejectedRequest extends Stream {
   readonly #connection: RequestConnection;
@@ -108,7 +109,7 @@ export class RejectedRequest extends Stream {
     this.isLocalClosed = true;
   }
 
-  /** Drops the data, and resets the stream once the client has sent more than a window of it. */
+  /** Discards the request data. Resets the stream once the discarded bytes exceed the stream's flow-control window. */
   receive(_buffer: Buffer, start: number, end: number): void {
     this.#unwantedBytes += end - start;
     const { limits } = this.#connection;

@@ -9,7 +9,10 @@ import { FLAGS, type Flag, SETTING_BY_NAME } from "./flags.ts";
 import { ConfigError, type Settings, valueProblem } from "./settings.ts";
 import type { FileDocument, FileMap, FileScalar, FileValue, FileWarning } from "./yaml.ts";
 
-/** String settings for which an empty value selects the default. The same is true of all list settings. */
+/**
+ * The string settings for which an empty value selects the default. An empty value also selects the default for every
+ * list setting.
+ */
 const EMPTY_IS_DEFAULT: ReadonlySet<string> = new Set(["initial-cluster-state", "log-format", "log-level"]);
 
 export interface FileSettings {
@@ -199,7 +202,10 @@ export function isNull(word: string): boolean {
 
 const INTEGER = /^([+-]?)(0x[0-9a-f]+|0b[01]+|0o?[0-7]+|0|[1-9][0-9]*)$/i;
 const FLOAT = /^[+-]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:e[+-]?[0-9]+)?$/i;
-/** Go formats floats of this size or larger with an exponent, and then rejects them as integers. */
+/**
+ * The magnitude from which a float is not accepted as an integer. Go formats such a float with an exponent, and then
+ * fails to parse that text as an integer.
+ */
 const FLOATS_END = 1e21;
 
 /**

@@ -68,7 +68,7 @@ function openSession(): Session {
 
 /** The CPU is sampled a hundred times a second, as in Go. */
 const CPU_PERIOD_US = 10_000;
-/** One allocation is sampled for this many bytes on average, as in Go. */
+/** On average, one allocation is sampled per this many allocated bytes, as in Go. */
 const HEAP_PERIOD_BYTES: number = 512 * 1024;
 
 const CPU_TIME: Measure = { type: "cpu", unit: "nanoseconds" };

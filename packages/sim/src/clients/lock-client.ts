@@ -63,7 +63,10 @@ export class LockClient implements Actor {
   #lease: bigint | null = null;
   #isGranting = false;
   #isWaiting = false;
-  /** The lock or election leadership that the client believes it holds. `#former` is what the client held before. */
+  /**
+   * `#holding` is the lock or election leadership that the client believes it holds. `#former` is the one that the
+   * client held before.
+   */
   #holding: Holding | null = null;
   #former: Holding | null = null;
   #keepsUntilMs = 0;

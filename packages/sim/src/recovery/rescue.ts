@@ -19,7 +19,7 @@ import { InitialStateOracle, isIntact, lose, type Recovered, type Recovery, type
 import { differenceFromLedger, keysOf, leasesAndUsersOf, openSnapshot } from "./snapshot-file.ts";
 
 const RAISED_BY = 1_000_000_000;
-/** A leader without a quorum has stepped down after this many election timeouts. */
+/** Within this many election timeouts, a leader that has lost its quorum steps down. */
 const NOTICED_TIMEOUTS = 2.5;
 
 /**

@@ -123,8 +123,8 @@ async function targetOf(connection: ConnectionOptions): Promise<Target> {
 }
 
 /**
- * Returns advice on which machine holds acknowledged writes that this cluster lacks, or null if the cluster knows of
- * none.
+ * Returns advice that names a machine with acknowledged writes that this cluster lacks. Returns null if the cluster
+ * knows of no such machine.
  */
 function locationAdvice({ records, report }: Target): string | null {
   const holder = records[0]?.peerUrl ?? divergedIn(report).map(nameOf)[0];
@@ -244,9 +244,9 @@ async function mergeFrom(
 }
 
 /**
- * Makes the members forget their record that an old member holds writes which this cluster lacks. The request goes to
- * every member, because any of them may have copied the record since the status was collected. Errors are ignored for a
- * member that had no record, because it may run an earlier release.
+ * Tells the members to delete their record of an old member that holds writes which this cluster lacks. The request
+ * goes to every member, because any of them might have copied the record since the status was collected. An error from
+ * a member that had no record is ignored, because that member might run an earlier release.
  */
 async function dismiss(
   { report, connection }: Target,
@@ -272,8 +272,8 @@ async function dismiss(
 }
 
 /**
- * Returns a client that connects to a single voter. That guarantees that a snapshot is at least as new as the client's
- * preceding read. The caller must close the client.
+ * Returns a client that connects to a single voter. Because one member serves all requests, a snapshot is at least as
+ * new as the client's preceding read. The caller must close the client.
  */
 async function clusterOf({ report, connection }: Target): Promise<Cluster> {
   const [{ Cluster, readEndpoints }, { nodePlatform }] = await Promise.all([

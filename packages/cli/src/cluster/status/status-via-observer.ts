@@ -57,8 +57,8 @@ export async function withObservers(
     alarms: direct.members.every(isMissing) ? (relayed?.alarms ?? []) : direct.alarms,
     revision: Math.max(direct.revision, relayed?.revision ?? 0),
   };
-  // The second check for replication lag does not cover members whose status was fetched through an observer (read
-  // replica).
+  // // `later` is a second status report, which confirms replication lag. If any member's status was fetched through an
+  // observer (read replica), `later` reuses `members`, so lag is not confirmed.
   const isRelayed = members.some(({ relayedFor }) => relayedFor !== undefined);
   const later = { ...direct.later, ...more, members: isRelayed ? members : direct.later.members };
   return { ...direct, ...more, members, later };

@@ -26,8 +26,8 @@ interface Field {
 
 const MAGIC = [0x6b, 0x38, 0x73, 0x00] as const;
 /**
- * The names of a Kubernetes object's top-level fields, by protobuf field number. The next table names its metadata
- * fields.
+ * `OBJECT_NAMES` has the names of a Kubernetes object's top-level fields, by protobuf field number. `METADATA_NAMES`
+ * has the names of the fields in the object's metadata.
  */
 const OBJECT_NAMES: Readonly<Record<number, string>> = { 1: "metadata", 2: "spec", 3: "status" };
 const METADATA_NAMES: Readonly<Record<number, string>> = {
