@@ -23,7 +23,8 @@ export interface WatchOptions {
    */
   readonly from?: number | undefined;
   /**
-   * Fail over from a member that may be staler than this (at least one second). Default: the client's `maxAge`, if any.
+   * The maximum staleness of the watch. The watch fails over to another member if its member's data might be older than
+   * this. A value below one second is treated as one second. Default: the client's `maxAge`, if any.
    */
   readonly maxAge?: Duration | undefined;
   /**
