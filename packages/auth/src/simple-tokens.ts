@@ -26,8 +26,8 @@ const NONCE_LENGTH = 16;
 const TOKENS_MAX = 65_536;
 const TOKENS_PER_USER_MAX = 4096;
 /**
- * When a limit on the number of tokens is reached, one in this many tokens is evicted at once. Tokens are evicted in
- * batches because finding the oldest ones requires a full scan.
+ * When a limit on the number of tokens is reached, the fraction 1/EVICTED_ONE_IN of the tokens is evicted in one batch.
+ * Tokens are evicted in batches because finding the oldest ones requires a full scan.
  */
 const EVICTED_ONE_IN = 16;
 
@@ -140,7 +140,7 @@ export class SimpleTokens implements Tokens {
     if (identity !== undefined) done(identity);
     else if (this.#tokens.has(token)) done(null);
     else {
-      // The token contains the Raft index just before its login's entry, so wait for the following entry.
+      // The index in the token is one less than the Raft index of the login's entry, so wait for that index + 1.
       const ready = (): void => done(this.known(token) ?? null);
       this.#waiting.add(indexOf(token) + 1, source, ready, () => done("busy"));
     }
@@ -217,8 +217,8 @@ function indexOf(token: string): number {
 }
 
 /**
- * How long a call waits for this member to apply the login that issued the call's token. A follower that lags more
- * cannot serve its clients anyway.
+ * How long a call waits for this member to apply the login that issued the call's token. A follower that lags by more
+ * than this cannot serve its clients anyway.
  */
 const WAIT_MS = 5000;
 /**

@@ -37,7 +37,10 @@ export interface ConnectOptions {
    * (locks, queues and so on) ignore this limit. Default: none.
    */
   readonly maxAge?: Duration | undefined;
-  /** The default minimum store revision, for the same calls as `maxAge`. Default: none. */
+  /**
+   * The default for the lowest store revision that reads, watches and replicas accept. It applies to the same calls as
+   * `maxAge`. Default: none.
+   */
   readonly minReadRevision?: number | undefined;
   /** The name under which `quorate top` shows this program. Default: the name of its script. */
   readonly program?: string | undefined;

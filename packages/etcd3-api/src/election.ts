@@ -70,7 +70,7 @@ export class Campaign extends EventEmitter {
   #state: "campaigning" | "elected" | "over" = "campaigning";
   /** The current value of this candidate's key, or its initial value until the key is created. */
   #value: Buffer;
-  /** Resolves with the key's create revision once it exists. */
+  /** Resolves with the key's create revision once the key exists. */
   readonly #created: Promise<string>;
   /** The promise of the latest `proclaim` call. Each call waits for the previous call, so that the last value wins. */
   #proclaimed: Promise<void> = Promise.resolve();

@@ -211,8 +211,8 @@ class WalOpener {
   }
 
   /**
-   * Finds the newest segment whose first batch is complete. If there is no such segment, picks the oldest segment,
-   * which then throws when it is read.
+   * Returns the index of the newest segment whose first batch is complete. If there is no such segment, returns the
+   * index of the oldest segment, and reading that segment later throws.
    */
   #findLastStarted(readers: readonly SegmentReader[]): number {
     for (let i = readers.length - 1; i > 0; i--) {
@@ -315,9 +315,9 @@ class WalOpener {
 
   /**
    * Makes the recovered WAL durable, by writing its last batch again and then fsyncing that segment and the directory.
-   * A killed process may have left that batch, or a created or renamed file, only in the page cache. No earlier batch
-   * can be affected. An fsync alone is not enough, because after a failed fsync the kernel may consider the unwritten
-   * pages clean.
+   * A killed process might have left that batch, or a created or renamed file, only in the page cache. Earlier batches
+   * are already durable. The batch is written again because an fsync alone is not enough: after a failed fsync, the
+   * kernel might consider the unwritten pages clean.
    */
   #syncRecoveredState(reader: SegmentReader, lastBatch: number, position: number): void {
     if (this.#torn !== null) this.#discardTornBatch(this.#torn);

@@ -30,7 +30,10 @@ import { type Changes, Feed, type FeedReceiver } from "../watch/resyncing-feed.t
 import { Backlog, type Event, eventOf, type PutEvent, Reader, type WatchEvent } from "../watch/watch.ts";
 
 export interface ReplicaOptions {
-  /** Closes the replica. If it is still loading, `store.replica` rejects with the signal's reason. */
+  /**
+   * A signal that closes the replica when it is aborted. If the replica is still loading then, `store.replica` rejects
+   * with the signal's reason.
+   */
   readonly signal?: AbortSignal | undefined;
   /**
    * How often to check that the replica is up to date. In a healthy cluster, `staleness` barely exceeds this. Changes
@@ -137,7 +140,8 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
   }
 
   /**
-   * The revision of the last known change. Deletions before the last full read of the key range are unknown.
+   * The revision of the last change that the replica knows of. The replica does not know of deletions that happened
+   * before it last read its whole key range.
    *
    * @internal
    */

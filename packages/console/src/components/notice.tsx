@@ -20,7 +20,9 @@ interface ErrorNoticeProps {
   readonly action?: string | undefined;
 }
 
-/** Displays an error, if there is one. The loading hooks retry on their own. */
+/**
+ * Displays an error, if there is one. It does not retry anything, because the hooks that load data retry on their own.
+ */
 export function ErrorNotice({ error, action }: ErrorNoticeProps) {
   const { member } = usePage();
   const { session } = useSession();

@@ -42,7 +42,8 @@ export async function joinCluster(
   // Reject a member that has started before and lost its data. etcd would continue here, and the member could vote
   // twice in one term. The operator must remove the member and add it again instead.
   rejectIfAlreadyStarted(members, memberId, own);
-  // The peer that responded may lag, and not yet have the entry that marks this member as started.
+  // Ask the other peers too. The peer that sent the member list might lag, and not yet have the entry that marks this
+  // member as started.
   await rejectIfKnownToPeers(memberId, own, otherUrls(cluster, own), deps);
   await checkVersions(
     config,
@@ -140,12 +141,12 @@ async function matchMembers(
 }
 
 /**
- * Rejects the join unless at least one of `others` (members with their IDs) responds, and none runs a cluster version
- * that this server does not support.
+ * Checks that this server's version may join the cluster. Rejects if none of `others` (members with their IDs)
+ * responds, or if any of them runs a cluster version that this server does not support.
  *
- * Only members with a quorum can report whether a downgrade is in progress; no response counts as no downgrade. If the
- * other members have no quorum without this member, as when a single-member cluster has just added it, they are not
- * asked about a downgrade, because both sides would wait for each other.
+ * The other members are also asked whether a downgrade is in progress, and no response is taken to mean that none is.
+ * They can respond only if they have a quorum. So they are not asked if they need this member for a quorum, as when a
+ * single-member cluster has just added it. Otherwise both sides would wait for each other.
  */
 export async function checkVersions(
   config: Pick<ClusterConfig, "electionTicks" | "heartbeatMs">,

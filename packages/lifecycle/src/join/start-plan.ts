@@ -20,8 +20,8 @@ export interface StartFacts {
   readonly hasWal: boolean;
   readonly ca: CaFiles & {
     /**
-     * The join token stored on disk by an unfinished join. The machine either received the token or issued it for
-     * itself. Null if there is none, or the member is already a voter.
+     * The join token that an unfinished join has stored on disk. The machine either received the token or issued it for
+     * itself. Null if no token is stored, or if the member is already a voter.
      */
     readonly invitation: string | null;
     /** A member has run in this data directory. */
@@ -34,7 +34,7 @@ export interface StartFacts {
 
 export type StartPlan =
   | { readonly kind: "resume" }
-  /** Reject the start: the member was first started with etcd's flags. */
+  /** Reject the start: the member now has --address or --join, but was first started with etcd's flags. */
   | { readonly kind: "rejectOtherFlags" }
   /** Reject the start: the join token is from a different cluster than the member's. */
   | { readonly kind: "rejectForeignToken" }
@@ -72,9 +72,9 @@ function choose({ hasWal, ca, token, hasSecret }: StartFacts): StartPlan {
   const stored = ca.invitation;
   if (token !== null) {
     if (stored === codeIn(token)) return { kind: "resume" };
-    // An earlier join attempt has left no data, so use the token from --join. But keep the token stored on disk as a
-    // fallback, because the --join token may be the used one from the member's first start. That happens if a member
-    // with corrupt files issued itself a new token and was then interrupted.
+    // No earlier join attempt has left any data, so use the token from --join. But keep the token stored on disk as a
+    // fallback, because the --join token might have been redeemed already, at the member's first start. That happens if
+    // a member with corrupt files issued itself a new token and was then interrupted.
     return { kind: "redeemToken", token, hasFallback: ca.hasKey && stored !== null };
   }
   // A machine that has a CA certificate but not the CA's private key must have received the certificate from an
@@ -100,8 +100,8 @@ export function planEntry(
 
 /**
  * Returns the peers (`host:port`) that a learner asks to promote it, in order: first the current voters, then the peers
- * `named` in its join token. Disaster recovery may have removed the named peers since the token was issued. They cannot
- * rejoin while this learner occupies the cluster's only learner slot.
+ * `named` in its join token. The voters come first because disaster recovery might have removed the named peers since
+ * the token was issued. Removed peers cannot rejoin while this learner occupies the cluster's only learner slot.
  */
 export function promotersOf(named: readonly string[], voters: readonly Pick<Member, "peerUrls">[]): string[] {
   const voting = voters.flatMap(({ peerUrls }) => peerUrls.map(peerOf));

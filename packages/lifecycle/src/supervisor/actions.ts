@@ -32,7 +32,10 @@ export type Action =
   | { readonly kind: "adopt"; readonly staged: StagedKind }
   /** Convert etcd's files to Quorate's format in place. If the conversion is rejected, nothing has changed. */
   | { readonly kind: "convert" }
-  /** Complete an interrupted conversion, of either direction, or undo it if it was not committed. */
+  /**
+   * Complete an interrupted conversion between etcd's format and Quorate's, in either direction. If the conversion was
+   * not committed, undo it instead.
+   */
   | { readonly kind: "finishConversion" }
   /** Complete a database repair that a crash has interrupted. */
   | { readonly kind: "finishRepair" }
@@ -45,8 +48,8 @@ export type Action =
   /** Stop the member and release its files. */
   | { readonly kind: "close" }
   /**
-   * Fetch an intact database from another member. `error` is why the member cannot serve with its own corrupt database;
-   * null if it can.
+   * Fetch an intact database from another member. `error` is the reason why this member cannot serve with its own
+   * corrupt database. It is null if the member can still serve.
    */
   | { readonly kind: "repair"; readonly error: Error | null }
   /**
@@ -151,7 +154,10 @@ export type Outcome =
   | { readonly kind: "done" }
   /** A `repair`, `rejoin`, `switchCluster` or `announce` was not possible, and has changed nothing. */
   | { readonly kind: "declined" }
-  /** A `rejoin` has changed nothing, and will be possible once the other members have a leader. */
+  /**
+   * The action `rejoin` was not possible, because the other members have no leader. It has changed nothing, and will be
+   * possible once they have a leader.
+   */
   | { readonly kind: "leaderless" }
   /** The action `serve` was interrupted. `hasServed` is true if the member had begun to serve clients. */
   | { readonly kind: "interrupted"; readonly interruption: Interruption; readonly hasServed: boolean }

@@ -4,7 +4,10 @@ import type { Message } from "@quorate/raft";
 
 export interface EntryGuard {
   readonly isActive: boolean;
-  /** Returns the data of an entry to insert before the entry that would get this index, or null to insert none. */
+  /**
+   * Called for each proposal that the leader is about to append, with the proposal's intended log index and its size.
+   * Returns the data of an extra entry to insert before the proposal, or null to insert none.
+   */
   entryBefore(index: number, sizeBytes: number): Uint8Array | null;
   /**
    * Called with each heartbeat response that this member receives. The next method, `annotateHeartbeatResponse`, is

@@ -74,8 +74,8 @@ export class Leadership {
   timeoutOf(startedMs: number, connectivity: Connectivity): TimeoutReason {
     const { electionTicks, heartbeatMs } = this.#options;
     const electedMs = this.#lastElectedMs;
-    // Check whether this member won an election shortly after the proposal began. Only the winner of an election
-    // records that time, so followers never return "TimeoutLeaderFailure".
+    // Check whether this member won an election shortly after the proposal began. Only the winner of an election sets
+    // `#lastElectedMs`, so followers never return "TimeoutLeaderFailure".
     if (electedMs !== null && startedMs > electedMs - 2 * electionTicks * heartbeatMs && startedMs < electedMs) {
       return "TimeoutLeaderFailure";
     }
@@ -177,7 +177,10 @@ export class FastFailover {
     this.#options = options;
   }
 
-  /** Transfers leadership before a shutdown, waiting at most `limitMs`. Always calls back, when the member may stop. */
+  /**
+   * Transfers leadership before a shutdown, and waits at most `limitMs` for the transfer. Calls `done` as soon as the
+   * member may stop, whether or not the transfer succeeded.
+   */
   handOver(limitMs: number, done: () => void): void {
     const target = this.#transferee();
     if (target === null) {
@@ -229,13 +232,13 @@ export class FastFailover {
   }
 
   /**
-   * Call when a peer has exited or was removed. If that peer was the leader, this member forgets the leader, waits for
-   * its own time slot and campaigns. The campaign is skipped if this member has voted or seen a new term by then,
-   * because it would depose a new leader that has not sent a heartbeat yet.
+   * Starts an early election if the peer `id` was the leader. Call when a peer has exited or was removed. This member
+   * forgets the leader, waits for its own time slot and campaigns. The campaign is skipped if this member has voted or
+   * seen a new term by then, because campaigning would depose a new leader that has not sent a heartbeat yet.
    *
    * If only this member has lost contact with the leader, the peers reject the pre-vote, and the leader's next
-   * heartbeat makes this member follow again. Without pre-vote the campaign would depose a healthy leader, so nothing
-   * is done in that case.
+   * heartbeat makes this member follow again. If pre-vote is disabled, this method does nothing, because the campaign
+   * could depose a healthy leader.
    */
   memberGone(id: NodeId, why: "has exited" | "was removed"): void {
     const { memberId, state, consensus } = this.#deps;

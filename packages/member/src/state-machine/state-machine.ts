@@ -261,8 +261,8 @@ export class StateMachine {
   }
 
   /**
-   * Updates the storage version to the cluster version. Call between entries, when the version changes and
-   * periodically.
+   * Updates the storage version to the cluster version. Call this method periodically, and whenever the cluster version
+   * changes. It does nothing while an entry is partially applied.
    */
   followClusterVersion(): void {
     const { storageVersion, membership } = this.#state;
@@ -277,8 +277,8 @@ export class StateMachine {
   }
 
   /**
-   * Records who raised a NOSPACE alarm, if the alarm's row does not say so yet. Does nothing while an entry is
-   * partially applied.
+   * Stores who raised a NOSPACE alarm (a member or an operator) in the alarm's database row, unless the row already has
+   * that information. Does nothing while an entry is partially applied.
    */
   labelAlarm(memberId: bigint, origin: AlarmOrigin): void {
     if (this.#isAbandoned || this.#isStopped || this.#applier.isInProgress) return;
@@ -323,7 +323,7 @@ export class StateMachine {
     this.#compaction.run();
   }
 
-  /** Call at startup, and whenever something that blocked a compaction has finished. */
+  /** Resumes a pending compaction. Call at startup, and whenever something that blocked a compaction has finished. */
   resumeCompaction(): void {
     this.#compaction.run();
   }
@@ -356,8 +356,8 @@ export class StateMachine {
 
   /**
    * Replaces the old state and its components with the state of an installed snapshot. The WAL must already start at
-   * the snapshot. The swap is synchronous, so no reader sees a mix of both states. Callers waiting for a flush of the
-   * old state are called, because the snapshot includes what they were waiting for.
+   * the snapshot. The swap is synchronous, so no reader sees a mix of both states. Callbacks that were waiting for a
+   * flush of the old state are run, because the snapshot includes the changes that they were waiting for.
    */
   replace(state: AppliedState, { term }: SnapshotMetadata): void {
     const old = this.#state;

@@ -353,7 +353,10 @@ export class KeyIndex {
     return this.#nodes.position(node);
   }
 
-  /** Returns the previous revision of the same key, or NONE if there is none or it has been compacted. */
+  /**
+   * Returns the node of the same key's previous revision, or NONE if there is no such revision or it has been
+   * compacted.
+   */
   older(node: number): number {
     return this.#nodes.older(node);
   }
@@ -497,7 +500,7 @@ export class KeyIndex {
   #compactKey(slot: number, revision: number, budget: number): number {
     const nodes = this.#nodes;
     let left = budget;
-    let after = this.#compactionNode; // the next newer revision node before `node`, or NONE
+    let after = this.#compactionNode; // the neighbor of `node` on its newer side; NONE if `node` is the newest
     let node = after === NONE ? this.#slab.newest(slot) : nodes.older(after);
     this.#compactionNode = NONE;
     while (node !== NONE && nodes.main(node) > revision) {

@@ -56,7 +56,7 @@ export class RecordReader {
   readonly #openFilesMax: number;
   /** The open files, in the order in which they were opened. */
   readonly #open = new Map<RevisionFile, OpenFile>();
-  /** The offset of the last decompressed record in its buffer. */
+  /** The offset at which the most recently decompressed record starts in its buffer. */
   #decompressedStart = 0;
 
   #cache: Buffer = NO_BYTES;

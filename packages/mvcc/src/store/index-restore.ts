@@ -29,7 +29,7 @@ const ON_DISK = -1;
 
 /** Incrementally adds the records after revision (afterMain, afterSub) to the index. */
 export class IndexRestore implements RecordVisitor {
-  /** The revision of the last record indexed; initially (afterMain, afterSub). */
+  /** The revision of the last record indexed. It starts as the constructor's (afterMain, afterSub). */
   lastMain: number;
   lastSub: number;
   readonly #state: StoreState;
@@ -320,8 +320,8 @@ function orMismatch(read: CheckpointReader): CheckpointReader {
 }
 
 /**
- * Brings a key index that was loaded from a saved copy up to date with compaction: applies any compaction that storage
- * has finished since the copy was saved.
+ * Applies to a key index, which was loaded from a saved copy, any compaction that storage has finished since the copy
+ * was saved.
  */
 function removeCompacted(index: KeyIndex, finished: number): void {
   let cursor = 0;

@@ -50,8 +50,8 @@ export class EventBatch {
    */
   #packs: EventPack[] | null = null;
   /**
-   * The encoded events that `compose` last returned for each combination of watch filters and prev_kv. The next field
-   * gives the first event that each result covers: as an index into `#events`, or as a revision if the events are in
+   * `#composed` holds the last result of `compose` for each combination of watch filters and prev_kv. `#composedFrom`
+   * holds the first event that each result covers: as an index into `#events`, or as a revision if the events are in
    * `#packs`.
    */
   #composed: (SharedEvents | null)[] | null = null;
@@ -127,7 +127,8 @@ function firstIndexFrom(events: readonly ChangeEvent[], revision: number): numbe
 }
 
 /**
- * Encodes the events from index `from` on in one call. Returns null if that is too much work for one event-loop turn.
+ * Encodes the events at index `from` and later, without pausing. Returns null if that is too much work for one
+ * event-loop turn.
  */
 function composeVariant(
   events: readonly ChangeEvent[],

@@ -179,7 +179,10 @@ const SMALL_ID_MAX = 2n ** 30n - 1n;
 export class Watcher implements Linked<Watcher> {
   readonly stream: WatchStream;
   readonly id: bigint;
-  /** The watch ID as a number, which is much cheaper to encode; 0 if the ID is negative or large. */
+  /**
+   * The watch ID as a number, which is much cheaper to encode than a bigint. It is 0 if the ID is negative or above
+   * SMALL_ID_MAX, and `id` must then be used instead.
+   */
   readonly smallId: number;
   /** The start revision that the client requested. */
   readonly startRevision: number;

@@ -36,15 +36,15 @@ export interface Policy {
 const SERIES_MAX = 64;
 const THINNED_MAX = 16;
 /**
- * An extra wait before deleting a backup that was written before a reboot or a disk clone. This cluster may be the
- * clone, and the original cluster may still need the backup. So it waits two backup intervals plus this time, to see
- * whether the original writes another backup.
+ * An extra wait before deleting a backup that was written before a reboot or a disk clone. This cluster might be the
+ * clone, and the original cluster might still need the backup. So this cluster waits two backup intervals plus this
+ * time, to see whether the original writes another backup.
  */
 const GRACE_MS = 60_000;
 
 /**
- * True if `records` (the member's records of the backups that its cluster wrote) include this backup. The caller must
- * compare the cluster ID.
+ * True if this backup is covered by `records`, the member's list of the backups that its cluster wrote. This function
+ * does not check the backup's cluster ID, so the caller must.
  */
 export function isRecorded(backup: Backup, records: readonly BackupSeries[]): boolean {
   const record = records.find(({ id }) => id === backup.series);
@@ -61,7 +61,10 @@ export interface Review {
   readonly kept: Omit<KeptBackups, "ageMs"> | null;
 }
 
-/** Applies retention to a listing of the destination. `runningMs` is this member's uptime, on its monotonic clock. */
+/**
+ * Decides which of the backups `listed` at the destination should be deleted under the retention policy. `runningMs` is
+ * this member's uptime, on its monotonic clock.
+ */
 export function review(
   listed: readonly Backup[],
   records: readonly BackupSeries[],

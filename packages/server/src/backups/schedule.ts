@@ -15,7 +15,10 @@ export interface Candidate {
   readonly backups: BackupsReport;
 }
 
-/** Members wait one backup interval for a peer that is making a backup, but at least this long. */
+/**
+ * The minimum timeout for a peer that is making a backup. The other members wait this long or one backup interval,
+ * whichever is longer.
+ */
 const PEER_BACKUP_TIMEOUT_MS = 10 * 60_000;
 const RESTART_MS = 5 * 60_000;
 const LONGEST_PAUSE_MS = 15 * 60_000;

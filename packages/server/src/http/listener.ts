@@ -208,7 +208,8 @@ export class Listener {
     const onSilence = (): void => {
       socket.destroy();
     };
-    // Only plaintext clients may stay silent. Peers send a request immediately, and TLS clients start with a handshake.
+    // Only a connection to a plaintext client port may stay silent without a timeout. Peers send a request immediately,
+    // and TLS clients start with a handshake.
     const mayStaySilent = tls === null && "http" in handlers;
     if (!mayStaySilent) socket.setTimeout(this.#decideMs, onSilence);
     const onData = (chunk: Buffer): void => {
@@ -360,7 +361,7 @@ function goAway(code: number, reason: string): Buffer {
 
 /**
  * The bytes sent to an HTTP/2 client that is rejected at the connection limit: a GOAWAY frame with the reason, and no
- * SETTINGS before it. After SETTINGS, gRPC clients would consider the connection established and reconnect within a
- * millisecond instead of a second.
+ * SETTINGS frame before it. If SETTINGS were sent, gRPC clients would consider the connection established, and would
+ * reconnect within a millisecond instead of a second.
  */
 const TOO_MANY_CONNECTIONS: Buffer = goAway(ENHANCE_YOUR_CALM, REASON);

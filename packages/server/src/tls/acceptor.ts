@@ -37,8 +37,8 @@ export interface TlsAcceptorOptions {
    */
   readonly explainRejection?: (secure: TLSSocket, error: string) => void;
   /**
-   * True if clients without a certificate are expected, because joining members have none. They are then logged at
-   * debug level. Default: false.
+   * True if clients without a certificate are expected, because joining members have none. The rejection of such a
+   * client is then logged at debug level. Default: false.
    */
   readonly expectsJoiningMembers?: boolean;
 }

@@ -40,7 +40,7 @@ import { MemoryDisk } from "./memory-disk.ts";
 interface WarmUpOptions {
   readonly clock: Clock;
   readonly timers: Timers;
-  /** The returned promise resolves after this time at the latest, even if the warm-up is not done. */
+  /** The maximum time until the promise from {@link warmUp} resolves, even if the warm-up is not done by then. */
   readonly waitMs: number;
   /** True if the JIT warm-up may continue after `waitMs`. Checked every few milliseconds while the warm-up runs. */
   readonly isIdle: () => boolean;

@@ -6,7 +6,10 @@ import { DeleteRangeRequest, RangeRequest } from "@quorate/api/messages";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
-/** A delete of a key that is never written goes through the Raft log like any write, but creates no revision. */
+/**
+ * A request to delete a key that is never written. It goes through the Raft log like any write, but creates no
+ * revision.
+ */
 const REQUEST = { key: Buffer.from("probe") };
 const TIMEOUT_MS = 1000;
 

@@ -129,8 +129,9 @@ export class SimEndpoint implements PeerNetwork {
   }
 
   /**
-   * True if the server's check of the peer request headers accepts the sender. The check is skipped if sender and
-   * receiver belong to the same cluster.
+   * True if this endpoint accepts messages from `from`. A sender in the same cluster is accepted unless the
+   * {@link Routing} rejects it. A sender in another cluster must pass the real server's check of the peer request
+   * headers.
    */
   accepts(from: SimEndpoint): boolean {
     if (from.#clusterId === this.#clusterId) return this.#routing?.admits(from.#routing!) ?? true;
@@ -190,8 +191,8 @@ export class SimEndpoint implements PeerNetwork {
     this.#deliver(() => {
       if (this.#listener.isRemoved(from.memberId))
         from.#deliver(() => from.#listener.removedFromCluster(this.memberId));
-      // Deliver the snapshot even from a removed sender: the file is already on disk, as when the sender is removed
-      // during a transfer. The receiving member rejects and deletes the file.
+      // Deliver the snapshot even if its sender has been removed. This simulates a removal during the transfer, after
+      // which the file is already on disk. The receiving member rejects and deletes the file.
       this.#listener.receiveSnapshot(message, path, done);
     });
   }

@@ -144,8 +144,8 @@ function foundBy({ output }: Operation): Found | null {
 }
 
 /**
- * Returns the key's state according to a response that changed nothing, or undefined if the response does not reveal
- * it.
+ * Returns the state of the key as shown by the response to an operation that changed nothing. Null means that the key
+ * did not exist. Undefined means that the response does not show the key's state.
  */
 function observedBy({ output }: Operation): Found | null | undefined {
   switch (output?.kind) {

@@ -53,7 +53,9 @@ interface Watched {
    * compaction finishes.
    */
   wasCompacting: boolean;
-  /** The index of the last non-KV entry after which the member's leases, users, members and alarms were compared. */
+  /**
+   * The index of the last non-KV entry at which this checker compared the member's leases, users, members and alarms.
+   */
   tablesIndex: number;
 }
 

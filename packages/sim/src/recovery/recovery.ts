@@ -64,8 +64,8 @@ export class InitialStateOracle implements Actor {
     this.#seenRevision = old.ledger.revision;
     this.#isBumped = bumpRevision > 0;
     this.#unchecked = new Set(next.live());
-    // As in etcd, the revision bump is added to the revision of the last record, and a store that was never written to
-    // has no record.
+    // As in etcd, the revision bump is added to the revision of the last record. A store that was never written to has
+    // no record, so the bump is added to 0.
     this.#firstRevision = (this.#isBumped && revision === FIRST_REVISION ? 0 : revision) + bumpRevision;
     const compactRevision = this.#isBumped ? this.#firstRevision : source.compactRevision;
     ledger.continueFrom(ledger, { revision, compactRevision, raisedTo: this.#firstRevision });

@@ -24,7 +24,7 @@ import type { MemberConfig } from "./cluster-config.ts";
 /** The result of starting or stopping one member. */
 export interface Outcome {
   readonly name: string;
-  /** True if the member is ready (after a start) or has exited (after a stop). */
+  /** True if the member is ready (after a start), has exited (after a stop), or is running (after `settle`). */
   readonly isDone: boolean;
   /** The message to print after the member's name, such as "is ready on http://127.0.0.1:22379, pid 4711". */
   readonly text: string;
@@ -46,8 +46,8 @@ export interface ControlHandler {
   reserve(slot: MemberConfig): Promise<Outcome>;
   admit(name: string): Promise<Outcome>;
   /**
-   * Reconciles the processes with the cluster's member list. Resolves with null if no member can return an up-to-date
-   * list.
+   * Drops the local members that the cluster has removed, and resolves with an outcome for each remaining member, which
+   * says whether it is running. Resolves with null if no member can return an up-to-date member list.
    */
   settle(): Promise<readonly Outcome[] | null>;
 }

@@ -66,7 +66,7 @@ export async function corruptDirectoryAt(
  *
  * In the result, `leftOut` are the salvaged copies that should not be used. Each of them has lost data, and another
  * member's copy is equally new and has lost less. Rejects with {@link CommandFailure} if a snapshot in `intact` has a
- * different history, and as {@link throwUnlessAboutCopy} does.
+ * different history. Also rejects with any error that {@link throwUnlessAboutCopy} throws.
  */
 export async function salvageAndReport(
   context: RecoveryContext,
@@ -83,7 +83,8 @@ export async function salvageAndReport(
    */
   const sourceCounts = new Map<CorruptDirectory, number>();
   // Try again to recover a corrupt directory if data is still missing and more snapshots have become available. A new
-  // snapshot comes from another directory, either fully recovered or from its backup, and may have the missing data.
+  // snapshot might have the missing data. It is either the fully recovered copy of another directory, or a backup of
+  // that directory.
   const isDue = (directory: CorruptDirectory): boolean =>
     !sourceCounts.has(directory) ||
     (results.get(directory)?.loss !== null && sourceCounts.get(directory)! < names.size);

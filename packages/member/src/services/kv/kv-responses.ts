@@ -97,8 +97,8 @@ export function respondDeleted(
 }
 
 /**
- * Returns `revision`, or the compact revision if that is higher. The result is a revision at which the records in the
- * response of the entry just applied can still be read.
+ * Returns `revision`, or the compact revision if that is higher. The records for the response to the entry that was
+ * just applied can still be read at the returned revision.
  */
 function readableNow(member: ServedMember, revision: number): number {
   return Math.max(revision, member.state.store.compactRevision);

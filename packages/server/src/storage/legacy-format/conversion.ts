@@ -245,8 +245,9 @@ class ProgressMeter {
     const freeBytes = this.#machine.freeBytes(this.#directories[0]!);
     this.#reportedBytes = doneBytes;
     this.#report({ step: this.#step, totalBytes, doneBytes, writtenBytes: this.#writtenBytes(), freeBytes });
-    // The final size of the new files depends on the unknown compression ratio, so keep copying as long as the rest
-    // might fit on the disk.
+    // Abort the copy only if the free space is below both RESERVE_BYTES and the size of the uncopied data. The final
+    // size of the new files depends on the unknown compression ratio, so the copy continues as long as the rest might
+    // fit.
     if (this.#step === "copy" && freeBytes < Math.min(totalBytes - doneBytes, RESERVE_BYTES)) {
       throw Object.assign(new Error("the disk is nearly full"), { code: "ENOSPC" });
     }
