@@ -24,8 +24,8 @@ export interface Login {
   /** The auth revision at the time of the login. */
   readonly revision: number;
   /**
-   * The Raft index before the login's entry. etcd includes this index in simple tokens, and it is the same on every
-   * member.
+   * The Raft index just before the login's entry. This index is the same on every member, and etcd includes it in
+   * simple tokens.
    */
   readonly index: number;
 }

@@ -11,8 +11,8 @@ export type EtcdCompaction =
   | { readonly mode: "revision"; readonly retention: number };
 
 /**
- * The automatic compaction mode; null disables it. The mode "recent" compacts by revision timestamps, and earlier if
- * space is short (leader/retention-compactor.ts).
+ * The automatic compaction mode; null disables automatic compaction. The mode "recent" compacts revisions that are
+ * older than `retentionMs`. If space is short, it also compacts newer revisions (leader/retention-compactor.ts).
  */
 export type AutoCompaction = EtcdCompaction | { readonly mode: "recent"; readonly retentionMs: number } | null;
 
@@ -52,7 +52,7 @@ export interface MemberSettings {
   readonly prioritisesRevocations: boolean;
   readonly flushIntervalMs: number;
   readonly flushOperations: number;
-  /** The number of entries flushed to the database after which the WAL records a snapshot and is truncated. */
+  /** Each time this many entries have been flushed to the database, the WAL records a snapshot and is truncated. */
   readonly snapshotCount: number;
   /** The number of flushed entries kept in memory for slow followers. */
   readonly snapshotCatchupEntries: number;
@@ -64,8 +64,8 @@ export interface MemberSettings {
   readonly slowApplyMs: number;
   readonly progressNotifyMs: number;
   /**
-   * True to cancel watches whose user has lost permission to read the keys. HTTP watches under /kv/ are always
-   * canceled.
+   * True to cancel a watch when its user loses permission to read the watched keys. HTTP watches under /kv/ are
+   * canceled in that case regardless of this setting.
    */
   readonly reviewsWatches: boolean;
   /** The interval at which the leader checks whether a cluster downgrade is complete; 0 disables the check. */
@@ -91,8 +91,8 @@ export interface WatchLimits {
   /** Larger responses are split into fragments for watchers that request fragmentation. */
   readonly fragmentBytes?: number;
   /**
-   * The number of events delivered to watchers per event-loop turn. The options of WatchHub describe this field and the
-   * next in detail.
+   * The number of events delivered to watchers per event-loop turn. See the options of WatchHub for details on
+   * `turnWork` and `replayRevisionCount`.
    */
   readonly turnWork?: number;
   readonly replayRevisionCount?: number;
@@ -129,7 +129,8 @@ export interface MemberOptions extends MemberSettings {
    */
   readonly streamLimits?: ReplicationStreamLimits | undefined;
   /**
-   * Per-client traffic accounting. The server provides it, because it sees all calls. By default nothing is counted.
+   * Per-client traffic accounting. The server provides this object, because the server sees all calls. By default
+   * nothing is counted.
    */
   readonly traffic?: Traffic;
   /**

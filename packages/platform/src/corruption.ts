@@ -12,8 +12,10 @@ export interface Corruption {
   readonly offset: number;
   readonly detail: string;
   /**
-   * "harmless": a member starts, and rebuilds this part. "recoverable": a member rejects the file, but its contents can be read.
-   * "unreadable": the contents of this part cannot be read.
+   * How serious the corruption is:
+   * - "harmless": a member can still start, and rebuilds this part;
+   * - "recoverable": a member rejects the file, but the contents can still be read;
+   * - "unreadable": the contents of this part cannot be read.
    */
   readonly severity: "harmless" | "recoverable" | "unreadable";
 }

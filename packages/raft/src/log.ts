@@ -292,7 +292,8 @@ export class RaftLog {
 
   /**
    * True if this log's entry at `index` has a term other than `term`. If that entry is compacted, its term is unknown.
-   * The result is then true only if `term` is later than the term at the commit index, which no compacted entry can be.
+   * The result is then true only if `term` is later than the term at the commit index, because no compacted entry can
+   * have such a late term.
    */
   #contradicts({ term, index }: EntryId): boolean {
     if (index === 0) return false;
@@ -302,7 +303,7 @@ export class RaftLog {
 
   /** Returns the position of the first entry that this log lacks, or `entries.length` if it has them all. */
   #findConflict(entries: readonly Entry[]): number {
-    // Most appends start right after this log's last entry, in which case no entries need to be compared.
+    // Most appends start right after this log's last entry, in which case the loop returns at the first entry.
     for (let i = 0; i < entries.length; i++) {
       const entry = entries[i]!;
       const own = this.term(entry.index);

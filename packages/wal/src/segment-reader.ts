@@ -120,9 +120,9 @@ export class SegmentReader {
   }
 
   /**
-   * Returns the number of sectors that a torn write at sector `start` spans, or 0 if nothing was written there. No
-   * complete batch may start at `start`. Scans to the end of the segment, and throws WalCorruptError if a later batch
-   * was started, because that proves that the incomplete batch had been acknowledged.
+   * Returns the number of sectors that a torn write at sector `start` spans, or 0 if nothing was written there. Call
+   * only if no complete batch starts at `start`. Scans to the end of the segment, and throws WalCorruptError if a later
+   * batch was started. A later batch proves that the incomplete batch had been acknowledged.
    */
   tornSectors(start: number): number {
     // Only a preallocated segment that is still being zero-filled may have an irregular size. Any other file of such a
@@ -163,7 +163,10 @@ export class SegmentReader {
     return bytes;
   }
 
-  /** True if the sector was written as part of the batch at `start`, false if it was not written. Otherwise throws. */
+  /**
+   * Returns true if the sector was written as part of the batch at `start`, and false if the sector was never written.
+   * Throws if the sector is corrupt or belongs to another batch.
+   */
   #belongs(sector: number, start: number): boolean {
     const owner = classify(this.#window, this.#locate(sector), this.#salt, this.sequence, sector);
     if (owner === start) return true;

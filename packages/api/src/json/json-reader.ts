@@ -27,7 +27,10 @@ import {
 import { type JsonField, type JsonType, jsonTypeOf } from "./json-type.ts";
 import { integerOf, readBase64 } from "./json-values.ts";
 
-/** The maximum message nesting, bounded by the call stack. Each nested transaction uses two levels. */
+/**
+ * The maximum nesting depth of messages. The limit keeps the recursion from overflowing the call stack. Each nested
+ * transaction uses two levels.
+ */
 const DEPTH_MAX = 1000;
 
 /** The output buffer is released, instead of being reused, if a large message has grown it beyond this size. */
@@ -168,7 +171,10 @@ export class JsonReader {
     }
   }
 
-  /** Reads one value of the field and writes it with its tag, which the values of a packed list do not have. */
+  /**
+   * Reads one value of the field, and writes the value with the field's tag. The values of a packed list are written
+   * without a tag.
+   */
   #value(field: JsonField, depth: number): void {
     const isWritten = field.isRepeated || field.oneof !== undefined;
     switch (field.kind) {
@@ -463,8 +469,8 @@ class EmbeddedLengths {
   begin(out: Writer, tag: number): number {
     out.varint(tag);
     this.#starts.push(out.position);
-    // Temporarily store the total size of all length prefixes so far in this message's slot. `finish` uses it to
-    // compute the message's length, which then replaces it.
+    // Until `finish` is called, this message's slot in `#lengths` holds the total size of all length prefixes so far.
+    // `finish` computes the message's length from that total, and stores the length in the slot.
     return this.#lengths.push(this.#sizeBytes) - 1;
   }
 
@@ -475,7 +481,7 @@ class EmbeddedLengths {
     this.#sizeBytes += varintSize(length);
   }
 
-  /** Discards the most recently begun embedded message or packed list that is not finished yet. */
+  /** Discards the innermost unfinished embedded message or packed list. */
   dropLast(): void {
     this.#starts.pop();
     this.#lengths.pop();

@@ -65,7 +65,7 @@ function realPath(path: string): string | null {
   }
 }
 
-/** The default directory of the cluster of `cluster up`. */
+/** The default directory for the local cluster that `quorate cluster up` runs. */
 export const DIRECTORY_DEFAULT = "quorate-cluster.etcd";
 
 export function directoryOf(values: OptionValues): string {

@@ -25,7 +25,7 @@ export class Credentials {
    * The gRPC metadata for most calls: the auth token, if any, and the header that requires the member to have a leader.
    */
   withLeader: Metadata = HAS_LEADER;
-  /** The metadata of calls that a member without a leader may serve. */
+  /** The gRPC metadata for calls that a member is allowed to serve even while it has no leader. */
   withoutLeader: Metadata = [];
   readonly #platform: ClientPlatform;
   readonly #user: User | IssuedToken | null;

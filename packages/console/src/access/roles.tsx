@@ -27,7 +27,8 @@ export function RoleView({ name }: { name: string }) {
     await revoke(member, name, permission).catch(setRefusal);
     refresh();
   };
-  // Only root may list users, and only root may change a role.
+  // Only root is allowed to change a role or to list users. So if the list of users has loaded, the current user is
+  // also allowed to change roles.
   const mayChange = users.value !== undefined && name !== ROOT;
   const title = (
     <>

@@ -21,7 +21,7 @@ export class Drafts {
   /** Drafts that were written while nobody was logged in. */
   readonly #ofNobody: Map<string, Draft> = new Map();
 
-  /** Returns the drafts of `user` by key text. `user` is null if nobody is logged in. */
+  /** Returns the drafts of `user`, indexed by the text of the edited key. `user` is null if nobody is logged in. */
   of(user: string | null): Map<string, Draft> {
     if (user === null) return this.#ofNobody;
     if (this.#user !== user) this.#ofUser.clear();

@@ -70,7 +70,9 @@ export function handleGet({ services }: GatewayContext, request: KeyRequest): vo
   exchange.owner = { cancelled: () => call.abandon() };
 }
 
-/** Returns the response headers with a key's metadata, without the headers that describe the key's value. */
+/**
+ * Returns the response headers that carry a key's metadata. The headers that describe the key's value are not included.
+ */
 export function headersOf({
   modRevision,
   createRevision,

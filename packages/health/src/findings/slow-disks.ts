@@ -26,9 +26,10 @@ import {
 type Part = "log" | "database";
 
 /**
- * The latency thresholds. Every client write waits for the WAL, and times out after about five seconds; etcd's own
- * alert fires from 500 ms on. The database is written in the background, many megabytes at a time, by a thread that may
- * have to start first.
+ * The latency thresholds for the WAL (`log`) and for the database. The WAL's thresholds are low, because every client
+ * write waits for the WAL and times out after about five seconds. etcd's own alert fires from 500 ms on. The database's
+ * thresholds are higher, because the database is written in the background, many megabytes at a time, by a thread that
+ * might have to start first.
  */
 const LIMITS: Readonly<Record<Part, Readonly<Record<"noticeableMs" | "slowMs" | "hangsMs", number>>>> = {
   log: { noticeableMs: 100, slowMs: 500, hangsMs: 5000 },

@@ -30,8 +30,8 @@ export interface Supersession {
   /** The ID under which the new cluster expects the requesting member; null if the new cluster does not include it. */
   readonly memberId: string | null;
   /**
-   * The last entry of the old Raft log from which the new cluster was built. Present only after `cluster rescue`
-   * (recovery from quorum loss).
+   * The last entry of the old cluster's Raft log, in the copy from which the new cluster was built. Present only after
+   * `cluster rescue` (recovery from quorum loss).
    */
   readonly upTo?: LogEnd | undefined;
 }
@@ -48,8 +48,8 @@ export interface Lineage extends Omit<Supersession, "memberId"> {
    */
   readonly revisions?: RescueRevisions | undefined;
   /**
-   * Where the old cluster, which this cluster replaces, had itself split off from an earlier one. Present only if the
-   * old cluster had been created by --force-new-cluster.
+   * The point at which the old cluster, which this cluster replaces, had itself split off from an earlier cluster.
+   * Present only if the old cluster had been created by --force-new-cluster.
    */
   readonly fork?: RescuedFork | undefined;
   /**
@@ -82,7 +82,7 @@ export function lineageOf(state: Pick<MemberView["state"], "backend" | "membersh
 
 /**
  * Returns the record of the last disaster recovery that this database has been through. Unlike {@link lineageOf}, it
- * returns the record even if that recovery created a cluster with a different ID.
+ * returns the record even if the current cluster's ID differs from the ID of the cluster that the recovery created.
  */
 export function storedLineage({ backend }: Pick<MemberView["state"], "backend">): Lineage | null {
   const row = backend.storage.get("cluster", KEY);

@@ -42,7 +42,7 @@ export interface IdentityMonitorOptions {
    */
   readonly member: () => Member;
   readonly inquire: Inquire;
-  /** The peers known at startup, as in MemberResources. */
+  /** The peers to connect to while the Raft log does not list any members yet. */
   readonly firstPeers: MemberResources["initialPeers"];
   /** True if the member updates its peer URL automatically, as it does with the built-in CA. */
   readonly canMove: boolean;
@@ -58,7 +58,10 @@ export interface IdentityMonitorOptions {
   readonly interrupt: (interruption: Interruption) => void;
 }
 
-/** The minimum timeout per round trip. If the election timeout is longer, it is used instead. */
+/**
+ * The minimum timeout for each round trip of an identity request. The election timeout is used instead if it is longer
+ * than this.
+ */
 const TIMEOUT_MS_MIN = 1000;
 /** The minimum interval between requests to one URL. Peer traffic can reveal the same conflict many times a second. */
 const ASK_EVERY_MS = 1000;
@@ -193,8 +196,8 @@ export class IdentityMonitor {
   }
 
   /**
-   * Resolves with the ID of the process that responds as `memberId` of this cluster at `url`; "" for an earlier
-   * release, and null if there is none.
+   * Resolves with the ID of the process that responds at `url` as member `memberId` of this cluster. Resolves with ""
+   * if that member runs an earlier release, and with null if that member does not respond at `url`.
    */
   async processAt(url: string, memberId: string): Promise<string | null> {
     const outcome = await this.ask(url);
@@ -291,9 +294,9 @@ export class IdentityMonitor {
   }
 
   /**
-   * Returns true if `other` belongs to a cluster that disaster recovery created on a member's machine, and that
-   * excludes this member. That cluster may have changed its address since, so that this member's Raft requests do not
-   * reach it.
+   * Returns true if `other` belongs to a cluster that excludes this member, and that disaster recovery created on
+   * another member's machine. That cluster might have changed its address since, in which case this member's Raft
+   * requests do not reach it.
    *
    * Returns false if the old member whose data was recovered is still running. The new cluster is then only a copy,
    * such as a test restore.
@@ -305,8 +308,9 @@ export class IdentityMonitor {
     if (!(isForced ? areRivals(own, other) && yieldsTo(own, other) : other.replaces.includes(own.clusterId)))
       return false;
     const { network, state } = this.#member;
-    // Find the member whose data was recovered by its URL, not by the sender's ID: the sender may have joined the
-    // recovered cluster later.
+    // Identify the original member, whose data the recovery used: none of its URLs is in `formerUrls`, which lists the
+    // members that the recovery left out. The sender's ID cannot identify the original member, because the sender might
+    // have joined the recovered cluster later.
     const isOriginal = ({ peerUrls }: ListedMember): boolean =>
       !peerUrls.some((url) => history.formerUrls.includes(url));
     const hasOriginal = state.membership
@@ -319,8 +323,9 @@ export class IdentityMonitor {
     // restore. Remember that on disk. The copy keeps polling this member for days, and after a power failure this
     // member may start before the original member does.
     if (hasOriginal) identity.update({ copies: [...copies, history.id].slice(-COPIES_MAX) });
-    // Stop for the recovered cluster only once clients have written to it, so that a read-only test restore cannot stop
-    // this cluster. After a real recovery, the new cluster sends another request once it has client writes.
+    // Stop this member in favor of the recovered cluster only once clients have written to that cluster. Otherwise a
+    // read-only test restore could stop this cluster. After a real recovery, the recovered cluster sends another
+    // request once it has client writes.
     return !hasOriginal && other.use === "used";
   }
 
@@ -368,7 +373,7 @@ export class IdentityMonitor {
     const other = outcome.answer.from;
     if (own.replaces.includes(other.clusterId)) this.#metReplaced(other, url);
     // The peer has recorded the log position that this member sent in the request. That position is outdated if this
-    // member may have acknowledged another write since.
+    // member's log has changed since, because this member might then have acknowledged another write.
     const isOutdated = !isRepeated && compareLogEnds(own.position.lastEntry, told.position.lastEntry) !== 0;
     if (other.replaces.includes(own.clusterId) && this.#isLeftOutBy(own, other)) {
       if (isOutdated) return this.#compare(url, true);
@@ -377,7 +382,7 @@ export class IdentityMonitor {
     if (!areRivals(own, other)) return true;
     if (own.use !== told.use || (isOutdated && yieldsTo(own, other))) return this.#compare(url, true);
     // If the peer's cluster is the one that must stop, record the writes that only the peer holds. Do not wait for the
-    // peer's own request: if this member has moved, the peer may be unable to reach it.
+    // peer's own request, because the peer might be unable to reach this member if this member's address has changed.
     if (losesWrites(other, own)) this.#record(own, other, url);
     const { log } = this.#member.options;
     if (yieldsTo(own, other)) this.#yield(url, yieldText(own, other, url));
@@ -417,14 +422,14 @@ function losesWrites(rival: Profile, own: Profile): boolean {
 }
 
 /**
- * Returns true if the data from which the cluster of `caller` was recovered may include acknowledged writes that the
- * competing cluster `own` lacks. No client has written to the caller's cluster since its recovery.
+ * Returns true if the data from which the cluster of `caller` was recovered might include acknowledged writes that the
+ * competing cluster `own` lacks. Assumes that no client has written to the caller's cluster since its recovery.
  */
 function hasRecoveredMore(caller: Profile, own: Profile): boolean {
   if (caller.clusterId !== own.clusterId) return hasRescuedMore(caller, own);
   const [theirs, ours] = [caller.history?.fork, own.history?.fork];
-  // If the caller split off from this very cluster with --force-new-cluster, this cluster already has every entry that
-  // the caller had committed.
+  // If the cluster of `caller` split off from the cluster of `own` with --force-new-cluster, the cluster of `own`
+  // already has every entry that the caller had committed.
   if (theirs?.formerId === own.history?.id) return false;
   return theirs !== undefined && ours !== undefined && compareLogEnds(theirs.upTo, ours.upTo) > 0;
 }

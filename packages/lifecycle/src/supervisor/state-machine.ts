@@ -37,7 +37,10 @@ import type { Inspection } from "../directory/inspect.ts";
 import { timeText } from "../time-text.ts";
 import type { Action, Event, Exit, Interruption, RejoinCause, Superseded } from "./actions.ts";
 
-/** How this machine is admitted to a cluster: by etcd's flags or --address alone, by --join, or by --join-secret. */
+/**
+ * How this machine is admitted to a cluster: by etcd's flags or --address alone ("flags"), by --join ("token"), or by
+ * --join-secret ("secret").
+ */
 export type Admission = "flags" | "token" | "secret";
 
 export interface State {
@@ -55,7 +58,7 @@ export interface State {
   readonly isOpen: boolean;
   /** True once the process has been asked to stop. */
   readonly isStopping: boolean;
-  /** The data directory did not exist when the process started, and no member has been opened since. */
+  /** True if the data directory did not exist when the process started, and no member has been opened since. */
   readonly isNewDirectory: boolean;
   /**
    * The last remedy for unusable files that was tried since the member was last open: repairing the database from a
@@ -342,7 +345,7 @@ function afterFailure(state: State, error: Error, directory: Inspection): Step {
   if (error instanceof BootstrapError) {
     const hasForeignToken = (error as { hasForeignToken?: boolean }).hasForeignToken === true;
     if (hasForeignToken && directory.kind === "member") return take(state, { kind: "switchCluster", error });
-    // The member was removed before it had received any data.
+    // `wasRemoved` is set if the member was removed from its cluster before it had received any data.
     const wasRemoved = (error as { wasRemoved?: boolean }).wasRemoved === true;
     if (wasRemoved && (directory.kind === "member" || state.admission === "secret")) {
       return giveUpFiles(state, directory, "removed", null);

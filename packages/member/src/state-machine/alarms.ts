@@ -143,7 +143,10 @@ function same(a: AlarmMember, b: AlarmMember): boolean {
   return a.memberId === b.memberId && a.alarm === b.alarm;
 }
 
-/** Encodes an alarm as a table key. Keys must not be empty, which holds because no alarm has the type NONE. */
+/**
+ * Encodes an alarm as a table key. A table key must not be empty. The result is never empty, because only zero fields
+ * are omitted, and no alarm has the type NONE (0).
+ */
 function encode(alarm: AlarmMember): Uint8Array {
   const writer = new Writer(16);
   if (alarm.memberId !== 0n) {

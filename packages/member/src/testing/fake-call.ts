@@ -6,7 +6,7 @@ import { PassThrough } from "node:stream";
 import { assert } from "@quorate/platform";
 import { type BodySource, type CallOwner, Inbox, type ServerCall, type ServerPeer } from "@quorate/rpc";
 
-/** `send` returns false from this queue length on, as on a connection with default limits. */
+/** `send` returns false once at least this many bytes are queued, as on a connection with default limits. */
 const HIGH_WATER_BYTES = 256 * 1024;
 /** A placeholder socket for all fake calls. It is never read or written. */
 const NO_SOCKET = new PassThrough();
@@ -120,7 +120,10 @@ export class FakeCall implements ServerCall {
     this.pull(count, maxBytes);
   }
 
-  /** Reads up to `count` chunks of a large response, at most `maxBytes` each, including chunks that arrive later. */
+  /**
+   * Reads up to `count` chunks of a large response, each of at most `maxBytes`. If a chunk is not available yet, the
+   * reading continues when that chunk arrives.
+   */
   pull(count: number, maxBytes: number = 16 * 1024): void {
     for (let i = 0; i < count && this.#source !== null; i++) {
       const source = this.#source;

@@ -1,6 +1,6 @@
 /**
- * Helpers for keys embedded in larger buffers: locating a record's key, comparing keys, and converting a key to a map
- * key.
+ * Helpers for keys that are embedded in larger buffers. They locate a record's key, compare keys, and convert a key to
+ * a string for use in a Map.
  */
 
 import { assert, compareBytes } from "@quorate/platform";

@@ -25,7 +25,10 @@ const ALLOCATED_BYTES_MAX = 32 * 1024 * 1024;
 export interface RoundReport {
   readonly claim: string;
   readonly seed: number;
-  /** The counts of a round that has passed; null on the line that reports the start of a round. */
+  /**
+   * The numbers of cases and of rejected inputs in a round that has passed; null on the line that reports the start of
+   * a round.
+   */
   readonly passed: { readonly caseCount: number; readonly refusalCount: number } | null;
 }
 
@@ -77,7 +80,7 @@ export class Round {
     this.#current = null;
   }
 
-  /** Returns the parameters that make fast-check's `assert` run this many cases. */
+  /** Returns the parameters with which fast-check's `assert` runs `count` cases. */
   runs(count: number): { seed: number; numRuns: number } {
     this.caseCount += count;
     return { seed: this.seed, numRuns: count };

@@ -51,7 +51,10 @@ export function failureOnly(code: number, message: string, httpStatus = "200"): 
   return remembered(code, message, `${httpStatus} ${code} ${message}`, [[":status", httpStatus], CONTENT_TYPE]);
 }
 
-/** Returns the UNIMPLEMENTED response for an unknown message encoding, which lists the supported encodings. */
+/**
+ * Returns the UNIMPLEMENTED response to a call with an unknown message encoding. The response lists the supported
+ * encodings.
+ */
 export function unknownEncoding(message: string): Buffer {
   return remembered(12, message, `encoding ${message}`, [
     [":status", "200"],

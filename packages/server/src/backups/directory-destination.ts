@@ -14,7 +14,7 @@ import { freeBytes } from "../storage/storage-disk.ts";
 import { type BackupDestination, compare, RESERVE_BYTES } from "./destination.ts";
 
 const PARTIAL = /^(.+)\.[0-9a-f]{8}\.partial$/;
-/** A partial file that has not been modified for this long is abandoned. */
+/** A partial file is considered abandoned if it has not been modified for this long. */
 const ABANDONED_MS = 60_000;
 /**
  * Files are fsynced after each chunk of this size, so that a WAL fsync on the same disk never waits for gigabytes of
@@ -128,7 +128,8 @@ async function renameExclusively(from: string, to: string): Promise<void> {
   try {
     await link(from, to);
   } catch {
-    // Some file systems have no hard links.
+    // The link might have failed because the file system has no hard links. Fall back to a rename if `to` does not
+    // exist.
     if ((await lstat(to).catch(nullIfGone)) === null) return rename(from, to);
     throw new Error(`${to} has just been written by another member or cluster`);
   }

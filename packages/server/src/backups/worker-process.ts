@@ -19,15 +19,16 @@ import type { ExpectedHash, Verdict } from "./restore-verification.ts";
 export interface WorkerCommands {
   list(destination: string): Promise<Backup[]>;
   /**
-   * Prepares the destination and then lists its backups. `records` describe the backups that this cluster wrote. They
-   * are missing if the installation was upgraded while the calling member still runs an earlier release.
+   * Prepares the destination and then lists its backups. The argument `records` describes the backups that this cluster
+   * wrote. That argument is missing if the installation was upgraded while the calling member still runs an earlier
+   * release.
    */
   prepare(destination: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
   /** Turns the database at `path` into a snapshot file, and verifies it with a test restore. */
   try(path: string, expected: ExpectedHash): Promise<Verdict>;
   /**
-   * Reserves a name for the snapshot file at `path`. If the name is taken, waits until the second in its timestamp has
-   * passed, and resolves with false.
+   * Reserves the name of `backup` in the destination, for the snapshot file at `path`. The name contains a timestamp in
+   * seconds. If the name is taken, waits until that second has passed, and resolves with false.
    */
   claim(destination: string, path: string, backup: Backup): Promise<boolean>;
   /**
@@ -36,7 +37,10 @@ export interface WorkerCommands {
    */
   put(destination: string, path: string, name: string, wantsProgress?: boolean): Promise<void>;
   expire(destination: string, backup: Backup): Promise<boolean>;
-  /** Deletes a file from the destination. Only members of an earlier release send this command. */
+  /**
+   * Deletes a file from the destination. Only a member that still runs an earlier release of Quorate sends this
+   * command.
+   */
   remove(destination: string, name: string): Promise<void>;
 }
 

@@ -31,9 +31,9 @@ const BODY_BYTES_MIN = 1400;
 const LEVEL = 1;
 
 /**
- * Compresses responses for clients that accept gzip, one at a time in the thread pool. Concurrent requests for the same
- * body share the result, and others are sent uncompressed, which every client accepts. Frequent requests therefore
- * cannot cause much CPU load.
+ * Compresses responses for clients that accept gzip, one at a time in the thread pool. While a body is being
+ * compressed, responses with the same body share the result. Responses with any other body are meanwhile sent
+ * uncompressed, which every client accepts. Frequent requests therefore cannot cause much CPU load.
  */
 export class Compression {
   #inProgress: { readonly body: string; readonly waiting: ((compressed: Buffer | null) => void)[] } | null = null;

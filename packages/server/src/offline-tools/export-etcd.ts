@@ -42,8 +42,8 @@ export interface ExportOptions {
 }
 
 /**
- * Exports the member. Rejects with RefusedError, with DirectoryLockError if the member is running, or with the error
- * that starting it would raise. A failed export leaves no files behind.
+ * Exports the member to an etcd data directory. A failed export leaves no files behind. Rejects with RefusedError, with
+ * DirectoryLockError if the member is running, or with the error that starting the member would raise.
  */
 export function exportEtcd(options: ExportOptions): Promise<MigrationSummary> {
   const paths = configOfDirectory(options.from, options.fromWalDirectory);

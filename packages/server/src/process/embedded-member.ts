@@ -172,7 +172,8 @@ const FREE_PORT = "http://127.0.0.1:0";
  * Throws ConfigError.
  */
 export function embeddedConfig(given: Settings): Config {
-  // --address and --join imply fixed ports, at which other hosts reach the member.
+  // With --address or --join, do not default to free ports. These flags imply fixed ports, at which other hosts reach
+  // the member.
   if (given.has("address") || given.has("join")) {
     // Resolve the path now, because the host program may change its working directory later.
     const directory = resolve(configOf(given, false, defaultHost).dataDirectory);

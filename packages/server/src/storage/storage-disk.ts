@@ -34,7 +34,7 @@ function withDatabasePermissions(openFile: OpenFile): OpenFile {
       fchmodSync(descriptor, model.mode & 0o666);
       fchownSync(descriptor, process.getuid?.() === 0 ? model.uid : -1, model.gid);
     } catch {
-      // Only root may change a file's owner, and some file systems have no owners.
+      // Ignore the error, because only root is allowed to change a file's owner, and some file systems have no owners.
     }
     return descriptor;
   };

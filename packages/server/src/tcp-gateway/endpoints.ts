@@ -65,8 +65,8 @@ export async function discoverEndpoints(discovery: Discovery): Promise<GatewayEn
 }
 
 /**
- * Resolves with null if the endpoint has a trusted certificate for the domain or for its own name, otherwise with the
- * problem.
+ * Checks that the endpoint has a trusted certificate for the discovery domain or for the endpoint's own host name.
+ * Resolves with null if it does, and otherwise with a description of the problem.
  */
 async function certificateProblemOf(
   endpoint: GatewayEndpoint,

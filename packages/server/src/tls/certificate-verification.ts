@@ -30,8 +30,8 @@ export interface Resolver {
 }
 
 /**
- * Returns why the server dialed as `host` is rejected, or null to accept it. `presented` is the server's certificate
- * chain, leaf first.
+ * Verifies the certificate of a server that was dialed as `host`. Returns the reason for rejecting the server, or null
+ * to accept it. `presented` is the server's certificate chain, leaf first.
  */
 export function verifyDialedServer(
   { config, clock }: Credentials,

@@ -94,7 +94,8 @@ export class ServiceManager implements Actor {
   }
 
   /**
-   * Handles an exception from an event by terminating the event's process. Rethrows the error unless a fault allows it.
+   * Handles an exception that a simulated event has thrown. If an injected fault allows the error, terminates the
+   * process that ran the event. Otherwise rethrows the error.
    */
   uncaught(error: unknown): void {
     const node = this.#cluster.machines.find(({ process }) => process === this.#cluster.sim.time.process);

@@ -226,8 +226,8 @@ class MajorityLivenessCheck {
   }
 
   /**
-   * True if `timeouts` election timeouts have passed. They count from the latest time at which a disk write that began
-   * before this liveness check may complete.
+   * True if `timeouts` election timeouts have passed. The timeouts start only after a grace period (LONGEST_WRITE_MS),
+   * within which every disk write that began before this liveness check completes.
    */
   #passed(timeouts: number): boolean {
     const { time, config } = this.#cluster.sim;

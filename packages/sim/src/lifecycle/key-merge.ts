@@ -20,9 +20,10 @@ import type { KeyState } from "../oracles/revision-ledger.ts";
 import { keysOf } from "../recovery/snapshot-file.ts";
 
 /**
- * Returns the keys that `cluster merge` would copy from the store `copy` into the cluster, which lacks them. `record`
- * describes the writes that the cluster lacks. It is null if `copy` comes from a member whose history has diverged. If
- * the revision at which the two stores forked is unknown, the simulated operator passes --create-missing.
+ * Returns the keys that the cluster lacks and that `cluster merge` would copy into it from the store `copy`. The
+ * argument `record` describes the writes that the cluster lacks; it is null if `copy` comes from a member whose history
+ * has diverged. If the revision at which the two stores forked is unknown, the simulated operator passes
+ * --create-missing.
  */
 export function keysToMerge(copy: Store, cluster: Store, record: UnmergedWrites | null): string[] {
   const isSameCluster = record === null || record.cause === "force";

@@ -20,8 +20,8 @@ export interface FirstFlags {
 }
 
 /**
- * Thrown to abort a simulated member's start. The start may have succeeded only because none of the members with newer
- * information responded, and Quorate guarantees nothing in that case.
+ * Thrown to abort a simulated member's start if discovery might have succeeded only because none of the members with
+ * newer information responded. Quorate guarantees nothing in that case.
  */
 export class StartAborted extends Error {}
 

@@ -1,14 +1,15 @@
 /**
- * The oracle that the KV service is strictly serializable. It needs no search, because each response's revision gives
- * its position in the order.
+ * The oracle that checks that the KV service is strictly serializable. It needs no search, because each response's
+ * revision gives the position of its call in the serial order. The revision ledger is the simulator's reference history
+ * of all keys.
  *
  *   a response ───▶ equals the model's at that revision, which is at least the newest revision applied when the call was sent
  *   a write ──────▶ produced the events that the revision ledger has for its revision, and no other call claims them
  *   a rejection ──▶ is also the model's result at some revision between call and response
  *   at the end ───▶ each remaining revision of the clients' keys is explained by a distinct call with an unknown outcome
  *
- * The first bound is stricter than linearizability requires. It is justified because a watcher may have seen any
- * applied revision.
+ * The lower bound on a response's revision is stricter than linearizability requires. It is justified because a watcher
+ * might have seen any applied revision.
  */
 
 import { describeOperation, describeResponse } from "./kv-formatting.ts";

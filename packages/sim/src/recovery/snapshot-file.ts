@@ -22,8 +22,8 @@ import {
 } from "../oracles/revision-ledger.ts";
 
 /**
- * The options for opening a snapshot. Leases never expire here, so the values hardly matter. The short heartbeat keeps
- * any TTL from being raised to the minimum.
+ * The options for opening a snapshot. Leases never expire here, so the values hardly matter. The heartbeat is short so
+ * that the minimum lease TTL is low, and no lease's TTL is raised to that minimum.
  */
 const OPTIONS = {
   clusterId: 0n,

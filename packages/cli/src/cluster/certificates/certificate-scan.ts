@@ -37,7 +37,7 @@ export async function scanCertificates(connection: ConnectionOptions, values: Op
   const known = typeof asked === "string" ? cachedMembersFor(connection, values) : asked;
   if (known !== null) return { presentations: await scanMembers(known), memberListError: null };
 
-  // An endpoint without a scheme may also use TLS.
+  // Try TLS on every endpoint, because even an endpoint that was given without a scheme might use TLS.
   const secure = connection.addresses.map((address) => ({ ...address, isTls: true }));
   const given = secure
     .map(addressText)
@@ -74,8 +74,8 @@ async function membersAt(addresses: readonly Address[], credentials: Credentials
 }
 
 /**
- * Returns the cached member list of the member on this machine. Null if there is no such member, or if the given
- * endpoints may belong to another cluster.
+ * Returns the member list that the member on this machine has cached. Returns null if this machine has no member, or if
+ * the given endpoints might belong to another cluster.
  */
 function cachedMembersFor({ addresses, areGiven }: ConnectionOptions, values: OptionValues): readonly Listed[] | null {
   const named = givenDirectory(values);

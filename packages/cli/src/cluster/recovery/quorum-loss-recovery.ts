@@ -65,7 +65,8 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
     );
   }
   const ownSalvage = salvaged.find((copy) => copy === own);
-  // A member with an intact WAL can fetch the database from any other member that has an intact one.
+  // A member whose database is corrupt can still start if its WAL is intact, because it can fetch the database from any
+  // running member whose database is intact.
   const canStart = (running: readonly RunningPeer[]): boolean =>
     own !== null &&
     context.local === null &&

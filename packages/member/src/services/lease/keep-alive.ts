@@ -62,7 +62,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
   #work: { abandon(): void } | null = null;
   /** The lease ID of the request in progress. */
   #id = 0n;
-  /** The store's revision before the renewal was attempted, which is sent in the response header. */
+  /** The revision for the response header: the store's revision before the renewal was attempted. */
   #revision = 0;
   /** True if the client must read its responses before more requests are handled. */
   #isBackpressured = false;
@@ -275,7 +275,7 @@ export class WaitingRenewals {
   }
 }
 
-/** The parts of a member that the code below uses. */
+/** The parts of a member that {@link renewNow} and {@link LeaseRenewal} use. */
 type ServedMember = Pick<
   MemberView,
   "appliedIndexWaiters" | "leaderLease" | "consensus" | "counters" | "isStopping" | "proposals" | "state"

@@ -30,7 +30,7 @@ export class FanOutMessage {
 
   /**
    * Returns the encoded WatchResponse for this watcher, valid until the next call; null if the caller should encode the
-   * response itself. `events` is retained until other events are passed, so it must be small.
+   * response itself. `events` must be small, because this object retains it until a later call passes other events.
    */
   of(watcher: Watcher, header: HeaderEncoder, revision: number, term: number, events: SharedEvents): Uint8Array | null {
     const { smallId } = watcher;
