@@ -69,8 +69,8 @@ export class SoftwareTransaction {
   }
 
   /**
-   * Runs `fn` and commits its writes. It may run several times, so it should have no other side effects. Rejects with
-   * STMConflictError if every attempt conflicts.
+   * Runs `fn` and commits its writes. `fn` might run several times, so it should have no other side effects. Rejects
+   * with STMConflictError if every attempt conflicts.
    */
   async transact<T>(fn: (tx: this) => T | PromiseLike<T>): Promise<T> {
     for (let left = this.#options.retries; ; left--) {

@@ -44,8 +44,8 @@ import {
 const TTL_SECONDS_MAX = 9_000_000_000;
 
 /**
- * The maximum number of leases that {@link Lessor.expired} returns. It is called twice a second, which allows 1000
- * revokes a second.
+ * The maximum number of leases that {@link Lessor.expired} returns per call. That method is called twice a second, so
+ * up to 1000 leases can be revoked per second.
  */
 const LEASE_COUNT_PER_EXPIRY = 500;
 
@@ -57,7 +57,7 @@ const SPREAD_LEASE_COUNT_MIN = 1000;
 const SPREAD_PER_SECOND = 750;
 const SPREAD_GAP_MS: number = 1000 / SPREAD_PER_SECOND;
 
-/** The number of lease timers started per event-loop turn, which takes 2 to 5 ms. */
+/** The number of lease timers started per event-loop turn. Starting this many takes 2 to 5 ms. */
 const CLOCKS_PER_SLICE = 4096;
 
 /**
@@ -200,8 +200,9 @@ export class Lessor {
   }
 
   /**
-   * Sets the remaining TTL that the next leader will use instead of the full TTL; 0 clears the checkpoint. `persist`
-   * also writes it to the table, which not every cluster version allows. An unknown ID is ignored.
+   * Sets a lease's checkpoint: the remaining TTL that the next leader will use instead of the full TTL. 0 clears the
+   * checkpoint. If `persist` is true, the checkpoint is also written to the lease table, which not every cluster
+   * version allows. An unknown ID is ignored.
    */
   checkpoint(id: bigint, remainingTtlSeconds: number, persist: boolean): void {
     const lease = this.#leases.get(id);

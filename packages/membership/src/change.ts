@@ -127,8 +127,8 @@ export function checkAdd(members: readonly MemberConnectivity[], isLearner: bool
 }
 
 /**
- * Checks whether this member may be removed. An unknown ID is treated as a voter, and rejected when the change is
- * applied.
+ * Checks whether the member with this ID may be removed. An unknown ID is treated as a voter here, and is rejected
+ * later, when the change is applied.
  */
 export function checkRemove(members: readonly MemberConnectivity[], id: bigint): ReconfigRefusal | null {
   const target = members.find((each) => each.id === id);

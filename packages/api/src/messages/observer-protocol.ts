@@ -31,7 +31,10 @@ export interface LogPosition {
   /** The last revision that the observer (read replica) has applied, and that revision's timestamp (0 if unknown). */
   readonly revision: number;
   readonly revisionTimeMs: number;
-  /** The Raft index that the observer (read replica) had applied at `revision`, or 0 if there is none. */
+  /**
+   * The Raft index that the observer (read replica) had applied when its store was at `revision`. 0 means that there is
+   * no such index.
+   */
   readonly appliedIndex: number;
 }
 export const LogPosition: MessageType<LogPosition> = message("quorate.LogPosition", {
@@ -161,8 +164,8 @@ export interface MemberStanding {
   /** True if the member is replicating entries to the observer (read replica) that receives this message. */
   readonly isFeeding: boolean;
   /**
-   * True if the observer (read replica) has not yet persisted many of the entries sent to it. This message waits behind
-   * those entries, so it may be stale when the observer reads it.
+   * True if many of the entries sent to the observer (read replica) are not yet persisted there. This message is queued
+   * behind those entries, so it might be stale when the observer reads it.
    */
   readonly isQueued: boolean;
   /**

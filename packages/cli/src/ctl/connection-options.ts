@@ -22,7 +22,7 @@ export interface ClusterAccess {
   readonly flagPrefix: FlagPrefix;
   readonly user: User | IssuedToken | null;
   readonly timeoutMs: number;
-  /** The program name that `quorate top` shows. */
+  /** The name by which this client appears in `quorate top`. */
   readonly program: string;
   /** The kubeconfig-like credentials file that supplies the certificates which no flag sets. Default: none. */
   readonly clientFile?: ClientFileSource | null;

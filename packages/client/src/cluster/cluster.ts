@@ -72,8 +72,8 @@ export class Cluster {
   }
 
   /**
-   * The highest store revision that this client has seen. Reads never return older data. It is always 0 unless
-   * latency-aware routing (using the member with the lowest latency) is enabled.
+   * The highest store revision that this client has seen. Reads never return data older than this revision. The value
+   * is always 0 unless latency-aware routing (using the member with the lowest latency) is enabled.
    */
   get seenRevision(): number {
     return this.#members.seenRevision;

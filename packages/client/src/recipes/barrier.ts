@@ -48,8 +48,8 @@ export class Barrier {
   }
 
   /**
-   * Holds the barrier until any process releases it, or until `lease` expires. Rejects with ConflictError if it is
-   * already held.
+   * Takes the barrier, and resolves once it is held. The barrier stays held until any process releases it, or until the
+   * lease in `options.lease` expires. Rejects with ConflictError if the barrier is already held.
    */
   async hold(options: CallOptions & PutOptions = {}): Promise<void> {
     await this.#store.key(this.#name).create("", options);

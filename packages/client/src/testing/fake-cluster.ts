@@ -64,7 +64,7 @@ export class FakeCluster {
   /** The replication lag of the member that serves streams, in revisions. */
   lag = 0;
   isDown = false;
-  /** The cancel reasons with which the next create requests are rejected, in order. */
+  /** The cancel reasons with which the next requests to create a watcher are rejected, in order. */
   refusals: string[] = [];
   tokensRefused = 0;
   /** The number of revisions committed between a watcher's creation and its "created" response. */

@@ -53,7 +53,10 @@ export interface AnsweringMember {
     invite(peerUrls: readonly string[], untilMs: number): string;
   };
   readonly clock: Clock;
-  /** False while the member starts, when its member list may be stale. Default: true. */
+  /**
+   * Returns false while the member is still starting, because its member list might be stale then. Default: always
+   * true.
+   */
   readonly isServing?: () => boolean;
 }
 

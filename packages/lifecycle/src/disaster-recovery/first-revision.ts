@@ -51,8 +51,8 @@ export interface KnownRevisions {
 export function firstRevision({ copies, reported }: KnownRevisions, nowMs: number): number {
   assert(copies.length > 0, "a new cluster begins with a copy");
   const latest = Math.max(...copies.map(({ revision }) => revision), ...reported);
-  // Do not trust a file modification time from before COUNTER_START_MS. It may be fake: archives and container images
-  // date their files to 1970.
+  // Do not trust a file modification time from before COUNTER_START_MS. Such a time might be fake, because archives and
+  // container images date their files to 1970.
   const reachable = copies.map(
     ({ revision, writtenMs }) => revision + (writtenMs < COUNTER_START_MS ? 0 : revisionsBetween(writtenMs, nowMs)),
   );

@@ -1,7 +1,7 @@
 /**
- * The x-quorate-identity header, in which a member states which process, which copy of its data directory and which
- * line of Raft logs it is. A member sends the header in each Raft request, and in its response when a peer opens a Raft
- * stream. peer-gate.ts validates the header.
+ * The x-quorate-identity header, in which a member identifies its process, its copy of the data directory and its Raft
+ * log history. A member sends the header in each Raft request, and in its response when a peer opens a Raft stream.
+ * peer-gate.ts validates the header.
  */
 
 /**
@@ -25,7 +25,10 @@ export interface Incarnation {
 }
 
 export interface Claim extends Incarnation {
-  /** A random hexadecimal ID, generated each time the member is opened. "" for etcd and earlier releases. */
+  /**
+   * A random hexadecimal ID, generated each time the member is opened. It is "" if the peer is etcd or an earlier
+   * release of Quorate.
+   */
   readonly process: string;
   /**
    * The hexadecimal history ID, which identifies the cluster's line of Raft logs and changes with each restore or other

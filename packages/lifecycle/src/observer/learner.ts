@@ -88,7 +88,10 @@ export function isOwnLearner(own: ObserverAddress, { isLearner, name, peerUrls }
   return isLearner && ["", own.name].includes(name) && peerUrls.some((url) => own.advertisePeerUrls.includes(url));
 }
 
-/** Throws {@link BootstrapError} if the leader could not reach this learner. */
+/**
+ * Throws {@link BootstrapError} if the leader would be unable to reach this learner at its peer URLs. That is the case
+ * if another member has one of those URLs, or if only this learner is limited to loopback addresses.
+ */
 function checkAddress({ advertisePeerUrls: peerUrls, isLoopback }: LearnerConfig, others: readonly Member[]): void {
   const holder = others.find((each) => each.peerUrls.some((url) => peerUrls.includes(url)));
   if (holder !== undefined) {

@@ -1,6 +1,6 @@
 /**
- * Decides how a member with unusable files gets back into its cluster as a new member. It can create its own join token
- * now, must wait until it can, or needs an operator.
+ * Decides how a member with unusable files gets back into its cluster as a new member. There are three outcomes: the
+ * member can create its own join token now, it must wait until it can create one, or it needs an operator.
  */
 import { assert } from "@quorate/platform";
 

@@ -46,7 +46,7 @@ const LISTS: ReadonlySet<string> = new Set([
 export interface AdmissionOptions {
   /** Creates the metric counters for calls by client API version. */
   readonly clientRequests: ClientRequestCounter;
-  /** If true, a learner serves these methods like a voter. Default false. */
+  /** If true, a learner serves the wrapped methods just as a voter does. Default false. */
   readonly isForLearners?: boolean;
   /**
    * If true, the client's limits on data staleness in the gRPC metadata are ignored. Used for methods that are called
@@ -136,7 +136,10 @@ class Admission {
     return this.#member.isLearner && !this.#member.isObserver && !this.#isForLearners;
   }
 
-  /** Hot path. A leader cannot be a learner, so its calls skip the learner check. */
+  /**
+   * Returns true if the unary call may proceed. Otherwise rejects the call and returns false. Hot path: a leader skips
+   * the learner check, because a leader cannot be a learner.
+   */
   #admitsUnary(path: string, call: ServerCall, buffer: Uint8Array, start: number, end: number): boolean {
     const member = this.#member;
     if (member.consensus.isLeader) return this.#isCounted(call, "unary");
@@ -220,8 +223,8 @@ const CLIENT_API_VERSION = "client-api-version";
 const UNKNOWN = "unknown";
 const OTHER = "other";
 /**
- * The maximum number of versions with their own time series, per call type. Clients send one version per minor release
- * in use.
+ * The maximum number of client API versions that get their own time series, per call type. Normally there is only one
+ * version for each minor release that clients use.
  */
 const VERSIONS_MAX = 64;
 const VERSION_BYTES_MAX = 64;
@@ -245,8 +248,8 @@ export class ClientVersions {
   }
 
   /**
-   * Counts the call. Returns false if its version is not valid UTF-8, and the call must be rejected. Hot path: one
-   * lookup, no allocation.
+   * Counts the call under its client API version. Returns false if that version is not valid UTF-8, in which case the
+   * caller must reject the call. Hot path: one lookup, no allocation.
    */
   admits(call: ServerCall, type: CallType): boolean {
     const version = call.metadata(CLIENT_API_VERSION) ?? UNKNOWN;
@@ -256,8 +259,9 @@ export class ClientVersions {
   }
 
   /**
-   * Creates the counter for a new version, or returns the shared "other" counter at the limit. Returns null if the
-   * version is not valid UTF-8.
+   * Creates the counter for a version that has none yet. Returns the shared "other" counter instead if the limit on the
+   * number of versions is reached, or if the version string is too long. Returns null if the version is not valid
+   * UTF-8.
    */
   #firstOf(type: CallType, version: string): Counter | null {
     const text = textOf(version);

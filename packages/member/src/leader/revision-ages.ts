@@ -68,8 +68,8 @@ export class RevisionAges {
     const { atMs } = this.#samples.at(-1)!;
     if (atMs - oldest.atMs >= this.#retentionMs) return oldest.revision;
     const nowMs = atMs + this.#offsetMs;
-    // A single revision with a timestamp in the far future must not keep all later revisions from being compacted
-    // forever.
+    // Pass an upper bound on the timestamps too. Otherwise a single revision with a timestamp in the far future would
+    // block the compaction of all later revisions forever.
     const { firstRevisionSince } = stamps.revisionsAtTime(
       Math.max(1, nowMs - this.#retentionMs),
       nowMs + this.#retentionMs,

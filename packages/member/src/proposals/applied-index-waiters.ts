@@ -37,14 +37,17 @@ export class AppliedIndexWaiters {
     this.#clock = clock;
   }
 
-  /** Calls back, possibly synchronously, when everything committed so far is applied, or after a second. */
+  /**
+   * Calls `done`, possibly synchronously, when everything committed so far is applied. If that takes more than a
+   * second, calls `done` with a timeout error.
+   */
   whenApplied(done: AppliedDone): void {
     this.#wait(this.#waits, done);
   }
 
   /**
-   * Like {@link whenApplied}, but also calls back when a long-running entry blocks applying. Check `isApplyBlocked` in
-   * the callback.
+   * Like {@link whenApplied}, but also calls back as soon as a long-running entry blocks the applying of later entries.
+   * The callback must check `isApplyBlocked` to tell the two cases apart.
    */
   whenAppliedOrBlocked(done: AppliedDone): void {
     if (this.#consensus.isApplyBlocked && !this.#isStopped) done(null);

@@ -19,7 +19,7 @@ export interface MemberFiles {
 
 export interface MemberPaths {
   readonly memberDirectory: string;
-  /** This directory must exist. */
+  /** The WAL directory, which must exist. */
   readonly walDirectory: string;
 }
 

@@ -1,17 +1,17 @@
 /**
- * Opens a member's WAL and database. The WAL holds the member's identity, and the database its applied index; later
- * entries are reapplied when the member runs. A new member's WAL is created here too.
- * server/src/data-directory/open-data-directory.ts calls this with the real disk, and tests with a simulated one.
+ * Opens a member's WAL and database. The WAL holds the member's identity, and the database holds the applied index.
+ * Entries after that index are reapplied when the member runs. A new member's WAL is created here too.
+ * server/src/data-directory/open-data-directory.ts passes in the real disk, and tests pass in a simulated one.
  *
  *   createWal ──▶ an empty WAL with the identity ── a crash may happen here ──▶ openMember writes a new cluster's initial
  *                                                        entries; a joining member waits for the leader's entries
  *
  * Invariants:
- * - storage is never ahead of the WAL: a WAL that ends before the database's applied index is rejected;
+ * - the database is never ahead of the WAL: a WAL that ends before the database's applied index is rejected;
  * - a crash during a snapshot installation leaves several databases. The oldest one that has reached the WAL's newest
  *   snapshot marker is used, because a marker is written only after its database is durable;
  * - a WAL that belongs to a different member than the database is rejected, and nothing on disk is changed;
- * - the key index checkpoint is a cache: the member opens whatever is wrong with it.
+ * - the saved key index is only a cache: the member still opens if that file is missing or corrupt.
  */
 import { type Member as ClusterMember, idText, tooOldMessage, VERSIONS } from "@quorate/membership";
 import { Backend, type Storage } from "@quorate/mvcc";
@@ -88,8 +88,8 @@ export interface MemberResources {
   readonly ids: RequestIds;
   readonly indexCheckpoint: IndexCheckpoint;
   /**
-   * The Raft index of the WAL's newest snapshot marker, the record of how far the database is durable; 0 if there is
-   * none.
+   * The Raft index of the WAL's newest snapshot marker, or 0 if there is no marker. A snapshot marker is a WAL record
+   * that states up to which index the database is durable.
    */
   readonly markerIndex: number;
   /** True if the WAL had entries before this start. */
@@ -105,7 +105,10 @@ export interface StartupSettings {
   readonly walDirectory: string;
   /** Removes all other members and continues alone with the local data (force-new-cluster.ts). */
   readonly forceNewCluster: boolean;
-  /** The database is defragmented at startup if that frees at least this many bytes; 0 disables it. */
+  /**
+   * The database is defragmented at startup if that frees at least this many bytes. 0 disables defragmentation at
+   * startup.
+   */
   readonly bootstrapDefragBytes: number;
 }
 
@@ -118,13 +121,13 @@ export interface OpenOptions {
   /** The directory that holds the database, the saved key index and the member ID file. */
   readonly memberDirectory: string;
   readonly platform: Platform;
-  /** The identity from which this start created the WAL; null at a restart. */
+  /** The identity with which the WAL was created during this startup. Null if the WAL already existed. */
   readonly created: Bootstrap | null;
-  /** Discovers the peers if an earlier start created the WAL but exited before writing any entry. */
+  /** Discovers the peers. Called only if an earlier start created the WAL but exited before writing any entry. */
   readonly identify: (stored: WalIdentity) => Promise<Bootstrap>;
-  /** See MemberOptions. Defaults to this server's version. */
+  /** See `serverVersion` in MemberOptions. Defaults to this server's version. */
   readonly serverVersion?: string | undefined;
-  /** Called before `forceNewCluster` removes other members. */
+  /** Probes for other members that are still running. Called before `forceNewCluster` removes the other members. */
   readonly findSurvivors: FindSurvivors;
   /** Called when `forceNewCluster` has passed its checks, before it changes the WAL. */
   readonly onForcing?: ((plan: ForceNewClusterPlan) => void) | undefined;
@@ -212,7 +215,8 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     directory: settings.walDirectory,
     log,
     ...segmentSizeIn(settings.walDirectory, platform),
-    // Applied entries were durable in the WAL first, so a WAL that ends earlier has lost entries.
+    // Every applied entry was durable in the WAL before it was applied. So a WAL that ends before the database's
+    // applied index has lost entries.
     mustReach: index(least.flushedIndex),
     isUsable: (marker) => marker.index <= most.flushedIndex,
     accept: (metadata) => checkWalOwner(owner, metadata, memberDirectory, settings.walDirectory),
@@ -275,7 +279,8 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     // as used. Otherwise a flag left in the configuration would remove members at a later start.
     if (settings.forceNewCluster) marker.write();
     const bootstrap = options.created ?? (await options.identify(identity));
-    // The initial entries list all members and must be identical everywhere. A different member list would conflict
+    // Reject a configuration whose IDs differ from those in the WAL, because it describes a different member list. The
+    // initial entries list all members and must be identical on every member. With a different list they would conflict
     // with the peers' logs.
     if (bootstrap.memberId !== memberId || bootstrap.clusterId !== clusterId) {
       throw new DataDirectoryError(

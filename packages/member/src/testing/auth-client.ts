@@ -18,8 +18,8 @@ import {
 import { FakeCall } from "./fake-call.ts";
 
 /**
- * A simulated member that accepts calls: a SimulatedMember, or a machine of a SimulatedCluster whose `settle` runs the
- * whole cluster.
+ * A simulated member that accepts calls: either a SimulatedMember or one machine of a SimulatedCluster. For such a
+ * machine, `settle` runs the whole cluster.
  */
 export interface Callable {
   send<Request extends object>(

@@ -50,7 +50,7 @@ export interface PrefixUsage extends Omit<Usage, "add" | "clear"> {
 const MEASURES = ["liveBytes", "historyBytes", "writtenBytes"] as const;
 /** The number of largest key prefixes kept for each ranking: by live bytes, by history bytes and by written bytes. */
 export const LARGEST_COUNT = 40;
-/** Keys longer than this are aggregated under their first bytes. */
+/** A key longer than this many bytes is truncated to this length for aggregation. */
 const NAME_BYTES_MAX = 1024;
 
 const SEPARATORS: ReadonlySet<number> = new Set(Buffer.from("/:"));
@@ -86,8 +86,8 @@ export class PrefixUsageAggregator {
   }
 
   /**
-   * Adds `key[0, length)`, which must be greater than all previous keys. Both arguments are borrowed. Hot path: called
-   * once per key in the store.
+   * Adds the key `key[0, length)`, which must be greater than all previous keys. `key` and `usage` are borrowed only
+   * for the duration of the call. Hot path: called once per key in the store.
    */
   add(key: Uint8Array, length: number, usage: Usage): void {
     const last = this.#last;

@@ -84,7 +84,10 @@ export function writeTombstone(
  * long as that buffer is.
  */
 export class RecordView extends KeyValueView {
-  /** Reads a put's or tombstone's record. Throws {@link RecordCorruptError} naming (main, sub). */
+  /**
+   * Parses the record of a put or a tombstone. Throws {@link RecordCorruptError} if it is malformed. The revision
+   * (`main`, `sub`) is used only for that error's message.
+   */
   parse(buffer: Uint8Array, start: number, end: number, main: number, sub: number): void {
     try {
       this.decode(buffer, start, end);

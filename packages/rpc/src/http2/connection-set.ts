@@ -161,8 +161,8 @@ export class ConnectionSet<C extends ManagedConnection> {
  */
 export class MemoryBudget {
   /**
-   * The threshold for a small memory user. When memory runs out, a connection that holds at most this many bytes may
-   * have connections that hold more closed.
+   * The most bytes that a connection can hold and still count as small. When a small connection needs memory and too
+   * little is free, larger connections are closed to make room for it.
    */
   readonly littleBytes: number;
   readonly #maxBytes: number;
@@ -231,8 +231,9 @@ export class BudgetShare {
   }
 
   /**
-   * Returns true if this connection may hold `bytes` more of the shared memory limit. If this connection holds little
-   * memory, connections that hold more are closed to make space.
+   * Returns true if this connection may hold `bytes` more under the shared memory limit. If there is no room and this
+   * connection holds at most {@link MemoryBudget.littleBytes}, first tries to make room by closing connections that
+   * hold more memory.
    */
   ensureCapacity(bytes: number): boolean {
     if (this.mayHold(bytes)) return true;

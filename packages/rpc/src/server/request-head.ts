@@ -141,8 +141,8 @@ export class HeadReader implements FieldSink {
   }
 
   /**
-   * Adds a header field to the call's metadata. Once the header list exceeds the announced size limit, fields are
-   * counted but not stored.
+   * Adds a header field to the call's metadata. Drops the field if `listBytes`, the size of the header list so far,
+   * exceeds the announced limit.
    */
   #keep(field: HeaderField, listBytes: number): void {
     if (listBytes > this.#limits.maxHeaderListBytes) return;

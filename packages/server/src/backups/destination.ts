@@ -28,8 +28,8 @@ export interface BackupDestination {
   fetch(name: string, path: string): Promise<void>;
   /**
    * Prepares the destination for a cluster's backups, and removes the leftovers of that cluster's crashed backup
-   * attempts. Clones share a cluster ID, so `isOwn` decides whether a leftover belongs to this cluster. Default: always
-   * true.
+   * attempts. `isOwn` decides whether a leftover belongs to this cluster, because the cluster ID alone does not
+   * distinguish a cluster from its clones. By default `isOwn` always returns true.
    */
   prepare(clusterId: string, nowMs: number, isOwn?: (backup: Backup) => boolean): Promise<void>;
   /**
@@ -46,7 +46,7 @@ export interface BackupDestination {
  */
 export const RESERVE_BYTES: number = 256 * 1024 * 1024;
 
-/** Rejects unless the written and the read-back stream have the same bytes. */
+/** Rejects unless the data that was written (`sent`) and the data that is read back have the same bytes. */
 export async function compare(
   sent: AsyncIterable<Uint8Array>,
   readBack: () => Promise<AsyncIterable<Uint8Array>>,

@@ -341,7 +341,10 @@ function noticesOf(
 const HOUR_MS = 3_600_000;
 /** The longest duration that Go, and so etcd, can express. */
 const LONGEST_PERIOD_MS = 2 ** 63 / 1e6;
-/** The compactor samples the revision every tenth of the period, and that interval must be at least 1 ms. */
+/**
+ * The shortest auto-compaction period. The compactor samples the revision ten times per period, and the samples must be
+ * at least 1 ms apart.
+ */
 const LEAST_PERIOD_MS = 10;
 
 /**

@@ -13,8 +13,8 @@ export interface PeerHandlers {
    */
   raw(request: IncomingMessage, response: ServerResponse): void;
   /**
-   * True if the request headers identify another member. The request's connection is then never evicted for a new
-   * connection.
+   * Returns true if the request headers show that another member sent the request. Such a request's connection is never
+   * evicted to make room for a new connection.
    */
   isMember?(request: IncomingMessage): boolean;
   /**
@@ -62,8 +62,8 @@ export class PeerHttpServer {
   }
 
   #createServer(): Server {
-    // An ES import of node:http evaluates all of its exports, including WebSocket and fetch, which wastes 14 MB of
-    // memory.
+    // Load node:http with getBuiltinModule. An ES import would evaluate all of its exports, including WebSocket and
+    // fetch, and so waste 14 MB of memory.
     const { createServer } = process.getBuiltinModule("node:http");
     const server = createServer(
       {

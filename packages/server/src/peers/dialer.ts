@@ -177,7 +177,8 @@ export function readSmallBody(
     if (isDone) return;
     isDone = true;
     socket.off("timeout", silent);
-    // A keep-alive agent may already have reclaimed the connection and set its own timeout.
+    // Clear the timeout only if the message still owns the socket. A keep-alive agent might already have reclaimed the
+    // connection and set its own timeout.
     if (message.socket === socket) socket.setTimeout(0);
     done(body, problem);
   };

@@ -17,8 +17,8 @@ import { ChunkedBody } from "@quorate/rpc";
 
 export interface BodyConsumer {
   /**
-   * Receives a chunk of the body and takes ownership of it. Returns false to stop reading, after it has destroyed the
-   * request itself.
+   * Receives a chunk of the body and takes ownership of it. Returns false to stop the reading. A consumer that returns
+   * false must already have destroyed the request.
    */
   received(piece: Buffer): boolean;
   /**
@@ -73,7 +73,7 @@ export class ResponseSocket extends Duplex {
     socket.on("end", () => this.#ended());
     socket.on("error", (error) => this.destroy(error));
     socket.on("close", () => {
-      // After a clean EOF, node:http may still have to read the buffered bytes.
+      // Do not destroy this socket after a clean EOF, because node:http might still have to read the buffered bytes.
       if (!this.#isEnded) this.destroy();
     });
   }
@@ -120,8 +120,8 @@ export class ResponseSocket extends Duplex {
 
   /**
    * Allocates memory for one read. Small reads of this connection share a slab, because they are usually retained and
-   * released together. Buffer's own pool is shared by the whole process, so a long-lived Raft log entry would pin one
-   * of its slabs.
+   * released together. Buffer's own pool is not used, because the whole process shares it, and a long-lived Raft log
+   * entry would keep one of the pool's slabs from being freed.
    */
   #allocate(length: number): Buffer {
     if (length > SLAB_BYTES / 4) return Buffer.allocUnsafeSlow(length);
@@ -135,8 +135,8 @@ export class ResponseSocket extends Duplex {
   }
 
   /**
-   * Does nothing: bytes are pushed as they arrive, without backpressure, because heads and the bodies left to node:http
-   * are small.
+   * Does nothing, because bytes are pushed as they arrive, without backpressure. Backpressure is unnecessary here:
+   * response heads are small, and so are the bodies that node:http reads.
    */
   override _read(): void {}
 

@@ -173,8 +173,9 @@ async function admissionByToken(
     throw new BootstrapError("the join token is one of its own cluster");
   }
   const answer = await new JoiningMember(token, config.advertisePeerUrls[0]!, platform).certificateFor(ca);
-  // Unless the operator asked explicitly, refuse to switch to a cluster that has no member at this machine's address.
-  // That cluster may be unrelated, and the command may have been run in the wrong directory.
+  // Refuse to switch to a cluster that has no member at this machine's address, unless the operator explicitly asked
+  // for the switch. That cluster might be unrelated: the member might have been started with --join in the wrong
+  // directory.
   if (!isExplicit && answer.hasMemberThere !== true) {
     throw new BootstrapError('that has no member at this address: "quorate cluster rejoin TOKEN" moves it anyway');
   }

@@ -128,7 +128,7 @@ export class ConsoleFiles {
 }
 
 async function readAll(directory: string): Promise<ReadonlyMap<string, Buffer>> {
-  // A static import would load node:readline at every startup.
+  // Load node:fs/promises only when it is needed. A static import of it would also load node:readline at every startup.
   const { readdir, readFile } = process.getBuiltinModule("node:fs/promises");
   try {
     const names = await readdir(directory);

@@ -140,8 +140,8 @@ export class LeaseScenarios implements Actor {
   #prepare(context: FaultContext, proceed: (scenario: LeaseScenario) => void): void {
     const { sim } = this.#cluster;
     const { electionMs } = sim.config;
-    // Suspending faults also keeps wall clocks from being set back: a member cannot notice a pause that neither of its
-    // clocks shows.
+    // Suspending faults also keeps wall clocks from being set back. That matters because a member could not notice a
+    // process pause if neither its monotonic clock nor its wall clock showed the pause.
     const resumeFaults = context.suspendFaults();
     const resumeActors = sim.pauseActors();
     const end = (): void => {

@@ -83,8 +83,8 @@ async function rescueWhileMajorityRuns(context: IncidentContext): Promise<void> 
   if (await rescue(context, minority))
     await Promise.all([writers.writeUntilAcknowledged(minority), writers.writeUntilAcknowledged(majority)]);
   await pause(2);
-  // Restart some machines of the majority. After a power failure their members have a lower commit index, and they may
-  // come back one by one.
+  // Restart some machines of the majority. A power failure lowers the commit index of their members, and the machines
+  // might come back one by one.
   const off = majority.filter(({ running }) => running !== null && rng.oneIn(3));
   for (const machine of off) machine.powerOff();
   heal();
@@ -294,11 +294,12 @@ async function revertedVmWithLoss(context: IncidentContext): Promise<void> {
   // committed, which it learns from a later entry.
   for (let count = 0; count < 3; count++) await writers.writeUntilAcknowledged(holders);
   await pause(2);
-  // Abandon the incident if the term has changed. If both Raft logs end up with the same terms, the members that still
-  // hold the lost writes cannot prove that those writes were lost.
+  // Abandon the incident if the term has changed. After a term change, the old and the new Raft log could end up with
+  // the same terms. The members that still hold the lost writes could then not prove that those writes were lost.
   if (victim.node.raft.term !== term) return heal();
   for (const machine of [...holders, victim]) machine.powerOff();
-  // Wait for heartbeats in transit, which would reveal the rollback to the victim.
+  // Let the heartbeats in transit expire before the victim is reverted. If the victim received one, it would notice the
+  // rollback.
   await deployment.sleep(2 * deployment.sim.config.network.delayMs);
   heal();
   revert(victim, snapshot);

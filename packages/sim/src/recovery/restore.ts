@@ -28,8 +28,9 @@ export async function restore(recovery: Recovery, backups: readonly Backup[]): P
   const initialMembers = sim.hasObservers
     ? initialMembersOf(sim.config.memberCount)
     : initialMembersOf(rng.pick([1, 3, 3]), rng.pick(["etcd-cluster", "restored"]));
-  // Change the history ID (which tells observers that the data was restored) only if there is no revision bump. After a
-  // bump, observers must then detect the restore from log positions alone, like observers that have no history ID.
+  // Change the history ID (which tells observers that the data was restored) only if there is no revision bump. With a
+  // bump the ID stays the same, to test that observers detect the restore from log positions alone, as observers
+  // without a history ID must.
   if (bumpRevision === 0) sim.historyId++;
   const next = new Cluster(sim, initialMembers);
   for (const { name, disk } of next.nodes) {

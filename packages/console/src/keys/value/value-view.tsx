@@ -7,7 +7,10 @@ import { sizeText } from "../../components/number-format.ts";
 import { kubernetesLines, readKubernetes } from "./kubernetes.ts";
 import { hexLines, KIND_NAMES, layOutJson, type ReadValue, readValue } from "./value.ts";
 
-/** The number of characters of a value that are rendered initially. Each "Show more" adds a multiple of this number. */
+/**
+ * The number of characters of a value that are rendered initially. Each click on "Show more" renders four times this
+ * number in addition.
+ */
 const DRAWN_CHARACTERS = 32 * 1024;
 const DRAWN_BYTES = 4 * 1024;
 const FIELDS_MAX = 5000;
@@ -15,7 +18,7 @@ const FIELDS_MAX = 5000;
 interface Form {
   readonly name: string;
   readonly language: Language;
-  /** Returns the text to display; null for a hex dump. */
+  /** A function that returns the text to display. Null if the value is displayed as a hex dump instead. */
   readonly text: (() => string) | null;
 }
 

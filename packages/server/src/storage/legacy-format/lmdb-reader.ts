@@ -91,7 +91,10 @@ export class LmdbFile {
   #runCount = 0;
   #lastPage = -1;
   #large = Buffer.alloc(0);
-  /** The total size of the pages scanned so far. It equals {@link usedBytes} once each tree has been scanned once. */
+  /**
+   * The total size of the pages scanned so far. It equals {@link usedBytes} after every tree has been scanned exactly
+   * once.
+   */
   scannedBytes = 0;
 
   /** Reads the meta page of the latest commit. The caller must close the file. */
