@@ -80,7 +80,10 @@ export class Role {
     return new Role(this.name, permissions);
   }
 
-  /** Returns the role without the permissions that have exactly this key and range end; null if there are none. */
+  /**
+   * Returns a copy of the role without the permissions that have exactly this key and range end. Returns null if the
+   * role has no such permission.
+   */
   revoking(key: Uint8Array, rangeEnd: Uint8Array): Role | null {
     const first = this.#firstNotBefore(key);
     const end = this.#endOf(first, key);
@@ -123,7 +126,7 @@ export class Role {
   }
 }
 
-/** Returns the key intervals that these permissions allow. Retains the permissions. */
+/** Returns the key intervals that these permissions allow. The result keeps references to the permission objects. */
 export function allowedBy(permissions: readonly Permission[]): Allowed {
   const allowing = (type: number): Intervals =>
     new Intervals(permissions.filter(({ permType }) => permType === type || permType === PermissionType.READWRITE));

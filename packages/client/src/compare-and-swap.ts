@@ -33,8 +33,8 @@ export async function updateKey<Value>(
   const { initial, previous } = options;
   const deadline = new Deadline(core.cluster, options);
   const begin = new Txn(core.cluster, key.space);
-  // Pass a timeout only if the caller set one. A call without an explicit timeout fails early if no member was ever
-  // reached.
+  // Pass a timeout only if the caller set one. Without an explicit timeout, the read can fail early if the client has
+  // never reached any member.
   let current = await key.get({ signal: options.signal, timeout: options.timeout, serializable: false });
   for (let losses = 1; ; losses++) {
     const isNew = current.revision === 0;

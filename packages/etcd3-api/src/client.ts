@@ -72,7 +72,9 @@ export class Etcd3 extends Namespace {
   readonly maintenance: MaintenanceClient;
   readonly cluster: ClusterClient;
 
-  /** The first call opens the connection. Default host: 127.0.0.1:2379. */
+  /**
+   * Creates the client without connecting. The connection is opened by the first request. Default host: 127.0.0.1:2379.
+   */
   constructor(options: IOptions = {} as IOptions) {
     const { platform, eventLoopRefs } = unrefPlatform(tlsFor(options));
     super(new Pool(platform, eventLoopRefs, options), Buffer.alloc(0));

@@ -114,7 +114,7 @@ export class PeerManager {
     };
   }
 
-  /** The index after which a connected follower still needs entries; Infinity if none does. */
+  /** The log index after which some connected follower still needs entries. It is Infinity if no follower needs any. */
   get neededIndex(): number {
     const { memberId, consensus, outgoing } = this.#deps;
     let needed = outgoing.heldIndex;
@@ -238,8 +238,8 @@ export class PeerManager {
   }
 
   /**
-   * Disconnects a removed member: immediately if the remaining members form a quorum, otherwise once the removal is
-   * flushed to the database.
+   * Disconnects a removed member. This happens immediately if at least two voters remain, and otherwise once the
+   * removal is flushed to the database.
    */
   #disconnectRemoved(id: NodeId): void {
     const { state } = this.#deps;
@@ -269,8 +269,8 @@ export class PeerManager {
 
   /**
    * Handles a peer's report that this member was removed. The member exits only when most other voters report the same.
-   * One report is not enough: a peer started with --force-new-cluster sends it to all former members, which may have
-   * the newest data.
+   * One report is not enough, because a peer started with --force-new-cluster sends such a report to all its former
+   * members. Those members might have the newest data.
    */
   #removalReported(by: NodeId): void {
     if (this.#isExiting) return;
@@ -280,8 +280,8 @@ export class PeerManager {
     const voters = members.filter(({ id, isLearner }) => id !== memberId && !isLearner);
     const agreeing = voters.filter(({ id }) => this.#removers.has(id));
     // Accept the removal if most other voters report it. Also accept it if no members are known, because the Raft log
-    // is then empty and nothing is lost. A sole voter never accepts it: the report may come from a learner started with
-    // --force-new-cluster, which may lack writes that this voter acknowledged.
+    // is then empty and nothing is lost. A sole voter never accepts the removal, because the report might come from a
+    // learner started with --force-new-cluster. That learner might lack writes that this voter acknowledged.
     if (members.length === 0 || agreeing.length > voters.length / 2) return this.#removed();
     this.#options.log.warn(
       "a peer reports that this member was removed from the cluster; this member keeps running until most other voters agree. A peer that " +
@@ -330,8 +330,8 @@ interface PublisherCallbacks {
 }
 
 /**
- * Publishes a started member's name and client URLs through Raft, retrying until the entry is applied. Until then, its
- * peers list it as unstarted, and it does not serve clients.
+ * Publishes a started member's name and client URLs through Raft, retrying until the entry is applied. Until then, the
+ * member does not serve clients, and its peers list it as unstarted.
  */
 export class Publisher {
   readonly #options: PublisherOptions;
@@ -343,7 +343,10 @@ export class Publisher {
     this.#callbacks = callbacks;
   }
 
-  /** Call once. Without a leader, the proposal waits for one. */
+  /**
+   * Proposes the entry that publishes this member's name and client URLs. Call once. If there is no leader, the
+   * proposal waits until one is elected.
+   */
   begin(): void {
     const { memberId, name, advertiseClientUrls: clientUrls } = this.#options;
     const bytes = ClusterMemberAttrSetRequest.encode({ memberID: memberId, memberAttributes: { name, clientUrls } });
@@ -351,9 +354,9 @@ export class Publisher {
   }
 
   /**
-   * Call when a snapshot was installed. `own` is this member's record in the snapshot's membership. The snapshot may
-   * already include the entry that publishes this member's name and URLs, and the member would then wait for that entry
-   * forever.
+   * Call when a snapshot was installed. `own` is this member's record in the snapshot's membership. If that record
+   * already has this member's name and URLs, they count as published. Otherwise the member could wait forever to apply
+   * an entry that the snapshot already includes.
    */
   replaced(own: ClusterMember | undefined): void {
     const { name, advertiseClientUrls: clientUrls } = this.#options;

@@ -28,21 +28,21 @@ import { keysText, nameText, reportText, tableText, voterJson, voterText } from 
 
 const POLL_MS = 100;
 /**
- * How long to keep polling a member that is low on disk space after its database last shrank. If the member has nothing
- * left to reclaim, MEASURING_MS applies instead.
+ * How long to keep polling a member that is low on disk space. The time is measured from when the member's database
+ * last shrank. If the member has nothing left to reclaim, MEASURING_MS applies instead.
  */
 const SHRINKING_MS = 15_000;
 const MEASURING_MS = 2500;
 /**
- * For this long after an alarm is disarmed, a member may not have applied the disarm yet, or may still use an outdated
- * figure for its free space.
+ * The time that a member is given to settle after an alarm is disarmed. During this time, the member might not have
+ * applied the disarm yet, or might still use an outdated figure for its free space.
  */
 const SETTLING_MS = 2000;
 const RESUME_HINT = '"quorate space free --history" continues without deleting keys';
 
 /**
- * Frees space. `prefix` is the non-empty prefix to delete, or null to free only the history. `sinceMs` is the time from
- * which the tables measure growth.
+ * Frees space. `prefix` is the non-empty prefix to delete, or null to free only the history. The printed usage tables
+ * show the growth since the Unix time `sinceMs`.
  */
 export async function free(session: Session, prefix: Uint8Array | null, sinceMs: number): Promise<void> {
   const connection = await session.connect();
@@ -80,8 +80,8 @@ export async function free(session: Session, prefix: Uint8Array | null, sinceMs:
 }
 
 /**
- * Builds the plan text. Throws CommandError if the prefix has no keys, so that a typo does not cost the user the
- * history.
+ * Builds the text that describes the plan to the user. Throws CommandError if the prefix has no keys. Otherwise a
+ * mistyped prefix would delete nothing, but the compaction would still discard the history.
  */
 async function planOf(
   session: Session,

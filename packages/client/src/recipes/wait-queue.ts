@@ -194,7 +194,8 @@ export class QueuePosition {
       isWatched = true;
       look = null;
       // In a semaphore, the first waiter watches all holders. Each later waiter watches only the waiter ahead of it.
-      // That is enough, because a waiter rewrites its own key when it acquires a permit.
+      // That is enough, because a waiter rewrites its own key when it acquires a permit, and that write wakes the
+      // waiter behind it.
       const isNext = this.#width > 1 && before.length === this.#width;
       const keys = isNext ? this.#behind : { key: this.#store.space.nameBytes(before[0]!.key) };
       const awaited = isNext || this.#width === 1 ? "delete" : undefined;
@@ -408,7 +409,10 @@ export interface Ahead {
   readonly key: string;
   /** The revision at which the key was created. */
   readonly createRevision: number;
-  /** True if the key expires when its program dies. A key without a lease stays until it is deleted. */
+  /**
+   * True if the key has a lease, and therefore expires when the program that created it dies. A key without a lease
+   * stays until it is deleted.
+   */
   readonly hasLease: boolean;
   /** The holder's value; "" if unknown. */
   readonly value: string;
@@ -486,7 +490,8 @@ export class BlockerMonitor {
       limit: KEYS_MAX,
     });
     if (first.length === 0) return null;
-    // Since 3.7, etcd returns lease IDs in a keys-only read only when it sorts by value.
+    // Read the same keys again, sorted by value, to learn their leases. Since 3.7, etcd returns lease IDs in a
+    // keys-only read only if the read is sorted by value.
     const same = { maxCreateRevision: first.at(-1)!.createRevision, sortBy: "value" } as const;
     const withLeases = await this.#store.getAll(this.#prefix, { ...options, ...same });
     const lasting = new Set(withLeases.filter(({ lease }) => lease === 0n).map(({ key }) => key));

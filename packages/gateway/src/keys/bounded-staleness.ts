@@ -47,8 +47,9 @@ export function boundedOrigin(request: KeyRequest, stricter: Partial<Bound> = {}
 }
 
 /**
- * Returns the consistency-related query parameters for the link to the next page. They let a member serve that page,
- * like this one, without contacting the leader. A different member may receive the request for that page.
+ * Returns the consistency-related query parameters for the link to the next page. If this page could be served without
+ * contacting the leader, the parameters allow the same for the next page. They work even if a different member receives
+ * the request for the next page.
  */
 export function consistencyQuery(request: KeyRequest, revision: number): string {
   if (isBounded(request)) return `&min-revision=${revision}`;

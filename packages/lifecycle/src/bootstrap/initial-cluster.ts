@@ -25,7 +25,7 @@ export interface DiscoveryConfig {
   readonly requestTimeoutMs: number;
   readonly keepaliveTimeMs: number;
   readonly keepaliveTimeoutMs: number;
-  /** Endpoints without a scheme are reached in plain text, unless a certificate or CA is given. */
+  /** If true, endpoints without a scheme are reached without TLS, unless a certificate or CA is given. */
   readonly insecureTransport: boolean;
   readonly insecureSkipTlsVerify: boolean;
   readonly certFile: string | null;

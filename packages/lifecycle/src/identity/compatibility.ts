@@ -56,7 +56,10 @@ export function requestHeaders(local: LocalIdentity): Record<string, string> {
   };
 }
 
-/** Returns and logs why the sender of a request is incompatible with this member; null if it is compatible. */
+/**
+ * Checks whether the sender of a request is compatible with this member. Returns null if it is. Otherwise logs the
+ * reason and returns it.
+ */
 export function incompatibilityOf(local: LocalIdentity, headers: ReceivedHeaders, log: Log): Incompatibility | null {
   const server = headerOf(headers, "x-server-version") || OLDEST_VERSION;
   const minCluster = headerOf(headers, "x-min-cluster-version") || OLDEST_VERSION;

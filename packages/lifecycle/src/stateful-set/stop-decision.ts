@@ -27,16 +27,17 @@ export function isQuorumWithout(others: readonly VoterState[]): boolean {
 }
 
 /**
- * Returns true if delaying the stop cannot preserve the quorum. `replicas` is the StatefulSet's replica count: 0 if it
- * is deleted, and null if Kubernetes does not respond.
+ * Returns true if delaying this member's stop cannot preserve the quorum. `replicas` is the StatefulSet's replica
+ * count: 0 if the StatefulSet is deleted, and null if Kubernetes does not respond.
  */
 export function isWaitingUseless(others: readonly VoterState[], replicas: number | null): boolean {
   const voterCount = others.length + 1;
-  // `replicas` is also 0 if Kubernetes denied the request, which may only mean that the pod's token has expired. So
-  // conclude that the StatefulSet is shutting down only if no other pod is still serving normally.
+  // `replicas` is also 0 if Kubernetes denied the request, and the cause of a denial might merely be that the pod's
+  // token has expired. So conclude that the StatefulSet is shutting down only if no other pod is still serving
+  // normally.
   if (replicas === 0 && !others.some((state) => state === "serving" || state === "unguarded")) return true;
-  // If this member is the only voter, stopping it leaves no other member without a quorum. It would wait only if the
-  // replica count showed that more voters are about to join, and here that count is unknown.
+  // Do not wait if this member is the only voter, because no other member depends on it for a quorum. The only reason
+  // to wait would be a replica count which shows that more voters are about to join, and here that count is unknown.
   if (voterCount === 1 && replicas === null) return true;
   // A cluster of one or two voters loses its quorum in any restart, so waiting is useless. The exception is a replica
   // count that differs from the voter count: a voter is then about to join, or this voter is about to be removed.

@@ -213,8 +213,8 @@ export class Consensus {
   }
 
   /**
-   * A counter that increases when this member enters a new term or grants a vote or pre-vote, which signals an
-   * election.
+   * A counter that increases whenever this member sees a sign of an election: it enters a new term, or it grants a vote
+   * or pre-vote.
    */
   get electionsSeen(): number {
     return this.#raft.electionsSeen;
@@ -308,8 +308,8 @@ export class Consensus {
 
   /**
    * Proposes a configuration change. If no leader is known, the change waits, and is then proposed only if `isWanted`
-   * still returns true. An operator who canceled the call may have reconfigured the cluster differently in the
-   * meantime.
+   * still returns true. That check is needed because an operator might have canceled the call and reconfigured the
+   * cluster differently in the meantime.
    */
   proposeConfChange(change: ConfChange, isWanted: () => boolean): void {
     this.#proposals.addConfChange(change, isWanted);
@@ -395,8 +395,8 @@ export class Consensus {
   }
 
   /**
-   * Call when a peer has connected. A leader sends heartbeats immediately, because it replicates entries only after the
-   * peer responds.
+   * Sends heartbeats immediately if this member is the leader. Call when a peer has connected, because the leader
+   * replicates entries to that peer only after the peer has responded.
    */
   sendHeartbeats(): void {
     if (this.#isStopped) return;
@@ -489,7 +489,10 @@ export class Consensus {
     this.#raft.trustLogOf(id);
   }
 
-  /** Starts an election immediately. A sole voter need not wait for the election timeout. */
+  /**
+   * Starts an election immediately, without waiting for the election timeout. For example, a sole voter does this at
+   * startup.
+   */
   campaign(): void {
     if (this.#isStopped) return;
     this.#raft.campaign();
@@ -620,7 +623,7 @@ export class Consensus {
 
   /**
    * Passes Raft a response message that this member sent to itself. Once the member has applied its own removal from
-   * the cluster, Raft rejects such messages.
+   * the cluster, Raft rejects such messages. This method ignores that rejection.
    */
   #stepOwn(response: Message): void {
     try {

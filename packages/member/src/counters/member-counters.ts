@@ -25,7 +25,10 @@ export class MemberCounters {
   heartbeatsLate = 0;
   /** ReadIndex rounds that failed because the leader changed. */
   readRoundsFailed = 0;
-  /** ReadIndex rounds that timed out, and responses that arrived after their round had ended. */
+  /**
+   * The number of ReadIndex rounds that timed out, plus the number of ReadIndex responses that arrived after their
+   * round had ended.
+   */
   readRoundsSlow = 0;
   /**
    * The number of reads and watches that had to wait because this member's data was staler than the client allows. The
@@ -78,7 +81,10 @@ export class MemberCounters {
   readonly flushes: RecentWriteLatencies;
   readonly defragmentSeconds: Histogram = new Histogram(exponentialBounds(0.1, 2, 13));
   defragmentationCount = 0;
-  /** The duration of snapshots: from request to last byte for clients, and the transfer time for members. */
+  /**
+   * The duration of sending each snapshot. For a snapshot sent to a client, it is the time from the request to the last
+   * byte. For a snapshot sent to another member, it is the transfer time.
+   */
   readonly snapshotSeconds: Histogram = new Histogram(exponentialBounds(0.01, 2, 17));
   readonly hashSeconds: Histogram = new Histogram(HASH_BOUNDS);
   readonly hashKvSeconds: Histogram = new Histogram(HASH_BOUNDS);

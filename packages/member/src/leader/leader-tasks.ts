@@ -72,8 +72,8 @@ export class LeaderTasks {
    */
   termBegan(term: number): void {
     const { consensus, state } = this.#deps;
-    // Start the lease clocks only for this leader's own term: a new leader may still be applying the first entries of
-    // earlier terms.
+    // Start the lease clocks only if `term` is this leader's own term. This method is also called for earlier terms,
+    // because a new leader might still be applying their entries.
     if (!consensus.leadsInRaft || term !== consensus.term || state.lessor.isPrimary) return;
     const { lessor } = state;
     lessor.promote(this.#electionMs);

@@ -14,9 +14,9 @@ export interface KeyRange {
 
 /** The keys that a WAL entry reads and may write. All byte arrays are views into the entry's data. */
 export interface EntryEffects {
-  /** RaftOp.None for a membership change, and for the empty entry that starts a term. */
+  /** The entry's operation. It is RaftOp.None for a membership change, and for the empty entry that starts a term. */
   readonly op: RaftOp;
-  /** Empty if the request was unauthenticated. */
+  /** The name of the user who sent the request; empty if the request was unauthenticated. */
   readonly user: string;
   readonly authRevision: number;
   /** The keys whose values determine what the entry writes. */

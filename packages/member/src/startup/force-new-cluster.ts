@@ -115,15 +115,15 @@ interface ForceOptions {
 }
 
 /**
- * Turns the member into a single-member cluster, unless an earlier start already did. Learners are removed too, or they
- * would remain members of the new cluster.
+ * Turns the member into a single-member cluster, unless an earlier start already did. Learners are removed too, because
+ * they would otherwise remain members of the new cluster.
  *
- * etcd drops entries that it does not know to be committed. Our WAL records a commit only with later entries, so that
- * would lose the newest acknowledged writes. We keep all entries, possibly including a few that were never
- * acknowledged.
+ * etcd drops entries that it does not know to be committed. Doing that here would lose the newest acknowledged writes,
+ * because our WAL records that an entry is committed only when it writes later entries. We therefore keep all entries,
+ * possibly including a few that were never acknowledged.
  *
  * Resolves with the new, durable contents of the WAL. Rejects with {@link BootstrapError} if another member is running
- * or the WAL removes this one, and with the WAL's error if the write fails.
+ * or the WAL contains this member's removal. Rejects with the WAL's error if the write fails.
  */
 export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
   const { replay, wal, state, memberId, marker, log } = options;
@@ -222,7 +222,10 @@ export class ForceNewClusterMarker {
     return this.#disk.exists(this.#path);
   }
 
-  /** Creates the file. A failure, such as a full disk, is only a warning, because the new cluster already exists. */
+  /**
+   * Creates the marker file. A failure, such as a full disk, is only logged as a warning, because the new cluster
+   * already exists.
+   */
   write(): void {
     if (this.exists()) return;
     try {

@@ -6,7 +6,7 @@ import { RaftOp, type RaftRequestView } from "@quorate/api";
 import type { RevisionMetadataTable, RevisionRequestKind } from "@quorate/mvcc";
 import { compareBytes, NO_BYTES } from "@quorate/platform";
 
-/** Longer user names are truncated. */
+/** The maximum size of a recorded user name. Longer names are truncated. */
 const TEXT_BYTES_MAX = 128;
 
 export class RevisionMetadataRecorder {
@@ -18,7 +18,10 @@ export class RevisionMetadataRecorder {
     this.#stamps = stamps;
   }
 
-  /** Hot path: called once per write. */
+  /**
+   * Records the metadata of `revision`, taken from the request that created the revision. Hot path: called once per
+   * write.
+   */
   stamp(revision: number, request: RaftRequestView): void {
     const { buffer, op, timeMs, addressStart, addressEnd } = request;
     // A revocation without a client address is a lease expiry, which the leader proposes as root.

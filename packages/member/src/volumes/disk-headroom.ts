@@ -42,7 +42,10 @@ const SLACK_UNITS = 2;
  * again.
  */
 const DISARM_UNITS = 2;
-/** The alarm is raised with fewer free inodes than this, and cleared with twice as many. */
+/**
+ * The NOSPACE alarm is raised when the volume has fewer free inodes than this. It is cleared when the volume has twice
+ * as many.
+ */
 const INODES_MIN = 16;
 
 export function unitBytesOf({ totalBytes }: VolumeSpace, { segmentBytes }: Pick<DiskUsage, "segmentBytes">): number {

@@ -123,8 +123,8 @@ export class WriteTxn {
   }
 
   /**
-   * Counts `sizeBytes` of extra reading or copying, such as a key's previous value, toward the transaction's estimated
-   * cost. The bytes that {@link put} writes are counted separately.
+   * Adds `sizeBytes` of extra reading or copying, such as that of a key's previous value, to the transaction's
+   * estimated cost. Do not include the bytes that {@link put} writes, because `put` adds those itself.
    */
   copied(sizeBytes: number): void {
     this.#copiedBytes += sizeBytes;
@@ -140,7 +140,9 @@ export class WriteTxn {
     return cost;
   }
 
-  /** For `Store.begin` and `Store.listen` only. */
+  /**
+   * Opens the transaction. Only `Store.begin` may call this method, and only `Store.listen` may call {@link listen}.
+   */
   open(): void {
     assert(!this.#isOpen, "one write transaction at a time");
     this.#isOpen = true;
@@ -193,7 +195,10 @@ export class WriteTxn {
     }
   }
 
-  /** Writes a put. If `valueTarget` is given, the value is not copied, and `valueTarget` is set to its destination. */
+  /**
+   * Writes a put. If `valueTarget` is given, this method does not copy the value. It instead stores in `valueTarget`
+   * the location to which the caller must copy the value.
+   */
   #put(
     key: Uint8Array,
     keyStart: number,
@@ -368,7 +373,10 @@ export class WriteTxn {
     }
   }
 
-  /** Moves a key between leases, skipping leases that do not exist: a restart attaches no keys to a missing lease. */
+  /**
+   * Moves a key from one lease to another. A lease that does not exist is skipped, just as a restart attaches no keys
+   * to a missing lease.
+   */
   #moveLease(key: Uint8Array, from: bigint, to: bigint): void {
     const { leases } = this.#state;
     if (from !== 0n && leases.exists(from)) leases.detach(from, key);
@@ -391,8 +399,8 @@ class DeleteRangeScan extends RangeWalk {
   readonly slots: NodeList = new NodeList();
 
   /**
-   * Finds the next keys to delete. `budget` limits the work per event-loop turn: this method finds as many keys as it
-   * allows, and subtracts the cost of deleting them. Returns false at the end of the range.
+   * Finds the next keys to delete. `budget` limits the work per event-loop turn. This method finds as many keys as the
+   * budget allows, and subtracts the cost of deleting them from the budget. Returns false at the end of the range.
    */
   step(budget: WorkBudget): boolean {
     this.slots.clear();

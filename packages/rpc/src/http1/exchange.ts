@@ -21,7 +21,7 @@ import type { ResponseHeadCache } from "./response-head.ts";
 export interface ExchangeCarrier extends ServerPeer {
   readonly outbox: Outbox;
   readonly answerHeads: ResponseHeadCache;
-  /** `send` returns false while this many bytes are queued. */
+  /** The high-water mark: `send` returns false while at least this many bytes are queued. */
   readonly highWaterBytes: number;
   /**
    * Returns the Date and Connection header lines for a response. `mustClose` means that closing the connection delimits

@@ -63,7 +63,10 @@ export interface ServerCall {
    * flag.
    */
   isRead: boolean;
-  /** Set by the service once the call has had an effect, so that the client is never prompted to retry it. */
+  /**
+   * The service sets this flag once the call has had an effect. The flag ensures that the client is never prompted to
+   * retry the call.
+   */
   isCarriedOut: boolean;
   /**
    * Returns the first value of a request header, given its lower-case name or ":authority". The value has one character
@@ -219,7 +222,10 @@ export interface RpcHooks {
   callEnded?(call: ObservedCall, code: number, message: string): void;
   /** Called for each received message, which is `buffer[start, start + bytes)` and valid only during the call. */
   messageReceived?(path: string, bytes: number, call: ObservedCall, buffer: Uint8Array, start: number): void;
-  /** Called for each sent message of `bytes`. `buffer` is passed only if the message is contiguous. */
+  /**
+   * Called for each sent message. `bytes` is the message's size. `buffer` is passed only if the message is contiguous
+   * in memory.
+   */
   messageSent?(path: string, bytes: number, call: ObservedCall, buffer?: Uint8Array, start?: number): void;
   /** Called when a connection has closed. `reason` is a `CloseReason` of http2/transport.ts. */
   connectionClosed?(reason: string, protocol: "http1" | "http2"): void;

@@ -1,7 +1,8 @@
 /**
- * Schedules the backups of a member with --backup-to. At startup it lists the destination to find the latest backup.
- * When that is one interval old, it polls the other members. It then learns of a newer backup, waits for the member
- * that is next in turn (schedule.ts), or makes the backup itself (backup-attempt.ts).
+ * Schedules the backups of a member with --backup-to. At startup the member lists the destination to find the latest
+ * backup. When that backup is one interval old, the member polls the other members. It then does one of three things:
+ * it learns of a newer backup, waits for the member that is next in turn (schedule.ts), or makes the backup itself
+ * (backup-attempt.ts).
  *
  * Invariants:
  * - the member's process never accesses the destination, and shutdown never waits for it;

@@ -24,7 +24,7 @@ export interface BackupConfig {
   readonly destination: string;
   readonly everyMs: number;
   readonly keep: RetentionPolicy;
-  /** The same settings as flag values, for commands that pass them on. */
+  /** The same settings in the form of command-line flag values, for commands that pass the settings on. */
   readonly settings: BackupSettings;
 }
 

@@ -151,7 +151,10 @@ function dialKeyPairOf(certFile: string, keyFile: string): KeyPairFiles | null {
   return certFile === "" ? null : { certFile, keyFile };
 }
 
-/** Rejects the verification flags that etcd silently ignores with auto-TLS, which would admit every client. */
+/**
+ * Throws if a flag for certificate verification is combined with auto-TLS. etcd silently ignores such flags under
+ * auto-TLS, but ignoring them would admit every client.
+ */
 function rejectWithAutoTls(port: TlsPort, text: (name: string) => string): void {
   const { auto, certFile, trustedCaFile, certAuth, crlFile, allowedCommonName, allowedHostname } = NAMES[port];
   const isGiven = (name: string): boolean => (name === certAuth ? isTrue(text(name)) : text(name) !== "");
@@ -250,11 +253,11 @@ export function forbiddenSuites(names: readonly string[]): string[] {
  * permitted suites.
  *
  * Only suites that HTTP/2 permits are offered (RFC 9113, section 9.2.2: ephemeral keys and AEAD), because a client may
- * close an HTTP/2 connection that negotiates another one. Other suites that etcd knows are omitted, and rejected by
- * name if the list has nothing else. As in Go, the list applies to TLS 1.2: the three TLS 1.3 suites are always
- * offered.
+ * close an HTTP/2 connection that negotiates another one. The other suites that etcd knows are omitted. If the list
+ * contains only such suites, it is rejected with an error that names them. As in Go, the list applies only to TLS 1.2:
+ * the three TLS 1.3 suites are always offered.
  *
- * @throws Error, with etcd's message for an unknown name.
+ * @throws Error if the list is rejected. For an unknown name, the message is etcd's.
  */
 function opensslCiphers(names: readonly string[]): string {
   const chosen = new Set<string>();

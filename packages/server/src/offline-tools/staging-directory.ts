@@ -142,8 +142,8 @@ export class StagingDirectory {
   }
 
   /**
-   * The disk and a silent logger. A warning that a parent directory cannot be fsynced would only confuse the user of an
-   * offline tool.
+   * The disk and a silent logger. The logger is silent because a warning that a parent directory cannot be fsynced
+   * would only confuse the user of an offline tool.
    */
   get #platform(): { disk: Disk; log: Log } {
     return { disk: this.#options.disk, log: silentLog };

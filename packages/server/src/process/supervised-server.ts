@@ -32,7 +32,10 @@ export interface ServerListener {
   failed(error: Error): void;
 }
 
-/** The reason why the process should exit. A failed start rejects the promise instead. */
+/**
+ * The reason why the process should exit. A failed start is not one of these reasons: {@link SupervisedServer.run}
+ * rejects in that case.
+ */
 export type ServerExit = Extract<Exit, { kind: "stopped" | "removed" | "superseded" }>;
 
 type ActionOf<Kind extends Action["kind"]> = Extract<Action, { kind: Kind }>;
@@ -85,8 +88,9 @@ export class SupervisedServer implements Host {
   }
 
   /**
-   * Runs the supervisor; call it once. Resolves when the process should exit, which the caller does after {@link stop}.
-   * The promise may never settle once `stop` has been called. Rejects with the cause if no member can be started.
+   * Runs the supervisor; call it once. Resolves when the process should exit. The caller then calls {@link stop} and
+   * exits. Once `stop` has been called, the promise might never settle. Rejects with the cause if no member can be
+   * started.
    */
   async run(): Promise<ServerExit> {
     const exit = await this.#supervisor.run().finally(() => this.#wait.end());
@@ -248,8 +252,8 @@ export class SupervisedServer implements Host {
       const text = `this member was ${cause}, and is waiting to rejoin; if no cluster is left, "quorate cluster rescue" or "restore" makes one`;
       log.warn(text, { error });
     }
-    // Respond to probes, because contacting the peers may take long. With a join secret, the wait for a join token
-    // opens its own listeners.
+    // Respond to health probes during the rejoin, because contacting the peers might take a long time. Do not do so
+    // here if the member has a join secret: the code that waits for a join token then opens its own listeners.
     await (error === null || this.#config.builtInCa?.autoBootstrap ? this.#wait.end() : this.#wait.begin());
     const admitted = await rejoin(this.#config, cause, this.#platform, () => this.#close());
     if (admitted === null) return DECLINED;

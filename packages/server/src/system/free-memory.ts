@@ -14,7 +14,10 @@ export interface FreeMemory {
   readonly limitedBy: "machine" | "cgroup";
 }
 
-/** Without a limit cgroup v1 reports nearly 2^63. */
+/**
+ * A memory limit of this size or more means that there is no limit. For a cgroup without a limit, cgroup v1 reports a
+ * value of nearly 2^63.
+ */
 const NO_LIMIT_BYTES = 2 ** 60;
 
 /**
@@ -64,8 +67,8 @@ async function ofV1(directory: string): Promise<FreeMemory | null> {
 }
 
 /**
- * Returns the memory left in a cgroup, counting the page cache as free. tmpfs files cannot be reclaimed, and are in
- * neither active_file nor inactive_file.
+ * Returns the memory left in a cgroup. The page cache (active_file and inactive_file) counts as free. tmpfs files count
+ * as used: the kernel cannot reclaim them, and neither of those two fields includes them.
  */
 function leftOf(limitBytes: number, usedBytes: number | undefined, stat: string, prefix: string): FreeMemory | null {
   if (usedBytes === undefined) return null;

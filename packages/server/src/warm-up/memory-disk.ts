@@ -56,7 +56,7 @@ export class MemoryDisk implements Disk {
   }
 }
 
-/** A file's bytes, which open files share even after it has been renamed. */
+/** The bytes of a file. All open handles of the file share this object, even after the file has been renamed. */
 interface Content {
   bytes: Buffer;
 }

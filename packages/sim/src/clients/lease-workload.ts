@@ -85,7 +85,8 @@ class LongLeaseRevoker implements Actor {
 function addLeaseBurst(cluster: Cluster, oracles: LeaseOracles): void {
   const { sim } = cluster;
   const { prngs, config } = sim;
-  // Members that replicate or apply one entry at a time would spend the rest of the run on a thousand leases.
+  // Use a large burst only if the members work in large batches. Members that replicate or apply one entry at a time
+  // would need the rest of the run to process a thousand leases.
   const hasLargeBatches = config.applyBudget > 100 && Object.keys(config.raftLimits).length === 0;
   const size = prngs.parameter("crowd", hasLargeBatches ? [520, 520, 520, 520, 1010] : [0, 0, 20]);
   const calls = new LeaseCalls("crowd", cluster, oracles);

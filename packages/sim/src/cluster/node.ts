@@ -57,8 +57,8 @@ export interface NodeHost {
 export interface Repairs {
   offer(node: SimNode, from: bigint, leastIndex: number): Promise<DatabaseOffer>;
   /**
-   * Resolves with whether the database was replaced. If `fetch` is null, only completes a repair that a crash
-   * interrupted.
+   * Repairs the node's database, and resolves with true if the database was replaced. If `fetch` is null, this method
+   * only completes a repair that a crash interrupted.
    */
   repair(node: SimNode, fetch: { readonly canRun: boolean } | null): Promise<boolean>;
 }
@@ -223,7 +223,10 @@ export class SimNode {
     });
   }
 
-  /** Makes the member transfer leadership and close its files. `done` is called in an event of the process. */
+  /**
+   * Makes the member transfer leadership and close its files. `done` is called from a simulated event that belongs to
+   * the member's process.
+   */
   close(done: (error: Error | null) => void): void {
     const { process } = this;
     const stopped = (error: Error | null): void => process.deliver(() => done(error));

@@ -11,8 +11,8 @@ import { DISK_FAULTS } from "./disk-faults.ts";
 import type { FaultContext } from "./fault.ts";
 
 /**
- * The relative frequency of each fault on the flaky machine. None of these faults blocks the WAL of a running member,
- * which majority-liveness.ts would report as a failure of the majority.
+ * The relative frequency of each fault on the flaky machine. Faults that block the WAL of a running member are left
+ * out, because majority-liveness.ts would report a blocked WAL as a failure of the majority.
  */
 const WEIGHTS: Readonly<Record<string, number>> = {
   cutShort: 6,

@@ -77,7 +77,7 @@ export function deletesWhatIsAbsent(input: KvInput & { readonly kind: "txn" }): 
   return input.write === null && input.compare.target === "mod" && input.compare.modRevision === 0;
 }
 
-/** Returns the value that `input` writes, or null if it deletes the key. */
+/** Returns the value that `input` writes. Returns null if `input` deletes the key or only reads it. */
 export function valueWritten(input: KvInput): string | null {
   switch (input.kind) {
     case "put":

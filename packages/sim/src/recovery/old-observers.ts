@@ -17,8 +17,9 @@ import { differenceOfKeys, keysOf } from "./snapshot-file.ts";
 
 const COUNT_MAX = 3;
 /**
- * The possible delays before an observer (read replica) of the old cluster restarts, as upper limits in election
- * timeouts. By then the new cluster's Raft log may be shorter or longer than the observer's log.
+ * The possible upper limits on the delay before an observer (read replica) of the old cluster restarts. The unit is one
+ * election timeout. When the observer restarts, the new cluster's Raft log might be shorter or longer than the
+ * observer's log.
  */
 const RETURN_TIMEOUTS = [0, 2, 10];
 
@@ -67,7 +68,8 @@ export class OldObservers implements Actor {
     const [first] = next.runningMembers();
     if (sim.phase !== "faults") return;
     if (first === undefined) return void sim.time.after(sim.config.heartbeatMs, () => this.#restart(old));
-    // Skip a cluster with a different ID: the server would reject the replication stream by its headers.
+    // Do not restart the observer if the new cluster has a different ID. A real server would reject the observer's
+    // replication stream, because the cluster ID in the stream's headers would not match.
     if (first.member.state.membership.clusterId !== clusterId) return;
     let oldIndex = 0;
     let checkedIndex = 0;

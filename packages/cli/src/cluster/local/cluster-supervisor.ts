@@ -618,8 +618,9 @@ function prefixOf(name: string, i: number): string {
 }
 
 /**
- * Returns the user's environment without the variables for flags that the supervisor sets, because a member fails to
- * start if given both. All other ETCD_* variables are passed to every member.
+ * Returns the environment for member processes: the user's environment, without the variables for the flags that the
+ * supervisor sets. A member fails to start if it is given both a flag and that flag's variable. All other ETCD_*
+ * variables are passed to every member.
  */
 function environmentOfMembers(): NodeJS.ProcessEnv {
   const environment = { ...process.env };

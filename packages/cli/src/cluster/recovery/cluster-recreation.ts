@@ -36,8 +36,9 @@ export async function rejectSecondRecovery(
 }
 
 /**
- * Plans the new cluster that a disaster recovery creates. `read` are the other copies of the old cluster's data;
- * clients may have seen the revisions in those copies. Throws {@link CommandFailure}.
+ * Plans the new cluster that a disaster recovery creates. The parameter `read` lists the other copies of the old
+ * cluster's data. They matter because clients might have seen the revisions in those copies. Throws
+ * {@link CommandFailure}.
  */
 export function planRecreation(
   { recoveryTarget, local, isRunning, cachedMembers }: RecoveryContext,
@@ -59,8 +60,8 @@ export function planRecreation(
     throw new CommandFailure(`${dataDirectory} no longer records the address of its member: give it with --address`);
   }
   const own = known ?? { id: 0n, name, peerUrls };
-  // Select the running members that can switch to the recovered cluster. Only newer releases can, and they are
-  // recognized by reporting their last Raft log entry.
+  // Select the running members that can switch to the recovered cluster. Only newer releases can switch. A member runs
+  // such a release if its status report includes its last Raft log entry.
   const able = running.filter(({ report }) => report?.lastEntry !== undefined).map(({ member }) => member);
   if (isRunning && !able.some(({ id }) => id === own.id)) {
     throw new CommandFailure(

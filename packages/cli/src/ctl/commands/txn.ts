@@ -150,7 +150,10 @@ function noInput(): Promise<Uint8Array> {
 }
 
 const PLAIN = ctlFormatter([], "", [], false);
-/** For invalid flags, prints only the command's usage. The error is reported once, for the whole line. */
+/**
+ * The help formatter for request lines. If a line has invalid flags, it prints the command's usage but no error
+ * message, because the error is reported once, for the whole line.
+ */
 const FORMATTER: typeof PLAIN = {
   ...PLAIN,
   // Drop the last line, which mentions the `options` command: it does not exist inside a transaction.

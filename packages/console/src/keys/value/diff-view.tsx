@@ -8,12 +8,12 @@ import { hexLines, layOutJson, readValue } from "./value.ts";
 
 /** The number of diff rows rendered initially, and added each time the user asks for more. */
 const ROWS = 300;
-/** Longer lines are truncated to the changed part and some context. */
+/** The maximum displayed length of a line. A longer line is truncated to the changed part and some context. */
 const LINE_CHARACTERS = 2000;
 const AROUND_CHARACTERS = 200;
 /** The number of bytes of two binary values that are compared as hex dumps, starting at the first difference. */
 const BYTES = 2048;
-/** JSON with longer lines is pretty-printed before it is compared. */
+/** The line length above which a JSON value is pretty-printed before it is compared. */
 const LONG_LINE = 80;
 
 interface DiffViewProps {

@@ -173,7 +173,8 @@ export class KvReads {
 
   #serveRange(call: ServerCall, view: RangeView): boolean {
     const isGet = isPlainGet(view);
-    // A read at an old revision walks back through all later changes of the key, which can be slow.
+    // Only a read of the current revision counts as quick. A read at an old revision walks back through all later
+    // changes of the key, which can be slow.
     const isQuick = isGet && view.revision === 0 && this.#member.state.auth.hasCachedPermissions(callerOf(call));
     if (!isQuick && !this.#member.requestScheduler.mayBegin()) return false;
     const rejection = checkRead(this.#member.state.auth, call, view);
