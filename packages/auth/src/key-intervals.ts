@@ -154,7 +154,10 @@ function laterEnd(a: Uint8Array | null, b: Uint8Array | null): Uint8Array | null
   return compareBytes(a, 0, a.length, b, 0, b.length) >= 0 ? a : b;
 }
 
-/** The keys [begin, end) in byte order. Null sorts after all keys; etcd treats an empty `begin` that way too. */
+/**
+ * The keys [begin, end) in byte order. A null `begin` or `end` sorts after all keys. In etcd, an empty `begin` also
+ * sorts after all keys.
+ */
 export interface Span {
   readonly begin: Uint8Array | null;
   readonly end: Uint8Array | null;

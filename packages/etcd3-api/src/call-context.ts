@@ -81,7 +81,9 @@ export type CallOptionsFactory = CallOptions | ((context: CallContext) => CallOp
 /** The name of one of etcd's services. */
 export type ServiceName = CallContext["service"];
 
-/** Executes calls. `client.mock()` accepts one, or only its `exec`. */
+/**
+ * An object that executes calls. `client.mock()` accepts such an object, or an object that has only the `exec` method.
+ */
 export interface ICallable {
   exec<T>(service: ServiceName, method: string, params: unknown, options?: CallOptions): Promise<T>;
   open<T, R>(service: ServiceName, method: string, options?: CallOptions): Promise<IDuplexStream<T, R>>;

@@ -1,6 +1,6 @@
 /**
- * KeyValue, events and the messages of the KV service. These tables are for clients; the server handles most of these
- * messages with ../fast-codecs. The fields are documented in proto/.
+ * The protobuf message definitions of KeyValue, events and the KV service. These definitions are for clients; the
+ * server handles most of these messages with ../fast-codecs. The fields are documented in proto/.
  */
 
 import { CompareResult, CompareTarget, EventType, SortOrder, SortTarget } from "../enums.ts";

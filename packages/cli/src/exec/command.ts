@@ -174,8 +174,9 @@ function durationOf(session: Session, name: string): number {
 }
 
 /**
- * Runs `quorate exec`. Resolves with the command's exit code, 128 plus the number of the signal that killed it, or the
- * code of an error in `quorate exec` itself.
+ * Runs `quorate exec`, and resolves with its exit code. That is normally the exit code of the command. If a signal
+ * killed the command, it is 128 plus the signal's number. If `quorate exec` itself failed, it is the code of that
+ * error.
  */
 export function exec(args: readonly string[], io: CommandIo): Promise<number> {
   const output = outputOf(io);

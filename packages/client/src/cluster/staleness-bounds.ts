@@ -64,9 +64,9 @@ export class BoundedRead {
   }
 
   /**
-   * Checks a response against the staleness bound. Returns true if the response satisfies the bound, and false if the
-   * read must be retried as a linearizable read. If the attempt was already linearizable, returns the call's error
-   * instead of false.
+   * Checks a response against the staleness bound. Returns true if the response satisfies the bound. Otherwise, a
+   * serializable attempt returns false, and the read must be retried as a linearizable read. A linearizable attempt
+   * returns the error with which the call must fail.
    */
   judge(member: Member, { header }: RangeResponse, headers: ReadonlyMap<string, string> | null): boolean | RpcError {
     const revision = header?.revision ?? 0;
@@ -81,8 +81,9 @@ export class BoundedRead {
   }
 
   /**
-   * Returns true if a serializable read failed with FutureRevision, and switches the read to linearizable for the
-   * retry. The revision may exist although a lagging member has not reached it.
+   * Returns true if a serializable read failed with FutureRevision. In that case, this method also switches the read to
+   * linearizable for the retry. The revision might exist in the cluster, and the member that responded might merely
+   * lag.
    */
   shouldRetryLinearizable(error: RpcError): boolean {
     if (!this.#isSerializable || kindOf(error) !== "FutureRevision") return false;
@@ -105,7 +106,10 @@ export function futureRevision(asked: number, newest: number): RpcError {
  * encodes the headers only once per metadata object, so calls with the same maximum age must reuse the same object.
  */
 const AGED: WeakMap<Metadata, { readonly maxAgeMs: number; readonly metadata: Metadata }> = new WeakMap();
-/** The cap on the maximum age that is sent to members, because Go's durations overflow at 292 years. */
+/**
+ * The cap on the maximum age (the staleness bound) that is sent to members. The cap exists because Go's durations
+ * overflow at 292 years.
+ */
 const AGE_MS_MAX = 9e12;
 
 export function withMaxAge(metadata: Metadata, maxAgeMs: number): Metadata {
@@ -129,7 +133,10 @@ export interface StreamAge {
  * The smallest staleness bound that a stream may have. Members with the default election timeout use the same minimum.
  */
 const STREAM_AGE_MS_MIN = 1_000;
-/** The largest staleness bound of a stream, because a timer cannot wait for longer than 24 days. */
+/**
+ * The largest staleness bound that a stream may have. The limit exists because a timer cannot wait for longer than 24
+ * days.
+ */
 const STREAM_AGE_MS_MAX = 24 * 3_600_000;
 
 /**

@@ -66,7 +66,10 @@ export class RangeReader {
     this.#canStream = !this.#limits.isSerializable;
   }
 
-  /** Returns the next chunk, which is empty only at the end. Each chunk has the timeout of one call. */
+  /**
+   * Returns the next chunk, which is empty only at the end of the range. The call timeout applies to each chunk
+   * separately.
+   */
   async next(): Promise<readonly KeyValue[]> {
     const deadline = new Deadline(this.#cluster, this.#options);
     for (;;) {
@@ -86,10 +89,10 @@ export class RangeReader {
   }
 
   async #read(deadline: Deadline): Promise<readonly KeyValue[]> {
-    // Give the first call a timeout only if the caller set one. A call without an explicit timeout fails early if no
-    // member was ever reached.
+    // Give the first call a timeout only if the caller set one, because a call without an explicit timeout fails early
+    // if the client has never reached any member.
     const first = this.#limits;
-    // Later chunks read the first chunk's revision, so the member's staleness does not matter.
+    // Later chunks are read at the revision of the first chunk, so the member's staleness does not matter for them.
     const limits = this.#isBegun
       ? { ...first, timeoutMs: deadline.limits.timeout, bound: first.bound && UNBOUNDED }
       : first;
@@ -178,7 +181,7 @@ interface StreamedKeys {
 
 /**
  * One RangeStream call, with backpressure: the stream is paused while the buffer is full. The call is bound to one
- * member; after an error, the reader opens a new one after the last key.
+ * member. After an error, RangeReader opens a new call, which starts after the last key that was read.
  */
 class RangeStream {
   readonly #cluster: Cluster;

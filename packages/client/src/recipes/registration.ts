@@ -1,9 +1,9 @@
 /**
- * A key that exists while its process runs. It is attached to a lease, so it expires when the process dies. If the
+ * A key that exists while its process runs. The key is attached to a lease, so it expires when the process dies. If the
  * lease is lost during a pause or a partition, the key is rewritten with a new lease. A deleted key is rewritten too.
  *
- * The object holds the desired state, and a single reconcile loop writes it until the store confirms it. Each write is
- * a compare-and-swap, so a delayed write cannot overwrite a newer one.
+ * A Registration holds the key's desired state. A single reconcile loop writes that state until the store confirms the
+ * write. Each write is a compare-and-swap, so a delayed write cannot overwrite a newer one.
  */
 import { type Abortable, listen, stopListening } from "../cluster/abortable-wait.ts";
 import { ClosedError, LeaseLostError, NotFoundError } from "../errors.ts";
@@ -78,18 +78,22 @@ export class Registration<Value> {
   }
 
   /**
-   * Aborts when registration fails permanently: the shared lease is lost, permission is denied, or the store is closed.
+   * A signal that is aborted when the registration fails permanently: the shared lease is lost, permission is denied,
+   * or the store is closed.
    */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }
 
-  /** Aborts when the registration or its store is closed. @internal */
+  /** A signal that is aborted when the registration or its store is closed. @internal */
   get closing(): AbortSignal {
     return this.#closing.signal;
   }
 
-  /** True if the process should be listed: it was not unlisted, and it passes its health check, if any. */
+  /**
+   * True if the process should be listed in its group or service: the program has not removed it with `list(false)`,
+   * and the process passes its health check, if it has one.
+   */
   get isListed(): boolean {
     return this.#isWanted && this.#isHealthy;
   }
@@ -108,7 +112,10 @@ export class Registration<Value> {
     return this.#change(options);
   }
 
-  /** Called with the result of each health check. Retries the write without a time limit. @internal */
+  /**
+   * Called with the result of each health check. If the result has changed, writes or deletes the key, and retries
+   * without a time limit. @internal
+   */
   checked(isHealthy: boolean): void {
     if (isHealthy === this.#isHealthy) return;
     this.#isHealthy = isHealthy;
@@ -144,7 +151,7 @@ export class Registration<Value> {
         if (this.isListed) this.#change({}).catch(() => {});
       }
     } catch {
-      // The registration was closed, or its user may not watch the key.
+      // The watch has ended because the registration was closed, or because the user lacks permission to watch the key.
     }
   }
 

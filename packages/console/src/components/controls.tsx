@@ -43,7 +43,7 @@ interface TextFieldProps {
   readonly label: ComponentChildren;
   readonly value: string;
   readonly onInput: (text: string) => void;
-  /** Password managers recognize the field by these attributes. */
+  /** Password managers recognize the field by the attributes `name`, `type` and `autocomplete`. */
   readonly name?: string;
   readonly type?: "text" | "password";
   readonly autocomplete?: "off" | "new-password";

@@ -26,8 +26,8 @@ interface ObserverProblem {
   readonly severity: Finding["severity"];
   readonly has: (observer: Observer) => boolean;
   /**
-   * Returns the description of the problem when it is reported for a single observer (read replica). `unreached` names
-   * the members that the observer cannot reach. `several` is the description for a group of observers.
+   * `one` returns the description of the problem for a single observer (read replica). Its parameter `unreached` names
+   * the members that the observer cannot reach. The next field, `several`, is the description for a group of observers.
    */
   readonly one: (observer: Observer, unreached: string) => string;
   readonly several: string;

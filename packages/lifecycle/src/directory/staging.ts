@@ -35,9 +35,9 @@ function stagedPath(dataDirectory: string, kind: StagedKind): string {
  */
 export function stagedIn(dataDirectory: string, disk: Disk): StagedKind | null {
   const found = STAGED_KINDS.find((kind) => disk.exists(stagedPath(dataDirectory, kind))) ?? null;
-  // The order of the two checks matters, because a replacement of member/ may be in progress. That replacement creates
-  // its journal (in-place-swap.ts) before it removes the prepared directory. Checking for the journal last therefore
-  // never misses both.
+  // Check for the journal of a replacement (in-place-swap.ts) last, because a replacement of member/ might be in
+  // progress. That replacement creates its journal before it removes the staged directory. So if the check above has
+  // missed the directory, this check finds the journal.
   return isSwapUnfinished(dataDirectory, disk) ? "following" : found;
 }
 

@@ -213,9 +213,9 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
 
 /**
  * Compares two competing clusters by the data from which `cluster rescue` (recovery from quorum loss) built them.
- * Returns true if the data of `caller` may include acknowledged writes that `own` lacks. That is the case if `caller`
- * was built from a later Raft log, from another cluster, or from the other side of a --force-new-cluster fork. No
- * client has written to `caller` since.
+ * Returns true if the data of `caller` might include acknowledged writes that `own` lacks. That is the case if `caller`
+ * was built from a later Raft log than `own`, from another cluster, or from the other side of a --force-new-cluster
+ * fork. This function assumes that no client has written to `caller` since it was built.
  */
 export function hasRescuedMore(caller: RescuedWal, own: RescuedWal): boolean {
   if (caller.upTo === undefined) return false;
@@ -289,12 +289,13 @@ export function recordsOfCopy(
 }
 
 /**
- * Returns true if `record`, which describes writes that the cluster lacks, may refer to the old data directory at
+ * Returns true if `record`, which describes writes that the cluster lacks, might refer to the old data directory at
  * `path`.
  *
- * Only a record from a split brain needs this check. All clusters that one machine bootstraps with etcd's flags have
- * the same ID but unrelated data, so the directory's name is compared instead. That name contains a timestamp, and so
- * identifies the directory wherever it is mounted.
+ * Only a record from a split brain needs this check. The cluster ID cannot identify the directory, because all clusters
+ * that one machine bootstraps with etcd's flags have the same ID but unrelated data. So the directory's name is
+ * compared with the name in the record. That name contains a timestamp, and so identifies the directory wherever it is
+ * mounted. If the record names no directory, the revision and the last Raft entry are compared.
  */
 export function mayBeOfCopy(
   record: UnmergedWrites,

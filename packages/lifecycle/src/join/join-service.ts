@@ -65,7 +65,8 @@ export interface ObserverRequest {
 
 export type ObserverAnswer =
   /**
-   * Both in PEM. `certificate` is the observer's certificate followed by the CA's; `authority` is the CA certificate.
+   * The observer was admitted. `certificate` is the observer's certificate followed by the CA certificate. `authority`
+   * is the CA certificate alone. Both fields are PEM.
    */
   | { readonly kind: "observer"; readonly certificate: string; readonly authority: string }
   | { readonly kind: "refused"; readonly why: string };

@@ -93,8 +93,8 @@ export class ApplyQueue {
   }
 
   /**
-   * Advances the applied index to an installed snapshot, and discards the queued entries that the snapshot covers. Raft
-   * still expects to be told that those entries were applied.
+   * Advances the applied index to the index of an installed snapshot, and discards the queued entries that the snapshot
+   * covers. The discarded entries are reported to Raft as applied, because Raft still expects that report.
    */
   skipTo(snapshotIndex: number): void {
     const passed = this.#applying;

@@ -141,7 +141,8 @@ export interface PeerHash {
 }
 
 /**
- * For the startup check: true if a peer has different keys at the same revision, so that this member must not serve.
+ * For the startup corruption check: returns true if a peer has a different hash of the keys at the same revision. In
+ * that case this member must not serve.
  */
 export function differsFromPeers(own: HashKv, peers: readonly PeerHash[]): boolean {
   return peers.some(

@@ -25,7 +25,7 @@ export interface DiskSpaceGuardDeps {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "alarms" | "backend" | "membership">;
   readonly volumes: Pick<VolumeMonitor, "measuredIndex" | "headroomBytes">;
-  /** Returns the data of the entry that raises this member's alarm. */
+  /** Returns the data of the Raft entry that raises the NOSPACE alarm for the member `memberId`. */
   readonly alarmOf: (memberId: bigint) => Uint8Array;
 }
 
@@ -53,8 +53,8 @@ const KIB = 1024;
  */
 const STUCK_MS = 5000;
 /**
- * The running total of appended entry sizes is sampled once per this many bytes. The retained samples cover up to 1 GiB
- * of entries.
+ * The running total of appended entry sizes is sampled once per `SUM_EVERY_BYTES`. At most `SUMS_MAX` samples are
+ * retained, which cover 1 GiB of entries.
  */
 const SUM_EVERY_BYTES = 16 * 1024;
 const SUMS_MAX = 65_536;

@@ -12,7 +12,8 @@ export interface Leader {
 }
 
 /**
- * Returns the leader that members report for the highest term; no leader if the observer already knows of a later term.
+ * Returns the leader that members report for the highest term. The result's ID is {@link NO_NODE} if no member reports
+ * a leader for `knownTerm` or later. `knownTerm` is the latest term that the observer knows of.
  */
 export function leaderAmong(statuses: readonly MemberStanding[], knownTerm: number): Leader {
   let found: Leader = { id: NO_NODE, term: knownTerm };
@@ -28,8 +29,8 @@ export interface SourceCriteria {
   /** The last index of the observer's Raft log. */
   readonly lastIndex: number;
   /**
-   * A member counts as lagging if it has not applied this Raft index. Some member had already applied the index one to
-   * two election timeouts ago.
+   * A member counts as lagging if it has not applied this Raft index. The index is one that at least one member had
+   * already applied between one and two election timeouts ago.
    */
   readonly dueIndex: number;
   /** The member that the observer currently replicates from; null if there is none. */

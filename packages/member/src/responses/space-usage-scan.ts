@@ -20,7 +20,7 @@ export type SpaceScanFailure = "gone" | "tooMuch" | "stopped" | "replaced";
 
 /**
  * Runs the scan. `walk` must have been created in this event-loop turn, from buffers that do not change. `done` is
- * called once, in a later turn unless the scan is rejected.
+ * called once. That happens in a later turn, unless the scan is rejected before it starts.
  */
 export function runSpaceScan(
   { longReads, state }: SpaceScanDeps,

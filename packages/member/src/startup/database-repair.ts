@@ -34,8 +34,8 @@ import { isDatabaseCorruption, type Platform } from "./open-member.ts";
 export type DatabaseOffer = { readonly kind: "offered" } | { readonly kind: "behind" } | Failed | Unreachable;
 
 /**
- * A peer that can be asked for a copy of its database, to replace this member's corrupt one. The copy must have applied
- * at least the Raft index `leastIndex`.
+ * A peer that can be asked for a copy of its database, to replace this member's corrupt database. In both methods,
+ * `leastIndex` is the lowest applied Raft index that the copy may have.
  */
 export interface Donor {
   readonly peerUrls: readonly string[];
@@ -64,16 +64,18 @@ export interface RetryPolicy {
 
 const POLL_INTERVAL_MS = 250;
 /**
- * How long to wait for unreachable or lagging peers to provide a database, if the member has an alternative to waiting.
+ * How long to wait for unreachable or lagging peers to provide a database. {@link RetryPolicy} can shorten this timeout
+ * (`canRun`) or lift it (`waitsForPeers`).
  */
 const TIMEOUT_MS = 10_000;
 const WARN_INTERVAL_MS = 30_000;
 
 /**
- * True if a member that is still running with a corrupt database should stop now to repair it. That requires a peer
+ * True if a member that is still running with a corrupt database should stop now to repair it. Stopping requires a peer
  * that offers its database, and enough other voters to form a quorum. If several members are corrupt, the one with the
- * lowest ID goes first. A cluster of one or two voters has no quorum without this member, so it has to pause for the
- * repair. `answers` are the responses of the connected peers.
+ * lowest ID goes first. The quorum requirement is waived in a cluster of one or two voters. Such a cluster never has a
+ * quorum without this member, so the cluster has to pause for the repair. `answers` are the responses of the connected
+ * peers.
  */
 export function mayStopToRepair(
   memberId: bigint,

@@ -85,7 +85,10 @@ export function checkLease(
   return keys === null ? null : auth.authorizeKeys(caller, access, keys);
 }
 
-/** Authorizes the keys of a lease. As in etcd, an administrator passes at any auth revision. */
+/**
+ * Authorizes access to the keys of a lease. As in etcd, an administrator is always allowed, even if the administrator's
+ * token has an outdated auth revision.
+ */
 export function checkKeys(
   auth: AuthStore,
   caller: Identity | null,
@@ -144,9 +147,9 @@ export function checkReadTxn(state: PermissionState, call: ServerCall, txn: TxnI
 }
 
 /**
- * Rejects a token that was issued at a different auth revision than this member has applied. Permissions may have
- * changed in between, and a lagging member must not use the old ones. As in etcd, this applies to ranges and
- * transactions.
+ * Rejects a token whose auth revision differs from the auth revision that this member has applied. Permissions might
+ * have changed between the two revisions, and a lagging member must not use outdated permissions. As in etcd, this
+ * check applies to ranges and transactions.
  */
 function staleRevisionOf(auth: AuthStore, caller: Identity | null): ErrorKind | null {
   if (caller === null || caller.revision === null || caller.revision === auth.revision) return null;

@@ -32,7 +32,7 @@ import { UsageHistory } from "./usage-history.ts";
  * accounts, they are moved to the usage history. Moving this many blocks the event loop for a few milliseconds.
  */
 const ACCOUNTS_MAX = 2048;
-/** Longer user and program names are truncated. */
+/** The maximum length of a user name or a program name. Longer names are truncated. */
 const NAME_BYTES_MAX = 80;
 /**
  * A request of at least this size always has its key prefix tracked, without sampling, because serving the request
@@ -203,7 +203,7 @@ export class Traffic {
     if (this.#accounts.length >= ACCOUNTS_MAX) this.#transfer();
     let client = call.connection.state as Client | undefined;
     // Lock and election calls are not authenticated themselves, so attribute them to the connection's last user. That
-    // user has usually just been granted the session's lease.
+    // user has usually just requested the session's lease on this connection.
     const user = userOf(call) ?? (method.isByParts ? (client?.loggedInAs ?? "") : "");
     if (client === undefined || client.isTransferred || client.loggedInAs !== user) client = this.#clientOf(call, user);
     const number = prefix.number * METHODS_MAX + method.number;
@@ -249,7 +249,7 @@ export class Traffic {
   }
 }
 
-/** An upper bound on the number of rows in the method table. */
+/** An upper bound on the number of gRPC methods. Every method's number is below this bound. */
 const METHODS_MAX = 128;
 const RANGES = /KV\/(Range|RangeStream|DeleteRange)$/;
 const SINGLE_KEYS = /(KV\/Put|Lock\/\w+|Election\/(Campaign|Leader|Observe))$/;
@@ -374,8 +374,8 @@ function namesOneKey(buffer: Uint8Array, start: number, end: number): boolean {
 }
 
 /**
- * Returns the end offset of the bytes field at `at`; -1 if it has another tag, extends beyond `end`, or is longer than
- * any sensible key.
+ * Returns the end offset of the length-delimited protobuf field that starts at `at`. Returns -1 if the field's tag is
+ * not `tag`, if the field extends beyond `end`, or if the field is longer than any sensible key.
  */
 function fieldEndOf(buffer: Uint8Array, at: number, end: number, tag: number): number {
   if (at + 2 >= end || buffer[at] !== tag) return -1;

@@ -1,15 +1,16 @@
 /**
- * The revisions that a compaction has dropped but that are not yet removed from storage. Holds a list in insertion
- * order, which goes into the next batch, and a hash table over the list, which scans use to skip these revisions. Both
- * are outside the JavaScript heap, because one compaction can drop millions of revisions.
+ * The revisions that a compaction has dropped but that are not yet removed from storage. They are held in a list, in
+ * insertion order, and this list goes into the next storage batch. A hash table over the list lets scans skip these
+ * revisions. The list and the table are outside the JavaScript heap, because one compaction can drop millions of
+ * revisions.
  *
- * Each entry is a pair (main, sub × 2 + 1 if a tombstone), the format of StorageBatch.drops. The hash table stores
- * entry number + 1, uses open addressing with linear probing, and is at most half full.
+ * Each entry is the pair `main` and `sub * 2 + (isTombstone ? 1 : 0)`, the format of StorageBatch.drops. The hash table
+ * stores entry number + 1, uses open addressing with linear probing, and is at most half full.
  */
 export class CompactedRevisionList {
   /**
-   * The revisions, each as two numbers: main, and sub × 2 + 1 if a tombstone. The array starts small because each flush
-   * creates lists that mostly stay empty. Typed arrays of up to 64 bytes need no separate allocation.
+   * The revisions, each as two numbers: `main`, and `sub * 2 + (isTombstone ? 1 : 0)`. The array starts small because
+   * each flush creates lists that mostly stay empty. Typed arrays of up to 64 bytes need no separate allocation.
    */
   #pairs = new Float64Array(2 * 4);
   #table = new Int32Array(2 * 4);

@@ -34,7 +34,10 @@ const ENTRIES_PER_ORDER = 16;
  * cached may grow beyond this limit.
  */
 const BUILD_KEYS_MAX: number = ENTRIES_MAX / 4;
-/** Prefixes that are longer or have more slashes are not cached, which bounds the cost of a write. */
+/**
+ * A prefix is not cached if it is longer than `PREFIX_BYTES_MAX` or has more than `SLASHES_MAX` slashes. These limits
+ * bound the cost of a write.
+ */
 const PREFIX_BYTES_MAX = 1024;
 const SLASHES_MAX = 16;
 const SLASH = 0x2f;

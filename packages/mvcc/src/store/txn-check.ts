@@ -228,8 +228,9 @@ export function writesTwice(branch: readonly OpInput[]): boolean {
   if (isTrivial(branch)) return false;
   const { writes, swappedPositions } = inOrder(branch);
   /**
-   * The position of each key's last put (and, in the next map, of its first delete) among the txn's writes. Positions
-   * are counted in the traversal order that visits failure branches before success branches.
+   * `puts` maps each key to the position of its last put among the txn's writes. `deletes` maps each key to the
+   * position of its first delete. Positions are counted in the traversal order that visits failure branches before
+   * success branches.
    */
   const puts = new Map<string, number>();
   const deletes = new Map<string, number>();

@@ -15,8 +15,8 @@
 import { NO_BYTES } from "@quorate/platform";
 
 /**
- * The filter has 2^20 counters, of which 100,000 keys and ranges use a tenth. The OS commits the memory only as it is
- * written.
+ * The filter has 2^20 counters. 100,000 watched keys and ranges use a tenth of the counters. The OS commits the memory
+ * only as it is written.
  */
 const COUNTER_BITS = 20;
 /** A counter saturates at this value and is never decremented afterwards. */

@@ -191,7 +191,8 @@ export class SimulatedNode {
     try {
       this.raw.step(message);
     } catch (error) {
-      // The node has applied its own removal in the meantime, and so rejects its own responses.
+      // Ignore UnknownPeer. It means that the node has applied its own removal from the cluster in the meantime, and so
+      // rejects the responses that it addressed to itself.
       if (!(error instanceof UnknownPeer)) throw error;
     }
   }
@@ -239,8 +240,8 @@ export class SimulatedNode {
   }
 
   /**
-   * Applies a configuration change. For an illegal change, every node keeps its current configuration rather than
-   * applying an empty change.
+   * Applies a configuration change. If the change is illegal, returns `before`, so every node keeps its current
+   * configuration. An illegal change is not replaced with an empty change.
    */
   #applyConfChange(entry: Entry, before: ConfState): ConfState {
     try {

@@ -7,8 +7,8 @@
  */
 const [LF, CR, SEMICOLON] = [10, 13, 59] as const;
 /**
- * Limits the input that the decoder ignores (chunk extensions and trailers). A body may have at most this many more
- * ignored bytes than data bytes.
+ * The limit on input that the decoder ignores (chunk extensions and trailers). The number of ignored bytes in a body
+ * may exceed the number of data bytes by at most this amount.
  */
 const IGNORED_BYTES_MAX = 16 * 1024;
 /**
@@ -20,7 +20,10 @@ const SIZE_DIGITS_MAX = 12;
 type Step = "size" | "extension" | "sizeEnd" | "data" | "dataEnd" | "dataEndLf" | "trailer" | "trailerEnd" | "lastLf";
 
 export class ChunkedBody {
-  /** The offsets of the last decoded data, within the buffer passed to `read`. */
+  /**
+   * `pieceStart` and `pieceEnd` are the offsets of the most recently decoded body data, within the buffer passed to
+   * `read`.
+   */
   pieceStart = 0;
   pieceEnd = 0;
   isDone = false;

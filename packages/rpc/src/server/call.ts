@@ -354,7 +354,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
     this.connection.writeHeaders(this.id, responseHeaders, false);
   }
 
-  /** Sends a trailers-only response. Nothing may have been sent before. */
+  /** Sends a trailers-only response. Call it only if nothing has been sent on this stream yet. */
   #respondWith(block: Buffer, code: number, message: string): void {
     this.#headersSent = true;
     this.#answered(code, message);

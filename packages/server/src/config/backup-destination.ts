@@ -75,8 +75,8 @@ export function readSource(typed: string, environment: NodeJS.ProcessEnv): strin
 }
 
 /**
- * Removes surrounding whitespace and quotes. `trim` also removes a byte order mark and no-break spaces. Text copied
- * from a web page may contain zero-width spaces and curly quotes.
+ * Removes surrounding whitespace and quotes. Also removes zero-width spaces and surrounding curly quotes, because text
+ * copied from a web page might contain them. The call to `trim` removes a byte order mark and no-break spaces as well.
  */
 function bare(text: string): string {
   const trimmed = text.replaceAll("\u200b", "").trim();
@@ -114,8 +114,8 @@ function withHome(text: string, environment: NodeJS.ProcessEnv): string {
 }
 
 /**
- * Returns the home directory for `~user`. Returns null for another user, and for a user without a home, such as a
- * systemd dynamic user.
+ * Returns the home directory for `~user`, or for `~` if `user` is empty. Returns null if `user` is not the user that
+ * runs this process. Also returns null for a user without a home, such as a systemd dynamic user.
  */
 function homeOf(user: string, environment: NodeJS.ProcessEnv): string | null {
   try {

@@ -1,4 +1,4 @@
-/** Access rules for browsers: protection against DNS rebinding, CORS, and etcd's --host-whitelist. */
+/** Access rules for browsers: CORS, etcd's --host-whitelist, and protection against DNS rebinding. */
 
 import { readFileSync, statSync } from "node:fs";
 import { isIP } from "node:net";

@@ -54,8 +54,10 @@ export class SnapshotFile implements BboltSource {
   }
 
   /**
-   * Opens an uncompressed snapshot, or takes ownership of its file descriptor.
-   * @throws FileError, or RefusedError for an archive or another known format.
+   * Opens an uncompressed snapshot. If `descriptor` is given, takes ownership of that open file instead.
+   *
+   * @throws FileError if the file cannot be opened or read.
+   * @throws RefusedError if the file is an archive or has another known format.
    */
   constructor(path: string, descriptor: number = withFile("open", path, () => openSync(path, "r"))) {
     this.path = path;
@@ -90,8 +92,10 @@ export class SnapshotFile implements BboltSource {
   }
 
   /**
-   * Reads the whole file and compares its digest.
-   * @throws DigestError if the digest is missing or wrong, FileError.
+   * Reads the whole file, and compares the database's SHA-256 digest with the digest stored at the end of the file.
+   *
+   * @throws DigestError if the digest is missing or wrong.
+   * @throws FileError if the file cannot be read.
    */
   checkDigest(): void {
     if (!this.hasDigest) throw new DigestError("snapshot missing hash but --skip-hash-check=false");
@@ -104,8 +108,9 @@ export class SnapshotFile implements BboltSource {
   }
 
   /**
-   * Logs a warning instead of throwing if the digest is wrong. For commands that only inspect the file: `etcdutl
-   * hashkv` writes to the files that it hashes, which invalidates their digest.
+   * Checks the digest, and logs a warning instead of throwing if it is wrong. Used by commands that only inspect the
+   * file. Those commands tolerate a wrong digest because `etcdutl hashkv` writes to the files that it hashes, which
+   * invalidates their digests.
    */
   warnOfDigest(log: Log): void {
     try {

@@ -79,8 +79,8 @@ export class UnmergedWritesFile {
   }
 
   /**
-   * Copies from the other members' status reports their records of lost writes (writes that a former member holds and
-   * this cluster lacks). Skips malformed records.
+   * Copies the records of unmerged writes from the other members' status reports. Unmerged writes are writes that a
+   * former member holds and this cluster lacks. Skips malformed records.
    */
   copyFrom({ members }: ClusterReport): void {
     const others = members.map(({ report }) => ({

@@ -244,7 +244,7 @@ class CallTracer implements RpcHooks {
     return /[^0]/.test(id) ? id : this.#id(words);
   }
 
-  /** Returns fractional milliseconds since the Unix epoch, following any step of the wall clock. */
+  /** Returns fractional milliseconds since the Unix epoch. If the wall clock jumps, the result jumps with it. */
   #nowMs(): number {
     const { clock } = this.#options;
     const monotonicMs = clock.monotonicMs();

@@ -69,8 +69,8 @@ export class LeaseCalls {
   }
 
   /**
-   * Grants a lease. If `ID` is 0, the member chooses it. `done` receives the ID, or null if the grant was not
-   * acknowledged.
+   * Grants a lease. If `ID` is 0, the member chooses the lease ID. `done` receives the lease ID, or null if the grant
+   * was not acknowledged.
    */
   grant(at: SimNode, ID: bigint, TTL: number, done: (id: bigint | null) => void): void {
     const what = `grant ${ID === 0n ? "a lease" : `lease ${ID}`} of ${TTL} s`;

@@ -27,7 +27,10 @@ interface Written {
    * entries were overwritten later.
    */
   highest: number;
-  /** For each segment, the WAL's highest index when the segment was last written, or when the process started. */
+  /**
+   * For each segment, the value that `highest` had when the segment was last written. For a segment that this process
+   * has not written, it is the value from when the process started.
+   */
   readonly reached: Map<string, number>;
   /** The paths on which a disk call has failed. A database whose deletion failed remains until the next start. */
   readonly failed: Set<string>;

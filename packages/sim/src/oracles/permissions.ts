@@ -97,7 +97,8 @@ export class Permissions {
     const hasToken = (state: AuthState): boolean => login !== null && isValid(state, login);
     const verdicts = states.flatMap((state) => {
       if (!state.isEnabled) return true;
-      // A member may check the auth token long before the request's Raft entry is applied.
+      // Accept a token that was valid in any of the states, because a member might check the token long before the
+      // request's Raft entry is applied.
       const isKnown = isLocal && error === null ? states.some(hasToken) : hasToken(state);
       return isKnown ? this.#revisionsOf(attempt).map((revision) => this.#meets(state, revision, attempt)) : false;
     });

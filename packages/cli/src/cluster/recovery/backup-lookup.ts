@@ -43,7 +43,8 @@ export interface FoundBackup {
  */
 export async function findBackup(typed: string, search: BackupSearch): Promise<FoundBackup> {
   const { from, dataDirectories, environment } = search;
-  // A backup name is not resolved as a path, and a path that needs no expansion is shown as the user typed it.
+  // With --from, `typed` is a backup's name, so do not resolve it as a path. Keep a path that needs no expansion as the
+  // user typed it, for display.
   const source = from !== undefined || typed === "" ? typed : sourceOf("the backup's path", typed, environment);
   const given = source === resolve(typed) ? typed : source;
   const name = given.slice(given.lastIndexOf("/") + 1);
@@ -123,8 +124,9 @@ async function rejectBackupDirectory(path: string): Promise<void> {
 }
 
 /**
- * Returns warnings if a clone (another cluster with the same ID) may have written the backup. Returns none if a member
- * on this machine has a record of writing the backup. `origin` is the backup's original path or URL. Never rejects.
+ * Returns warnings if a clone (another cluster with the same ID) might have written the backup. Returns no warnings if
+ * a member on this machine has a record that its cluster wrote the backup. `origin` is the backup's original path or
+ * URL. Never rejects.
  */
 export async function provenanceWarnings(
   origin: string,

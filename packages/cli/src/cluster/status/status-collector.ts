@@ -71,8 +71,9 @@ export interface CollectOptions {
    */
   readonly session?: Metadata | undefined;
   /**
-   * If true, the status of unreachable members is fetched through an observer (read replica), provided that one is
-   * among the endpoints. That is useless for commands that must then call those members directly. Default false.
+   * If true, the status of unreachable members is fetched through an observer (read replica), provided that an observer
+   * is among the endpoints. This option is useless for commands that must then call those members directly. Default:
+   * false.
    */
   readonly relays?: boolean;
 }
@@ -163,7 +164,10 @@ function mostUpToDate(results: readonly EndpointResult[]): EndpointResult | unde
     .sort((a, b) => (b.status?.raftAppliedIndex ?? 0) - (a.status?.raftAppliedIndex ?? 0))[0];
 }
 
-/** A member from the member list, with its Status response and the endpoint that returned it, or with the error. */
+/**
+ * The result of querying one member from the member list. It holds either the member's Status response and the endpoint
+ * that returned the response, or an error message.
+ */
 interface MemberResult {
   readonly member: Member;
   readonly response: { readonly at: Endpoint; readonly status: StatusResponse } | { readonly problem: string };
@@ -241,8 +245,8 @@ async function queryMember(
 }
 
 /**
- * Builds the status report. A member that seems to lag far behind is queried once more, because in a busy cluster the
- * Raft indexes in any two responses differ.
+ * Builds the status report. A member that seems to lag far behind is queried once more. The lag might be only apparent,
+ * because in a busy cluster the Raft indexes in any two responses differ.
  */
 async function reportOf(
   best: EndpointResult,

@@ -87,7 +87,10 @@ interface Choice {
   readonly endpoint: string;
   /** The connection to the chosen member, which the caller must close. */
   readonly connection: Connection;
-  /** True if the member is a voter and has a leader. A partitioned member may have stale data. */
+  /**
+   * True if the member is a voter and has a leader. Such a member is preferred, because a partitioned member might have
+   * stale data.
+   */
   readonly hasLeader: boolean;
 }
 
@@ -121,8 +124,8 @@ const POLL_MS = 5_000;
 /** How long to wait for any member to accept the stream. This is enough for a member to restart. */
 const CONNECT_TIMEOUT_MS = 15_000;
 /**
- * How long a live member may send no data. The member writes the whole snapshot to its disk before it sends the first
- * chunk.
+ * The longest time for which a live member may send no data. The limit is high because the member writes the whole
+ * snapshot to its disk before it sends the first chunk.
  */
 const IDLE_TIMEOUT_MS = 600_000;
 
@@ -305,8 +308,9 @@ function attempt<Result>(what: string, step: () => Result): Result {
 }
 
 /**
- * Returns why the snapshot must not be saved to `path`, or null. The rename replaces whatever is at the path, and for
- * root it would even replace a device. A directory needs no check here, because the OS rejects the rename.
+ * Returns why the snapshot must not be saved to `path`, or null if it may be. The check is needed because the finished
+ * snapshot is renamed to `path`, which replaces whatever is there. If the command runs as root, the rename would even
+ * replace a device. A directory needs no check here, because the OS rejects the rename.
  */
 export function invalidTargetReason(path: string): string | null {
   const found = statSync(path, { throwIfNoEntry: false });

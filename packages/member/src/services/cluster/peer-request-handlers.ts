@@ -82,7 +82,7 @@ export function peerRequestsOf(member: PeerRequestsMember, ofProcess: () => Proc
 
 /**
  * Checks that the client whose promotion request was forwarded is an administrator. The forwarded request carries the
- * client's token for this; otherwise no promotion through a follower could succeed while auth is on.
+ * client's token for this check. Without the token, no promotion through a follower could succeed while auth is on.
  */
 function authorizePromotion(
   member: Pick<MemberView, "flush" | "options" | "state">,

@@ -142,7 +142,8 @@ function moveLeader(member: MaintenanceServiceMember, call: ServerCall, targetId
     "transferee-member-id": idText(targetId),
   };
   log.info("leadership transfer starting", fields);
-  // Apply the request timeout as well: etcd would wait forever if the call has no deadline.
+  // Limit the transfer by the request timeout as well as by the call's deadline. In contrast, etcd waits forever if the
+  // call has no deadline.
   const limitMs = Math.min(member.requestTimeoutMs, call.deadlineMs - clock.monotonicMs());
   member.leadership.transfer(targetId, limitMs, (error) => {
     if (error === null) {
