@@ -106,7 +106,7 @@ const ROWS = {
   NoInflightDowngrade: ["FailedPrecondition", "etcdserver: no inflight downgrade job"],
   UnknownMethod: ["Unknown", "etcdserver: unknown method"],
 
-  // // Errors about locks and elections. If the Lock or Election service fails with an error that is not in this group,
+  // Errors about locks and elections. If the Lock or Election service fails with an error that is not in this group,
   // the client receives that error's message with the code Unknown.
   LeaderFieldMissing: ["Unknown", '"leader" field must be provided'],
   ElectionNoLeader: ["Unknown", "election: no leader"],

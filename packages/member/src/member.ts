@@ -231,7 +231,7 @@ export class Member implements MemberView {
     this.permissionRecheck = new PermissionRecheck(timers, flush);
     this.watchReplay = new SlicedTask(timers, () => {
       const isMore = state.hub.step();
-      // // Resume compaction. It might have paused so that slow watchers could first receive the events that it will
+      // Resume compaction. It might have paused so that slow watchers could first receive the events that it will
       // remove.
       state.resumeCompaction();
       flush();
@@ -398,7 +398,7 @@ export class Member implements MemberView {
     if (this.#isHalted) return;
     const { voters } = this.state.confState;
     if (voters.length === 1 && voters[0] === this.id) this.consensus.campaign();
-    // // Shortening this member's election timeout does not disrupt an existing leader. The leader's heartbeat arrives
+    // Shortening this member's election timeout does not disrupt an existing leader. The leader's heartbeat arrives
     // well before the shortened timeout expires, and the leader's followers would reject a vote request anyway.
     else if (advanceFirstElection) this.consensus.advanceElection(electionTicks - FIRST_ELECTION_TICKS);
     if (this.consensus.appliedIndex > 0) this.#announce();
@@ -641,7 +641,7 @@ export class Member implements MemberView {
     this.leaderLease.tick();
     const { lastTickMs } = consensus;
     consensus.tick();
-    // // A leader sends heartbeats on each tick. If this tick is late, the followers have had no heartbeat since the
+    // A leader sends heartbeats on each tick. If this tick is late, the followers have had no heartbeat since the
     // previous tick.
     const isLate = consensus.lastTickMs - lastTickMs > 2 * this.options.heartbeatMs;
     if (isLate && consensus.isLeader) this.counters.heartbeatsLate += this.state.membership.members().length - 1;

@@ -102,7 +102,7 @@ export class MemberIdentity {
 
   get claim(): Claim {
     const { history, incarnation } = this.#record;
-    // // A member configured with etcd's flags does not increment its address change counter when its URL changes. If
+    // A member configured with etcd's flags does not increment its address change counter when its URL changes. If
     // that counter is above 0, such a member sends the URL that was recorded with the counter. If it sent the same
     // counter with a different URL, peers would reject the member as a stale copy.
     const peerUrl =

@@ -197,7 +197,7 @@ export class Proposals {
    */
   termBegan(term: number): void {
     for (const pending of this.#pending.proposedBefore(term)) {
-      // // Skip two kinds of proposals. A lease expiry is tied to one leader's term, and the next leader makes its own
+      // Skip two kinds of proposals. A lease expiry is tied to one leader's term, and the next leader makes its own
       // decisions about expiry. A client that has disconnected might have retried its proposal on another member.
       if (pending.leaderTerm !== null || !pending.isWanted) continue;
       pending.proposedTerm = 0;

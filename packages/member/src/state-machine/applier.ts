@@ -193,13 +193,13 @@ export class Applier {
   #finish({ index, term }: Entry): void {
     const { store, backend, auth } = this.#state;
     const { names, permissions, error } = this.#outcome;
-    // // For the counters, a request to compact an already compacted revision is a success, although it returns an
+    // For the counters, a request to compact an already compacted revision is a success, although it returns an
     // error.
     this.#counters.applied.count(this.#request.op, error === null || error === "Compacted");
     this.#term = term;
     this.#outcome.revision = store.revision;
     if (store.revision > this.#revision) this.#metadataRecorder.stamp(store.revision, this.#request);
-    // // Subtract this entry's extra costs from the work allowed in this event-loop turn. The costs are:
+    // Subtract this entry's extra costs from the work allowed in this event-loop turn. The costs are:
     // - the users, roles and permissions that the entry listed (requests to list them go through Raft too);
     // - combining the permissions of a user's roles, which any entry might trigger;
     // - the bytes that the entry's writes read and copied.

@@ -204,7 +204,7 @@ export class RpcClient {
     this.#connections.remove(connection);
     if (this.#current === connection) this.#current = null;
     if (this.#waiting.size === 0 || this.#isClosed) return;
-    // // Use the next connection for the calls that are still waiting for a stream. But if the closed connection was
+    // Use the next connection for the calls that are still waiting for a stream. But if the closed connection was
     // never established, fail those calls, because the server is unreachable.
     if (connection.isEstablished) this.#options.timers.nextTurn(() => this.#dispatch());
     else this.#failWaiting(connection.closeMessage);

@@ -68,7 +68,7 @@ try {
   // Ignore the error: /proc/self/oom_score_adj exists only on Linux.
 }
 disableV8HelperThreads();
-// // Exit with SIGKILL, because a normal exit would wait for any thread that is blocked on a network file system.
+// Exit with SIGKILL, because a normal exit would wait for any thread that is blocked on a network file system.
 process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
 process.on("message", ({ kind, args }: WorkerRequest) => {
   const answer = (message: WorkerResponse): void => void process.send!(message, () => {});

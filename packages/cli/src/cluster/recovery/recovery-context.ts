@@ -43,7 +43,7 @@ interface LocalMember {
  * Rejects with a user-facing Error.
  */
 export async function openRecoveryContext(values: OptionValues): Promise<RecoveryContext> {
-  // // Import the recovery module lazily, because it loads the storage engine. A static import would make shell
+  // Import the recovery module lazily, because it loads the storage engine. A static import would make shell
   // completion, which imports this file, load the engine too.
   const { isRunningIn, readCachedMemberList, RecoveryTarget } = await import("@quorate/server/recovery");
   const [caFile, certFile, keyFile] = ["cacert", "cert", "key"].map((name) => textOf(values, name));

@@ -57,7 +57,7 @@ export async function withObservers(
     alarms: direct.members.every(isMissing) ? (relayed?.alarms ?? []) : direct.alarms,
     revision: Math.max(direct.revision, relayed?.revision ?? 0),
   };
-  // // `later` is a second status report, which confirms replication lag. If any member's status was fetched through an
+  // `later` is a second status report, which confirms replication lag. If any member's status was fetched through an
   // observer (read replica), `later` reuses `members`, so lag is not confirmed.
   const isRelayed = members.some(({ relayedFor }) => relayedFor !== undefined);
   const later = { ...direct.later, ...more, members: isRelayed ? members : direct.later.members };

@@ -63,7 +63,7 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
         },
       },
     ],
-    // // Unlike etcd, do not grant a lease when a Resign request has no lease. etcd never uses the lease that it
+    // Unlike etcd, do not grant a lease when a Resign request has no lease. etcd never uses the lease that it
     // grants.
     unary("/v3electionpb.Election/Resign", ResignRequest, (call, { leader }) => {
       if (leader === undefined) return failWith(call, "LeaderFieldMissing");

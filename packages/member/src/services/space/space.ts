@@ -66,7 +66,7 @@ function baselineOf({ state }: Deps, timeMs: number): Pick<SpaceByPrefixResponse
   const revisionThen = Math.max(1, backend.revisionMetadata.revisionsAtTime(timeMs).firstRevisionSince - 1);
   const sinceRevision = Math.max(revisionThen, store.compactRevision);
   if (sinceRevision > revisionThen) return { sinceRevision, sinceMs: timeOf(sinceRevision) };
-  // // The baseline's time is unknown if the next revision has no timestamp, because that revision could be older or
+  // The baseline's time is unknown if the next revision has no timestamp, because that revision could be older or
   // newer than `timeMs`.
   const isKnown = sinceRevision === store.revision || timeOf(sinceRevision + 1) > 0;
   return { sinceRevision, sinceMs: isKnown ? timeMs : 0 };
