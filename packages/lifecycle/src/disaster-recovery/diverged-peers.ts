@@ -49,9 +49,9 @@ export class DivergedPeers {
   }
 
   /**
-   * Handles a member's announcement that it holds committed entries which the cluster has lost. `isMerged` is true if
-   * an operator has since copied those writes into the cluster. Returns false if that member has been removed from the
-   * cluster, in which case it may quarantine its files.
+   * Handles a message in which member `id` reports that it has diverged: it holds committed entries which the cluster
+   * has lost. `isMerged` is true if an operator has since copied those writes into the cluster. Returns false if member
+   * `id` has been removed from the cluster, in which case it may quarantine its files.
    */
   heard(id: bigint, isMerged: boolean): boolean {
     if (this.#membership().isRemoved(id)) return false;

@@ -30,9 +30,9 @@ const COUNTER_START_MS = 1_767_225_600_000;
  */
 const COUNTER_END_MS = COUNTER_START_MS + (0.9 * ROUNDED_FROM_REVISION) / REVISIONS_PER_MS;
 /**
- * The revisions per millisecond in an older formula for a restored cluster's first revision. The build of commit
- * f942494b used the microseconds since 1970 as that revision. If a cluster was restored by that build, its next
- * recovery must start above the older formula's value.
+ * The revisions per millisecond in an older formula. The Quorate build of commit f942494b started a restored cluster at
+ * a revision equal to the microseconds since 1970. A cluster that was restored by that build has such high revisions,
+ * so its next recovery must use the same formula to start above them.
  */
 const OLD_REVISIONS_PER_MS = 1000;
 const CLOCK_SKEW_MAX_MS = 60 * 60_000;

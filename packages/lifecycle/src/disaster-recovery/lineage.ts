@@ -1,7 +1,14 @@
 /**
- * Fences the members of a cluster that disaster recovery (`quorate cluster rescue` or `restore`) has replaced. The new
- * cluster stores its lineage: a record of which clusters it replaces. When a member of such a cluster connects, the new
- * cluster notifies it. Otherwise old members that return could elect their own leader: a split brain.
+ * Prevents a split brain after disaster recovery (`quorate cluster rescue` or `restore`). A recovery replaces an old
+ * cluster with a new cluster. If members of the old cluster come back, they could elect their own leader. So the new
+ * cluster stores its lineage, a record of the clusters that it replaces, and fences each old member that connects.
+ *
+ * An old member learns that its cluster was replaced in one of two ways, neither of which relies on a timeout:
+ * 1. It sends a Raft request. The new cluster responds with 410 or 403, "removed", on which etcd exits. A header has
+ *    the reason, and the ID under which the new cluster expects the member, if any.
+ * 2. It sends GET /members/lineage before it serves clients, as commands also do. The 200 response has the same
+ *    information.
+ *
  *
  *   an old member ── Raft requests ─────────▶ 410 or 403, "removed", on which etcd exits. A header has the reason, and the ID under
  *                                             which the new cluster expects the member, if any. So fencing has no timeout
@@ -30,8 +37,8 @@ export interface Supersession {
   /** The ID under which the new cluster expects the requesting member; null if the new cluster does not include it. */
   readonly memberId: string | null;
   /**
-   * The last entry of the old cluster's Raft log, in the copy from which the new cluster was built. Present only after
-   * `cluster rescue` (recovery from quorum loss).
+   * The position of the last Raft log entry in the data from which the new cluster was built. Present only after
+   * `cluster rescue` (recovery from quorum loss), not after a restore from backup.
    */
   readonly upTo?: LogEnd | undefined;
 }
@@ -48,8 +55,9 @@ export interface Lineage extends Omit<Supersession, "memberId"> {
    */
   readonly revisions?: RescueRevisions | undefined;
   /**
-   * The point at which the old cluster, which this cluster replaces, had itself split off from an earlier cluster.
-   * Present only if the old cluster had been created by --force-new-cluster.
+   * Present only after this sequence: --force-new-cluster split cluster B off from cluster A, and `cluster rescue`
+   * (recovery from quorum loss) later built this cluster from B's data. Describes the point at which B split off from
+   * A.
    */
   readonly fork?: RescuedFork | undefined;
   /**
@@ -81,8 +89,9 @@ export function lineageOf(state: Pick<MemberView["state"], "backend" | "membersh
 }
 
 /**
- * Returns the record of the last disaster recovery that this database has been through. Unlike {@link lineageOf}, it
- * returns the record even if the current cluster's ID differs from the ID of the cluster that the recovery created.
+ * Returns the record of the last disaster recovery that this database has been through, or null. The record names the
+ * cluster that the recovery created. Unlike {@link lineageOf}, this function does not check that the database still
+ * belongs to that cluster.
  */
 export function storedLineage({ backend }: Pick<MemberView["state"], "backend">): Lineage | null {
   const row = backend.storage.get("cluster", KEY);
@@ -103,8 +112,9 @@ export function supersessionFor(
   const lineage = lineageOf(state);
   if (lineage === null || !lineage.replaces.includes(clusterId)) return null;
   const successor = lineage.successors[memberId];
-  // Offer the new member ID only if no member has started under that ID. A member that has started may have voted, so a
-  // stale copy of the old member must not get the same ID.
+  // Disaster recovery has reserved a new member ID for the requesting member. Offer that ID only if no member has
+  // started under it yet. Otherwise the ID may already have been used to vote, and a stale copy of the old member must
+  // not get it too.
   const awaited = state.membership
     .members()
     .find(({ id, clientUrls }) => idText(id) === successor && clientUrls.length === 0);
@@ -154,8 +164,8 @@ export class LineageInquiry {
   /** The requests in flight, by target member ID. */
   readonly #pendingRequests = new Map<bigint, Promise<void>>();
   /**
-   * The requests that tell the new cluster, which has replaced this member's cluster, where this member's Raft log
-   * ends. Keyed by the receiving member's ID.
+   * After disaster recovery has replaced this member's cluster, this member sends the position of its last Raft entry
+   * to the new cluster. These are those requests, keyed by the receiving member's ID.
    */
   readonly #finalReports = new Map<bigint, Promise<unknown>>();
 
@@ -188,8 +198,8 @@ export class LineageInquiry {
   }
 
   /**
-   * Resolves when this member has told the cluster that replaced its own where its Raft log ends, or that request has
-   * failed.
+   * After disaster recovery has replaced this member's cluster, this member sends the position of its last Raft entry
+   * to the new cluster. Resolves when those requests have completed or failed.
    */
   async reported(): Promise<void> {
     await Promise.all(this.#finalReports.values());
@@ -214,9 +224,9 @@ export class LineageInquiry {
 
   #onSuperseded(news: Supersession, id: bigint, peerUrls: readonly string[]): void {
     const { member, replaced } = this.#options;
-    // Send this member's last log position to the new cluster again, because the member may have acknowledged writes
-    // since its previous request. The new cluster tracks such missing writes only if `cluster rescue` (recovery from
-    // quorum loss) created it, not after a restore from backup.
+    // Disaster recovery has replaced this member's cluster with a new cluster. This member may have acknowledged more
+    // writes since it last sent its log position there, so send the position again. Skip this after a restore from
+    // backup (`upTo` is undefined), where the new cluster does not track the writes that it lacks.
     if (news.upTo !== undefined && !member.isStopping && !this.#finalReports.has(id))
       this.#finalReports.set(id, this.#request(peerUrls));
     // Check whether this member's Raft log goes beyond the log from which the new cluster was built. If it does,

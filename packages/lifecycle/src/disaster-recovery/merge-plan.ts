@@ -1,15 +1,23 @@
 /**
  * Plans `quorate cluster merge`, which copies into the running cluster the writes that only an old member's data
- * directory holds. That directory is called the copy. Its member has diverged from the cluster, or belongs to a cluster
- * that disaster recovery has replaced. The plan is a three-way merge of the latest states, key by key.
+ * directory holds. The old member has diverged from the cluster, or belongs to a cluster that disaster recovery has
+ * replaced. The plan is a three-way merge of the latest states, key by key.
  *
- *              shared      rescued
- *   ─────────────┼───────────┤        first ├────────────▶ the cluster
- *                └───────────────────────────────────────▶ the copy
+ * Terms:
+ * - the copy: the old member's data directory;
+ * - the fork: the point at which the copy and the cluster diverged, given as the revisions `shared`, `rescued` and
+ *   `first`.
  *
- * The three revisions differ only after `cluster rescue`, which rebuilds a cluster from one member's data after quorum
- * loss. The revisions between `shared` and `rescued` come from entries that this member did not know to be committed.
- * The copy has the same entries in that range, or different entries if that member was a partitioned leader.
+ * The three revisions differ only after `cluster rescue`, which rebuilds a cluster from the data of one member, A,
+ * after quorum loss:
+ * - `shared` is the last revision that A knew to be committed;
+ * - `rescued` is the revision after all of A's Raft entries were applied. Between `shared` and `rescued`, the copy has
+ *   the same entries as A, or different entries if A was a partitioned leader;
+ * - `first` is the revision at which the rebuilt cluster began.
+ *
+ *                shared      rescued
+ *     ─────────────┼───────────┤        first ├────────────▶ the cluster
+ *                  └───────────────────────────────────────▶ the copy
  *
  * Invariants:
  * - a change is applied without the operator's choice only if the cluster is known not to have modified the key since
@@ -168,8 +176,9 @@ function afterFork(copy: KeyHistory, cluster: KeyHistory, fork: Fork): Verdict {
     const isDeleted = cluster.deletedRevision > first;
     const isHidden = cluster.compactRevision > first;
     const wasShared = base !== undefined || wanted!.createRevision <= shared;
-    // According to the given fork revision, this key existed before the old member's data and the cluster diverged. If
-    // the cluster lacks the key and never deleted it, they must have diverged earlier. Report that as a conflict.
+    // The running cluster lacks this key and has not deleted it. If the key is older than the revision at which the old
+    // member's data supposedly diverged from the cluster, the cluster should have it. The two must then have diverged
+    // earlier, so report a conflict.
     if (!isDeleted && !isHidden)
       return wasShared && shared === rescued ? "conflict" : isCopyChanged ? null : "unchanged";
     if (!isCopyChanged) return "unchanged";
@@ -184,12 +193,13 @@ function afterFork(copy: KeyHistory, cluster: KeyHistory, fork: Fork): Verdict {
   }
   if (!isCopyChanged) return "unchanged";
   if (wanted !== undefined) return current.modRevision > rescued ? "conflict" : null;
-  // The cluster created this key after the old member's data had diverged, so the old member cannot have deleted it.
-  // But the old member may have deleted an earlier key of the same name, which is a conflict.
+  // The old member's data lacks this key, and the running cluster created it after the two diverged, so there is
+  // nothing to delete. But if a key of the same name existed before they diverged, the old member has deleted that
+  // earlier key, which is a conflict.
   if (current.createRevision > rescued) return base === undefined ? "unchanged" : "conflict";
-  // This key was created after the last revision that the cluster and the old member's data (the copy) certainly share.
-  // So the copy may never have had the key. Clients of the cluster have seen the key, so it is deleted only if the
-  // operator chooses to.
+  // The old member's data lacks this key, but may never have had it: the key was created after `shared`, the last
+  // revision that this data certainly has in common with the running cluster. Clients of the cluster have seen the key,
+  // so do not delete it automatically.
   if (current.createRevision > shared) return copy.last === undefined ? "extra" : "conflict";
   if (isAssumed && copy.last === undefined) return "extra";
   return current.modRevision > rescued ? "conflict" : null;
@@ -201,8 +211,8 @@ function afterFork(copy: KeyHistory, cluster: KeyHistory, fork: Fork): Verdict {
  */
 export interface Choices {
   /**
-   * True to let the old member's data win if both it and the running cluster have changed a key. Applies only where
-   * that data is known to have a value or a deletion for the key.
+   * Decides what happens to a key that both the old member and the running cluster have changed. If true, the old
+   * member's change overwrites the cluster's, provided that the old member is known to have written or deleted the key.
    */
   readonly overwrites: boolean;
   /** True to create keys that the cluster lacks, even if it is unknown whether the cluster has deleted them. */

@@ -102,16 +102,19 @@ function forkOf({ forced, copy, old }: NewClusterOptions): RescuedFork | undefin
   if (forced === undefined) return undefined;
   const { removedIds, upTo, authVersion, uncommittedCount } = forced.fork;
   const ids = (copy.roster ?? old)?.members.map(({ id }) => idText(id)) ?? [];
-  // Compute a revision that is certainly from before --force-new-cluster split the cluster in two. A Raft entry creates
-  // at most one revision, so it is enough to subtract the number of entries that were uncommitted at that time.
+  // The recovered data comes from a cluster that --force-new-cluster had split off from another cluster. Find a
+  // revision that both clusters certainly share: take the revision at the split, and subtract the number of Raft
+  // entries that were uncommitted then. That suffices, because an entry creates at most one revision.
   const shared = Math.max(0, (forced.unusedAtRevision ?? 0) - uncommittedCount);
   return { keptIds: ids.filter((id) => !removedIds.includes(id)), removedIds, upTo, shared, authVersion };
 }
 
 /**
- * Returns the peer URLs of the old members that the new cluster leaves out. The new cluster polls these URLs to detect
- * a second recovery of the same cluster. Returns none for a restore at a different address, such as a test restore,
- * which must not interfere with a real recovery.
+ * Returns the peer URLs of the old cluster's members that are not carried over into the new cluster. The new cluster
+ * polls these URLs, in case someone has recovered a second cluster from one of those members.
+ *
+ * Returns no URLs if the local member's address is not in the old member list. Such a restore may be a test, which must
+ * not interfere with a real recovery.
  */
 function formerUrlsOf({ old, own, along, forced }: NewClusterOptions): string[] {
   const members = old?.members ?? [];

@@ -1,14 +1,15 @@
 /**
  * Ensures that only one disaster recovery command (`cluster rescue` or `cluster restore`) at a time moves a cluster's
- * running members into a new cluster. Two concurrent recoveries would each expect the other's member in their new
- * cluster, and neither would reach a quorum.
+ * running members into a new cluster. If commands ran on members A and B at once, A's new cluster would wait for B and
+ * B's would wait for A, and neither would reach a quorum.
  *
- * A recovery command locks each member that it moves, in member ID order, just before it schedules its new data
- * directory for use. If two commands see the same members, exactly one proceeds. If they share any member, at most one
- * proceeds.
+ * 1. A command prepares its new data directory.
+ * 2. It locks each member that it moves, in member ID order. If two commands see the same members, exactly one gets all
+ *    locks. If they share any member, at most one does.
+ * 3. It schedules the new data directory for use.
  *
- * A lock is never released: either its member restarts in the new cluster, or the lock expires. In the new cluster the
- * lock stays held until the other members have started, for at most the lock's TTL.
+ * There is no unlock request: either the lock expires, or the locked member restarts in the new cluster. After that
+ * restart the member still counts as locked until the other members have started, for at most the lock's TTL.
  */
 import { assert } from "@quorate/platform";
 
@@ -44,9 +45,10 @@ export class RecoveryLock {
   }
 
   /**
-   * Tries to lock this member for the disaster recovery command `holder`. The current holder may acquire the lock
-   * again, because only one such command at a time can run on the holder's data directory. `isForming` is true while a
-   * previous recovery is still waiting for one of its members to start.
+   * Tries to lock this member for a disaster recovery command. `holder` identifies the member on whose data directory
+   * the command runs. The same holder may take the lock again, because only one command at a time can run on that
+   * directory. `isForming` is true while a cluster created by an earlier recovery is still waiting for one of its
+   * members to start.
    */
   take(holder: string, nowMs: number, isForming: boolean): Extract<LockAnswer, { kind: "granted" | "held" }> {
     assert(holder !== "", "a lock has a holder");

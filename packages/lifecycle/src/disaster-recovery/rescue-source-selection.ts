@@ -38,8 +38,8 @@ export function rankCopies<T extends Candidate>(
   );
   const foreign = order.find(({ roster: memberList, memberIds, foundedAs, revision }, rank) => {
     if (memberList !== null && own.roster !== null) return memberList.clusterId !== own.roster.clusterId;
-    // A snapshot has no cluster ID, so check in another way whether it predates a restore with etcd's tools. Such a
-    // snapshot has later Raft entries than the other candidates, but a lower revision.
+    // A snapshot has no cluster ID to compare, so look for another sign that it predates a restore with etcd's tools:
+    // its last Raft entry is later than another candidate's, although its revision is lower.
     const isOutOfOrder = order.slice(rank).some((each) => each.revision > revision);
     return foundedAs !== own.foundedAs || !memberIds.some((id) => own.memberIds.includes(id)) || isOutOfOrder;
   });
@@ -70,10 +70,12 @@ export interface OldPeerAnswer {
 }
 
 /**
- * Returns true if the responding machine is in a cluster that continues without member `memberId`. Recovering that
- * member's data into another cluster would then cause a split brain. The running cluster may come from an earlier
- * disaster recovery, or may still have the old cluster ID, as after --force-new-cluster. `memberId` is 0n if this
- * machine has no member.
+ * Before it recovers a cluster from the data of member `memberId`, a recovery command queries the other old members'
+ * peer URLs. Returns true if one such response shows that a cluster is already running without that member, so that the
+ * recovery would cause a split brain.
+ *
+ * The running cluster either comes from an earlier disaster recovery, or has a leader and does not list the member, as
+ * after --force-new-cluster. `memberId` is 0n if the local machine has no member.
  */
 export function goesOnWithout(memberId: bigint, { isSuperseded, hasLeader, members }: OldPeerAnswer): boolean {
   return isSuperseded || (hasLeader && memberId !== 0n && members?.every(({ id }) => id !== memberId) === true);
@@ -92,9 +94,10 @@ export function unseenQuorum(members: readonly Member[], seenIds: readonly bigin
 type Salvaged = Pick<Candidate, "roster" | "lastEntry"> & { readonly loss: Loss | null };
 
 /**
- * Looks for better data to recover the cluster from than `copy`, which was read from corrupt files. Returns another
- * member's data that has a newer Raft log, or an equally new log and less data loss. Returns undefined if there is
- * none, or if `copy` has lost nothing. `salvaged` lists all data that was read from corrupt files, including `copy`.
+ * `copy` is one member's data, read from corrupt files. Returns another member's data that is a better source for
+ * recovering the cluster: its Raft log is newer, or equally new with less data loss. Returns undefined if there is no
+ * such data, or if `copy` has lost nothing. `salvaged` lists all data that was read from corrupt files, including
+ * `copy`.
  */
 export function preferredTo<Intact extends Pick<Candidate, "roster" | "lastEntry">, Salvage extends Salvaged>(
   copy: Salvage,
@@ -105,9 +108,8 @@ export function preferredTo<Intact extends Pick<Candidate, "roster" | "lastEntry
   if (copy.loss === null) return undefined;
   const leastLostFirst = [...intact, ...salvaged.toSorted(compareLosses)];
   return leastLostFirst.find((other, rank) => {
-    // Only another member's data directory can be a better source, so skip snapshots and older copies of the same
-    // member's directory. Those snapshots and copies are useful only as a base for reconstructing the corrupt data. The
-    // same is true of a lagging member's directory.
+    // Look for a better source only among other members' data directories. A snapshot, an older copy of the corrupt
+    // directory, or a lagging member's directory is useful only as a base for reconstructing the corrupt data.
     if (other.roster === null || other.roster.memberId === copy.roster?.memberId) return false;
     const order = compareLogEnds(other.lastEntry, copy.lastEntry);
     return order > 0 || (order === 0 && rank < leastLostFirst.indexOf(copy));

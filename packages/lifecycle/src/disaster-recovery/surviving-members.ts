@@ -68,8 +68,8 @@ export class Callers {
   }
 
   /**
-   * Records the sender of a peer request from its headers. Anyone can send such a request, so malformed headers are
-   * ignored.
+   * Records the sender of a peer request, as identified by the request's headers. Anyone can send such a request, so
+   * malformed headers are ignored.
    */
   heard(headers: ReceivedHeaders): void {
     const id = idOf(headerOf(headers, "x-server-from"));

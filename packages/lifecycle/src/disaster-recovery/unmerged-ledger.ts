@@ -1,6 +1,8 @@
 /**
- * Maintains a member's records of unmerged writes: acknowledged writes that only a member of a replaced cluster holds
- * (unmerged-writes.ts). A record stays open until an operator dismisses it.
+ * Maintains a member's ledger of unmerged writes. These are writes that an old cluster acknowledged, and that the
+ * cluster which replaced it lacks (unmerged-writes.ts). The ledger has a record for each old member that holds such
+ * writes. A record stays open until an operator dismisses it.
+ *
  *
  * Members copy each other's open records, so that a record outlives the member that created it. They also copy
  * dismissed records, so that a member that was down cannot undo a dismissal.
@@ -50,9 +52,9 @@ export function withDismissal(
  * ledgers that the other members report.
  */
 export function withCopies(ledger: Ledger, others: readonly Ledger[]): Ledger {
-  // The list of dismissed records has a size limit. Once it is full, copy another member's dismissal only if that
-  // closes an open record. Otherwise members with full lists would endlessly pass each other the records that they have
-  // evicted.
+  // Copy another member's dismissed record only if the local list has room for it, or if it closes a local open record.
+  // The list has a size limit, so otherwise two members with full lists would forever evict records and copy them back
+  // from each other.
   const copy = (into: Ledger, record: UnmergedWrites): Ledger =>
     into.dismissed.length < UNMERGED_MAX || into.open.some((each) => covers(record, each))
       ? withDismissed(into, record)
@@ -92,8 +94,8 @@ function covers(dismissed: UnmergedWrites, record: UnmergedWrites): boolean {
     return false;
   if (compareLogEnds(record.upTo, upTo) !== 0 || record.rescue.first !== rescue.first) return false;
   const order = compareLogEnds(record.lastEntry, dismissed.lastEntry);
-  // Index 0 means that the old member and this cluster have no Raft log in common. A shorter WAL may then hold
-  // different writes, so the dismissed record must match `record` exactly.
+  // A shorter Raft log is normally covered by the dismissal of a longer one. But index 0 means that the old member has
+  // no Raft log in common with this cluster. A shorter log may then hold different writes, so require an exact match.
   if (upTo.index === 0) return order === 0 && record.revision === dismissed.revision;
   return order <= 0 && record.revision <= dismissed.revision;
 }

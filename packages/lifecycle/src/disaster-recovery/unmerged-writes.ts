@@ -1,11 +1,13 @@
 /**
- * Tracks unmerged writes: acknowledged writes that only members of a replaced cluster hold. If `cluster rescue`
- * (recovery from quorum loss) is run on the minority side of a network partition, two clusters acknowledge writes until
- * the partition heals. The old members are then fenced, and their writes exist only in their data directories.
+ * Tracks unmerged writes: writes that an old cluster acknowledged, and that the new cluster which replaced it lacks.
  *
- * To make such writes known, a member includes its log position in every request from which it could learn that its
- * cluster was replaced. The receiving member of the new cluster records that position before it responds. It then
- * reports the writes until an operator has copied them into the cluster (merge-plan.ts) or dismissed them.
+ * 1. During a network partition, an operator runs `cluster rescue` (recovery from quorum loss) on the minority side.
+ *    That creates the new cluster, while the majority continues as the old cluster. Both acknowledge writes.
+ * 2. The partition heals. An old member includes its log position in every request from which it could learn that its
+ *    cluster was replaced.
+ * 3. The member of the new cluster that receives the request records that position before it responds.
+ * 4. The response fences the old member. The old cluster's writes then exist only in the old members' data directories.
+ * 5. The new cluster reports those writes until an operator has copied them in (merge-plan.ts) or dismissed them.
  */
 import {
   compareLogEnds,
@@ -54,14 +56,19 @@ export interface OldCaller extends Position {
 }
 
 /**
- * Describes an earlier --force-new-cluster start of the data from which `cluster rescue` (recovery from quorum loss)
- * built this cluster. Such a start leaves two clusters with the same ID. So an old member with that ID may have a Raft
- * log that cannot be compared with the recovered log.
+ * Describes the first step of this sequence: --force-new-cluster split cluster B off from cluster A, and `cluster
+ * rescue` (recovery from quorum loss) later built this cluster from B's data.
+ *
+ * A and B have the same cluster ID. So an old member that connects with that ID may come from A, and its Raft log then
+ * cannot be compared with B's.
  */
 export interface RescuedFork extends Pick<Fork, "authVersion" | "removedIds" | "upTo"> {
   /** The IDs of the members of the cluster that --force-new-cluster created. */
   readonly keptIds: readonly string[];
-  /** The last revision that is known to be common to the clusters before and after --force-new-cluster. */
+  /**
+   * The last revision that the cluster created by --force-new-cluster certainly shares with the cluster that it split
+   * off from.
+   */
   readonly shared: number;
 }
 
@@ -127,11 +134,12 @@ export function positionIn(text: string): Position | null {
 }
 
 /**
- * Returns the point at which `cluster rescue` (recovery from quorum loss) split this cluster off from the old cluster.
- * The point applies to all members of that old cluster, but not to still older clusters.
+ * If `cluster rescue` (recovery from quorum loss) built this cluster from an old cluster's data, returns the point at
+ * which the two clusters diverged; otherwise undefined. The point applies to all members of the old cluster, but not to
+ * members of still older clusters.
  *
- * Returns undefined if this cluster was not created that way. Also returns undefined if the old data had been through
- * --force-new-cluster, because no single point then applies to all old members.
+ * Also returns undefined if the old cluster had itself been split by --force-new-cluster, because its members then
+ * diverged at different points.
  */
 export function rescuePointOf(lineage: Rescue | null): RescuePoint | undefined {
   const [point] = rescuePointsOf(lineage);
@@ -170,9 +178,9 @@ export function withCaller(
 }
 
 function writesBeyondFork(point: RescuePoint, fork: RescuedFork, caller: OldCaller): UnmergedWrites | null {
-  // `fork` tells where the caller's data diverged only if this particular --force-new-cluster start removed the caller.
-  // Any other member either joined one of the two resulting clusters later, or was removed by an earlier
-  // --force-new-cluster start.
+  // `fork` describes one use of --force-new-cluster. If that use removed the caller from the cluster, `fork` also tells
+  // where the caller's data diverged. Otherwise that point is unknown: the caller either joined one of the two
+  // resulting clusters later, or was removed by an earlier use of the flag.
   const isRemoved = fork.removedIds.includes(caller.memberId ?? "");
   const shared = isRemoved ? Math.min(fork.shared, point.rescue.shared) : 0;
   const rescue = { ...point.rescue, shared, sharedAuthVersion: fork.authVersion };
@@ -181,9 +189,12 @@ function writesBeyondFork(point: RescuePoint, fork: RescuedFork, caller: OldCall
 }
 
 /**
- * Returns a record of the writes that `caller` holds and this member's cluster (`own`) lacks. `caller` belongs to a
- * competing cluster: both descend from one cluster, and were separated by a recovery or by --force-new-cluster
- * (identity/history.ts). Returns null if there are no such writes, or they were discarded intentionally.
+ * Handles a split brain between two clusters that descend from the same cluster, through disaster recovery or
+ * --force-new-cluster (identity/history.ts). `own` describes this member's cluster, and `caller` is a member of the
+ * other cluster.
+ *
+ * Returns a record of the writes that `caller` holds and this member's cluster lacks. Returns null if there are no such
+ * writes, or they were discarded intentionally.
  */
 export function unmergedOfRival(own: HistoryView, { history }: HistoryView, caller: OldCaller): UnmergedWrites | null {
   const { clusterId } = caller;
@@ -194,16 +205,18 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
   }
   const { fork, unusedAtRevision: rescued } = own.history ?? {};
   if (fork === undefined || rescued === undefined) return null;
-  // True if the caller's cluster was also created with --force-new-cluster, from another member of the original
-  // cluster. The Raft logs of two such clusters cannot be compared.
+  // True if --force-new-cluster was run separately on two members: one became this cluster, and the other became the
+  // caller's cluster. The Raft logs of two such clusters cannot be compared.
   const isSibling = history?.fork !== undefined && history.id !== fork.formerId;
-  // Check whether the caller comes from the cluster that the latest --force-new-cluster start split off from. If that
-  // flag was used twice, the latest fork point does not apply to the members that its first use removed.
+  // `fork` describes only the latest use of --force-new-cluster, so check that it applies to the caller. Suppose that
+  // the flag split cluster B off from A, and then this cluster off from B. `fork` then applies to a caller from B, but
+  // not to a caller from A.
   const formerId = isSibling ? history.fork.formerId : (history?.id ?? "");
   const isRelated = formerId === fork.formerId || (!isSibling && (formerId === "" || fork.formerId === ""));
   const forkedAt = Math.min(rescued, (isSibling && history.unusedAtRevision) || rescued);
-  // Compute a revision that is certainly from before --force-new-cluster split the cluster in two. A Raft entry creates
-  // at most one revision, so it is enough to subtract the number of entries that were uncommitted at that time.
+  // Find a revision that this cluster and the caller certainly share: take the revision at which --force-new-cluster
+  // split them, and subtract the number of Raft entries that were uncommitted then. That suffices, because an entry
+  // creates at most one revision.
   const shared = isRelated ? Math.max(0, forkedAt - fork.uncommittedCount) : 0;
   const rescue = { shared, rescued, first: rescued + 1, sharedAuthVersion: fork.authVersion };
   const upTo = isSibling || !isRelated ? { term: 0, index: 0 } : fork.upTo;
@@ -212,10 +225,14 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
 }
 
 /**
- * Compares two competing clusters by the data from which `cluster rescue` (recovery from quorum loss) built them.
- * Returns true if the data of `caller` might include acknowledged writes that `own` lacks. That is the case if `caller`
- * was built from a later Raft log than `own`, from another cluster, or from the other side of a --force-new-cluster
- * fork. This function assumes that no client has written to `caller` since it was built.
+ * Compares two clusters, `caller` and `own`, that were recovered separately and have now found each other. Returns true
+ * if `cluster rescue` (recovery from quorum loss) built `caller` from data that might include acknowledged writes which
+ * `own` lacks. That is the case if:
+ * - `caller` was built from a later Raft log than `own`; or
+ * - the two logs cannot be compared: they come from different clusters, either had been through --force-new-cluster, or
+ *   `own` was not built by `cluster rescue`.
+ *
+ * Assumes that no client has written to `caller` since it was built.
  */
 export function hasRescuedMore(caller: RescuedWal, own: RescuedWal): boolean {
   if (caller.upTo === undefined) return false;
@@ -255,9 +272,9 @@ function writesBeyond(point: RescuePoint, caller: OldCaller): UnmergedWrites | n
 }
 
 /**
- * Returns whether an old data directory whose WAL ends at `lastEntry` contains none, part or all of the writes in
- * `record`, which the running cluster lacks. Compares log positions, not revisions, because a partitioned leader's
- * revision may include writes that were never committed.
+ * `record` describes writes that an old member holds and the running cluster lacks. Returns whether a data directory
+ * whose WAL ends at `lastEntry` contains none, part or all of those writes. Compares log positions, not revisions,
+ * because a partitioned leader's revision may include writes that were never committed.
  */
 export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | "part" | "all" {
   if (compareLogEnds(lastEntry, record.upTo) <= 0) return "none";
@@ -266,12 +283,12 @@ export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | 
 
 /**
  * Selects the records that `cluster merge` may close after it has copied the writes of one old data directory into the
- * cluster. Each record in `known` describes writes that an old member holds and the cluster lacks. A record is selected
- * if its member has the same Raft history as that directory. The order of `known` is kept. `currentIds` has the
+ * running cluster. Each record in `known` names an old member that holds writes which the running cluster lacks.
+ * Returns, in order, the records whose member has the same Raft history as the merged directory. `currentIds` has the
  * hexadecimal member IDs of the running cluster.
  *
- * Matching by cluster ID is not enough. --force-new-cluster keeps that ID, so the running cluster and any other member
- * started with that flag may have the same ID as the directory.
+ * Matching by cluster ID is not enough, because --force-new-cluster keeps that ID. The running cluster, and any other
+ * cluster created with that flag, may have the same ID as the merged directory but different writes.
  */
 export function recordsOfCopy(
   known: readonly UnmergedWrites[],
@@ -283,19 +300,21 @@ export function recordsOfCopy(
   const peerUrls = members.find(({ id }) => id === memberId)?.peerUrls ?? [];
   const own = records.find(({ peerUrl }) => peerUrls.includes(peerUrl));
   if (own === undefined || currentIds.includes(idText(memberId))) return [];
-  // Index 0 means that this old data directory has no Raft log in common with the running cluster. It is then unknown
-  // whether the directory contains other old members' writes, so return only the record of its own member.
+  // `own` is the record of the member whose data directory was merged. Index 0 means that this directory has no Raft
+  // log in common with the running cluster. It is then unknown whether the directory also contains the other old
+  // members' writes, so return only `own`.
   return own.upTo.index === 0 ? [own] : records.filter(({ upTo }) => compareLogEnds(upTo, own.upTo) === 0);
 }
 
 /**
- * Returns true if `record`, which describes writes that the cluster lacks, might refer to the old data directory at
- * `path`.
+ * `record` describes writes that the running cluster lacks. Returns true if the old data directory at `path` might be
+ * the directory that holds those writes.
  *
- * Only a record from a split brain needs this check. The cluster ID cannot identify the directory, because all clusters
- * that one machine bootstraps with etcd's flags have the same ID but unrelated data. So the directory's name is
- * compared with the name in the record. That name contains a timestamp, and so identifies the directory wherever it is
- * mounted. If the record names no directory, the revision and the last Raft entry are compared.
+ * Only a record from a split brain (cause "split") needs this check. Its cluster ID cannot identify the directory,
+ * because all clusters that one machine bootstraps with etcd's flags have the same ID but unrelated data. So:
+ * - if the record names a directory, `path` must contain that name. The name includes a timestamp, so it identifies the
+ *   directory wherever it is mounted;
+ * - otherwise the revision and the last Raft entry must match.
  */
 export function mayBeOfCopy(
   record: UnmergedWrites,

@@ -23,15 +23,15 @@ export interface CopyContents {
   /** The member list stored in the data directory; null for a snapshot, which does not identify its member. */
   readonly roster: CachedMemberList | null;
   /**
-   * True if the data belongs to an observer (a read replica). An observer is not in the member list, and its WAL has
+   * True if the data belongs to an observer: a read replica that runs outside the member list. An observer's WAL has
    * only committed entries. Default: false.
    */
   readonly isObservers?: boolean;
   /** The IDs of all members that this data directory or snapshot records, including removed members. */
   readonly memberIds: readonly bigint[];
   /**
-   * The ID of the cluster that the last disaster recovery of this data created; null if the data has never been through
-   * one. That recovery reset the Raft terms and indexes.
+   * If this data has been through disaster recovery, the ID of the cluster that the last recovery created; otherwise
+   * null. A recovery resets the Raft terms and indexes.
    */
   readonly foundedAs: string | null;
   readonly lastEntry: LogEnd;
@@ -44,8 +44,9 @@ export interface CopyContents {
   /** The backup settings stored in this data, if the data is a backup or its cluster was restored from a backup. */
   readonly backups?: BackupSettings | undefined;
   /**
-   * The fork point of each `cluster rescue` (recovery from quorum loss) that this data has been through. They are not
-   * filtered by cluster ID, because a snapshot has no cluster ID. Default: none.
+   * For each `cluster rescue` (recovery from quorum loss) that this data has been through, the point at which the new
+   * cluster diverged from the old cluster. The list is not filtered by cluster ID, because a snapshot has no cluster
+   * ID. Default: none.
    */
   readonly rescuePoints?: readonly LineagePoint[];
 }
