@@ -1,13 +1,17 @@
 /**
- * Tracks which cluster history an open member belongs to. A history (history.ts) is one unbroken line of Raft logs,
- * which begins with a bootstrap or a recovery. This file completes the stored history record when the member is ready,
- * and reports whether clients have written since the history began. It also obtains the record for a member that has
- * none:
+ * Tracks which history a running member belongs to. A history (history.ts) is one unbroken line of Raft logs, which
+ * begins with a bootstrap or a recovery. Each member stores a record of how its history began.
  *
- *   a follower ──▶ adopts its leader's history, because its Raft log derives from the leader's
- *   a leader ────▶ adopts the bootstrap history, once every other member has reported that it has no different history. So a
- *                  cluster that began with etcd or an earlier release gets a history ID when all its members run this release
- *   an observer ─▶ adopts the history ID of its upstream member
+ * This file has three jobs:
+ * 1. It completes the stored record when the member is ready.
+ * 2. It reports whether clients have written since the history began.
+ * 3. It obtains the record for a member that has none.
+ *
+ * The source of a missing record depends on the member's role:
+ * - A follower copies its leader's record, because its Raft log derives from the leader's.
+ * - A leader assumes an ordinary bootstrap, once every other member has reported that it has no different history. So a
+ *   cluster that began with etcd or an older Quorate release gets a history ID when all its members run this release.
+ * - An observer (read replica) takes the history ID of the member that it replicates from.
  */
 import type { Member } from "@quorate/member";
 import { idText } from "@quorate/membership";

@@ -1,14 +1,17 @@
 /**
- * A history is one unbroken line of Raft logs and revisions. A new history begins with every bootstrap, restore,
- * `cluster rescue` (recovery from quorum loss) and --force-new-cluster start. The cluster ID cannot identify a history,
- * because `snapshot restore` and --force-new-cluster keep that ID, as in etcd.
+ * Decides which cluster must stop when a recovery has left two clusters that descend from the same data. For example,
+ * member A is restarted with --force-new-cluster while members B and C keep running.
  *
- * Members of different histories exchange no Raft messages. When two histories that descend from the same cluster meet,
- * {@link yieldsTo} decides which one yields (stops). A history is "used" once clients have written to it.
+ * Terms:
+ * - A "history" is one unbroken line of Raft logs and revisions. A new one begins with every bootstrap, restore,
+ *   `cluster rescue` (recovery from quorum loss) and --force-new-cluster start. The cluster ID cannot identify a
+ *   history, because `snapshot restore` and --force-new-cluster keep that ID, as in etcd.
+ * - A history is "used" once clients have written to it.
+ * - A history "yields" when its members stop so that the other history can continue.
  *
- *                             the other history is unused        the other history is used
- *   this history is unused    yields if the other is later       yields
- *   this history is used      continues                          yields if the other is later
+ * Members of different histories exchange no Raft messages. When two such members meet, {@link yieldsTo} decides:
+ * - If only one history is used, the unused history yields.
+ * - If both are used, or neither is, the history that began earlier yields.
  *
  * So a mistaken restore or forced start never stops a working cluster, unless clients have written to both histories.
  *
@@ -30,8 +33,8 @@ export interface History {
   /** The Unix time (ms) of the recovery or --force-new-cluster start that created this cluster; 0 for a bootstrap. */
   readonly atMs: number;
   /**
-   * The peer URLs of the old cluster's members that the recovery left out. A second, competing recovery may have run at
-   * one of these URLs.
+   * The peer URLs of the old cluster's members that the recovery left out. Someone may have recovered a second cluster
+   * from one of those members, so the recovered cluster polls these URLs.
    */
   readonly formerUrls: readonly string[];
   /** Present only after --force-new-cluster. */
@@ -57,8 +60,8 @@ export type ForcedHistory = Pick<History, "formerUrls" | "unusedAtRevision"> & {
 /** The point at which --force-new-cluster split a member off from its old cluster. */
 export interface Fork {
   /**
-   * The old cluster's history ID (the ID of its line of Raft logs) before --force-new-cluster; "" if that ID was not
-   * known.
+   * The history ID that the member had before --force-new-cluster gave it a new one; "" if it was unknown. A history ID
+   * identifies one unbroken line of Raft logs.
    */
   readonly formerId: string;
   readonly removedIds: readonly string[];
@@ -85,8 +88,9 @@ export interface Fork {
 export type Use = "unused" | "undecided" | "used";
 
 /**
- * A member's report of where its cluster came from (its history). Two members compare these reports to decide whether
- * their clusters compete, and which must stop. IDs are hexadecimal.
+ * A member's report of how its cluster began and whether clients have written to it. Two members compare their reports
+ * to find out whether a recovery has split them into two clusters, and if so, which cluster must stop. IDs are
+ * hexadecimal.
  */
 export interface HistoryView {
   readonly clusterId: string;
@@ -94,8 +98,8 @@ export interface HistoryView {
   /** The IDs of the old clusters that this member's cluster has replaced through disaster recovery. */
   readonly replaces: readonly string[];
   /**
-   * How and when the member's cluster began. Null if the member does not know, because its cluster began with etcd or
-   * an earlier release, or because the member has just joined.
+   * How and when the member's cluster began. Null if the member does not know: either it has just joined, or its
+   * cluster was first started with etcd or an older Quorate release.
    */
   readonly history: History | null;
   readonly use: Use;
@@ -122,13 +126,14 @@ export function restoredHistoryId(clusterId: bigint, revision: number): string {
 }
 
 /**
- * Returns true if the two members belong to competing clusters, of which only one may continue. Such clusters descend
- * from the same cluster, and were separated by a recovery or by --force-new-cluster.
+ * Returns true if the two members belong to two clusters that descend from the same data, so that only one of the
+ * clusters may continue. This happens after a recovery or --force-new-cluster, for example when one failed cluster is
+ * recovered twice on different machines.
  */
 export function areRivals(a: HistoryView, b: HistoryView): boolean {
   if (a.clusterId !== b.clusterId) {
-    // If one cluster has replaced the other, they do not compete: the new cluster fences the old one by its cluster ID
-    // (disaster-recovery/lineage.ts).
+    // If one of the two clusters was created to replace the other, there is nothing to decide here: the new cluster
+    // already rejects the old cluster's members by their cluster ID (disaster-recovery/lineage.ts).
     if (a.replaces.includes(b.clusterId) || b.replaces.includes(a.clusterId)) return false;
     return a.history !== null && b.history !== null && a.replaces.some((id) => b.replaces.includes(id));
   }
@@ -137,8 +142,9 @@ export function areRivals(a: HistoryView, b: HistoryView): boolean {
 }
 
 /**
- * Decides between two competing clusters that descend from the same cluster. Returns true if this member's side (`own`)
- * must stop in favor of `other`. `own` must be current; `other` may be stale.
+ * Given two clusters that descend from the same data, returns true if this member's cluster (`own`) must stop so that
+ * `other` can continue. If clients have written to only one of them, that one continues; otherwise the one that began
+ * later does. `own` must be current; `other` may be stale.
  */
 export function yieldsTo(own: HistoryView, other: HistoryView): boolean {
   assert(areRivals(own, other), "only a rival is yielded to");
@@ -150,10 +156,11 @@ export function yieldsTo(own: HistoryView, other: HistoryView): boolean {
 }
 
 /**
- * Returns whether this member's cluster (`own`) counts as having client writes that the given competing cluster lacks.
- * Normally only writes since the latest recovery count. But if `own` was recovered and later started with
- * --force-new-cluster, it also holds the writes from between those two events. It then counts as "used" against a
- * competitor from before the recovery.
+ * Returns whether this member's cluster (`own`) counts as having client writes that a second cluster, descended from
+ * the same data, lacks. Normally only the writes since the latest recovery or forced start of `own` count.
+ *
+ * The exception: `own` was recovered, accepted writes, and was then restarted with --force-new-cluster. A second
+ * cluster that does not descend from that recovery lacks those writes too, so against it `own` always counts as "used".
  */
 export function useAgainst(own: HistoryView, { history }: HistoryView): Use {
   const formerId = own.history?.fork?.formerId;

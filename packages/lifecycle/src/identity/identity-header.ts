@@ -26,8 +26,8 @@ export interface Incarnation {
 
 export interface Claim extends Incarnation {
   /**
-   * A random hexadecimal ID, generated each time the member is opened. It is "" if the peer is etcd or an earlier
-   * release of Quorate.
+   * A random hexadecimal ID, generated each time the member is opened. It is "" if the peer runs etcd or an older
+   * Quorate release.
    */
   readonly process: string;
   /**
@@ -66,9 +66,11 @@ export function urlIn(encoded: string): string | null {
 }
 
 /**
- * Returns true if a peer is a stale copy of a member that has since moved to another address. `claimed` is the address
- * and address change counter that the peer has sent, and `known` is what this member has recorded. A copy at the same
- * address, such as a reverted disk, counts as the member itself.
+ * Returns true if a peer is a stale copy of a member. For example, member A has moved to a new address, and a copy of
+ * its earlier data directory then starts at the old address.
+ *
+ * `claimed` is the address and the count of address changes that the peer has sent. `known` is what this member has
+ * recorded for A. A copy at A's current address, such as a reverted disk, counts as A itself.
  */
 export function isOutdated(claimed: Incarnation, known: Incarnation | undefined): boolean {
   return known !== undefined && claimed.peerUrl !== known.peerUrl && claimed.number <= known.number;

@@ -1,15 +1,21 @@
 /**
- * Exchanges identity requests (identity-protocol.ts) with the peers of one open member. A recovery or
- * --force-new-cluster can leave two competing clusters, each with its own line of Raft logs (its history). This file
- * decides which of the two continues and which yields (stops). It also confirms other members' address changes. The
+ * Finds out whether a recovery or --force-new-cluster has left a second cluster that descends from the same data as
+ * this member's cluster. If so, one of the two must "yield", which means that its members stop; history.ts has the
+ * rule. This file also confirms other members' address changes.
+ *
+ * Both jobs use identity requests (identity-protocol.ts), in which two members describe themselves to each other. The
  * server calls {@link IdentityMonitor.tick} about twice a second once the member has started.
  *
- * Invariants (the simulator's check `no-silent-loss` verifies the second):
- * - a member yields only on a response to its own request, never on an incoming request. A member queries a URL named
- *   by a sender only if the built-in CA authenticates both sides;
- * - before the surviving cluster responds, it records which writes only the yielding member holds. So no member yields
- *   with untracked writes. A member reports its log position once more when it yields, because it has acknowledged
- *   writes until that moment.
+ * When the cluster of member A must yield to the cluster of member B:
+ * 1. A sends B an identity request, which includes A's log position.
+ * 2. B records which writes only A holds, and then responds.
+ * 3. A sees from the response that its cluster must yield, and stops.
+ * 4. A sends its log position once more, because it may have acknowledged writes until it stopped.
+ *
+ * Invariants:
+ * - a member yields only on a response to its own request, never on an incoming request;
+ * - a member queries a URL named by a sender only if the built-in CA authenticates both sides;
+ * - no member yields with writes that the surviving cluster has not recorded (the simulator's check `no-silent-loss`).
  */
 import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
 import type { Member, MemberResources } from "@quorate/member";
@@ -66,8 +72,8 @@ const TIMEOUT_MS_MIN = 1000;
 /** The minimum interval between requests to one URL. Peer traffic can reveal the same conflict many times a second. */
 const ASK_EVERY_MS = 1000;
 /**
- * How long a recovered cluster keeps polling the URLs of the old cluster's members. Polling is the only way for two
- * separate recoveries of one cluster to discover each other.
+ * How long a recovered cluster keeps polling the URLs of the old cluster's members. If someone has recovered a second
+ * cluster from one of those members, polling is the only way for the two clusters to discover each other.
  */
 const FORMER_MS = 7 * 24 * 60 * 60_000;
 const COPIES_MAX = 64;
@@ -79,8 +85,8 @@ export class IdentityMonitor {
   readonly #options: IdentityMonitorOptions;
   readonly #tracker: HistoryTracker;
   /**
-   * For each peer URL, the latest request that checks whether that peer belongs to a competing cluster, such as a
-   * separate recovery of the same data.
+   * For each peer URL, the latest request that checks whether the peer there belongs to a second cluster that descends
+   * from the same data as this one.
    */
   readonly #comparisons = new Map<string, { readonly done: Promise<void>; endedMs: number }>();
   #finalReport: Promise<unknown> = Promise.resolve();
@@ -124,9 +130,11 @@ export class IdentityMonitor {
   }
 
   /**
-   * Checks that no competing cluster exists before this member serves clients. Call when the member is ready. Resolves
-   * when the identity requests to all disconnected members have completed or failed. If no client has written since a
-   * recovery, also waits for the requests to the old cluster's members.
+   * Before this member serves clients, checks whether a recovery has left a second cluster that descends from the same
+   * data. Call when the member is ready.
+   *
+   * Queries every disconnected member. If this cluster was recovered and no client has written to it since, also
+   * queries the members that the recovery left out. Resolves when all these requests have completed or failed.
    */
   async ready(): Promise<void> {
     const member = this.#member;
@@ -139,20 +147,25 @@ export class IdentityMonitor {
       ...unconnected.flatMap(({ peerUrls }) => peerUrls),
       ...(this.#tracker.use === "used" ? [] : this.#formerUrls),
     ];
-    // Check these peers again for a competing cluster. Which cluster must stop depends on whether clients have written
-    // to this one, and that was not yet known during the earlier checks.
+    // Query these peers even if they were queried during startup. If one of them belongs to a second cluster with the
+    // same origin, which cluster must stop depends on whether clients have written to ours, and that was unknown during
+    // startup.
     await Promise.all(urls.map((url) => this.#compare(url)));
     this.tick();
   }
 
-  /** Resolves when all pending requests that check peers for a competing cluster have completed. */
+  /**
+   * Resolves when all pending identity checks have completed. Each check asks whether a peer belongs to a second
+   * cluster that descends from the same data as this one.
+   */
   async settled(): Promise<void> {
     await Promise.all([...this.#comparisons.values()].map(({ done }) => done));
   }
 
   /**
-   * Call when this member is stopping in favor of a competing cluster. Resolves when that cluster has received this
-   * member's final log position, or the request has failed.
+   * Waits for this member's last report before it exits. A member that stops so that a second cluster with the same
+   * origin can continue sends its final log position to that cluster. Resolves when that request has completed or
+   * failed.
    */
   async reported(): Promise<void> {
     await this.#finalReport;
@@ -197,7 +210,7 @@ export class IdentityMonitor {
 
   /**
    * Resolves with the ID of the process that responds at `url` as member `memberId` of this cluster. Resolves with ""
-   * if that member runs an earlier release, and with null if that member does not respond at `url`.
+   * if that member runs etcd or an older Quorate release, and with null if that member does not respond at `url`.
    */
   async processAt(url: string, memberId: string): Promise<string | null> {
     const outcome = await this.ask(url);
@@ -221,9 +234,11 @@ export class IdentityMonitor {
   }
 
   /**
-   * Stops this member if the other members have left its cluster for a competing one, such as a separate recovery of
-   * the same data (stranded-member.ts). Does nothing without the built-in CA. Only a certificate from that CA proves
-   * that the process at a member's address descends from the same cluster.
+   * Stops this member if it has been left behind (stranded-member.ts): while it was new or down, the other members
+   * abandoned its cluster for a second cluster that was recovered from the same data.
+   *
+   * Does nothing without the built-in CA, because only a certificate from that CA proves that the process at a peer's
+   * address descends from the same cluster.
    */
   async #checkStranded(): Promise<void> {
     const { canMove, firstPeers, identity, interrupt } = this.#options;
@@ -245,8 +260,8 @@ export class IdentityMonitor {
       return isLost() ? rivalAmong(this.profile, isLearner, outcomes) : null;
     };
     let url = await findRival();
-    // This member may be the last one that holds some acknowledged writes. Send a second round of requests with
-    // `isStranded` set, which makes the competing cluster record those writes before it responds.
+    // This member is about to stop, and it may be the last one that holds some acknowledged writes. So repeat the
+    // requests with `isStranded` set. That flag makes the surviving cluster record those writes before it responds.
     if (url !== null && mayHoldWrites(this.profile)) {
       this.#isStranded = true;
       url = await findRival();
@@ -294,12 +309,11 @@ export class IdentityMonitor {
   }
 
   /**
-   * Returns true if `other` belongs to a cluster that excludes this member, and that disaster recovery created on
-   * another member's machine. That cluster might have changed its address since, in which case this member's Raft
-   * requests do not reach it.
+   * Returns true if this member must stop because a disaster recovery has left it out. For example, this member is B,
+   * and an operator has recovered a new cluster, without B, from the data of member A. `other` is a member of that new
+   * cluster. The new cluster may have changed its address since, so B's Raft requests might never reach it.
    *
-   * Returns false if the old member whose data was recovered is still running. The new cluster is then only a copy,
-   * such as a test restore.
+   * Returns false if A is still running in B's cluster. The new cluster is then only a copy, such as a test restore.
    */
   #isLeftOutBy(own: Profile, other: Profile): boolean {
     const { history } = other;
@@ -308,9 +322,9 @@ export class IdentityMonitor {
     if (!(isForced ? areRivals(own, other) && yieldsTo(own, other) : other.replaces.includes(own.clusterId)))
       return false;
     const { network, state } = this.#member;
-    // Identify the original member, whose data the recovery used: none of its URLs is in `formerUrls`, which lists the
-    // members that the recovery left out. The sender's ID cannot identify the original member, because the sender might
-    // have joined the recovered cluster later.
+    // The recovery used the data of one member of this cluster, called the original here. `formerUrls` lists the
+    // members that the recovery left out, so the original is the member with no URL in that list. The member ID in
+    // `other` is no help, because `other` may have joined the recovered cluster later.
     const isOriginal = ({ peerUrls }: ListedMember): boolean =>
       !peerUrls.some((url) => history.formerUrls.includes(url));
     const hasOriginal = state.membership
@@ -319,22 +333,23 @@ export class IdentityMonitor {
     const { identity } = this.#options;
     const { copies = [] } = identity.record;
     if (copies.includes(history.id)) return false;
-    // The member whose data was recovered is still running, so the sender's cluster is only a copy, such as a test
-    // restore. Remember that on disk. The copy keeps polling this member for days, and after a power failure this
-    // member may start before the original member does.
+    // The other cluster was recovered from the data of one of our members, A. If A is still connected to us, that
+    // cluster is only a copy, such as a test restore. Store this fact on disk, because the copy keeps polling us for
+    // days. Otherwise, if we restarted before A after a power failure, we would mistake the copy for a real recovery.
     if (hasOriginal) identity.update({ copies: [...copies, history.id].slice(-COPIES_MAX) });
-    // Stop this member in favor of the recovered cluster only once clients have written to that cluster. Otherwise a
-    // read-only test restore could stop this cluster. After a real recovery, the recovered cluster sends another
-    // request once it has client writes.
+    // Stop this member only once clients have written to the recovered cluster. Otherwise a read-only test restore
+    // could stop a working cluster. A real recovery is not missed: the recovered cluster keeps polling this member, and
+    // a later request reports its client writes.
     return !hasOriginal && other.use === "used";
   }
 
   /**
-   * Handles a response from a member of the old cluster that this cluster has replaced. Records any writes that only
-   * the old member holds, and warns if that member still has a leader.
+   * Handles a response from a member of the old cluster, which disaster recovery has replaced with this cluster.
+   * Records any writes that only that old member holds, and warns if it still has a leader.
    *
-   * An old cluster that uses etcd's flags can keep running unnoticed. Its members are fenced only when they dial the
-   * new cluster, and the new cluster may have left the addresses that they know.
+   * The warning is needed because an old cluster that is configured with etcd's flags can keep running unnoticed. Its
+   * members are fenced only when they connect to this cluster, and this cluster may have moved away from the addresses
+   * that they know.
    */
   #metReplaced(other: Profile, peerUrl: string): void {
     this.#recordReplaced(other, peerUrl);
@@ -360,8 +375,9 @@ export class IdentityMonitor {
   }
 
   /**
-   * Checks whether the member at `url` belongs to a competing cluster, and stops this member if that cluster wins
-   * (history.ts). Resolves with false if nothing responds there.
+   * Asks the member at `url` whether it belongs to a second cluster that descends from the same data as this one. If
+   * so, only one cluster may continue, chosen by client writes and then by which began later (history.ts). Stops this
+   * member if the second cluster is chosen. Resolves with false if nothing responds at `url`.
    */
   async #compare(url: string, isRepeated = false): Promise<boolean> {
     if (this.#member.isStopping) return false;
@@ -372,8 +388,9 @@ export class IdentityMonitor {
     const own = this.profile;
     const other = outcome.answer.from;
     if (own.replaces.includes(other.clusterId)) this.#metReplaced(other, url);
-    // The peer has recorded the log position that this member sent in the request. That position is outdated if this
-    // member's log has changed since, because this member might then have acknowledged another write.
+    // Our request included our log position, from which the peer records the writes that its cluster lacks. If our log
+    // has changed since we sent it, we may have acknowledged a write that the peer does not know about. The request is
+    // then repeated once before this member stops.
     const isOutdated = !isRepeated && compareLogEnds(own.position.lastEntry, told.position.lastEntry) !== 0;
     if (other.replaces.includes(own.clusterId) && this.#isLeftOutBy(own, other)) {
       if (isOutdated) return this.#compare(url, true);
@@ -381,8 +398,8 @@ export class IdentityMonitor {
     }
     if (!areRivals(own, other)) return true;
     if (own.use !== told.use || (isOutdated && yieldsTo(own, other))) return this.#compare(url, true);
-    // If the peer's cluster is the one that must stop, record the writes that only the peer holds. Do not wait for the
-    // peer's own request, because the peer might be unable to reach this member if this member's address has changed.
+    // If the peer's cluster must stop and ours continues, record the writes that only the peer holds. We also do this
+    // when the peer sends us a request, but that request may never arrive if our address has changed.
     if (losesWrites(other, own)) this.#record(own, other, url);
     const { log } = this.#member.options;
     if (yieldsTo(own, other)) this.#yield(url, yieldText(own, other, url));
@@ -397,10 +414,12 @@ export class IdentityMonitor {
   }
 
   /**
-   * Stops this member in favor of the competing cluster at `url`, and reports this member's final log position there.
+   * Stops this member so that the cluster at `url`, which descends from the same data, can continue. Also sends this
+   * member's final log position to that surviving cluster.
    *
-   * That cluster keeps a record of the writes that it lacks, and the record must include this member's last
-   * acknowledged write. Otherwise `cluster merge` of another member's older data would close the record too early.
+   * The surviving cluster keeps a record of the writes that it lacks, until an operator imports them with `cluster
+   * merge`. The record must include this member's last acknowledged write. Otherwise merging another member's older
+   * data would close the record too early.
    */
   #yield(url: string, text: string): void {
     this.#finalReport = Promise.all([this.#finalReport, this.ask(url)]);
@@ -414,22 +433,23 @@ export function duplicateOf(memberId: bigint, peerUrl: string): Interruption {
 }
 
 /**
- * Returns true if the competing cluster `rival` must stop in favor of `own`, and may hold acknowledged writes that
- * `own` lacks.
+ * Given two clusters that descend from the same data, returns true if `rival` is the one that must stop, and it may
+ * hold acknowledged writes that `own` lacks.
  */
 function losesWrites(rival: Profile, own: Profile): boolean {
   return (useAgainst(rival, own) === "used" || hasRecoveredMore(rival, own)) && yieldsTo(rival, own);
 }
 
 /**
- * Returns true if the data from which the cluster of `caller` was recovered might include acknowledged writes that the
- * competing cluster `own` lacks. Assumes that no client has written to the caller's cluster since its recovery.
+ * Compares the data from which two clusters were recovered. Returns true if the cluster of `caller` may have started
+ * with acknowledged writes that this member's cluster (`own`) lacks. Assumes that no client has written to the cluster
+ * of `caller` since its recovery.
  */
 function hasRecoveredMore(caller: Profile, own: Profile): boolean {
   if (caller.clusterId !== own.clusterId) return hasRescuedMore(caller, own);
   const [theirs, ours] = [caller.history?.fork, own.history?.fork];
-  // If the cluster of `caller` split off from the cluster of `own` with --force-new-cluster, the cluster of `own`
-  // already has every entry that the caller had committed.
+  // If `caller` left our cluster with --force-new-cluster, our cluster already has every entry that `caller` had
+  // committed before it left.
   if (theirs?.formerId === own.history?.id) return false;
   return theirs !== undefined && ours !== undefined && compareLogEnds(theirs.upTo, ours.upTo) > 0;
 }

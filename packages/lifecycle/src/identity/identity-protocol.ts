@@ -1,7 +1,7 @@
 /**
- * The JSON request and response of POST /members/identity. Members use it to detect a cloned member, or a competing
- * cluster that descends from the same data. It is sent only after Raft traffic has revealed such a conflict, during an
- * address change, and after a recovery.
+ * The JSON request and response of POST /members/identity, in which two members describe themselves to each other.
+ * Members use it to detect a cloned member, or a second cluster that descends from the same data as their own. It is
+ * sent only when Raft traffic has revealed one of these, during an address change, and after a recovery.
  */
 import type { LogEnd } from "@quorate/health";
 import type { Position } from "../disaster-recovery/unmerged-writes.ts";
@@ -21,13 +21,13 @@ export interface Profile extends HistoryView {
    */
   readonly upTo?: LogEnd | undefined;
   /**
-   * Present if this cluster was recovered from data that had earlier been through --force-new-cluster. In that case
-   * `upTo`, the end of the recovered Raft log, cannot be compared with positions in other members' logs.
+   * Present if the data went through --force-new-cluster first, and this cluster was later recovered from it. The field
+   * `upTo` (the end of the recovered Raft log) then cannot be compared with positions in other members' logs.
    */
   readonly isForked?: true | undefined;
   /**
-   * Present if the member is about to stop because the rest of its cluster has switched to a competing cluster
-   * (stranded-member.ts).
+   * Present if the member is about to stop because it was left behind: the other members of its cluster have switched
+   * to a second cluster that was recovered from the same data (stranded-member.ts).
    */
   readonly isStranded?: true | undefined;
 }
@@ -50,8 +50,8 @@ export type MoveRequest =
 export interface IdentityResponse {
   readonly from: Profile;
   /**
-   * The receiver's answer about the sender's address change. Present only if the request has `move`, and the two
-   * members do not belong to competing clusters.
+   * The receiver's answer about the sender's address change. Absent if the request has no `move`, or if a recovery has
+   * split the sender and the receiver into two clusters.
    */
   readonly testimony?: Testimony | undefined;
 }
@@ -83,8 +83,8 @@ export type MoveFinding =
 export type InquiryOutcome =
   | { readonly kind: "answered"; readonly answer: IdentityResponse }
   /**
-   * The peer is etcd, or a Quorate release without identity requests. `memberId` is null unless the peer belongs to the
-   * sender's cluster and reports its ID.
+   * The peer runs etcd, or an older Quorate release that does not support identity requests. `memberId` is null unless
+   * the peer belongs to the sender's cluster and reports its ID.
    */
   | { readonly kind: "earlierRelease"; readonly memberId: string | null }
   | { readonly kind: "unreachable" };

@@ -1,15 +1,17 @@
 /**
- * Holds the facts that distinguish an open member from clones and from members of competing clusters:
- * - its history (history.ts): the line of Raft logs that it belongs to;
- * - its incarnation (identity-header.ts): its address, with a counter that grows at each move;
+ * Holds the identity of a running member. Cluster ID and member ID are not enough, because a cloned machine or a
+ * restored cluster can have the same IDs. So a member also has:
+ * - a history (history.ts): the line of Raft logs that it belongs to, which changes with each recovery;
+ * - an incarnation (identity-header.ts): its address, with a counter that grows at each address change;
  * - a random process ID.
  *
- * The first two are stored in `member/identity`, together with the incarnations of other members that have moved:
+ * The first two are stored in the file `member/identity`, together with the incarnations of other members that have
+ * moved. The file's format is:
  *
  *   CRC-32C as 8 hexadecimal digits │ space │ IdentityRecord as JSON
  *
- * etcd and earlier releases ignore the file. If the file is missing or corrupt, the member is treated like an etcd
- * member until it has obtained its history from the leader.
+ * etcd and older Quorate releases ignore the file. If the file is missing or corrupt, the member is treated like an
+ * etcd member until it has obtained its history from the leader.
  */
 import { crc32c } from "@quorate/crc32c";
 import type { ForceNewClusterPlan, MemberResources, Platform } from "@quorate/member";
@@ -33,9 +35,9 @@ export interface IdentityRecord {
   readonly memberId: string;
   readonly history: History | null;
   /**
-   * The history that a --force-new-cluster start created, as long as that start is not known to have taken effect. (The
-   * start might have been interrupted before it changed the WAL.) Once the member is ready, this value replaces
-   * `history`.
+   * The pending new value of `history` during a --force-new-cluster start. It is kept apart because the start might be
+   * interrupted before it changes the WAL. It replaces `history` once the member is ready and the start is known to
+   * have taken effect.
    */
   readonly forced: History | null;
   /**
@@ -46,9 +48,9 @@ export interface IdentityRecord {
   /** The new address and the address change counter of each other member that has moved, by member ID. */
   readonly others: Readonly<Record<string, Incarnation>>;
   /**
-   * The history IDs (history.ts) of clusters that are known to be mere copies of this cluster, such as test restores.
-   * The oldest comes first. A restored cluster uses the data of some original member. It is a copy if it contacted this
-   * member while that original member was still running. This member never stops in favor of a copy.
+   * The history IDs (history.ts) of clusters that are known to be mere copies of this cluster, such as test restores,
+   * oldest first. A cluster recovered from the data of member A counts as a copy if it contacts this member while A is
+   * still running in this cluster. This member never stops in favor of a copy.
    */
   readonly copies?: readonly string[];
 }
@@ -102,9 +104,9 @@ export class MemberIdentity {
 
   get claim(): Claim {
     const { history, incarnation } = this.#record;
-    // A member configured with etcd's flags does not increment its address change counter when its URL changes. If
-    // that counter is above 0, such a member sends the URL that was recorded with the counter. If it sent the same
-    // counter with a different URL, peers would reject the member as a stale copy.
+    // Peers reject a member as a stale copy if it sends a new URL without a higher address change counter. A member
+    // configured with etcd's flags never increments that counter. So if such a member has moved in the past (the
+    // counter is above 0), it keeps sending the URL that was recorded with the counter, even if its URL has changed.
     const peerUrl =
       !this.#canMove && incarnation !== null && incarnation.number > 0 ? incarnation.peerUrl : this.peerUrl;
     return { process: idText(this.process), number: incarnation?.number ?? 0, historyId: history?.id ?? "", peerUrl };
@@ -145,9 +147,9 @@ export function recordForcedStart(
   // This --force-new-cluster start is already recorded. The previous attempt crashed after it had written the member
   // removals to the WAL, and before it served a client.
   if (others.length === 0 && record.forced !== null) return;
-  // Check whether this member runs at its listed address. If it does not, --force-new-cluster is running on a copy of
-  // the data, such as for a test. Such a copy does not replace the original cluster, and must not contact that
-  // cluster's members.
+  // Check whether this member advertises the address that the member list has for it. If not, --force-new-cluster is
+  // running on a copy of the data, such as for a test. A copy does not replace the original cluster, and must not
+  // contact that cluster's members.
   const isInPlace = own?.peerUrls.some((url) => peerUrls.includes(url)) === true;
   // If --force-new-cluster is repeated and removes no member, keep the record of its first use. A new record would make
   // the cluster look as if no client had written to it, and would forget the members that the first use removed.

@@ -1,14 +1,20 @@
 /**
  * Checks that a peer is the member that it claims to be, before any of its messages reaches Raft. The transport calls
- * this gate for each Raft request and each dialed stream. The peer's identity header has its history (its line of Raft
- * logs), its incarnation (its address, with a counter that grows at each move) and a random process ID.
+ * this gate for each incoming Raft request and each stream that it dials.
  *
- *   the peer has ─┬─ a different history ─────────────────▶ rejected; the two members compare histories (identity-monitor.ts)
- *                 ├─ an outdated incarnation ─────────────▶ rejected as a duplicate
- *                 ├─ a later incarnation ─────────────────▶ recorded, and admitted in place of the earlier incarnation
- *                 └─ a different process ID than the process known at the member's peer URL
- *                      └─ deferred while that URL is queried again ─┬─ the known process responds ─▶ rejected as a duplicate
- *                                                                   └─ another process responds ───▶ admitted: the member has restarted
+ * A peer sends three values in its identity header:
+ * - its history ID, which identifies its line of Raft logs and changes with each recovery;
+ * - its incarnation: its address, with a counter that grows at each address change;
+ * - a random process ID, which changes at each start.
+ *
+ * For a peer that claims to be member A, the gate checks in this order:
+ * 1. If the history ID differs from ours, the peer is rejected. The two members then work out whose cluster must stop
+ *    (identity-monitor.ts).
+ * 2. If the incarnation is outdated, the peer is rejected as a duplicate of A. If it is later than the recorded one, it
+ *    is recorded and replaces that one.
+ * 3. If we are connected to a different process of A, the peer must retry while the gate queries A's peer URL. If the
+ *    known process still responds, the peer is rejected as a duplicate. If another process responds, A has restarted,
+ *    and the peer is admitted.
  *
  * No decision depends on a timeout. A process counts as a duplicate only if, after its first request, a different
  * process has responded as the same member.

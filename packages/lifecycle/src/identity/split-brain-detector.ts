@@ -1,10 +1,13 @@
 /**
- * Detects a split brain: two clusters that both list a member at one address, as when a reinstalled machine has
- * bootstrapped a new cluster. Raft requests cannot reveal this if the two clusters have different CAs, because no TLS
- * handshake succeeds. So a member sends a summary of its cluster to each disconnected peer, without certificates if
- * necessary, and receives a summary in response.
+ * Detects a split brain: two clusters that both list a member at the same address. For example, a member's machine is
+ * reinstalled and bootstraps a new cluster, while the old cluster still lists that machine.
  *
- *   member ── POST /members/summary ──▶ the process at a peer's address        each records the other if the cluster IDs differ
+ * Raft requests cannot reveal this if the two clusters have different CAs, because no TLS handshake succeeds. So
+ * members exchange a summary, which is a short description of their cluster:
+ * 1. A member sends its summary (POST /members/summary) to the address of each disconnected peer, without certificates
+ *    if necessary.
+ * 2. The process at that address responds with its own summary.
+ * 3. If the cluster IDs differ, each side records the other cluster.
  *
  * Invariants:
  * - summaries are not authenticated, so they lead only to status findings and log lines. This file cannot stop or
@@ -18,7 +21,10 @@ import { idText, type Member } from "@quorate/membership";
 import { assert, type Clock, type Log } from "@quorate/platform";
 import { type Lineage, lineageOf } from "../disaster-recovery/lineage.ts";
 
-/** The description that a cluster sends to another cluster. etcd and earlier releases provide fewer fields, or none. */
+/**
+ * The description that a cluster sends to another cluster. Some or all of the details are missing if that cluster runs
+ * etcd or an older Quorate release.
+ */
 export interface Summary {
   /**
    * The hexadecimal cluster ID; "" if the peer is known to belong to another cluster, but that cluster's ID is unknown.
@@ -62,8 +68,8 @@ export const CALLERS_MAX = 8;
 /** How often {@link SplitDetector.check} should be called. */
 export const CHECK_EVERY_MS = 1000;
 /**
- * How long to remember another cluster that has contacted this member. The unit is one round of that cluster's periodic
- * split-brain check. A round lasts {@link CHECK_EVERY_MS} plus up to one election timeout.
+ * How long to remember another cluster after it last contacted this member, counted in rounds of the periodic
+ * split-brain check. One round lasts {@link CHECK_EVERY_MS} plus up to one election timeout.
  */
 const CHECKS_REMEMBERED = 5;
 const LOG_EVERY_MS = 60_000;
@@ -102,8 +108,9 @@ export class SplitDetector {
     if (peers.length === 0) return this.#answering.clear();
     const own = this.#options.own();
     if (own === null) return;
-    // Skip the members that disaster recovery has moved into this cluster and that have not started yet. It is normal
-    // for the old cluster to respond at their addresses until it is fenced.
+    // Disaster recovery can add members of the old cluster to this cluster before they have restarted as part of it.
+    // Skip such members until they start. The old cluster still responds at their addresses until it is fenced, which
+    // is normal and no split brain.
     const awaited = Object.values(own.lineage?.successors ?? {});
     const urls = peers
       .filter(({ id, clientUrls }) => clientUrls.length > 0 || !awaited.includes(idText(id)))

@@ -1,20 +1,20 @@
 /**
- * Detects a stranded member: a member that was new or down while the rest of its cluster stopped in favor of a
- * competing cluster, such as a separate recovery of the same data (history.ts).
+ * Detects a stranded member. For example, a failed cluster is recovered twice, as clusters X and Y, and only Y may
+ * continue (history.ts). The members of X stop and switch to Y. But member A of X is new or down at that time, and
+ * misses the switch: A is stranded.
  *
- * Such a member cannot apply the usual rule for which cluster stops. It does not yet know how its own cluster began, or
- * whether clients have written to that cluster, and no leader is left to tell it. Instead it notices that its former
- * peers now belong to the other cluster.
+ * A cannot apply the usual rule for which cluster stops. It does not yet know how X began, or whether clients have
+ * written to X, and X has no leader left to ask. Instead, A notices that the processes at its peers' addresses belong
+ * to Y.
  */
 import type { InquiryOutcome, Profile } from "./identity-protocol.ts";
 
 /**
- * Checks whether this member's peers have left it behind and switched to a competing cluster: a separate recovery of
- * the same data. Returns a peer URL of that cluster, or null. `outcomes` are the responses from the other members'
- * URLs.
+ * Checks whether this member's peers have left it behind, and switched to a second cluster that was recovered from the
+ * same data. Returns a peer URL of that second cluster, or null. `outcomes` are the responses from the peers' URLs.
  *
- * For a learner, any recovered cluster counts as competing. The reason is that a learner with an empty WAL does not yet
- * know the ancestors of its own cluster. A learner also has no vote to lose.
+ * A voter requires that both clusters replaced the same old cluster. A learner skips that test, because with an empty
+ * WAL it does not yet know which clusters its own has replaced. A learner also has no vote to lose.
  */
 export function rivalAmong(
   own: Pick<Profile, "clusterId" | "replaces">,
@@ -24,8 +24,8 @@ export function rivalAmong(
   if (outcomes.some(({ kind }) => kind === "earlierRelease")) return null;
   const profiles = outcomes.flatMap((outcome) => (outcome.kind === "answered" ? [outcome.answer.from] : []));
   if (profiles.some(({ clusterId }) => clusterId === own.clusterId)) return null;
-  // A cluster that was created to replace this member's cluster does not count as a competitor. That cluster fences the
-  // old members itself, and may take them in as its own members.
+  // Ignore a cluster that disaster recovery created to replace this member's cluster. Such a cluster fences the old
+  // members itself, and may take them in as its own members.
   const isRival = ({ clusterId, hasLeader, replaces }: Profile): boolean =>
     hasLeader &&
     !replaces.includes(own.clusterId) &&
