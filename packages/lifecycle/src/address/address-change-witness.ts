@@ -1,7 +1,9 @@
 /**
- * Confirms (witnesses) another member's move to a new address; see address-change.ts. This member probes the moving
- * member's old URLs. It then records that member's new incarnation: the new URL, with a counter that grows at each
- * move.
+ * The other voters' side of an address change (see address-change.ts). When member A starts at a new address, it asks
+ * each other voter B to act as a witness. This file runs on B, and handles A's two requests:
+ * 1. "look": B probes A's old URLs, and reports whether A still runs there.
+ * 2. "record": B stores A's new incarnation, which is the new URL plus a counter that grows each time A moves. From
+ *    then on, B rejects a copy of A at the old address.
  */
 import type { Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
@@ -15,8 +17,9 @@ interface WitnessOptions {
   readonly member: () => Member;
   readonly gate: Pick<PeerGate, "recordMove" | "urlsOf">;
   /**
-   * Resolves with the ID of the process that responds as member `memberId` at `url`. The ID is random, and changes each
-   * time the member is opened. See IdentityMonitor.processAt.
+   * Probes `url`, and resolves with the ID of the process that runs there as member `memberId`; null if none responds.
+   * This ID is not the operating system's: it is random, and changes each time the member is opened. See
+   * IdentityMonitor.processAt.
    */
   readonly processAt: (url: string, memberId: string) => Promise<string | null>;
 }
@@ -43,8 +46,9 @@ export class MoveWitness {
   }
 
   /**
-   * Handles a request to confirm that another member, `mover`, is changing its address. `mover` belongs to the same
-   * cluster as this member, and its Raft log has the same origin.
+   * Handles a request from another member, `mover`, which has started at a new address. Depending on the request,
+   * checks that `mover` no longer runs at its old address, or records the new one. `mover` is known to have the same
+   * cluster ID and history ID (the origin of the Raft log) as this member.
    */
   async testify(mover: Profile, request: MoveRequest): Promise<Testimony> {
     const { identity, member } = this.#options;
@@ -67,9 +71,10 @@ export class MoveWitness {
       if (isOutdated(claim, known)) return { kind: "elsewhere", peerUrl: known!.peerUrl };
       return { kind: gate.recordMove(id, claim) ? "recorded" : "notRecorded" };
     }
-    // Each address change increments the moving member's counter. Accept a counter that is too low if the sender is
-    // leaving the URL that this member has recorded for it. Such a sender is still the same member, but has lost the
-    // file that stores its counter.
+    // A member counts its address changes, and sends the count with each request. A count that is too low normally
+    // means that the sender is a stale copy of a member that has since moved, so reject it. But accept it if the sender
+    // is moving away from the very URL that is recorded here for that member. Then the sender is the real member, and
+    // has only lost the file that stores its count.
     if (isOutdated(claim, known) && !request.oldUrls.includes(known!.peerUrl))
       return { kind: "elsewhere", peerUrl: known!.peerUrl };
     // Probe only URLs that this member already knows for the moving member, never URLs taken from the request.

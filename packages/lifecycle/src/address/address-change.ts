@@ -1,19 +1,23 @@
 /**
- * Moves a member to a new address. This machine cannot tell whether the member's data directory was moved or copied. If
- * it was copied, the original may still run or start again. So the member takes no part in Raft until the other voters
- * (the witnesses) have fenced off the old address. Each move creates a new incarnation of the member: its new URL, with
- * a counter that grows at each move.
+ * Moves a member to a new address.
  *
- *   "look": this member and the voters probe the old URL ── the member runs there ─▶ rejected as a duplicate; nothing has changed
- *     └─▶ "claimed": the next incarnation is durable on this member
- *           └─▶ "recorded": it is durable on enough voters (address-change-witness.ts), which reject the old one ─▶ Raft starts
- *                 └─▶ "listed": the member list has the new URL
+ * Suppose member A starts at a new address. A cannot tell whether its data directory was moved there or copied. If it
+ * was copied, a second A may still run at the old address, or start there again. So A takes no part in Raft until
+ * enough of the other voters (the witnesses) reject the old address. To tell the two apart, each move gives A a new
+ * "incarnation": its new URL, plus a counter that grows at each move.
  *
- * Each stage may be repeated after a crash. Members that move at the same time act as witnesses for each other while
+ * Steps, with their names in the code:
+ * 1. "look": A and the witnesses probe the old URL. If a second A responds, the move is rejected and nothing changes.
+ * 2. "claimed": A durably stores its new incarnation.
+ * 3. "recorded": enough witnesses durably store it (address-change-witness.ts), and reject the old one. A starts Raft.
+ * 4. "listed": the member list has A's new URL.
+ *
+ * Each step may be repeated after a crash. Members that move at the same time act as witnesses for each other while
  * they wait.
  *
- * Invariant: a copy at the old address cannot form a quorum with the voters that have not recorded the move. Only an
- * operator's confirmation relaxes this rule: the witnesses and the moving member together then need only be a quorum.
+ * Invariant: the voters that have not recorded the move are too few to form a quorum with a second A at the old
+ * address. The one exception is a move that the operator has confirmed with --new-addresses. Then it is enough that A
+ * and the witnesses that have recorded the move form a quorum.
  */
 import { type Member, Reconfiguration } from "@quorate/member";
 import { idText, type Member as ListedMember } from "@quorate/membership";
@@ -86,8 +90,8 @@ export function oldUrlsOf({ record, peerUrl }: MemberIdentity, members: readonly
   if (incarnation === null) return listed.includes(peerUrl) ? [] : listed;
   if (incarnation.peerUrl === peerUrl && incarnation.stage !== "claimed") return [];
   const old = [...new Set([incarnation.peerUrl, ...listed])].filter((url) => url !== peerUrl);
-  // A member may move back to its listed URL before an earlier address change has finished. The voters must record that
-  // as a move too. An empty list would mean "not moved", so return the current URL instead.
+  // `old` is empty if the member began to move from URL X to Y, and is back at X while the member list still has X. The
+  // voters must record the return to X as a move too. An empty result would mean "not moved", so return X.
   return old.length > 0 ? old : [peerUrl];
 }
 
@@ -115,8 +119,9 @@ export class Move {
   }
 
   /**
-   * Asks the other voters to reject any copy of this member at its old address. Call before the member starts. Resolves
-   * with the reason why the member must not start, or with null if the member may start or is stopping.
+   * If this member has a new address, asks the other voters to reject its old address, where a second copy of the
+   * member might run. Call before the member starts. Resolves with the reason why the member must not start, or with
+   * null if the member may start or is stopping.
    */
   async fenceOldAddress(): Promise<Interruption | null> {
     const { member, identity, members, isEnding, waiting } = this.#options;
@@ -159,8 +164,9 @@ export class Move {
   }
 
   /**
-   * Proposes the new peer URL. Call after the member has started. Resolves when any of these happens: the member list
-   * contains the URL; another member's entry in the list blocks the update; this member stops.
+   * Proposes this member's new peer URL through Raft. Call after the member has started. Resolves once the member list
+   * has the new URL for this member, or this member stops. Also resolves if the update is blocked because the list has
+   * that URL for another member, which is not connected.
    */
   updateMemberList(): Promise<void> {
     if (this.#options.identity.record.incarnation?.stage !== "recorded") return Promise.resolve();
@@ -182,8 +188,8 @@ export class Move {
   }
 
   /**
-   * Persists this member's new URL and its address change counter (together, its incarnation). Otherwise this member
-   * would forget the move in a crash, while the other members already reject its old address.
+   * Persists this member's new URL, and the count of its address changes (`number`). The other members are about to
+   * reject the old address, so this member must still know of the move after a crash.
    */
   #store(number: number, stage: MoveStage): void {
     const { identity } = this.#options;
@@ -215,8 +221,8 @@ export class Move {
     const findings = new Map<string, MoveFinding>();
     let number = 0;
     for (const outcome of outcomes) {
-      // Count a peer that runs an earlier release as having agreed to the address change. Such a peer cannot block this
-      // member's old address, so waiting for it gains nothing.
+      // A peer that runs an older Quorate release can neither check nor block this member's old address. Waiting for
+      // that peer would gain nothing, so count it as having agreed to the address change.
       if (outcome.kind === "earlierRelease" && outcome.memberId !== null)
         findings.set(outcome.memberId, { kind: request.step === "look" ? "absent" : "recorded" });
       if (outcome.kind !== "answered" || outcome.answer.testimony === undefined) continue;
@@ -282,9 +288,9 @@ export class Move {
       if (outcome === "lost") continue;
       const holder = member.state.membership.members().find(({ peerUrls }) => peerUrls.includes(peerUrl));
       if (holder !== undefined && member.network.activeSinceMs(holder.id) !== null) {
-        // Two members may be swapping addresses: the member list has another member at this member's new URL, and that
-        // member may be waiting for this member's old URL. Break the deadlock by temporarily listing this member at an
-        // unused port.
+        // The member list has this member's new URL for another member, `holder`, which is running. The two may be
+        // swapping addresses, each waiting for the other to release its old URL. To break that deadlock, release this
+        // member's old URL by temporarily listing this member at an unused port.
         if (!isParked)
           isParked =
             (await this.#propose(peerUrl.replace(/\d+$/, `${PARKING_PORT}`), backoff.delayMs(1))) === "applied";

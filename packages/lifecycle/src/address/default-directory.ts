@@ -1,7 +1,8 @@
 /**
  * Chooses the data directory of a member that has neither --data-dir nor --name. The default directory is named after
- * the member's address. So after an address change the default directory is empty, and the data is in a sibling
- * directory. address-change.ts decides later whether that data belongs to a clone.
+ * the member's address. So if the address changes, the new default directory is empty, and the member's data is in a
+ * directory next to it (a sibling), named after the old address. This file decides whether to use such a sibling.
+ * address-change.ts checks later that the member does not still run at its old address.
  *
  * Invariants:
  * - the directory of a running member is never chosen;
@@ -74,8 +75,9 @@ function choose(siblings: readonly Sibling[], admission: Admission, tokenMemberI
     return own === undefined ? { kind: "default", beside: siblings } : { kind: "sibling", sibling: own };
   }
   if (addressed.length === 1 && stopped[0]?.address === "gone") return { kind: "sibling", sibling: stopped[0] };
-  // If this machine has --join-secret and a member is running in a neighboring data directory, this machine will join
-  // that member's cluster. So starting in the empty default directory does not create a second cluster.
+  // With --join-secret, a new server joins the cluster of a member that is already running in a neighboring data
+  // directory. So if there is such a member, the server can start in the empty default directory without creating a
+  // second cluster.
   const joins = admission === "secret" && stopped.length < addressed.length;
   return stopped.length === 0 || joins
     ? { kind: "default", beside: siblings }

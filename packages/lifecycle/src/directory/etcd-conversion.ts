@@ -1,23 +1,29 @@
 /**
- * Converts a data directory in place between etcd's format and Quorate's, in either direction, on a real or simulated
- * disk. The server builds the new files; this file decides the order in which they replace the old files.
+ * Converts a data directory in place from etcd's format to Quorate's, or back, on a real or simulated disk. The server
+ * builds the new files. This file decides the order in which they replace the old files, so that a crash is safe.
  *
- *   <conversion>/built/             the new contents of member/ are built here, the WAL in wal/. A crash discards them
- *   <wal-dir>/<fence>               is created. From here on neither etcd nor any Quorate release opens the WAL
- *   <conversion>/outgoing.<name>/   renamed from built/: the commit point. The old files move to aside/<name>/member/
- *   <conversion>/incoming/          renamed again. The new files move into member/ and the WAL directory
- *                                   incoming/, the fence and <conversion> are removed, in this order
+ * Two directories exist only during a conversion:
+ * - member/conversion/ holds the new files. The name of its subdirectory records how far the conversion has come.
+ * - The "fence" is a directory inside the WAL directory, named like a WAL segment ({@link FENCE_NAME}). While it
+ *   exists, neither etcd nor any Quorate release opens the WAL.
  *
- * <conversion> is the directory "conversion" in member/. The fence is a directory named like a WAL segment
- * ({@link FENCE_NAME}). Files move one by one, and member/, member/snap/ and the WAL directory stay, because each may
- * be a mount point or a symbolic link.
+ * Steps:
+ * 1. Build the new contents of member/ in conversion/built/, with the WAL in its wal/. A crash discards them.
+ * 2. Create the fence.
+ * 3. Commit, by renaming built/ to outgoing.<name>/. Then move the old files to <data-dir>/aside/<name>/member/.
+ * 4. Rename outgoing.<name>/ to incoming/. Then move the new files into member/ and the WAL directory.
+ * 5. Remove incoming/, the fence and conversion/, in this order.
  *
- * in-place-swap.ts uses a separate journal, and file-operations.ts has the shared code. etcd reads no journal, so a
- * conversion needs the fence, can be rolled back until the commit, and tolerates files that an etcd process has created
- * in the meantime. The new files are built in place, because a second copy would double the disk usage.
+ * Files move one by one. member/, member/snap/ and the WAL directory stay, because each may be a mount point or a
+ * symbolic link.
+ *
+ * in-place-swap.ts also replaces a member's files, and shares file-operations.ts with this file, but records its
+ * progress separately. A conversion differs because etcd ignores any record of progress. So it needs the fence, can be
+ * rolled back until the commit, and tolerates files that an etcd process has created in the meantime. It also builds
+ * the new files in place, because a second copy would double the disk usage.
  *
  * Invariants:
- * - without the fence, the directory holds all of the old files or all of the new files;
+ * - without the fence, the data directory holds all of the old files or all of the new files;
  * - the WAL directory always has an entry whose name ends in ".wal", because etcd bootstraps an empty member if it
  *   finds none;
  * - new files that were not committed are never used, because the old server may have run after they were built;
@@ -125,9 +131,9 @@ export function finishConversion(paths: MemberPaths, files: Files): void {
   const outgoing = disk.readDirectory(conversion).find((name) => name.startsWith(OUTGOING));
   const isCommitted = outgoing !== undefined || disk.exists(incoming);
   if (isCommitted && !disk.exists(fence)) throw wrongWalDirectory(paths);
-  // Check that --wal-dir is correct at every stage of the conversion, even when there are no files to move. The
-  // conversion has put a directory (FENCE_NAME) into the real WAL directory to keep servers from starting. With a wrong
-  // --wal-dir, that directory would never be removed.
+  // Reject a wrong --wal-dir, even if no files are left to move. A conversion blocks the real WAL directory by creating
+  // the subdirectory FENCE_NAME in it, and this function must remove that subdirectory. With a wrong --wal-dir it would
+  // stay, and no server could start.
   const hasWal = namesIn(disk, walDirectory).some((name) => name.endsWith(".wal"));
   if (!hasWal && hasDatabase(disk, `${dataDirectory}/member`)) throw wrongWalDirectory(paths);
   // A killed process may have left a rename that is not durable yet.
@@ -166,9 +172,9 @@ function moveOut(paths: MemberPaths, aside: string, files: Files): void {
   assert(disk.exists(`${walDirectory}/${FENCE_NAME}`), "old files move only behind the fence");
   files.makeDurably(aside);
   moveWalOut(walDirectory, `${aside}/wal`, files);
-  // Move any stale WAL out of member/wal. An operator who moved the WAL to --wal-dir may have left a copy there, and a
-  // start without that flag would use the copy. But if member/wal contains FENCE_NAME, which this conversion put into
-  // the real WAL directory, then member/wal is that directory, perhaps through a symbolic link.
+  // An operator who moved the WAL to --wal-dir may have left a stale copy in member/wal. Move that copy out too,
+  // because a start without --wal-dir would use it. Skip this if member/wal contains FENCE_NAME: the conversion created
+  // that entry in the real WAL directory, so member/wal is the real one, perhaps through a symbolic link.
   const leftover = namesIn(disk, `${member}/wal`);
   const hasLeftover = leftover.some((name) => WAL_FILE.test(name)) || disk.exists(`${aside}/wal.leftover`);
   if (hasLeftover && !leftover.includes(FENCE_NAME)) moveWalOut(`${member}/wal`, `${aside}/wal.leftover`, files);
@@ -195,9 +201,11 @@ function moveWalOut(from: string, to: string, files: Files): void {
 }
 
 /**
- * What a file move does if its destination exists. This matters because an etcd that is started during the conversion
- * creates an empty snap/db before it exits. "keep" prevents that empty file from overwriting the old database.
- * "replace" lets the new database overwrite the empty file.
+ * What a file move does if the destination exists: "keep" the destination, or "replace" it.
+ *
+ * If someone starts etcd during a conversion, etcd creates an empty snap/db before it exits. The old files are moved
+ * out with "keep", so that this empty file cannot overwrite the old database at its destination. The new files are
+ * moved in with "replace", so that the new database overwrites the empty file.
  */
 type IfExists = "keep" | "replace";
 

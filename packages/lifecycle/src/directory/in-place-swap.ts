@@ -1,22 +1,29 @@
 /**
- * Replaces or quarantines a member whose member/ or member/wal is a mount point or a symbolic link. staging.ts renames
- * member/ as a whole, which fails for a mount point and would move the data or the WAL off its disk. This file leaves
- * both directories in place, and swaps their contents through a journal directory on the member's volume:
+ * Replaces a member's files, or only moves them to aside/ (quarantines them), when member/ or member/wal is a mount
+ * point or a symbolic link. Normally staging.ts renames member/ as a whole. Here that would fail for a mount point, or
+ * would move the data or the WAL off its disk. So this file leaves both directories in place, and swaps their contents.
  *
- *   member/swap/new/                     the incoming contents; empty for a quarantine
- *               old/<time>-<why>/member/ the outgoing contents, with a copy of the WAL if the WAL has a separate directory
+ * To survive a crash, a swap keeps its pending work in a directory, member/swap/, called the journal. It contains:
+ * - new/: the new files; empty if the old files are only quarantined;
+ * - old/<time>-<why>/member/: collects the old files, with a copy of the WAL if the WAL has a separate directory.
  *
- *   prepare as swap.unfinished/ ─▶ rename to swap/ ─▶ move the old out, to aside/ ─▶ move the new in ─▶ remove swap/
- *   └─ the member is untouched ─┘                     └─ after a crash, the next start performs the remaining steps ─┘
+ * Steps:
+ * 1. Prepare the journal under the name member/swap.unfinished/. The member's files are still untouched.
+ * 2. Rename it to member/swap/. If the process crashes after this, the next start performs the remaining steps.
+ * 3. Move the old files into the journal, and from there to aside/.
+ * 4. Move the new files into place.
+ * 5. Remove the journal.
  *
- * etcd-conversion.ts uses a separate journal, and file-operations.ts has the shared code. Only Quorate reads the swap
- * journal, so a swap needs no fence against etcd, and moves whole directories. A swap happens during an incident,
- * perhaps on a full volume, so the old member's files stay on the volume of member/.
+ * A swap happens during an incident, perhaps on a full volume, so the old files stay on the volume of member/.
+ *
+ * etcd-conversion.ts also replaces a member's files, and shares file-operations.ts with this file, but has a separate
+ * journal. Only Quorate uses a directory that is being swapped. So, unlike a conversion, a swap need not keep etcd from
+ * starting, and moves whole directories.
  *
  * Invariants:
- * - all copying to the member's volume happens before the journal takes effect, so a full volume leaves the member
- *   unchanged;
- * - while the journal exists, `inspect` reports a staged directory, so a half-swapped member is never opened;
+ * - all copying to the member's volume happens in step 1, so a full volume leaves the member unchanged;
+ * - while member/swap/ exists, `inspect` reports a pending replacement ("staged"), so a half-swapped member is never
+ *   opened;
  * - no new file is moved in before all old files are durably in aside/.
  *
  * Assertions check the order of the steps. They cannot check durability, so in-place-swap.test.ts injects a crash at
@@ -76,10 +83,12 @@ export function layoutProblem(paths: MemberPaths, files: Files): string | null {
 }
 
 /**
- * Prepares a crash-safe replacement of the contents of member/, by writing a journal directory that {@link finishSwap}
- * then executes. The current files will be quarantined under the name `asideName`. Unless `staged` is null, a copy of
- * the directory `staged` will take their place. The caller holds the member's lock. If this throws, the member is
- * unchanged.
+ * Prepares a crash-safe replacement of the contents of member/. Writes the pending work to the directory member/swap/
+ * (the journal), which {@link finishSwap} then carries out. The caller holds the member's lock. If this throws, the
+ * member is unchanged.
+ *
+ * `staged` is the directory with the new files, which are copied; null to move the current files out without replacing
+ * them. `asideName` names the subdirectory of aside/ that will keep the current files.
  */
 export function beginSwap(paths: MemberPaths, staged: string | null, asideName: string, files: Files): void {
   const { disk, mounts } = files;
@@ -117,8 +126,9 @@ export function beginSwap(paths: MemberPaths, staged: string | null, asideName: 
 }
 
 /**
- * Finishes replacing the contents of member/, by performing the remaining steps of the journal that {@link beginSwap}
- * wrote. The caller holds the member's lock.
+ * Finishes replacing the contents of member/: moves the old files to aside/, and moves the new files in.
+ * {@link beginSwap} has recorded this work in member/swap/, so it can resume after a crash. The caller holds the
+ * member's lock.
  */
 export function finishSwap(paths: MemberPaths, files: Files): void {
   const { disk } = files;

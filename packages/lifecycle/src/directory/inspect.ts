@@ -50,8 +50,8 @@ export function inspect(disk: Disk, paths: MemberPaths): Inspection {
 
 /**
  * Returns why the member's data must not be exported to etcd's format, with advice; null if there is no known reason.
- * Quorate notes in extra files that a member's data is stale or is about to be replaced. etcd would ignore those files,
- * and would serve and vote with stale data.
+ * When a member's data is stale or about to be replaced, Quorate records that in separate files in the data directory.
+ * After an export, etcd would ignore those files, and would serve and vote with the stale data.
  */
 export function exportObstacle({ kind }: Contents): string | null {
   const start = 'start "quorate serve" on it, which repairs it or says why';

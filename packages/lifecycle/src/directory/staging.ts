@@ -1,6 +1,13 @@
 /**
- * Replaces a member's files with a staged directory (a complete new member/, prepared next to the current one), on a
- * real or simulated disk. layout.ts describes the data directory.
+ * Replaces a member's files, on a real or simulated disk. The new files are first prepared in a "staged directory": a
+ * complete new member/, next to the current one. layout.ts describes the data directory.
+ *
+ * Steps:
+ * 1. {@link stage} gives the prepared directory the name that the next start looks for.
+ * 2. {@link adopt} renames the staged directory, so that no other process can cancel the replacement.
+ * 3. The current member/ and its WAL move to aside/, where they are kept (quarantined).
+ * 4. If --wal-dir is outside member/, the new WAL is copied there.
+ * 5. The staged directory is renamed to member/.
  *
  *   staged ─▶ claimed ─▶ the member, with its WAL, is quarantined ─▶ the new WAL is copied to --wal-dir ─▶ renamed to member/
  *
@@ -16,10 +23,11 @@ import { beginSwap, finishSwap, isSwapUnfinished, needsSwap } from "./in-place-s
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
 
 /**
- * The origin of a staged directory: a prepared directory that replaces member/ at the next start.
- * - "rescued": built by `cluster rescue` (recovery from quorum loss).
- * - "restored": built by `cluster restore`.
- * - "following": an empty WAL, with the IDs under which a recovered cluster expects this member to join.
+ * Where a staged directory (a prepared directory that replaces member/ at the next start) comes from.
+ * - "rescued": `cluster rescue` (recovery from quorum loss) built it.
+ * - "restored": `cluster restore` built it.
+ * - "following": disaster recovery on another machine has created a new cluster, which expects this member to join. The
+ *   directory has an empty WAL, with the cluster ID and member ID to join with.
  */
 export type StagedKind = "rescued" | "restored" | "following";
 const STAGED_KINDS: readonly StagedKind[] = ["rescued", "restored", "following"];
@@ -35,9 +43,9 @@ function stagedPath(dataDirectory: string, kind: StagedKind): string {
  */
 export function stagedIn(dataDirectory: string, disk: Disk): StagedKind | null {
   const found = STAGED_KINDS.find((kind) => disk.exists(stagedPath(dataDirectory, kind))) ?? null;
-  // Check for the journal of a replacement (in-place-swap.ts) last, because a replacement of member/ might be in
-  // progress. That replacement creates its journal before it removes the staged directory. So if the check above has
-  // missed the directory, this check finds the journal.
+  // The order of the two checks matters, because another process may be replacing member/ right now (in-place-swap.ts).
+  // That process first creates member/swap/, and then removes the staged directory. So look for the staged directory
+  // first and for member/swap/ second. In the opposite order, both checks could miss.
   return isSwapUnfinished(dataDirectory, disk) ? "following" : found;
 }
 
@@ -115,8 +123,8 @@ export function adopt(paths: MemberPaths, kind: StagedKind, files: Files): void 
   // current files have been moved away.
   const claimed = stagedPath(dataDirectory, "following");
   if (staged !== claimed) disk.rename(staged, claimed);
-  // Copy the file which records that --force-new-cluster has already been applied. Otherwise the flag, if left in a
-  // systemd unit file, would take effect again on the new files.
+  // A file in member/ records that --force-new-cluster has already been applied. Carry that record over to the new
+  // files. Otherwise the flag, if left in a systemd unit file, would take effect a second time.
   if (new ForceNewClusterMarker(`${dataDirectory}/member`, files).exists())
     new ForceNewClusterMarker(claimed, files).write();
   const why = kind === "rescued" ? "before-rescue" : kind === "restored" ? "before-restore" : "superseded";

@@ -26,17 +26,16 @@ export interface RepairFacts {
   readonly canRun: boolean;
   readonly forcesNewCluster: boolean;
   /**
-   * True if the member was started with --join-secret. Such a member must stop waiting for a database, and ask for a
-   * join token instead. The reason is that a member tells machines without data that a cluster exists only once it is
-   * asking for a token.
+   * True if the member was started with --join-secret. Such a member must not wait indefinitely for an intact database,
+   * but go on to request a join token. Only while it requests a token does it tell other machines, which have no data,
+   * that a cluster already exists.
    */
   readonly hasSecret: boolean;
 }
 
 /**
- * Returns true if a member with a corrupt database should keep waiting, without a time limit, for another member to
- * respond and supply an intact database. A healthy member waits in the same way for the other members to elect a
- * leader.
+ * A member with a corrupt database asks the other members for an intact one. Returns true if it should keep waiting for
+ * their response without a time limit, just as a healthy member waits for a leader to be elected.
  */
 export function waitsForDonors({ canRun, forcesNewCluster, hasSecret }: RepairFacts): boolean {
   return !canRun && !forcesNewCluster && !hasSecret;

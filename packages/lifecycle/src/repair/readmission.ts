@@ -1,14 +1,14 @@
 /**
- * Rejoins a cluster as a new member when this member's data is unusable (the action "rejoin" in supervisor/actions.ts).
- * The member never keeps its ID, because it may have lost a vote or an acknowledged entry. It moves its files aside,
- * and joins at the same address. In the table, "superseded" means that disaster recovery has replaced the member's
- * cluster.
+ * Brings a member whose data is unusable back into its cluster, as a new member (the action "rejoin" in
+ * supervisor/actions.ts). The member moves its files aside, and joins at the same address. It never keeps its ID,
+ * because it may have lost a vote or an acknowledged entry.
  *
- *   cause                  with the built-in CA                                     with etcd's flags
- *   corrupt files          issues itself a join token, if the others have a leader  ┐ rejoins once the cluster expects a new
- *   superseded, removed    redeems the new join token of --join                     ┘ member at its address: `cluster replace`
- *
- * With --join-secret, the member waits in all of these cases until a voter issues it a join token.
+ * How it is admitted depends on its configuration:
+ * - With etcd's flags, an operator must first add a new member at this address, with `cluster replace`.
+ * - With the built-in CA, it needs a join token. If its files are corrupt, it issues itself a token, provided that the
+ *   other members have a leader. If it was removed, or disaster recovery has replaced its cluster, it uses a new token
+ *   that the operator has passed to --join.
+ * - With --join-secret, whatever the cause, it waits until a voter issues it a join token.
  *
  * Invariant: the member's files are not moved until the member is admitted. readmission.test.ts checks that for every
  * combination of responses.

@@ -7,9 +7,12 @@ import type { Marker } from "../directory/layout.ts";
 import type { StagedKind } from "../directory/staging.ts";
 
 /**
- * Why a member's files are unusable, so that it must rejoin as a new member. "damaged" means corrupt. "superseded"
- * means that disaster recovery has replaced the member's cluster. The directory to which the old files are moved is
- * named after the cause.
+ * Why a member's files are unusable, so that it must rejoin as a new member. The directory to which the old files are
+ * moved is named after the cause.
+ * - "cloned": the files are a copy of a member that runs elsewhere.
+ * - "damaged": the files are corrupt.
+ * - "superseded": disaster recovery has replaced the member's cluster with a new one.
+ * - "removed": the member was removed from its cluster.
  */
 export type RejoinCause = "cloned" | "damaged" | "superseded" | "removed";
 /**
@@ -26,8 +29,9 @@ export interface Resync {
 
 export type Action =
   /**
-   * Replace the member's files with a directory that was prepared (staged) for that purpose, such as by a restore. A
-   * directory from `cluster rescue` (recovery from quorum loss) is not used if the old cluster has regained its quorum.
+   * Replace the member's files with a directory that was prepared (staged) for that purpose, such as by a restore.
+   * Exception: if `cluster rescue` prepared the directory after a loss of quorum, and the cluster has since regained
+   * its quorum, the member keeps its current files.
    */
   | { readonly kind: "adopt"; readonly staged: StagedKind }
   /** Convert etcd's files to Quorate's format in place. If the conversion is rejected, nothing has changed. */
@@ -53,8 +57,8 @@ export type Action =
    */
   | { readonly kind: "repair"; readonly error: Error | null }
   /**
-   * Prepare to join the cluster that disaster recovery has created in place of this member's cluster. Builds a
-   * replacement member directory with an empty WAL and the IDs that the new cluster has assigned.
+   * Disaster recovery has replaced this member's cluster with a new cluster, which expects this member to join. Prepare
+   * for that: build a replacement for member/, with an empty WAL and the IDs that the new cluster has assigned.
    */
   | { readonly kind: "follow"; readonly clusterId: bigint; readonly memberId: bigint }
   | { readonly kind: "mark"; readonly marker: Marker; readonly text: string }
@@ -64,18 +68,18 @@ export type Action =
    */
   | { readonly kind: "rejoin"; readonly cause: RejoinCause; readonly error: Error | null }
   /**
-   * Switch this member, the only member of its current cluster, to another cluster. If that cluster admits the member,
-   * move the member's old files aside. Otherwise change nothing.
+   * Move this member out of its single-member cluster, into another cluster (the target). If the target admits the
+   * member, move the member's old files aside. Otherwise change nothing.
    *
-   * The operator can request the switch in two ways. If the member was started with the other cluster's join token,
-   * `error` is the error with which that start failed. If the request is a file in the data directory, `error` is null,
-   * and the file is deleted whether or not the switch succeeds.
+   * `error` shows how the operator requested the switch:
+   * - not null: the operator started the member with the target's join token, and that start failed with `error`;
+   * - null: the request is a file in the data directory. The file is deleted whether or not the switch succeeds.
    */
   | { readonly kind: "switchCluster"; readonly error: Error | null }
   /**
-   * Notify the other members that this member holds committed entries which the cluster has lost. `isMerged` is true if
-   * an operator has since copied those writes into the cluster. The outcome is "declined" if this member has been
-   * removed from the cluster.
+   * This member holds committed entries that the rest of its cluster has lost. Report that to the other members.
+   * `isMerged` is true if an operator has since copied the lost writes back into the cluster (`cluster merge`). If this
+   * member has been removed from the cluster, the outcome is "declined".
    */
   | { readonly kind: "announce"; readonly isMerged: boolean }
   /**
@@ -143,8 +147,9 @@ export type Interruption =
   /** The data directory is a clone of a member that runs elsewhere. `text` says where, as a sentence. */
   | { readonly kind: "duplicate"; readonly text: string }
   /**
-   * This member must stop in favor of a competing cluster, such as a separate recovery of the same data
-   * (identity/history.ts). `text` is a sentence that names that cluster.
+   * This member has found a second cluster with the same origin as its own, such as one that was recovered separately
+   * from the same data. Only one of the two may keep running, and identity/history.ts has chosen the second cluster, so
+   * this member must stop. `text` is a sentence that names the second cluster.
    */
   | { readonly kind: "historyReplaced"; readonly text: string }
   | Superseded;

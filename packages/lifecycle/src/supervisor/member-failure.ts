@@ -7,9 +7,9 @@ import { HistoryDiverged, LogRollbackDetected } from "@quorate/raft";
 import type { Interruption } from "./actions.ts";
 
 /**
- * Classifies the error with which a running member has failed. Returns an Interruption if the process can handle the
- * failure, and null if it must exit immediately. On an Interruption the server disconnects the member's clients,
- * because the member's state differs from the cluster's.
+ * Classifies the error with which a running member has failed. Returns null if the process must exit immediately.
+ * Returns an Interruption if the process can keep running and handle the failure, such as by a repair. The server then
+ * disconnects the member's clients, because the member's state differs from the cluster's.
  */
 export function interruptionOf(error: Error, isObserver: boolean): Interruption | null {
   if (error instanceof LogRollbackDetected) return { kind: "rolledBack" };

@@ -12,12 +12,15 @@ export interface PeerView {
 }
 
 /**
- * Returns when a member with unusable files may rejoin as a new member. `members` is the member list from a peer, or
- * else the last list that this member knew.
+ * A member whose files are unusable must rejoin its cluster under a new ID. Returns when it can do that without an
+ * operator:
+ * - "now": a quorum of the voters reports a leader.
+ * - "later": the other voters are enough for a quorum, but too few of them report a leader yet.
+ * - "never": waiting cannot help, because the member was removed, or the other voters are too few for a quorum.
  *
- * "never" means that waiting cannot help: the member was removed, or the other voters have no quorum without it. The
- * result is also "never" if `isElsewhere` is true, meaning that the member runs at a different URL than the list has.
- * Such a machine may be a clone, which must not add itself as another voter.
+ * `members` is the member list from a peer, or else the last list that this member knew. `isElsewhere` is true if this
+ * member runs at a different URL than that list has for it. The result is then "never", because this machine may be a
+ * clone, which must not add itself as another voter.
  */
 export function whenToRejoin(
   memberId: bigint,

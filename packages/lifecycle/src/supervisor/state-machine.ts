@@ -109,8 +109,9 @@ export function next(state: State, event: Event): Step {
   assert(state.action?.kind !== "exit", "nothing follows the exit");
   const step = decide(state, event);
   const { action } = step;
-  // A stop request skips every action except "mark", which records a fact in the data directory. If a member is
-  // removed, or its cluster is replaced, while it stops, the member must still know that at its next start.
+  // Once the process has been asked to stop, skip every action except "mark", which writes a marker file. A member may
+  // learn during shutdown that it was removed, or that its cluster was replaced, and it must still know that at its
+  // next start.
   if (step.isStopping && action.kind !== "mark") return exit(step, { kind: "stopped" });
   assertSafe(step, event.directory);
   if (event.directory.kind === "diverged" && (action.kind === "rejoin" || action.kind === "resync")) {
@@ -154,8 +155,8 @@ function afterDone(state: State, directory: Inspection): Step {
     }
     case "mark": {
       const { marker, text } = state.action;
-      // A member that holds entries which its cluster has lost ("diverged") must not be opened again, and only a marker
-      // file prevents that. So exit if the file could not be written.
+      // The "diverged" marker file records that this member holds committed entries which its cluster has lost. Only
+      // that file keeps the member from being opened again. So if the file could not be written, exit.
       const isLost = marker === "diverged" && directory.kind !== "diverged" && directory.kind !== "staged";
       return isLost
         ? exit(state, { kind: "failed", error: new Error(`${text}. Keep its data directory`) })
@@ -251,8 +252,9 @@ function start(state: State, directory: Inspection): Step {
   if (directory.kind === "staged") return take(state, { kind: "adopt", staged: directory.staged });
   if (directory.kind === "diverged") return take(state, { kind: "announce", isMerged: directory.isMerged });
   if (directory.kind === "superseded") return giveUpFiles(state, directory, "superseded", new Error(directory.text));
-  // A removed member first tries to rejoin as a new member. If that has failed, open the member anyway. It then learns
-  // of its removal again, and exits with advice that fits its cluster.
+  // The data directory records that this member was removed, so try once to rejoin as a new member. If that attempt has
+  // already failed, go on and open the member. Its peers will tell it again that it was removed, and it will exit with
+  // advice that fits its cluster.
   if (directory.kind === "removed" && state.remedy !== "rejoin") return giveUpFiles(state, directory, "removed", null);
   if (directory.kind === "rolledBack") {
     const text = `${ROLLED_BACK} (only if all members were put back, delete ${directory.markerPath})`;
@@ -297,8 +299,8 @@ function afterInterruption(state: State, interruption: Interruption, hasServed: 
     case "removed":
       return leftOut(state, { kind: "removed" }, hasServed);
     case "duplicate":
-      // Do not record on disk that this data directory is a clone. The operator may stop the original member and run
-      // this copy instead.
+      // This data directory is a copy of a member that runs on another machine. Write no marker file about that,
+      // because the operator may still decide to stop the other machine and run the member here.
       return take(
         state,
         CLOSE,
@@ -329,8 +331,9 @@ function afterSuperseded(state: State, news: Superseded, hasServed: boolean, { i
 }
 
 /**
- * Handles a member that was removed, or whose cluster was replaced. If the member has not served yet, the operator may
- * have started it so that it rejoins, so a rejoin is tried before the process exits.
+ * Handles a member that has learned that it was removed, or that its cluster was replaced: writes a marker file, and
+ * exits. If the member learns this during startup, before it has served clients, the operator may have started it in
+ * order to rejoin. In that case it first tries to rejoin as a new member, and exits only if it cannot.
  */
 function leftOut(state: State, reason: Extract<Exit, { kind: "removed" | "superseded" }>, hasServed: boolean): Step {
   const mark: Action = { kind: "mark", marker: reason.kind, text: reason.kind === "superseded" ? reason.text : "" };
