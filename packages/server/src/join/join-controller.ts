@@ -1,11 +1,16 @@
 /**
  * Manages joining and certificates for a member with --address or --join, from before its ports are bound until it
- * exits:
+ * exits.
  *
- *   first start ─┬─ --join ──▶ a certificate from the cluster ─▶ learner ─▶ voter ─▶ the CA key from another voter
- *                ├─ --join-secret ─▶ a join token, or the peers' agreement that this machine bootstraps the cluster (bootstrap/)
- *                └─ neither ─▶ a new CA, unless existing members dial this machine as one of their peers
- *   later        ─ renews its certificate after half of its lifetime
+ * What the first start does depends on the flags:
+ * - With --join, the member gets a certificate from the cluster and joins as a learner. Once it is promoted to voter,
+ *   it fetches the CA key from another voter.
+ * - With --join-secret, the machine contacts its peers (bootstrap/). It either receives a join token, or they agree
+ *   that this machine bootstraps the cluster.
+ * - With neither, the member creates a new CA for a new cluster. It refuses to start if a member of an existing cluster
+ *   dials this machine as its peer.
+ *
+ * Afterwards the member renews its certificate whenever half of the certificate's lifetime has passed.
  */
 
 import type { IncomingMessage } from "node:http";
@@ -289,8 +294,9 @@ export class JoinController {
     const { timers, log } = this.#deps;
     const { invitation: joinToken } = this.#ca;
     try {
-      // Wait for promotion only if the stored join token is for this member's ID. After a disaster recovery (`cluster
-      // rescue` or `cluster restore`) the IDs differ, and the member is already a voter.
+      // Wait for promotion only if this member joined with the stored token, that is, if the token names its member ID.
+      // A disaster recovery (`cluster rescue` or `cluster restore`) gives the member a new ID and makes it a voter, so
+      // there is no promotion to wait for.
       if (joinToken !== null && decodeJoinToken(joinToken).memberId === member.id) {
         await new JoiningMember(joinToken, this.#peerUrl, {
           ...this.#deps,

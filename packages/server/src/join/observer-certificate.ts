@@ -14,8 +14,9 @@ import { joinClientOf } from "./join-http-client.ts";
 import { signatureOf } from "./observer-certificate-request.ts";
 
 /**
- * The backoff between renewals when the newly issued certificate is itself already due for renewal. That happens if the
- * signing voter runs an earlier release, or a clock is off by months. The backoff doubles with each such renewal.
+ * The minimum delay before the next renewal, which prevents a tight renewal loop. A newly issued certificate can
+ * already be due for renewal, if the voter that signed it runs an older Quorate release or a clock is off by months.
+ * The delay doubles with each such renewal.
  */
 const BACKOFF = new Backoff({ minMs: 1000, maxMs: 10 * 60_000 });
 
@@ -44,8 +45,8 @@ export class ObserverCertificate {
       const own = this.#files.ownCertificate;
       if (own === null) return null;
       if (!isObserverCertificate(own)) return "member";
-      // Verify the observer's certificate against the stored CA certificate. A crash may have occurred after a new CA
-      // certificate was written, but before the observer's new certificate was.
+      // A renewal or a join writes the CA certificate first, and then the observer's own certificate. After a crash in
+      // between, the two may not match, so verify the signature.
       const isSigned = own.verify(new X509Certificate(this.#files.certificatePem).publicKey);
       return isSigned && own.checkPrivateKey(this.#files.memberKey()) ? "observer" : null;
     } catch (error) {

@@ -1,12 +1,14 @@
 /**
- * Resolves a split brain by moving this member to the other cluster (lifecycle/src/join/cluster-switch.ts). The command
- * `quorate cluster rejoin` requests the move, and the member's process performs it. They communicate through two files:
+ * Ends a split brain: this member leaves its own one-member cluster and joins the other cluster
+ * (lifecycle/src/join/cluster-switch.ts).
  *
- *   <data-dir>/member/rejoin     the request. The member deletes it before starting, so each request is tried only once
- *   <data-dir>/rejoin.json       the outcome
+ * 1. `quorate cluster rejoin` writes a request to `<data-dir>/member/rejoin`.
+ * 2. The member's process reads the request and deletes the file, so each request is tried only once.
+ * 3. The member asks the other cluster to admit it. If admitted, it moves its files into quarantine.
+ * 4. The member writes the outcome to `<data-dir>/rejoin.json`, where the command reads it.
  *
- * The member's files are quarantined before the CA is replaced. After a crash between the two steps, startup detects a
- * former member without data, and asks for a join token.
+ * With the built-in CA, step 3 also replaces the CA, but only after the files are in quarantine. If the member crashes
+ * in between, the next start finds a former member without data, and asks for a join token.
  */
 import { chownSync, cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
@@ -117,8 +119,9 @@ export async function switchAsRequested(config: Config, platform: Platform): Pro
 }
 
 /**
- * Like {@link switchAsRequested}, for a start that failed with `failure` because --join has another cluster's token.
- * Rejects with BootstrapError instead of resolving with null.
+ * Moves this member to another cluster during startup. The start has failed with `failure`, because the token in --join
+ * belongs to that other cluster. Resolves with the configuration to reopen the member with, like
+ * {@link switchAsRequested}. Rejects with BootstrapError if the member cannot move.
  */
 export async function switchAtStart(config: Config, failure: Error, platform: Platform): Promise<Config> {
   const leave = await admission(config, { token: config.builtInCa!.joinToken! }, false, platform).catch(
@@ -132,9 +135,9 @@ export async function switchAtStart(config: Config, failure: Error, platform: Pl
 }
 
 /**
- * Requests admission to the other cluster, without changing anything locally. `isExplicit` is true if the operator
- * asked to leave this cluster. Rejects with a BootstrapError whose message is a clause that the caller appends after
- * "because".
+ * Asks the other cluster to admit this member. Resolves with a function that performs the move; until it is called, the
+ * member stays in its own cluster. `isExplicit` is true if the operator requested the move with `cluster rejoin`.
+ * Rejects with a BootstrapError whose message is written to follow the word "because".
  */
 async function admission(
   config: Config,
@@ -173,9 +176,8 @@ async function admissionByToken(
     throw new BootstrapError("the join token is one of its own cluster");
   }
   const answer = await new JoiningMember(token, config.advertisePeerUrls[0]!, platform).certificateFor(ca);
-  // Refuse to switch to a cluster that has no member at this machine's address, unless the operator explicitly asked
-  // for the switch. That cluster might be unrelated: the member might have been started with --join in the wrong
-  // directory.
+  // If the other cluster has no member at this machine's address, it may be unrelated to this member: someone may have
+  // used --join with the wrong data directory. So move to it only if the operator explicitly asked for that.
   if (!isExplicit && answer.hasMemberThere !== true) {
     throw new BootstrapError('that has no member at this address: "quorate cluster rejoin TOKEN" moves it anyway');
   }
@@ -207,8 +209,9 @@ async function admissionByFlags(
     );
   }
   return async () => {
-    // Prepare a new member directory whose WAL holds the member's identity in the new cluster. A stored identity
-    // overrides the flags, which would otherwise bootstrap another empty cluster.
+    // This member's flags describe its old cluster, so with an empty directory it would bootstrap an empty cluster
+    // again. To prevent that, prepare a WAL that already holds its cluster ID and member ID in the other cluster. IDs
+    // stored in the WAL override the flags.
     stage(buildFollower(config.dataDirectory, identity, platform), config.dataDirectory, "following", platform);
     await adoptStaged(config, platform);
     return config;

@@ -1,9 +1,9 @@
 /**
- * The route by which a member announces that it has diverged: it holds committed entries that the cluster has lost
- * (lifecycle/src/disaster-recovery/diverged-peers.ts).
+ * The peer route by which a member reports that it has diverged, which means that it holds committed Raft entries that
+ * the rest of the cluster has lost (lifecycle/src/disaster-recovery/diverged-peers.ts).
  *
- *   POST   /members/diverged   the sender holds such entries
- *   DELETE /members/diverged   an operator has copied those writes back into the cluster
+ * - `POST /members/diverged`: the sender holds such entries.
+ * - `DELETE /members/diverged`: an operator has copied the writes in those entries back into the cluster.
  *
  * Both respond with 204, or with 410 if the sender was removed from the cluster.
  */

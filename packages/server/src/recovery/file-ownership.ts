@@ -27,8 +27,9 @@ export function ownerFor(dataDirectory: string): Owner {
 }
 
 /**
- * Checks whether a member that runs as `owner` could rename into place a new member directory that root has prepared
- * for it. Returns the reason if it could not, or null.
+ * Checks that the member's user (`owner`) may write to the data directory. When root prepares a new `member/`
+ * directory, the member later has to rename it into place, which needs that permission. Returns a description of the
+ * problem, or null.
  */
 export function ownerProblem({ uid, directory }: Owner): string | null {
   const status = statSync(directory, { throwIfNoEntry: false });

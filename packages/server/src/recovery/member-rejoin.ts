@@ -23,12 +23,13 @@ const RESPONSE_TIMEOUT_MS = 2000;
 const JOIN_TOKEN_TTL_MS = 7 * 24 * 60 * 60 * 1000;
 
 /**
- * Asks the cluster to readmit this member as a new one. If it does, the member's files are moved into quarantine, and
- * the promise resolves with the configuration for opening the emptied directory. `free` is awaited before the move, so
- * that a running member can close the files.
+ * Asks the cluster to readmit this member as a new member. Resolves with one of:
+ * - the configuration for reopening the member, if it was readmitted. Its old files are then in quarantine. `free` is
+ *   awaited before they are moved, so that a running member can close them;
+ * - "leaderless", if the member can rejoin once its peers have a leader. Nothing has changed;
+ * - null, if an operator must intervene. Nothing has changed.
  *
- * Otherwise nothing changes. The promise resolves with "leaderless" if the member can rejoin once its peers have a
- * leader, and with null if an operator must intervene. Rejects with DirectoryLockError or a file system error.
+ * Rejects with DirectoryLockError or a file system error.
  */
 export async function rejoin(
   config: Config,
@@ -47,9 +48,9 @@ export async function rejoin(
     quarantine: async () => void (await quarantine(config, cause, platform)),
   });
   if (outcome !== "admitted") return outcome === "leaderless" ? outcome : null;
-  // Drop the token from --join, because it might be the old token of the original join. The new join token is stored in
-  // the data directory. With --join-secret, put that stored token into the configuration, because otherwise the machine
-  // would run discovery again.
+  // The new join token is stored in the data directory. The token in --join might be the old one with which this member
+  // first joined, so drop it from the configuration. With --join-secret, put the new token in its place, because
+  // without a token the machine would search for its cluster (discovery) again.
   const joinToken = config.builtInCa?.autoBootstrap ? new BuiltInCa(config.builtInCa.directory).invitation : null;
   const ca = config.builtInCa === null ? null : { ...config.builtInCa, joinToken };
   return {
@@ -119,8 +120,9 @@ function hasUnusedToken({ builtInCa: ca }: Config, cached: CachedMemberList | nu
 }
 
 /**
- * Issues a join token for this machine, using the machine's own copy of the CA key. Resolves with a value that says
- * when the machine can rejoin its cluster. If that value is "now", the token has been stored in the data directory.
+ * Lets this machine issue a join token to itself, which is possible if it still has the CA key. Resolves with when the
+ * machine can rejoin its cluster (see `whenToRejoin`). Only if the result is "now" has a token been issued and stored
+ * in the data directory.
  */
 async function issueOwnJoinToken(
   config: Config,

@@ -1,7 +1,7 @@
 /**
- * Checks whether a pending `quorate cluster rescue` (recovery from quorum loss) is still needed, by probing the members
- * of the old cluster. The check runs before the directory that the command has prepared replaces the member's files
- * (lifecycle/src/disaster-recovery/staged-rescue.ts).
+ * `quorate cluster rescue` (recovery from quorum loss) prepares a new directory that is to replace this member's files.
+ * By the time the member is about to switch to it, the old cluster may have regained its quorum. This file probes the
+ * old cluster's members first, and cancels the rescue in that case (lifecycle/src/disaster-recovery/staged-rescue.ts).
  */
 import { isRescueObsolete } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import { probeAll } from "@quorate/lifecycle/disaster-recovery/surviving-members";

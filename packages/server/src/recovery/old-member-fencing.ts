@@ -1,6 +1,7 @@
 /**
- * Rejects the peer requests of members of an old cluster, which a disaster recovery (`cluster rescue` or `cluster
- * restore`) has replaced with this one. lineage.ts defines the response contents.
+ * Fences the members of an old cluster. A disaster recovery (`cluster rescue` or `cluster restore`) has replaced the
+ * old cluster with this one, but old members may still run and send peer requests. This file rejects those requests.
+ * lineage.ts defines the response contents.
  */
 
 import { lineageOf, supersessionFor } from "@quorate/lifecycle/disaster-recovery/lineage";

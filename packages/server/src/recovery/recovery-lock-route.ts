@@ -1,5 +1,6 @@
 /**
- * The peer port route through which a disaster recovery command locks this member against other such commands
+ * Returns the handler of the peer route that locks this member for one disaster recovery command (`cluster rescue` or
+ * `cluster restore`). The lock keeps two concurrent commands from both using this member in their new clusters
  * (lifecycle/src/disaster-recovery/recovery-lock.ts).
  */
 import { RecoveryLock } from "@quorate/lifecycle";

@@ -65,8 +65,8 @@ export class RecoveryMonitor {
   }
 
   /**
-   * Resolves when this member's report to the new cluster has succeeded or failed. The member sends that report, its
-   * final Raft log position, after a disaster recovery has replaced this cluster. See {@link LineageInquiry.reported}.
+   * When this member learns that a disaster recovery has replaced its cluster, it sends its last Raft log position to
+   * the new cluster. Resolves when that request has succeeded or failed. See {@link LineageInquiry.reported}.
    */
   reported(): Promise<void> {
     return this.#inquiry.reported();
@@ -103,8 +103,8 @@ export class RecoveryMonitor {
     const kind = stagedIn(dataDirectory);
     if (kind === null) return;
     if (kind !== "rescued" || !hasLiveLeader(member)) return replaced({ kind: "staged" });
-    // Cancel the pending `cluster rescue` (recovery from quorum loss). The cluster has a leader again, and may have
-    // acknowledged writes that are missing from the data which the command prepared.
+    // `cluster rescue` prepared its data while the cluster had no quorum, but the cluster has a leader again. It may
+    // since have acknowledged writes that the prepared data lacks, so cancel the rescue.
     if (withdraw(dataDirectory, kind)) log.warn("the rescue is called off, because the cluster has a leader again");
   }
 }

@@ -1,16 +1,18 @@
 /**
- * The data directory in which a disaster recovery command bootstraps a new cluster: `quorate cluster rescue` (from a
- * surviving member's data) or `quorate cluster restore` (from a backup).
+ * The data directory in which a disaster recovery command creates a new cluster. The command is `quorate cluster
+ * rescue` (from a surviving member's data) or `quorate cluster restore` (from a backup). The "local member" is the
+ * member that uses this directory. It may keep running, because the command does not modify its files.
  *
- * The directory's member may keep running, because its files are not modified here. The command builds a replacement
- * directory and stages it, that is, puts it where the member looks for one (staging-and-quarantine.ts). The member then
- * restarts from the replacement directory. The new cluster might keep other members of the old cluster too. They learn
- * of the new cluster when they contact the restarted member (lineage.ts).
+ * 1. Read the available copies of the data (snapshots and data directories).
+ * 2. Probe which members of the old cluster are running.
+ * 3. Build a replacement for the local member's files in a scratch directory. Up to here, nothing has changed.
+ * 4. Stage the replacement: move it to the path that the local member checks (staging-and-quarantine.ts). The local
+ *    member then restarts from it.
+ * 5. Wait until the new cluster serves.
  *
- *   read copies of the data ─▶ probe the members ─▶ build ─▶ stage ─▶ wait until the new cluster serves
- *   └──────────────── nothing has changed ──────────────┘
- *
- * lifecycle/src/disaster-recovery/new-cluster.ts states the invariants of the new cluster.
+ * The new cluster may keep other members of the old cluster too. They learn of the new cluster when they contact the
+ * restarted local member (lineage.ts). lifecycle/src/disaster-recovery/new-cluster.ts states the invariants of the new
+ * cluster.
  */
 
 import { existsSync, rmSync, statSync } from "node:fs";
@@ -120,8 +122,9 @@ export class RecoveryTarget {
   #lock: DirectoryLock | null = null;
   #copyCount = 0;
   /**
-   * Which command ("rescued" or "restored") prepared the replacement directory that the running member has not switched
-   * to yet. Null if there is no such directory.
+   * Set while this command waits for the running member to switch to the replacement directory, so that `close` can
+   * withdraw that directory. The value says which command built it: `cluster rescue` or `cluster restore`. Null at
+   * other times.
    */
   #offered: "rescued" | "restored" | null = null;
 
@@ -146,8 +149,8 @@ export class RecoveryTarget {
       );
     }
     makeDurably(target.#scratch, target.#platform);
-    // Change the new directory's owner right away: if this command is killed, the next recovery command derives the
-    // owner from the directories created here.
+    // Give the newly created directories to the member's user right away. If this command is killed, the next recovery
+    // command determines that user from the owner of these directories.
     if (target.#isNew && existsSync(target.#owner.directory)) chownedTo(target.#owner, target.#owner.directory);
     target.#lock = await DirectoryLock.acquire(target.#scratch);
     rmSync(`${target.#scratch}/work`, { recursive: true, force: true });
@@ -231,9 +234,9 @@ export class RecoveryTarget {
   }
 
   /**
-   * Reads the files of a data directory that has a database but no WAL, such as that of a member with --wal-dir.
-   * Resolves with null for any other path. No cluster can be bootstrapped from these files, but their records can fill
-   * the gaps in a corrupt directory. Throws like `filesOf`.
+   * Reads a data directory that has a database but no WAL, for example because its member ran with --wal-dir. Such a
+   * directory is not enough to create a cluster from, but it can supply records that are unreadable in another, corrupt
+   * directory. Resolves with null if `path` is anything else. Throws like `filesOf`.
    */
   async filesWithoutWal(path: string): Promise<MemberFiles | null> {
     if (!statSync(path).isDirectory() || existsSync(`${path}/member/wal`) || !hasDatabase(`${path}/member`))
@@ -250,9 +253,9 @@ export class RecoveryTarget {
   }
 
   /**
-   * Looks for a cluster that has continued without the local member. Resolves with one of that cluster's peer URLs, or
-   * with null if none is found. The cluster is either the result of a disaster recovery (`cluster rescue` or `cluster
-   * restore`), or it still has the old cluster ID, as after --force-new-cluster.
+   * Asks the members in the cached list whether they have formed a cluster without the local member. That can happen
+   * through `cluster rescue` or `cluster restore`, or through --force-new-cluster, which keeps the cluster ID. Resolves
+   * with a peer URL of that cluster, or with null if none is found.
    */
   async replacementClusterOf({ members, clusterId, memberId }: CachedMemberList): Promise<string | null> {
     const client = this.#client;
@@ -312,9 +315,9 @@ export class RecoveryTarget {
   }
 
   /**
-   * Listens on the peer URL of a stopped member. Resolves with the address of a peer that dials this URL, or with null
-   * if no peer does. This detects peers that joined the cluster while the stopped member was down. See the imported
-   * function `callerAt`.
+   * Listens on `peerUrl`, the URL of a stopped member, to see whether any peer still dials it. This finds running peers
+   * that the stopped member does not know, because they joined while it was down. Resolves with the address of such a
+   * peer, or with null if no one dials. See the imported function `callerAt`.
    */
   callerAt(peerUrl: string): Promise<string | null> {
     return callerAt(parseUrl(peerUrl), this.#platform.timers);
@@ -329,8 +332,8 @@ export class RecoveryTarget {
   async build(plan: NewClusterPlan): Promise<(isRunning: boolean) => Promise<Bootstrap>> {
     const { by, old, along } = plan;
     const platform = this.#platform;
-    // A snapshot file does not say which cluster history it belongs to. Assume that the snapshot belongs to the same
-    // history as the local data directory.
+    // Look up whether the data has been through a --force-new-cluster. A data directory records that, but a snapshot
+    // file does not. For a snapshot, assume that it has the same history as the local data directory, and look there.
     const [source, ids] =
       plan.copy.roster === null ? [this.config.dataDirectory, old] : [plan.copy.path, plan.copy.roster];
     const forced = ids === null ? undefined : storedFork(source, ids, platform);
@@ -419,8 +422,9 @@ export class RecoveryTarget {
   }
 
   /**
-   * Provides a CA for a new machine or a former learner, which have no CA key. If possible, it takes the CA from one of
-   * the data copies, so that client certificates stay valid. Otherwise it creates a new CA.
+   * Sets up the built-in CA if this machine has no CA key, as on a new machine or a former learner. If one of the data
+   * directories that were read has the key, the CA is copied from there, so that client certificates stay valid. A new
+   * CA is created only if no voter that stays in the cluster can supply the key either.
    */
   #provideCa(plan: NewClusterPlan): void {
     const ca = this.#keylessCa();
@@ -450,8 +454,9 @@ function hasMemberData({ dataDirectory, walDirectory }: MemberPaths): boolean {
 }
 
 /**
- * Writes a marker file for a member that holds entries which its cluster has lost. The marker says that an operator has
- * dealt with those entries, so the member may move its files into quarantine and rejoin. Throws file system errors.
+ * Allows a diverged member to rejoin. Such a member holds committed entries that its cluster has lost, and refuses to
+ * start. This function writes a marker file which says that an operator has merged or discarded those entries. The
+ * member may then move its files into quarantine and rejoin. Throws file system errors.
  */
 export function markMerged(dataDirectory: string): void {
   writePrivateFile(markerPath(dataDirectory, "merged"), "");

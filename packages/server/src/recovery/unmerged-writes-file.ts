@@ -1,7 +1,8 @@
 /**
- * Tracks the writes that a disaster recovery has left behind on members of the old cluster, in two files:
- * - `<data-dir>/unmerged.json` lists the old members that hold writes which this cluster lacks;
- * - `<data-dir>/dismissed.json` lists those whose writes an operator has copied into this cluster or discarded.
+ * Tracks unmerged writes. When a disaster recovery replaces an old cluster with this one, members of the old cluster
+ * may hold writes that this cluster lacks. Two files list those old members:
+ * - `<data-dir>/unmerged.json`: their writes are still missing from this cluster;
+ * - `<data-dir>/dismissed.json`: an operator has copied their writes into this cluster, or discarded them.
  *
  * lifecycle/src/disaster-recovery/unmerged-ledger.ts determines the contents. The files are outside of `member/`, so
  * they survive when a rejoin or another recovery replaces that directory.
@@ -52,9 +53,9 @@ export class UnmergedWritesFile {
   }
 
   /**
-   * Durably records that a member of the old cluster, which a disaster recovery has replaced, has contacted this
-   * member. That member may hold writes which this cluster lacks. The file is written only if the information is new,
-   * which happens a few times after a recovery.
+   * Call when a member of the old cluster (the one that a disaster recovery replaced with this one) contacts this
+   * member. If that old member holds writes which this cluster lacks, records that durably. The file is written only if
+   * the information is new, which happens a few times after a recovery.
    */
   recordCaller(lineage: Lineage, caller: OldCaller): void {
     for (const record of withCaller([], lineage, caller)) this.add(record);
@@ -67,9 +68,10 @@ export class UnmergedWritesFile {
   readonly add = (record: UnmergedWrites): void => this.#save(withOpen(this.#ledger, record));
 
   /**
-   * Durably records that the abandoned side of a split brain holds writes which this cluster lacks. Unlike {@link add},
-   * it replaces an incomplete record about the same cluster, one that names no quarantine directory. Such a record
-   * remains if moving the files into quarantine was interrupted.
+   * Durably records that the cluster which this member leaves, to end a split brain, holds writes that the other
+   * cluster lacks. The record is first written without a quarantine directory, and again with it once the files have
+   * been moved. So, unlike {@link add}, this method replaces any record of the same cluster that names no directory,
+   * including one left by an interrupted move.
    */
   replace(record: UnmergedWrites): void {
     const others = this.records.filter(

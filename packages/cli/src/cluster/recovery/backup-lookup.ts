@@ -124,9 +124,9 @@ async function rejectBackupDirectory(path: string): Promise<void> {
 }
 
 /**
- * Returns warnings if a clone (another cluster with the same ID) might have written the backup. Returns no warnings if
- * a member on this machine has a record that its cluster wrote the backup. `origin` is the backup's original path or
- * URL. Never rejects.
+ * Returns warnings if the backup might come from a clone of the cluster, such as a copied VM. A clone has the same
+ * cluster ID, so its backups look like the real cluster's. There are no warnings if a member on this machine has
+ * recorded that its cluster wrote this backup. `origin` is the backup's original path or URL. Never rejects.
  */
 export async function provenanceWarnings(
   origin: string,

@@ -21,9 +21,9 @@ export async function restore(context: RecoveryContext, [given]: readonly string
   await rejectSecondRecovery(recoveryTarget, old);
   const running = old === null ? [] : await recoveryTarget.findRunningMembers(old);
   const recreation = planRecreation(context, { by: "restore", copy, old }, running, known === null ? [] : [known]);
-  // Check whether a member of the old cluster still connects to this machine. If one does, the restore would cause a
-  // split brain. The check is needed if this machine has no cached member list, because it then does not know the old
-  // members and cannot stop them from serving.
+  // Without a cached member list, this machine does not know the old cluster's members, and cannot stop them from
+  // serving. If they still run, the restore would cause a split brain. So listen on the peer URL, to see whether an old
+  // member dials it.
   const caller =
     old === null && context.local === null ? await recoveryTarget.callerAt(recreation.own.peerUrls[0]!) : null;
   if (caller !== null) {
@@ -57,16 +57,17 @@ async function readBackup({ recoveryTarget, values, local }: RecoveryContext, gi
     throw new CommandFailure(`cannot read ${origin}: ${error.message.replaceAll(path, origin)}`, { cause: error });
   });
   for (const warning of await provenanceWarnings(origin, search)) printLine(warning);
-  // Guess the backup destination, because a backup from an earlier release contains no backup settings. The file name
-  // shows that this was a scheduled backup, so its directory is most likely the cluster's backup destination.
+  // A backup written by an older Quorate release does not record the cluster's backup settings, so guess the
+  // destination. If the file name contains a time, this was a scheduled backup, and its directory is most likely the
+  // destination.
   const directory = origin.startsWith("s3://") ? dirname(origin) : resolve(dirname(origin));
   const backups = copy.backups ?? (timeMs === null ? undefined : { to: directory });
   return { ...copy, backups, path: origin, writtenMs: timeMs ?? copy.writtenMs };
 }
 
 /**
- * In a cluster of `quorate cluster up`, returns the data of any other member whose directory is readable. That data
- * shows which revisions clients may have seen.
+ * For a local development cluster (`quorate cluster up`), reads the data of the first other member whose directory is
+ * readable. That data shows which revisions clients may have seen. Resolves with null if there is none.
  */
 async function otherLocalCopy({ recoveryTarget, local }: RecoveryContext): Promise<Copy | null> {
   for (const { dataDirectory } of local?.members.values() ?? []) {

@@ -36,9 +36,9 @@ export async function rejectSecondRecovery(
 }
 
 /**
- * Plans the new cluster that a disaster recovery creates. The parameter `read` lists the other copies of the old
- * cluster's data. They matter because clients might have seen the revisions in those copies. Throws
- * {@link CommandFailure}.
+ * Plans the new cluster that a disaster recovery creates: its members, first revision and backup settings. `read` lists
+ * the other copies of the old cluster's data. The first revision takes them into account, because clients might have
+ * seen their revisions. Throws {@link CommandFailure}.
  */
 export function planRecreation(
   { recoveryTarget, local, isRunning, cachedMembers }: RecoveryContext,
@@ -47,21 +47,22 @@ export function planRecreation(
   read: readonly Copy[],
 ): NewClusterPlan {
   const { copy } = given;
-  // Leave learners that run with --observer (read replicas) out of the new member list. They reject promotion, so the
-  // new cluster would wait for them forever. They follow the new cluster automatically anyway.
+  // A read replica (--observer) can be in the member list, as a learner. Leave such learners out of the new cluster:
+  // they reject promotion to voter, so the new cluster would wait for them forever. They start replicating from the new
+  // cluster automatically anyway.
   const isObserver = ({ id }: Member): boolean =>
     running.some(({ member, report }) => member.id === id && report?.isObserver === true);
   const old = given.old && { ...given.old, members: given.old.members.filter((each) => !isObserver(each)) };
   const { name, advertisePeerUrls: peerUrls, dataDirectory } = recoveryTarget.config;
-  // Look for this machine's member in the cached member list too. If the member was removed, a newer copy of the data
-  // does not list it.
+  // Find this machine's member. `old` may be the member list of a newer copy of the data, made after this member was
+  // removed from the cluster. So search this machine's own cached member list too.
   const known = [...(old?.members ?? []), ...(cachedMembers?.members ?? [])].find(({ id }) => id === old?.memberId);
   if (known === undefined && recoveryTarget.config.builtInCa === null && existsSync(join(dataDirectory, "authority"))) {
     throw new CommandFailure(`${dataDirectory} no longer records the address of its member: give it with --address`);
   }
   const own = known ?? { id: 0n, name, peerUrls };
-  // Select the running members that can switch to the recovered cluster. Only newer releases can switch. A member runs
-  // such a release if its status report includes its last Raft log entry.
+  // Select the running members that can switch to the new cluster. Older Quorate releases cannot. They are recognized
+  // by their status report, which lacks the last Raft log entry.
   const able = running.filter(({ report }) => report?.lastEntry !== undefined).map(({ member }) => member);
   if (isRunning && !able.some(({ id }) => id === own.id)) {
     throw new CommandFailure(
@@ -70,8 +71,8 @@ export function planRecreation(
   }
   const isOther = (member: Pick<Member, "peerUrls">): boolean => member.peerUrls[0] !== own.peerUrls[0];
   const stopped = [...(local?.members ?? [])]
-    // Record each member's ID from the old cluster. With that ID, the member can find itself in the new cluster's
-    // member list, even if this command exits before it has prepared the member's data directory.
+    // Keep the ID that each stopped member had in the old cluster. If this command exits before it has prepared the
+    // member's data directory, the member can still use that ID to find its place in the new cluster.
     .map(([url, member]) => ({
       id: old?.members.find((each) => each.peerUrls.includes(url))?.id ?? 0n,
       peerUrls: [url],

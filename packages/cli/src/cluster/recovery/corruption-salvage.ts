@@ -61,12 +61,14 @@ export async function corruptDirectoryAt(
 }
 
 /**
- * Salvages the corrupt data directories (recovers their readable data), and prints a report for each. `unreadPaths` are
- * the user's copies of the data that could not be read.
+ * Salvages each corrupt data directory, that is, rebuilds a copy of the data from its readable parts, and prints a
+ * report on it. `unreadPaths` are the paths that the user named and that could not be read as a complete copy.
  *
- * In the result, `leftOut` are the salvaged copies that should not be used. Each of them has lost data, and another
- * member's copy is equally new and has lost less. Rejects with {@link CommandFailure} if a snapshot in `intact` has a
- * different history. Also rejects with any error that {@link throwUnlessAboutCopy} throws.
+ * Resolves with all the rebuilt copies (`salvaged`), and with those among them that should not be used (`leftOut`). A
+ * copy is left out if it has lost data, and another member's copy is equally new and has lost less.
+ *
+ * Rejects with {@link CommandFailure} if a snapshot in `intact` is from another cluster, or from before a restore. Also
+ * rejects with any error that {@link throwUnlessAboutCopy} throws.
  */
 export async function salvageAndReport(
   context: RecoveryContext,
@@ -82,9 +84,9 @@ export async function salvageAndReport(
    * recover it.
    */
   const sourceCounts = new Map<CorruptDirectory, number>();
-  // Try again to recover a corrupt directory if data is still missing and more snapshots have become available. A new
-  // snapshot might have the missing data. It is either the fully recovered copy of another directory, or a backup of
-  // that directory.
+  // Each corrupt directory is salvaged (its readable data is recovered) at least once, with snapshots filling the gaps.
+  // More snapshots can turn up along the way: directory B may be recovered completely, or a backup of B may be found.
+  // If directory A still lacks data, A is then tried again with those snapshots.
   const isDue = (directory: CorruptDirectory): boolean =>
     !sourceCounts.has(directory) ||
     (results.get(directory)?.loss !== null && sourceCounts.get(directory)! < names.size);

@@ -133,8 +133,9 @@ function locationAdvice({ records, report }: Target): string | null {
 }
 
 /**
- * Finishes `cluster merge` when it has found no old data from which to recover lost writes. Throws
- * {@link CommandFailure} unless all members report that they know of no such writes.
+ * Ends `cluster merge` when there is no old data on this machine to merge. That is a success only if every member
+ * reports that it knows of no unmerged writes (writes that an old member holds and the cluster lacks). Otherwise throws
+ * {@link CommandFailure}.
  */
 function finishWithoutWork(target: Target, why: string): void {
   const advice = locationAdvice(target);
@@ -244,9 +245,9 @@ async function mergeFrom(
 }
 
 /**
- * Tells the members to delete their record of an old member that holds writes which this cluster lacks. The request
- * goes to every member, because any of them might have copied the record since the status was collected. An error from
- * a member that had no record is ignored, because that member might run an earlier release.
+ * Clears the warning that an old member holds writes which this cluster lacks. Members copy the record behind that
+ * warning from each other, so the request goes to every member, even those that had no record when the status was
+ * collected. Errors from those members are ignored, because they might run an older Quorate release.
  */
 async function dismiss(
   { report, connection }: Target,

@@ -2,8 +2,10 @@
  * Implements `quorate cluster merge`: finds the writes that an old copy of the data holds and the running cluster
  * lacks, and applies them to the cluster.
  *
- *   save the cluster's snapshot ─▶ find the revision at which the two histories diverged ─▶ compare ─▶ list
- *     ─▶ confirm ─▶ apply each change if its key is unmodified
+ * 1. Save a snapshot of the running cluster.
+ * 2. Find the last revision that the snapshot and the old copy have in common.
+ * 3. Compare the two, list the changes that the cluster lacks, and ask for confirmation.
+ * 4. Apply each change, unless its key has been modified in the cluster since the snapshot.
  *
  * The command is idempotent: a change that is already applied does not show up as a difference.
  */
@@ -28,8 +30,8 @@ export interface MergeOptions extends Choices {
   /** The temporary path for the cluster's snapshot. The caller removes the file. */
   readonly scratchPath: string;
   /**
-   * The revisions at which the old copy of the data and the running cluster diverged. Present if the running cluster
-   * was created from the copy's cluster by `cluster rescue` (recovery from quorum loss).
+   * Set if `cluster rescue` (recovery from quorum loss) created the running cluster, and `copy` is data of the old
+   * cluster that the rescue replaced. Holds the revisions at which the two clusters' histories diverged.
    */
   readonly rescue: RescueRevisions | undefined;
   /**
@@ -141,8 +143,9 @@ function authText(difference: AuthDifference): string {
 }
 
 /**
- * How often to read the cluster's recent deletions while lost writes are being applied. A transaction's compare cannot
- * detect all deletions: a key that was created and deleted looks like a key that never existed.
+ * How often to read the cluster's recent deletions while lost writes are being applied. A key that was absent from the
+ * cluster's snapshot is put only if it is still absent. That compare also succeeds if a client has meanwhile created
+ * and deleted the key, so such deletions have to be read from the cluster's history.
  */
 const DELETIONS_EVERY_MS = 1000;
 

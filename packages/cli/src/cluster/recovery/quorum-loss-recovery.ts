@@ -51,8 +51,9 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
       `there is no data to recover from: name copies of members' data directories or snapshots${recoveryTarget.hasMember ? "" : ", or give --data-dir"}`,
     );
   }
-  // Rank all copies of the data first, and only then drop those in `leftOut`. Ranking detects a copy from another
-  // cluster. Such a copy could otherwise be chosen in place of a dropped one.
+  // Rank all copies of the data before dropping those that lost data to corruption (`leftOut`). Ranking throws if the
+  // copies are from different clusters. If they were dropped first, a copy from another cluster could go unnoticed and
+  // be chosen instead.
   const order = ranked(copies, reference).filter((copy) => !leftOut.includes(copy));
   const best = order[0]!;
   // The newest member list, combined with the ID of this machine's member.
@@ -65,8 +66,9 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
     );
   }
   const ownSalvage = salvaged.find((copy) => copy === own);
-  // A member whose database is corrupt can still start if its WAL is intact, because it can fetch the database from any
-  // running member whose database is intact.
+  // Whether this machine's member could simply be started instead of recovering the cluster. A corrupt database does
+  // not rule that out: if the member's WAL is intact, it can fetch the database from a running member that has an
+  // intact one.
   const canStart = (running: readonly RunningPeer[]): boolean =>
     own !== null &&
     context.local === null &&
@@ -121,8 +123,8 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
     if (old !== null && hasMajority(seatsOf(old, now)))
       throw new CommandFailure("most members run again, so nothing was changed");
     rejectIfNewerMemberRuns(now, best);
-    // Print the password before the new cluster is installed, so that a crash cannot leave a cluster with an unknown
-    // root password.
+    // If the corruption destroyed the records of users and roles, root has been given a new password. Print it before
+    // the new cluster is installed, so that a crash cannot leave a cluster with an unknown root password.
     if (chosen?.rootPassword) {
       printLine(`The new password of root, which is shown only now:  ${chosen.rootPassword}`);
       printLine(

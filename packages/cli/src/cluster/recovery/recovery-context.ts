@@ -55,9 +55,9 @@ export async function openRecoveryContext(values: OptionValues): Promise<Recover
   const address = textOf(values, "address");
   const found = given ?? (address === undefined ? directoryWithData(process.cwd()) : undefined);
   const local = await localCluster(found ?? (address === undefined ? DIRECTORY_DEFAULT : undefined));
-  // This machine may have both a member's data directory and a development cluster of `cluster up`. It is unclear which
-  // one the user means only while the development cluster is running. A stopped one may be left over from an
-  // experiment.
+  // The user gave no --data-dir, and a member's data directory was found. If a development cluster (`cluster up`) is
+  // running here too, it is unclear which one the user means. A stopped development cluster is ignored, because it may
+  // be left over from an experiment.
   if (given === undefined && found !== undefined && (await connectToSupervisor(resolve(DIRECTORY_DEFAULT))) !== null) {
     throw new CommandFailure(
       `there are several data directories, of which --data-dir has to name one: ${found}, ${DIRECTORY_DEFAULT}`,
@@ -127,8 +127,9 @@ export function readCopyOrWarn(recoveryTarget: RecoveryTarget, path?: string): P
 }
 
 /**
- * Rethrows `error` if it is a programming error or an out-of-space error. Such an error does not justify skipping the
- * copy of the data that was being read: the other copies may be older, and lack acknowledged writes.
+ * Call with an error from reading a copy of the data. Returns if the copy itself is at fault, so that the caller may
+ * skip it. Rethrows programming errors and out-of-space errors: the copy may be fine then, and skipping it could make
+ * the recovery use an older copy that lacks acknowledged writes.
  */
 export function throwUnlessAboutCopy(error: unknown): void {
   throwIfBroken(error);

@@ -94,8 +94,8 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
       `the member of ${directory} has rejoined already: "${ownCommand()} cluster status" on a voter's machine names what is left to do`,
     );
   }
-  // This check of the rejoin request is preliminary. The member's process repeats it, because only that process knows
-  // whether it has a secret for joining the cluster.
+  // Reject an impossible request early. The member's process repeats this check, because only that process knows
+  // whether it was started with --join-secret.
   const problem = switchProblem(cachedMembers, request, directoryWithCa(directory, "") !== null, text !== null);
   if (problem !== null) throw new CommandFailure(`the member of ${directory} stays, because ${problem}`);
   const steps = [
@@ -108,8 +108,9 @@ async function rejoin(text: string | null, values: OptionValues): Promise<void> 
 }
 
 /**
- * Runs `cluster replace` against the original cluster, which this machine is to rejoin. Once that cluster has added
- * this machine as a learner, switches this machine's member over to that cluster.
+ * Moves this machine's member to the cluster at --endpoints. That cluster still lists an unreachable member at this
+ * machine's peer URL, so this function runs `cluster replace` for it. Once the cluster has added a learner at that URL,
+ * this machine's member is told to switch over and become that learner.
  */
 async function replaceAndSwitch(
   directory: string,

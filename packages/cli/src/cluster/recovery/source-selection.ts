@@ -49,8 +49,9 @@ export const NO_REPORT_ADVICE: string =
   "--cacert, --cert and --key with a member's credentials let this command query it";
 
 /**
- * Returns a sentence that says whether acknowledged writes could be missing after the recovery from quorum loss.
- * `seenIds` are the members whose Raft logs are known, from a copy of their data or because they are running.
+ * Returns a sentence that says whether acknowledged writes could be missing after the recovery from quorum loss. A
+ * write is acknowledged once a quorum has it, so it can be missing if the members whose Raft logs are unknown form a
+ * quorum. `seenIds` are the members whose logs are known, from a copy of their data or because they are running.
  *
  * Returns null if enough logs are known but some data was unreadable (`isAllRead` is false). The report on the corrupt
  * directories has then already listed the losses.
