@@ -36,7 +36,7 @@ function shellWord(text: string): string {
 }
 
 export interface BackupsReport {
-  /** The member's backup flags. Absent in reports from earlier releases. */
+  /** The member's backup flags. Absent if the member runs an older Quorate release. */
   readonly settings?: BackupSettings;
   /** The backup destination: an absolute path on the member's machine, or s3://BUCKET/PREFIX. */
   readonly place: string;
@@ -56,13 +56,13 @@ export interface BackupsReport {
   /** Why the member could not delete expired backups after its latest backup. */
   readonly removalProblem?: string;
   /**
-   * The time until this member resumes backups. Backups are paused after a member was killed during a backup while
-   * memory was low. Other members with little memory pause their backups too.
+   * The time until this member resumes its paused backups. If a member is killed during a backup while memory is low,
+   * that member pauses its backups, and so do the other members that have little memory.
    */
   readonly killPauseMs?: number;
   /**
-   * A list of the backup series that the member's cluster has written. Each series has a random ID, which distinguishes
-   * this cluster's backups from those of a clone. Absent in reports from earlier releases.
+   * The backup series that this cluster has written. A series is a set of backups that carry the same random ID, which
+   * distinguishes them from the backups of a cloned cluster. Absent if the member runs an older Quorate release.
    */
   readonly series?: readonly BackupSeries[];
   /**
@@ -73,8 +73,8 @@ export interface BackupsReport {
 }
 
 /**
- * Describes a backup series: the backups that one cluster has written. The series' random ID is stored with each
- * backup, and tells these backups from those of a cloned cluster with the same cluster ID.
+ * A backup series: a set of backups that one cluster has written, which all carry the same random series ID. A cloned
+ * cluster has the same cluster ID as its original, so the series ID is needed to tell their backups apart.
  */
 export interface BackupSeries {
   /** The series ID: 8 hexadecimal digits. */
@@ -86,8 +86,8 @@ export interface BackupSeries {
   readonly lastTimeMs: number;
   readonly lastRevision: number;
   /**
-   * True if the member's record of this series of backups dates from before its machine last rebooted. A cloned cluster
-   * might then have the same record, because a member cannot tell whether its machine was rebooted or cloned.
+   * True if the member recorded this backup series before its machine last booted. A member cannot tell a reboot from
+   * the first boot of a cloned machine, so a cloned cluster might have a record of the same series.
    */
   readonly isInherited: boolean;
   /** The values of --backup-every and --backup-keep at the latest backup. */

@@ -1,16 +1,22 @@
 /**
- * Plans a membership change as a sequence of safe steps. The CLI, the console and the leader all recompute the plan
- * before each step, so an interrupted change resumes from its current state.
+ * Plans a membership change (adding, removing or replacing members) as a sequence of safe steps. The CLI, the console
+ * and the leader all recompute the plan before each step, so an interrupted change resumes from its current state.
  *
- *   add       add as a learner ─▶ wait until it has caught up ─▶ (remove leaving voters that are down) ─▶ promote
- *   remove    (transfer leadership) ─▶ remove
+ * To add a member:
+ * 1. Add it as a learner.
+ * 2. Wait until the learner has caught up.
+ * 3. If a voter that is to be removed is down, remove that voter. Otherwise the promotion would raise the quorum size
+ *    while that voter contributes nothing to the quorum.
+ * 4. Promote the learner.
+ *
+ * To remove a member:
+ * 1. If it is the leader, transfer the leadership.
+ * 2. Remove the member.
  *
  * Invariants:
- * - after each step a quorum of the voters is reachable; any other step is rejected;
- * - a learner that reports being an observer is never promoted;
- * - a reachable voter is removed only after its replacement is a voter, unless the replacement needs its address;
- * - a voter that is down is removed before another member is promoted, because it would raise the quorum size without
- *   contributing to it.
+ * - A step is rejected unless a quorum of the voters is reachable after it.
+ * - A learner that reports being an observer (read replica) is never promoted.
+ * - A reachable voter is removed only after its replacement is a voter, unless the replacement needs its address.
  */
 import { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";
 import { type ClusterReport, entriesBehind, isObserverMember, leaderOf, nameOf } from "./report.ts";
@@ -27,7 +33,7 @@ export interface MemberState {
   readonly isReachable: boolean;
   /** True if the member has started and has nearly all of the leader's Raft log. */
   readonly isCaughtUp: boolean;
-  /** True for a learner that was started as an observer. Default false. */
+  /** True if the member is an observer (read replica) that is in the member list as a learner. Default false. */
   readonly isObserver?: boolean;
 }
 
@@ -37,8 +43,8 @@ export interface Change {
   /** The IDs of the members that should end up removed. */
   readonly toRemove: readonly string[];
   /**
-   * If true, a voter that is down and is to be removed is removed before a learner is added, as etcd requires. Default
-   * false.
+   * Sets the order of steps when a voter that is down is replaced. If true, that voter is removed before its
+   * replacement is added as a learner, as etcd requires. Default false: the learner is added first.
    */
   readonly removesFirst?: boolean;
 }
@@ -58,8 +64,8 @@ export interface Plan {
 }
 
 /**
- * Converts a cluster report to member states. A member counts as caught up if it is near the commit index in `earlier`,
- * a slightly older report. `earlier` defaults to `report`.
+ * Converts a cluster report to the member states that planning needs. A member counts as caught up if it has nearly
+ * reached the commit index that the cluster had in `earlier`, a slightly older report. `earlier` defaults to `report`.
  */
 export function memberStatesOf(report: ClusterReport, earlier: ClusterReport = report): MemberState[] {
   const leader = leaderOf(report);
@@ -117,9 +123,8 @@ export function planOf(members: readonly MemberState[], change: Change): Plan {
 }
 
 /**
- * True if `step` removes the last running voter that was already a member before this membership change began. Clients
- * that know only the old addresses could then no longer reach the cluster. `before` is the membership when the change
- * began.
+ * True if `step` removes the last reachable one of the original voters: the voters in `before`, the membership when the
+ * change began. After that step, clients that know only the original voters' addresses cannot reach the cluster.
  */
 export function removesLastKnownVoter(
   step: Step,
@@ -201,7 +206,8 @@ function wantedStep(members: readonly MemberState[], { toAdd, toRemove, removesF
   const holder = leaving.find(({ peerUrls }) => peerUrls.includes(peerUrl));
   if (holder !== undefined) return leave(holder);
   if (down !== undefined && removesFirst) return leave(down);
-  // When several members are replaced, keep the cluster at most one voter above its final size.
+  // When several members are replaced, alternate between adding a new member and removing an old one, so that the
+  // cluster is at most one voter above its final size.
   return first?.isReachable === true && leaving.length > missing.length ? leave(first) : { kind: "add", peerUrl };
 }
 

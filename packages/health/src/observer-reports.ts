@@ -10,8 +10,8 @@ export interface ObserverState {
   /** The ID of the member that the observer replicates from; null if there is none. */
   readonly source: string | null;
   /**
-   * The observer's replication lag, in Raft entries. An entry is included only if a member applied it at least one
-   * election timeout ago.
+   * The observer's replication lag: the number of Raft entries that a member applied at least one election timeout ago,
+   * and that the observer still lacks.
    */
   readonly entriesBehind: number;
   /** How long the observer has been lagging, or has had no member to replicate from; 0 while it is caught up. */

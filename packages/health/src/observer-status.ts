@@ -26,13 +26,13 @@ const SILENT_ELECTIONS = 3;
  */
 const LAGGING_MS = 3000;
 /**
- * The maximum difference between the times that two members report for the same event. The times differ because members
- * measure time in heartbeats, and because they are queried at different moments.
+ * If two members report times for the same event that differ by at most this much, the times count as equal. Such times
+ * differ because members measure time in heartbeats, and are queried at different moments.
  */
 const SAME_MOMENT_MS = 1000;
 /**
- * The size limit for the observer list. Members of every release reject a report over 64 KiB, and the other fields take
- * a few KiB.
+ * The size limit, in bytes, for the list of observers (read replicas) in a health report that is sent to another
+ * member. Members of every release reject a report over 64 KiB, and the report's other fields take a few KiB.
  */
 const PEER_LIST_BYTES = 40 * 1024;
 
@@ -45,9 +45,9 @@ export function observersOf(report: ClusterReport): Observer[] {
   ];
   const limitMs = Math.max(SILENT_LEAST_MS, ...reports.map(silenceLimitOf));
   const committedIndex = leaderOf(report)?.report?.committedIndex ?? 0;
-  // Collect the members that an observer (read replica) should be able to replicate from: those that support observers
-  // and have sent a report. It is not the observer's fault if it has no stream to an etcd member, an earlier release or
-  // a member that is down.
+  // Collect the members that can serve observers (read replicas): those whose health report has an `observers` section.
+  // An observer is reported as unable to reach a member only for these. The remaining members are down, or run etcd or
+  // an older Quorate release, which is not the observer's fault.
   const feeding = new Set(reports.flatMap(({ id, observers }) => (observers === undefined ? [] : id)));
   const byId = new Map<string, SeenObserver[]>();
   for (const view of views) byId.set(view.id, [...(byId.get(view.id) ?? []), view]);
@@ -79,8 +79,9 @@ export function unlistedCount({ members }: ClusterReport, observers: readonly Ob
 }
 
 /**
- * Converts an observer's own health report to the form in which members describe that observer. Returns an empty list
- * if the report is from a member.
+ * Converts the health report of an observer (read replica outside the member list) to a `SeenObserver`, the form in
+ * which members report on observers. Returns a list with that one element, or an empty list if the report is a
+ * member's.
  */
 export function selfViewOf({ id, version, appliedIndex, upstream }: SelfReport): SeenObserver[] {
   if (upstream === undefined) return [];
@@ -104,9 +105,9 @@ export function conditionOf(seen: SeenObserver, silenceLimitMs: number = SILENT_
 export function forPeerPort(report: SelfReport): SelfReport {
   const { observers } = report;
   if (observers === undefined || observers.listed.length === 0) return report;
-  // When truncating the list, drop observers with a broken replication stream before those with an open stream. An
-  // observer with a broken stream might now be connected to another member, whose truncated list omits it. Reporting
-  // only the broken stream would then wrongly suggest that the observer is gone.
+  // When truncating the list, drop disconnected observers before connected ones. Suppose that an observer lost its
+  // connection to this member and is connected to member B, but B's truncated list omits it. If this member still
+  // listed the lost connection, the observer would wrongly be reported as gone.
   const rank = (seen: SeenObserver): number =>
     seen.line === "open"
       ? rankOf({ ...seen, condition: conditionOf(seen, silenceLimitOf(report)) })
@@ -123,8 +124,8 @@ export function forPeerPort(report: SelfReport): SelfReport {
 }
 
 /**
- * Several members may report on the same observer (read replica). Returns the report to trust; null if the observer's
- * last message announced a clean shutdown.
+ * Chooses which report to trust when several members report on the same observer (read replica). Returns null if the
+ * observer's last message announced a clean shutdown.
  */
 function latestOf(views: readonly SeenObserver[], limitMs: number): SeenObserver | null {
   const byAge = [...views].sort((a, b) => a.silentMs - b.silentMs);

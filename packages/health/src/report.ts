@@ -30,8 +30,11 @@ export interface ReportedMember {
   /** The member's client URLs; empty until it has started for the first time. */
   readonly clientUrls: readonly string[];
   /**
-   * How the member responded. "foreign": it is reachable, but is not Quorate and has no report. "silent": it is
-   * unreachable. "refusing": it is reachable, but denies access for lack of a certificate or password.
+   * How the member responded to the status query.
+   * - "reported": it sent its health report.
+   * - "foreign": it is reachable, but has no health report because it does not run Quorate.
+   * - "silent": it is unreachable.
+   * - "refusing": it is reachable, but denies access for lack of a certificate or password.
    */
   readonly kind: "reported" | "foreign" | "silent" | "refusing";
   readonly report: SelfReport | null;
@@ -59,9 +62,9 @@ export interface SelfReport {
   readonly term: number;
   readonly committedIndex: number;
   readonly appliedIndex: number;
-  /** The store revision after the last applied entry. Absent in earlier releases. */
+  /** The store revision after the last applied entry. Absent if the member runs an older Quorate release. */
   readonly revision?: number;
-  /** The last entry of the member's Raft log, committed or not. Absent in earlier releases. */
+  /** The last entry of the member's Raft log, committed or not. Absent if the member runs an older Quorate release. */
   readonly lastEntry?: LogEnd;
   readonly databaseBytes: number;
   /** The size that the database would have after a defragmentation. */
@@ -73,14 +76,17 @@ export interface SelfReport {
    * limit for the whole database.
    */
   readonly space?: SpaceReport;
-  /** The file systems of the data directory and the WAL, if their size is known. Absent in earlier releases. */
+  /**
+   * The file systems of the data directory and the WAL, if their size is known. Absent if the member runs an older
+   * Quorate release.
+   */
   readonly volumes?: readonly VolumeReport[];
   readonly isDefragmenting: boolean;
   /** Present if the member runs with --backup-to. */
   readonly backups?: BackupsReport;
   /**
-   * The backup settings of the old cluster that this cluster has replaced through disaster recovery. Present only if
-   * the member runs without --backup-to.
+   * If disaster recovery created this cluster from an old cluster: the old cluster's backup settings. Present only if
+   * this member runs without --backup-to.
    */
   readonly predecessorBackups?: BackupSettings | undefined;
   /**
@@ -96,7 +102,10 @@ export interface SelfReport {
   readonly writes?: Readonly<Record<"log" | "database", WriteTimes>>;
   readonly electionTimeoutMs?: number;
   readonly greedyClients?: readonly HeavyHitter[];
-  /** The peer URLs that the member advertises. Absent if none were configured, and in earlier releases. */
+  /**
+   * The peer URLs that the member advertises. Absent if none were configured, or if the member runs an older Quorate
+   * release.
+   */
   readonly peerUrls?: readonly string[];
   /** The results of this member's probes of the other members. */
   readonly links?: readonly Link[];
@@ -109,25 +118,30 @@ export interface SelfReport {
   /** True if the member runs with --unsafe-no-fsync. */
   readonly isUnsynced?: boolean;
   /**
-   * True if the reporting process runs as an observer. An observer that is in the member list is a learner that must
-   * not be promoted.
+   * True if the reporting process is an observer (read replica). An observer runs either outside the member list, or in
+   * it as a learner that must not be promoted.
    */
   readonly isObserver?: boolean;
   /**
-   * How the reporting observer (read replica) is replicating from the members. Absent for a member, including an
-   * observer that runs as a learner.
+   * The replication state of the reporting process, if it is an observer (read replica) outside the member list. Absent
+   * for every process in the member list, even an observer that runs there as a learner.
    */
   readonly upstream?: UpstreamReport;
-  /** The observers connected to this member. Present for every member that observers can replicate from. */
+  /**
+   * The observers (read replicas outside the member list) that are connected to this member. Present for every member
+   * that observers can replicate from.
+   */
   readonly observers?: ObserversReport;
   /**
-   * The old members that hold writes which this cluster lacks. They belong to the cluster that disaster recovery
-   * replaced, and have contacted this member since. Absent if there are none.
+   * Writes that this cluster lacks. When disaster recovery replaces an old cluster with this one, the old cluster may
+   * keep accepting writes. Each element describes a member of the old cluster that holds such writes and has contacted
+   * this member. Absent if there are none.
    */
   readonly unmerged?: readonly UnmergedWrites[];
   /**
-   * The records of missing writes (see `unmerged`) that an operator has since copied into the cluster or dismissed, if
-   * any. They are reported so that members which were down at the time also stop warning about those writes.
+   * The records from `unmerged` (writes that only an old cluster held) that are resolved, because an operator has
+   * copied the writes into this cluster or dismissed them. A member that was down at the time learns of that from this
+   * list, and stops warning about those writes.
    */
   readonly dismissedWrites?: readonly UnmergedWrites[];
   /** The other clusters that claim the address of one of this cluster's members; absent if there are none. */
@@ -135,28 +149,38 @@ export interface SelfReport {
   /** Present if the member runs with a join secret. */
   readonly hasJoinSecret?: true;
   /**
-   * The point in the old cluster's Raft log from which `cluster rescue` (recovery from quorum loss) created this
-   * cluster; absent if this cluster was not created that way.
+   * If `cluster rescue` (recovery from quorum loss) created this cluster from an old cluster's data: the point in the
+   * old cluster's Raft log at which that happened. Absent otherwise.
    */
   readonly rescuedFrom?: RescuePoint | undefined;
 }
 
-/** Another cluster, as it describes itself. None of this is authenticated. */
+/**
+ * The other cluster in a split brain: a cluster that has a member at the same address as this cluster. The fields are
+ * that cluster's own claims, and are not authenticated.
+ */
 export interface ForeignCluster {
   /** The other cluster's ID; "" if it does not report one. */
   readonly clusterId: string;
   /** The peer URL at which both clusters have a member. */
   readonly claimedUrl: string;
-  /** True if the other cluster connected to the reporting member; false if it responds at another member's address. */
+  /**
+   * How the other cluster was discovered. True if it connected to the reporting member. False if it responded at the
+   * address of one of the reporting member's peers.
+   */
   readonly isCaller: boolean;
   /** The peer URL of one of the other cluster's members. */
   readonly peerUrl: string;
-  /** The number of the other cluster's members. Like `hasWrites`, it is absent for etcd and earlier releases. */
+  /**
+   * The number of members in the other cluster. This field and `hasWrites` are absent if the other cluster runs etcd or
+   * an older Quorate release.
+   */
   readonly memberCount?: number;
   readonly hasWrites?: boolean;
   /**
-   * Whether the other cluster is the one that this cluster has replaced ("predecessor"), or has replaced this cluster
-   * ("successor"), through disaster recovery. Absent if neither applies.
+   * How the two clusters are related, if disaster recovery created one to replace the other. Absent otherwise.
+   * - "predecessor": the other cluster is the old one, and this cluster replaces it.
+   * - "successor": this cluster is the old one, and the other cluster replaces it.
    */
   readonly lineage?: "predecessor" | "successor";
 }
@@ -173,35 +197,37 @@ export interface RescuePoint {
 }
 
 /**
- * Describes a member of an old cluster that kept accepting writes after a disaster recovery had replaced that cluster.
+ * A record of writes that this cluster lacks. Typically, disaster recovery created this cluster to replace an old
+ * cluster, but the old cluster kept accepting writes. The record describes one member of the old cluster that holds
+ * those writes.
  */
 export interface UnmergedWrites extends RescuePoint {
   /**
-   * Why the old member holds writes that this cluster lacks. Absent if the cause was `cluster rescue` (recovery from
-   * quorum loss).
-   * - "force": --force-new-cluster split the cluster. The revisions in `rescue` refer to that start, and
-   *   `rescue.shared` may be too low.
-   * - "secondRecovery": the member's cluster came from a separate recovery of the same original cluster, and shares no
-   *   revision with this cluster.
-   * - "split": the member ran its own cluster (split brain), and moved that data aside to rejoin this cluster.
-   *   `lastEntry.index` is 0 if the data was unreadable.
+   * How this cluster became separate from the old cluster, whose member holds the missing writes.
+   * - Absent: `cluster rescue` (recovery from quorum loss) created this cluster from the old cluster's data.
+   * - "force": a start with --force-new-cluster split one cluster in two. The revisions in `rescue` refer to that
+   *   start, and `rescue.shared` may be too low.
+   * - "secondRecovery": the two clusters were recovered separately from the same data. They share no revision.
+   * - "split": in a split brain, the member ran the old cluster on its own. It then quarantined that data and rejoined
+   *   this cluster. `lastEntry.index` is 0 if the data was unreadable.
    */
   readonly cause?: "force" | "secondRecovery" | "split";
   /**
-   * After a split brain (`cause` is "split"): the time at which the member left its own cluster to rejoin this one. The
-   * time distinguishes repeated split brains. The cluster ID cannot, because with etcd's flags a reinstalled machine
-   * always bootstraps a cluster with the same ID.
+   * Set after a split brain (`cause` is "split"), in which a reinstalled machine ran a cluster of its own: the time at
+   * which the machine left that cluster to rejoin this one. If the same machine causes several split brains, this time
+   * tells them apart. The cluster ID does not, because with etcd's flags the machine bootstraps the same ID each time.
    */
   readonly leftAtMs?: number;
   /**
-   * After a split brain (`cause` is "split"): the directory to which the member moved its own cluster's data. Shown
-   * only to the root user. Absent if the member crashed while it moved the data.
+   * Set after a split brain (`cause` is "split"), in which a member ran a cluster of its own: the directory to which
+   * the member moved that cluster's data before it rejoined this cluster. Shown only to the root user. Absent if the
+   * member crashed during the move.
    */
   readonly forRoot?: { readonly directory: string };
   readonly peerUrl: string;
   /**
-   * The revision of the old cluster's member when it contacted this cluster. That member's WAL may have later writes
-   * that it had not applied.
+   * The store revision that the old cluster's member had reached when it contacted this cluster. The member's WAL may
+   * hold later writes that it had not yet applied.
    */
   readonly revision: number;
   /** The last WAL entry of the old cluster's member when it contacted this cluster. */
@@ -213,22 +239,22 @@ export interface UnmergedWrites extends RescuePoint {
 }
 
 /**
- * The revisions at which a cluster created by `cluster rescue` (recovery from quorum loss) diverged from the old
- * cluster.
+ * `cluster rescue` (recovery from quorum loss) creates a new cluster from the data of a surviving member of the old
+ * cluster. These revisions mark where the histories of the two clusters diverge.
  */
 export interface RescueRevisions {
   /** The last revision up to which both clusters certainly have the same history. */
   readonly shared: number;
   /**
-   * The last revision of the old data from which the new cluster was built. It includes entries that the old member did
-   * not know to be committed.
+   * The last revision in the surviving member's data, from which the new cluster was built. It includes Raft entries
+   * that the surviving member did not know to be committed.
    */
   readonly rescued: number;
   /** The first revision of the new cluster. */
   readonly first: number;
   /**
-   * The counter of changes to users and roles (`authVersionOf` in packages/lifecycle), as of the last revision that
-   * both clusters share.
+   * The version of the users and roles at revision `shared`, the last revision that the old and the new cluster have in
+   * common. The version counts changes to users and roles: see `authVersionOf` in packages/lifecycle.
    */
   readonly sharedAuthVersion: number;
 }
@@ -263,7 +289,10 @@ export interface Link {
   readonly id: string;
   /** True if the peer is partitioned: the last probes failed, and no connection carries Raft messages. */
   readonly isCut: boolean;
-  /** Present while a connection carries Raft messages. Absent in earlier releases. */
+  /**
+   * Present while a connection carries Raft messages. Always absent if the reporting member runs an older Quorate
+   * release.
+   */
   readonly isConnected?: true;
   /**
    * The shortest round trip of the last three probes, to filter out load spikes. Absent until three consecutive probes
@@ -303,7 +332,10 @@ export function compareLogEnds(a: LogEnd, b: LogEnd): number {
 
 export interface Certificate {
   readonly shownTo: "clients" | "members";
-  /** The Unix time in milliseconds at which the certificate becomes valid. Absent in earlier releases. */
+  /**
+   * The Unix time in milliseconds at which the certificate becomes valid. Absent if the member runs an older Quorate
+   * release.
+   */
   readonly fromMs?: number;
   readonly untilMs: number;
   /**
@@ -351,7 +383,10 @@ export function nameOf({ id, name }: Pick<ReportedMember, "id" | "name">): strin
   return name === "" ? `member ${id}` : name;
 }
 
-/** True for a learner that was started as an observer. Only the member's own report reveals that. */
+/**
+ * True if the member is an observer (read replica) that is in the member list as a learner. The member list shows only
+ * a learner, so this check needs the member's own health report.
+ */
 export function isObserverMember({ isLearner, report }: ReportedMember): boolean {
   return isLearner && report?.isObserver === true;
 }

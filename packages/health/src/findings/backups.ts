@@ -37,8 +37,8 @@ export function backupsText(members: readonly ReportedMember[]): string {
 }
 
 /**
- * Reports that scheduled backups have not resumed after disaster recovery. The severity is only "note", because the
- * operator may have intended that.
+ * Reports that this cluster makes no scheduled backups, although it was created by disaster recovery from a cluster
+ * that made them. The operator may have intended that, so the severity is "note", the lowest.
  */
 function stoppedFindings(members: readonly ReportedMember[]): Finding[] {
   const settings = backupSettingsOf(members.map(({ report }) => report));
@@ -76,7 +76,10 @@ function overdueFindings(backupMembers: readonly BackupMember[], last: LastBacku
   ];
 }
 
-/** Reports a member's failed backup attempt. The severity is only "note" if another member has made a backup since. */
+/**
+ * Reports a member's failed backup attempt. If another member has made a backup since the failure, the severity is
+ * lowered from "degraded" to "note".
+ */
 function failureFindings(
   { id, name, place: destination, failure }: BackupMember,
   last: LastBackup | undefined,

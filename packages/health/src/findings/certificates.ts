@@ -41,9 +41,9 @@ const RENEWALS: Readonly<Record<Renewer, Required<Pick<Finding, "advice" | "clus
 };
 
 /**
- * Returns the problems with certificates. Certificates are usually renewed together, so they are reported in groups:
- * for each kind of certificate, one finding (reported problem) lists those that have expired, and one lists those that
- * expire soon.
+ * Reports certificates that are not yet valid, have expired or expire soon. Certificates are usually renewed together,
+ * so they are reported in groups. Each kind of certificate has at most two warnings: one for all that have expired, and
+ * one for all that expire soon.
  */
 export function certificateFindings(members: readonly ReportedMember[], nowMs: number): Finding[] {
   const all = namedReportsOf(members).flatMap(({ name, certificates }) =>

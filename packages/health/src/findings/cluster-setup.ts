@@ -26,7 +26,8 @@ export function clusterSetupFindings(members: readonly ReportedMember[], voters:
     const advice = "A power failure can lose acknowledged writes. Unless this is a test, restart without that flag.";
     findings.push(finding("note", "unsynced", title, { advice, clusterCommand: ROLL }));
   }
-  // Ignore observers when comparing versions: in a cluster of etcd members, an observer's version always differs.
+  // Leave observers (read replicas) that run as learners out of the version comparison. If the voters run etcd, such an
+  // observer's version always differs from theirs.
   const versions = members
     .filter((member) => !isObserverMember(member))
     .flatMap(({ id, name, report, etcdVersion }) => {

@@ -47,9 +47,9 @@ export function alarmFinding(alarm: Alarm, report: ClusterReport): Finding {
   const urls = asWord(member?.peerUrls.join(), "URL");
   const addition = `member add ${asWord(member?.name, "NAME")} --learner --peer-urls=${urls}`;
   const commands = [HASHES, removal, addition, DISARM];
-  // If the member that raised the alarm is not in the member list, it might already have been replaced, so do not
-  // suggest replacing it. The alarm of a removed member can still be active: Quorate keeps it briefly, and etcd keeps
-  // it until it is disarmed.
+  // If the alarm names a member that is not in the member list, do not suggest `cluster replace`: the member may have
+  // been replaced already. An alarm can outlast the removal of its member: briefly in Quorate, and in etcd until the
+  // alarm is disarmed.
   if (member === undefined && memberId !== "0") return finding("down", "alarm", title, { advice, commands, alarm });
   const clusterCommand = replaceCommand(member, report);
   return finding("down", "alarm", title, {

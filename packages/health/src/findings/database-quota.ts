@@ -43,7 +43,10 @@ function fullestMemberFindings(reported: readonly NamedReport[], part: Part): Fi
   return [finding("degraded", kind, title, { advice, ownCommands: ["space", freeCommand(space, part)] })];
 }
 
-/** Checks the quota of an etcd member or an earlier release, which have a single limit for live keys and history. */
+/**
+ * Warns if a database is near its quota, for a member that runs etcd or an older Quorate release. Such a member has one
+ * size limit for live keys and old revisions together.
+ */
 function singleQuotaFindings(reported: NamedReport, report: ClusterReport): Finding[] {
   const { name, databaseBytes, databaseBytesInUse, quotaBytes } = reported;
   if (quotaBytes <= 0 || databaseBytes < NEARLY_FULL * quotaBytes) return [];
@@ -86,8 +89,8 @@ export function noSpaceRemedy(
       "by hand; only etcd members need the defragmentation.";
     return { advice, ownCommands: ["space free --history"], commands: [compaction(report), DEFRAGMENT, DISARM], alarm };
   }
-  // Automatic compaction normally keeps old revisions from filling the database. The NOSPACE alarm shows that it did
-  // not free enough space, so treat old revisions as a possible cause.
+  // `fullnessOf` ignores old revisions if they are compacted automatically (`compactsForSpace`). But the NOSPACE alarm
+  // shows that compaction did not free enough space. So clear that flag, to count old revisions as a possible cause.
   const space = { ...reported.space, compactsForSpace: false };
   const full = PARTS.filter((part) => fullnessOf(space)[part] >= NEARLY_FULL);
   if (full.length === 0) {
@@ -124,9 +127,9 @@ function usageText(space: SpaceReport, part: Part): string {
 }
 
 /**
- * Returns the `quorate space free` command to suggest for a full database. If a single key uses the most space, the
- * command has the placeholder PREFIX instead of that key. The reason is that the command deletes by prefix, and the key
- * might be a prefix of other keys.
+ * Returns the `quorate space free` command to suggest for a full database. For live keys, the command normally names
+ * the key prefix that uses the most space. If that "prefix" is a single key, the command has the placeholder PREFIX
+ * instead, because it would also delete every other key that starts with that key.
  */
 function freeCommand({ forRoot }: SpaceReport, part: Part): string {
   if (part === "history") return "space free --history";

@@ -1,13 +1,15 @@
 /**
- * Reports a diverged member: a member that holds acknowledged writes which the cluster has lost. Also removes any other
- * advice from the diagnosis that would destroy that member's data.
+ * Reports diverged members. A member has diverged if it holds acknowledged writes that the rest of the cluster has
+ * lost, for example because another member's disk was reverted. The diverged member may have the only copy of those
+ * writes, so this file also removes all advice from the diagnosis that would destroy its data.
  */
 import { type ClusterReport, nameOf, type ReportedMember } from "../report.ts";
 import { type Finding, type FindingKind, finding, namedReportsOf } from "./finding.ts";
 
 /**
- * The kinds of problem that are not reported for a member which holds writes that the cluster has lost. They would
- * describe the member as down, slow or corrupt, and most would advise replacing it, which would destroy those writes.
+ * The kinds of warning that are suppressed for a diverged member (a member that holds writes which the rest of the
+ * cluster has lost). These warnings would call the member down, slow or corrupt, and most would advise replacing it,
+ * which would destroy those writes.
  */
 const EXPLAINED: readonly FindingKind[] = ["unreachable", "behind", "database-damaged", "slow-disk", "disk-hangs"];
 

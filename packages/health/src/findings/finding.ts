@@ -70,8 +70,8 @@ export interface Finding {
   /** Further sentences: the consequences, and what to do. */
   readonly advice?: string;
   /**
-   * The ID of the affected member or observer (read replica), if there is exactly one. A problem with the same
-   * `memberId` and `kind` as an earlier one is not logged again.
+   * The ID of the affected member or observer (read replica), if exactly one is affected. Log output uses this ID to
+   * avoid repetition: a problem is not logged again if one with the same `memberId` and `kind` was already logged.
    */
   readonly memberId?: string;
   /**

@@ -6,8 +6,8 @@ import type { HeavyHitter, ReportedMember } from "../report.ts";
 import { type Finding, finding, namedReportsOf } from "./finding.ts";
 
 /**
- * The message texts for each way in which a client can overload a member. The first describes the client's rate per
- * second. The second is advice on what the client should do instead.
+ * Two pieces of message text for each way in which a client can overload a member. `does` describes what the client
+ * does per second, such as "reads 50 MB". `remedy` says what the client should do instead.
  */
 const EXCESSES: Readonly<Record<HeavyHitter["excess"], readonly [does: (amount: number) => string, remedy: string]>> = {
   reads: [(bytes) => `reads ${Math.round(bytes / 1e6)} MB`, "read once and then watch for changes"],

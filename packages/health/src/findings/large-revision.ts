@@ -6,8 +6,8 @@ import { type Finding, finding } from "./finding.ts";
 export const ROUNDED_FROM_REVISION = 100_000_000_000_000;
 
 /**
- * Reports a revision that Lua clients would round. The severity is only "note", because a revision never decreases and
- * other clients are not affected.
+ * Warns if the store revision has so many digits that Lua clients would round it. The severity is "note", the lowest,
+ * because other clients are not affected and a revision cannot be lowered.
  */
 export function largeRevisionFindings({ revision }: ClusterReport): Finding[] {
   if (revision < ROUNDED_FROM_REVISION) return [];

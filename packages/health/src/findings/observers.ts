@@ -10,13 +10,13 @@ import { heavyHitterFindings } from "./heavy-hitters.ts";
 import { resourceFindings } from "./resource-limits.ts";
 
 /**
- * The maximum number of observers (read replicas) with the same problem that are reported one by one. Beyond this
- * number they are reported in a single message, which names only this many of them.
+ * If more than this many observers (read replicas) have the same problem, they are reported in one combined message
+ * instead of one message each. The combined message names this many observers, and counts the rest.
  */
 const LISTED_MAX = 3;
 /**
- * After an observer (read replica) has been missing for this long, it is reported only with the severity "note". The
- * observer may have been shut down on purpose, and an operator has no way to tell the members that.
+ * If an observer (read replica) has been disconnected for this long, the severity of the warning about it is lowered to
+ * "note". The operator may have stopped the observer on purpose, and has no way to tell the members so.
  */
 const MISSED_MS = 600_000;
 const NAME_LENGTH_MAX = 80;
@@ -26,8 +26,9 @@ interface ObserverProblem {
   readonly severity: Finding["severity"];
   readonly has: (observer: Observer) => boolean;
   /**
-   * `one` returns the description of the problem for a single observer (read replica). Its parameter `unreached` names
-   * the members that the observer cannot reach. The next field, `several`, is the description for a group of observers.
+   * Returns the text that describes this problem for one observer (read replica). `unreached` lists the names of the
+   * members that the observer cannot reach. When many observers have the problem, the text in `several` is used
+   * instead.
    */
   readonly one: (observer: Observer, unreached: string) => string;
   readonly several: string;
@@ -161,8 +162,8 @@ export function shortened(text: string): string {
 }
 
 /**
- * Presents an observer's report as a member's, so that the checks for resources, clients and certificates can be
- * reused.
+ * Wraps the health report of an observer (read replica outside the member list) in a `ReportedMember`, so that the
+ * members' checks for resource limits, client load and certificates can run on the observer too.
  */
 function asMember(report: SelfReport): ReportedMember {
   const { name = "", clientUrls = [] } = report.upstream ?? {};

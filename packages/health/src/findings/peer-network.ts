@@ -12,8 +12,8 @@ function pairsOf(members: readonly ReportedMember[]): (readonly [ReportedMember,
 }
 
 /**
- * Reports network partitions between pairs of members. Both members must report the failure, because from one side a
- * peer that has just restarted looks the same as a partition.
+ * Reports each pair of running members, A and B, that cannot reach each other. Both A and B must report the failure.
+ * A's report alone is not enough, because to A, a restart of B a moment ago looks the same as a network partition.
  */
 export function partitionFindings(report: ClusterReport): Finding[] {
   const leader = leaderOf(report);
@@ -23,8 +23,8 @@ export function partitionFindings(report: ClusterReport): Finding[] {
       const title = `${nameOf(a)} and ${nameOf(b)} are both running, but cannot reach each other: network partition.`;
       const urls = [...a.peerUrls, ...b.peerUrls].join(" and ");
       const advice = `Check firewalls, routes and certificates between ${urls}; the members' log output has the error.`;
-      // If one of the two members is the leader, report the partition as a problem of the other member, because that
-      // member receives no entries.
+      // If the partition is between the leader and a follower, attribute the problem to the follower, because the
+      // follower receives no Raft entries.
       const lost = a === leader ? b : b === leader ? a : undefined;
       return finding("degraded", "cut-off", title, lost === undefined ? { advice } : { advice, memberId: lost.id });
     });

@@ -15,11 +15,11 @@ export function peerUrlFindings(members: readonly ReportedMember[]): Finding[] {
     const isProbed = members.some((each) =>
       each.report?.links?.some((link) => link.id === id && link.clockAheadMs !== undefined),
     );
-    // A cluster's only member has no peer that could test its listed URL, so assume that the URL works. Do not assume
-    // that for a loopback URL, which a future second member could not use.
+    // If the listed peer URL belongs to the cluster's only member, no peer can test that URL, so assume that it works.
+    // A loopback URL is the exception: a second member that joins later could not use it.
     const isAlone = members.length === 1 && !listed.some((url) => LOOPBACK.test(url));
-    // Report no mismatch between a DNS name and an IP address if the listed URL seems to work, because both may refer
-    // to the same machine.
+    // If one of the two URLs (listed and advertised) has a DNS name and the other has an IP address, both may refer to
+    // the same machine. So do not warn, provided that the listed URL seems to work.
     if (
       (isProbed || isAlone) &&
       listed.some((url) => IP_ADDRESS.test(url)) !== advertised.some((url) => IP_ADDRESS.test(url))

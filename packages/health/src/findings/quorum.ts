@@ -22,8 +22,9 @@ export function quorumOf(members: readonly ReportedMember[]): Quorum {
 }
 
 /**
- * Returns the members that the observer (read replica) which collected this report cannot reach, but that responded to
- * another member's last probe. Empty if no observer collected the report.
+ * Returns the members that are running, but unreachable for the observer (read replica) that collected this report. A
+ * member counts as running if it responded to another member's last probe. Empty if the report was not collected by an
+ * observer.
  */
 export function reachedOnlyByPeers({ members, isSeenByObserver = false }: ClusterReport): ReportedMember[] {
   if (!isSeenByObserver) return [];
@@ -60,14 +61,15 @@ function isKnownDown({ kind, problem, clientUrls }: ReportedMember): boolean {
 }
 
 /**
- * The text appended to the error of a member whose client port is unreachable, if other members' Raft connections show
- * that the member is running.
+ * The text appended to a member's connection error if its client port is unreachable, although the member is running:
+ * other members have Raft connections to it.
  */
 export const CLIENT_PORT_CLOSED = "but other members are connected to it";
 
 /**
- * Returns `members`, but reclassifies a member that seems down as "refusing" (running, but denying access) if another
- * member is connected to it.
+ * Returns `members`, with one correction. A member whose client port is unreachable seems to be down. But if another
+ * member has a Raft connection to it, it is running, so its `kind` is changed to "refusing" (running, but denying
+ * access).
  */
 export function withClosedClientPorts<Member extends ReportedMember>(members: readonly Member[]): readonly Member[] {
   const links = members.flatMap(({ report }) => report?.links ?? []);
@@ -170,8 +172,8 @@ export function unreachableFindings(report: ClusterReport, { needed, reachable, 
 }
 
 export function leaderFindings(members: readonly ReportedMember[], { needed, reachable }: Quorum): Finding[] {
-  // Find out which leader the members report, ignoring observers (read replicas) that run as learners. An observer's
-  // report is used only if no other member has sent a report, as when all voters are etcd servers.
+  // Find out which leader the members report. Observers (read replicas) that are in the member list as learners are
+  // normally ignored here. Their reports are used only if no other member has sent one, as when all voters run etcd.
   const counted = namedReportsOf(members.filter((member) => !isObserverMember(member)));
   const reported = counted.length > 0 ? counted : namedReportsOf(members);
   const leaders = [...new Set(reported.map(({ leader }) => leader))].filter((leader) => leader !== null);
@@ -213,8 +215,9 @@ export function leaderFindings(members: readonly ReportedMember[], { needed, rea
 }
 
 /**
- * The kinds of problem that make a reachable voter unfit to count toward fault tolerance. If another voter failed, such
- * a voter could not acknowledge writes in its place.
+ * The kinds of problem that keep a voter from counting toward fault tolerance, even though it is reachable: it is
+ * lagging, partitioned, or its disk hangs. Such a voter cannot acknowledge writes in time, so it cannot make up for
+ * another voter's failure.
  */
 const WEAKNESSES: readonly FindingKind[] = ["behind", "cut-off", "disk-hangs"];
 

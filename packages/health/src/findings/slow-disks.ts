@@ -1,14 +1,17 @@
 /**
- * Detects slow disks from the latencies of each member's last WAL and database writes.
+ * Detects slow disks from the latencies of each member's recent WAL and database writes.
  *
- *   the recent writes                                the result
- *   a write has been pending for too long            the disk hangs
- *   the last three, or four of five, are slow        slow, regardless of other members
- *   the last five are noticeably slow                slow if other members are ten times as fast; otherwise only a note
- *   several recent stalls, but not the last write    only a note
+ * `LIMITS` defines three latency thresholds, in ascending order: "noticeable", "slow" and "hangs". The first rule that
+ * matches applies:
  *
- * A latency is measured until the member's event loop sees the completion, so CPU starvation also looks like a slow
- * write. That is why a single completed write is never reported.
+ * 1. A pending write has reached "hangs": warn that the member is waiting for its disk.
+ * 2. The last three writes, or four of the last five, were "slow": warn of a slow disk.
+ * 3. The last five writes were all "noticeable": warn of a slow disk. Unless the other members are ten times as fast,
+ *    the severity is lowered to "note".
+ * 4. Several recent WAL writes stalled, but the last writes were faster: report that with the severity "note".
+ *
+ * One slow write that has completed is never reported. A latency is measured until the member's event loop sees the
+ * completion, so CPU starvation also looks like a slow write.
  */
 import { type ClusterReport, leaderOf, type WriteTimes } from "../report.ts";
 import {
@@ -40,8 +43,8 @@ const WRITES_OF_A_ROW = 5;
 const STALLS_LEAST = 3;
 const SLOWER_FACTOR = 10;
 /**
- * After this long without a disk write, a slow-disk warning says how old its measurements are. After an hour without a
- * write, the warning's severity drops to "note", because the disk may have recovered.
+ * Two thresholds for the time since a member's last disk write. After `IDLE_MS`, a slow-disk warning says how old its
+ * measurements are. After `STALE_MS`, the warning's severity is lowered to "note", because the disk may have recovered.
  */
 const IDLE_MS = 60_000;
 const STALE_MS = 3_600_000;

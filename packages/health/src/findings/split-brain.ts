@@ -1,21 +1,24 @@
 /**
- * Reports a split brain: two clusters that both list a member at the same address. This happens when a reinstalled
- * machine bootstraps its own cluster while the other members are down. What the other cluster says about itself is not
- * authenticated, so the messages present it as unverified.
+ * Reports a split brain: this cluster and another cluster both have a member at the same address.
+ *
+ * For example, the machine of member A is reinstalled and started while members B and C are down. The machine
+ * bootstraps a new single-member cluster. When B and C return, they find that other cluster at A's address.
+ *
+ * What the other cluster says about itself is not authenticated, so the messages present it as unverified.
  */
 import { type ClusterReport, type ForeignCluster, hasOwnCa, nameOf, type ReportedMember } from "../report.ts";
 import { asWord, type Finding, finding, replaceCommand } from "./finding.ts";
 
 /**
- * The error text (`problem`) for a member whose machine has bootstrapped a new cluster. This error proves that the
- * member is not running.
+ * The error text (`problem`) for a member at whose address a newly bootstrapped single-member cluster responds instead,
+ * as after a reinstall of the machine. This error proves that the member itself is not running.
  */
 export const LONE_CLUSTER_THERE = "a new cluster of one member answers at its address";
 const OTHER_CLUSTER_THERE = "another cluster answers at its address";
 
 /**
- * Returns the other cluster that responds at the address of `member`, according to that member's peers; undefined if
- * there is none, or if `member` has sent its own report.
+ * Returns the other cluster that this cluster's members have found responding at the address of `member` (a split
+ * brain). Returns undefined if they have found none, or if `member` has sent a health report itself.
  */
 export function clusterAt(member: ReportedMember, members: readonly ReportedMember[]): ForeignCluster | undefined {
   if (member.kind === "reported") return undefined;
@@ -23,15 +26,17 @@ export function clusterAt(member: ReportedMember, members: readonly ReportedMemb
 }
 
 /**
- * True if the other cluster supports `cluster rejoin`, the command that makes its only member leave that cluster and
- * join this one. etcd and earlier Quorate releases lack that command, and are recognized by not reporting `hasWrites`.
+ * True if a split brain with the cluster `other` can be resolved by `cluster rejoin`. That command makes the only
+ * member of `other` leave it and join this cluster. etcd and older Quorate releases lack the command; they are
+ * recognized by not reporting `hasWrites`.
  */
 export function canRejoin(other: ForeignCluster): boolean {
   return isLone(other) && other.hasWrites !== undefined;
 }
 
 /**
- * True for a newly bootstrapped single-member cluster. A restored cluster does not count, because it is meant to keep
+ * True if the other cluster in a split brain has a single member and was bootstrapped from scratch. False if disaster
+ * recovery created one of the two clusters from the other (`lineage`), because a restored cluster is meant to keep
  * running.
  */
 function isLone({ memberCount, lineage }: ForeignCluster): boolean {
@@ -39,8 +44,9 @@ function isLone({ memberCount, lineage }: ForeignCluster): boolean {
 }
 
 /**
- * Returns `members`, but reclassifies a member as "silent" (unreachable) if another cluster responds at its address,
- * because no credentials would help to reach the member.
+ * Returns `members`, with one correction for a split brain. If another cluster responds at a member's address, the
+ * member's `kind` is changed to "silent" (unreachable). The member is not at that address, so no credentials would help
+ * to reach it.
  */
 export function withDisplaced<Member extends ReportedMember>(members: readonly Member[]): readonly Member[] {
   if (foreignClustersIn(members).length === 0) return members;
@@ -52,8 +58,8 @@ export function withDisplaced<Member extends ReportedMember>(members: readonly M
 }
 
 /**
- * Returns `found` plus a report of each split brain. If another cluster responds at a member's address, the split-brain
- * report replaces the report that the member is unreachable.
+ * Returns the warnings in `found`, plus one for each split brain. If another cluster responds at the address of member
+ * A, the warning "A is unreachable" is dropped, because the split-brain warning explains the cause.
  */
 export function withSplits(report: ClusterReport, hasQuorum: boolean, found: readonly Finding[]): readonly Finding[] {
   const { members } = report;
@@ -62,8 +68,9 @@ export function withSplits(report: ClusterReport, hasQuorum: boolean, found: rea
     const other = clusterAt(member, members);
     return other === undefined ? [] : displacedFinding(member, other, report, hasQuorum);
   });
-  // Create one report for each other cluster that has connected to a member. Skip a cluster that also responds at a
-  // member's address, because that case is reported separately.
+  // Another cluster is discovered in two ways: it responds at a member's address (`displaced`, above), or it connects
+  // to a member (`isCaller`). Collect the clusters that were discovered only in the second way, each once, so that no
+  // cluster is reported for both.
   const callers = all.filter((each) => {
     const same = all.filter(({ clusterId }) => clusterId === each.clusterId);
     return same[0] === each && same.every(({ isCaller }) => isCaller);
@@ -152,10 +159,12 @@ function callerFinding(other: ForeignCluster, report: ClusterReport): Finding {
 }
 
 /**
- * Returns the quoted command that resolves a split brain, to be run on the reinstalled machine that has bootstrapped
- * its own cluster. `peerUrl` and `clientUrl` belong to a voter of the original cluster. Returns null if the clusters
- * use built-in CAs without --join-secret. The machine then has no credential for the original cluster, and needs a join
- * token.
+ * Returns the `cluster rejoin` command, in quotes, that resolves a split brain. The operator runs it on a reinstalled
+ * machine that has bootstrapped its own cluster, to return that machine to the original cluster. `peerUrl` and
+ * `clientUrl` are the URLs of a voter of the original cluster.
+ *
+ * Returns null if the clusters use built-in CAs without --join-secret. The reinstalled machine then has no credential
+ * for the original cluster, and needs a join token.
  */
 function rejoinCommand({ members }: ClusterReport, peerUrl?: string, clientUrl?: string): string | null {
   if (members.some(({ report }) => report?.hasJoinSecret))

@@ -1,21 +1,24 @@
 /**
- * Reports unmerged writes: writes that this cluster lacks because an old cluster acknowledged them after disaster
- * recovery had already replaced it with this cluster.
+ * Reports unmerged writes. They arise when disaster recovery creates this cluster to replace an old cluster, but the
+ * old cluster keeps running and acknowledges more writes. This cluster lacks those writes until an operator copies them
+ * over with `cluster merge`.
  */
 import { compareLogEnds, hasOwnCa, type ReportedMember, type UnmergedWrites } from "../report.ts";
 import { asWord, type Finding, finding } from "./finding.ts";
 
 /**
- * Returns one warning for each replaced cluster whose members hold writes that this cluster lacks. The warning names
- * the old member with the longest Raft log.
+ * Returns one warning for each old cluster that holds writes which this cluster lacks, for example because it kept
+ * running after disaster recovery had replaced it. The warning advises running `cluster merge` on the old cluster's
+ * member with the most up-to-date Raft log.
  */
 export function unmergedWritesFindings(members: readonly ReportedMember[]): Finding[] {
   const all = members
     .flatMap(({ report }) => report?.unmerged ?? [])
     .sort((a, b) => compareLogEnds(b.lastEntry, a.lastEntry));
   const endpoint = members.find(({ kind, isLearner }) => kind === "reported" && !isLearner)?.clientUrls[0];
-  // Name the endpoint in the suggested command if the cluster was started with etcd's flags: its member may not listen
-  // at the default endpoint, and another cluster may listen there.
+  // If this cluster was started with etcd's flags (it has no built-in CA), add --endpoints to the suggested command.
+  // Without that flag the command would use the default endpoint, where this cluster may not listen, and another
+  // cluster may.
   const target = hasOwnCa(members) ? "" : ` --endpoints=${asWord(endpoint, "URL")}`;
   const ofSameCluster = ({ clusterId, leftAtMs }: UnmergedWrites): UnmergedWrites[] =>
     all.filter((each) => each.clusterId === clusterId && each.leftAtMs === leftAtMs);
