@@ -6,13 +6,8 @@
  * An old member learns that its cluster was replaced in one of two ways, neither of which relies on a timeout:
  * 1. It sends a Raft request. The new cluster responds with 410 or 403, "removed", on which etcd exits. A header has
  *    the reason, and the ID under which the new cluster expects the member, if any.
- * 2. It sends GET /members/lineage before it serves clients, as commands also do. The 200 response has the same
- *    information.
- *
- *
- *   an old member ── Raft requests ─────────▶ 410 or 403, "removed", on which etcd exits. A header has the reason, and the ID under
- *                                             which the new cluster expects the member, if any. So fencing has no timeout
- *                 ── GET /members/lineage ──▶ 200: the same information, for a member about to serve clients, and for commands
+ * 2. It sends GET /members/lineage before it serves clients. The 200 response has the same information. Commands use
+ *    this route too.
  *
  * The lineage is a row of the "cluster" table that no other code reads. Snapshots carry the row to every later member,
  * so it needs no Raft log entry. The lineage applies only in the cluster whose ID it records, because a backup may be

@@ -3,7 +3,6 @@
  * cluster which replaced it lacks (unmerged-writes.ts). The ledger has a record for each old member that holds such
  * writes. A record stays open until an operator dismisses it.
  *
- *
  * Members copy each other's open records, so that a record outlives the member that created it. They also copy
  * dismissed records, so that a member that was down cannot undo a dismissal.
  *
