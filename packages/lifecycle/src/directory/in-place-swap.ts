@@ -17,8 +17,8 @@
  * A swap happens during an incident, perhaps on a full volume, so the old files stay on the volume of member/.
  *
  * etcd-conversion.ts also replaces a member's files, and shares file-operations.ts with this file, but has a separate
- * journal. Only Quorate uses a directory that is being swapped. So, unlike a conversion, a swap need not keep etcd from
- * starting, and moves whole directories.
+ * journal. Only Quorate reads the swap journal. So, unlike a conversion, a swap need not keep etcd from starting, and
+ * moves whole directories.
  *
  * Invariants:
  * - all copying to the member's volume happens in step 1, so a full volume leaves the member unchanged;

@@ -4,12 +4,10 @@
  *
  * Steps:
  * 1. {@link stage} gives the prepared directory the name that the next start looks for.
- * 2. {@link adopt} renames the staged directory, so that no other process can cancel the replacement.
+ * 2. {@link adopt} claims the staged directory by renaming it, so that no other process can cancel the replacement.
  * 3. The current member/ and its WAL move to aside/, where they are kept (quarantined).
  * 4. If --wal-dir is outside member/, the new WAL is copied there.
  * 5. The staged directory is renamed to member/.
- *
- *   staged ─▶ claimed ─▶ the member, with its WAL, is quarantined ─▶ the new WAL is copied to --wal-dir ─▶ renamed to member/
  *
  * A crash between any two steps is harmless: the next start performs the remaining steps. in-place-swap.ts handles a
  * member/ that cannot be renamed. The server's data-directory/staging-and-quarantine.test.ts injects a crash at every
