@@ -19,8 +19,8 @@ export interface Copy extends CopyContents {
 }
 
 /**
- * A member's data directory that, according to `cluster status`, holds writes that the surviving cluster lacks.
- * `cluster merge` has not copied those writes yet.
+ * A data directory in which, according to `cluster status`, there are writes that the running cluster lacks. The
+ * operator has yet to run `cluster merge`, which copies such writes into the cluster.
  */
 export interface UnmergedCopy extends Copy {
   readonly machine: Machine;
@@ -57,8 +57,9 @@ export function status(deployment: Deployment, asked: Member): readonly Finding[
 }
 
 /**
- * Reads the member data directories on the machines that `cluster status` reports problems (findings) about. A finding
- * names a machine either by member ID or by a peer URL in its title.
+ * Reads the data directories in which, according to `cluster status`, there are writes that the cluster lacks. Each of
+ * the `findings` is one problem that the command has reported. A finding identifies the machine to read either by a
+ * member ID or by a peer URL in its title.
  */
 export async function unmergedCopiesOf(deployment: Deployment, findings: readonly Finding[]): Promise<UnmergedCopy[]> {
   const unmergedCopies: UnmergedCopy[] = [];
@@ -66,8 +67,8 @@ export async function unmergedCopiesOf(deployment: Deployment, findings: readonl
     const isNamed = ({ url, server }: Machine): boolean =>
       finding.title.includes(url) || (server !== null && finding.memberId === idText(server.memberId));
     for (const machine of deployment.all.filter(isNamed)) {
-      // Copy all directories at the same instant, because the machine may move its member's directory aside during a
-      // read.
+      // Start all reads before awaiting any, so that all directories are copied at the same instant. Otherwise the
+      // machine could move its member's directory into quarantine between two reads.
       const reads = machine.directory
         .memberDirectories()
         .map((path) => readCopy(deployment, machine, path).catch(unreadable));

@@ -83,8 +83,8 @@ async function rescueWhileMajorityRuns(context: IncidentContext): Promise<void> 
   if (await rescue(context, minority))
     await Promise.all([writers.writeUntilAcknowledged(minority), writers.writeUntilAcknowledged(majority)]);
   await pause(2);
-  // Restart some machines of the majority. A power failure lowers the commit index of their members, and the machines
-  // might come back one by one.
+  // Cut the power of some machines on the majority side, and restart them after the partition has healed. Their members
+  // then come back with a lower commit index, and possibly one by one.
   const off = majority.filter(({ running }) => running !== null && rng.oneIn(3));
   for (const machine of off) machine.powerOff();
   heal();
@@ -105,8 +105,9 @@ async function rescueOfMinority(context: IncidentContext): Promise<void> {
 }
 
 /**
- * Starts one member with --force-new-cluster while the others are off or partitioned. The others then return, whether
- * or not clients have written to the forced cluster.
+ * Starts one member with --force-new-cluster while the other members are powered off or partitioned from it, so that it
+ * forms a cluster of its own. The other members then return. In some runs clients have written to the one-member
+ * cluster by then, and in some they have not.
  */
 async function forcedStart(context: IncidentContext): Promise<void> {
   const { deployment, writers, rng, machines, pause } = context;
@@ -206,15 +207,18 @@ async function clonedVm(context: IncidentContext): Promise<void> {
   await untilCopyEnds(context, clone);
 }
 
-/** Starts a copy of a member at a new address while the original is off or partitioned. The original then returns. */
+/**
+ * Simulates moving a member to a new address. While machine A is powered off or partitioned, its disk is copied to a
+ * new machine B, and B starts. Then A returns, and must be rejected or join as a new member.
+ */
 async function movedMember(context: IncidentContext): Promise<void> {
   const { deployment, writers, rng, machines, pause } = context;
   const [original, ...others] = machines as [Machine, ...Machine[]];
   const isOff = rng.oneIn(2);
   if (isOff) original.powerOff();
   const healFirst = deployment.partition([original]);
-  // Wait before copying the disk, so that the copy has every entry that the original member has acknowledged. Otherwise
-  // the copy would behave like a VM reverted to an old snapshot.
+  // Let the messages in transit arrive before copying the disk, so that the copy has every entry that this member has
+  // acknowledged. Otherwise the copy would behave like a VM that was reverted to an old disk snapshot.
   await deployment.sleep(2 * deployment.sim.config.network.delayMs + deployment.sim.config.heartbeatMs);
   const moved = deployment.copyOf(original);
   const heal = deployment.partition([original]);
@@ -260,8 +264,9 @@ async function untilCopyEnds({ deployment }: IncidentContext, copy: Machine): Pr
 }
 
 /**
- * Reverts a VM to an old disk snapshot. The VM stays off until the other members have a leader and all of the VM's Raft
- * entries. Otherwise the reverted member's vote could cause an undetectable loss of writes.
+ * Reverts one member's VM to an old disk snapshot, in a way that loses no writes. The reverted member has forgotten
+ * Raft entries that it acknowledged, so its vote could elect a leader that lacks them, and the loss could be
+ * undetectable. The VM therefore stays off until the other members have a leader and all of those entries.
  */
 async function revertedVm({ deployment, writers, machines, pause }: IncidentContext): Promise<void> {
   const [victim, ...others] = machines as [Machine, ...Machine[]];
@@ -279,9 +284,12 @@ async function revertedVm({ deployment, writers, machines, pause }: IncidentCont
 }
 
 /**
- * Causes a loss of acknowledged writes by reverting a VM. Writes commit while a minority lags. Then all members that
- * hold those writes are powered off. One of them is reverted to an old disk snapshot, and elects a leader together with
- * the lagging members.
+ * Loses acknowledged writes by reverting a VM to an old disk snapshot. With three members A, B and C:
+ *
+ *   1. C is partitioned, and writes commit on A and B.
+ *   2. A and B are powered off, and A is reverted to a snapshot from before those writes.
+ *   3. A and C elect a leader, although neither has the writes.
+ *   4. B restarts, as the only member that still has them.
  */
 async function revertedVmWithLoss(context: IncidentContext): Promise<void> {
   const { deployment, writers, rng, machines, pause } = context;
@@ -290,16 +298,17 @@ async function revertedVmWithLoss(context: IncidentContext): Promise<void> {
   const snapshot = victim.directory.copy();
   const { term } = victim.node.raft;
   const heal = deployment.partition(lagging);
-  // Write several times. A member that holds a lost write can prove the loss only if it knows that the write was
-  // committed, which it learns from a later entry.
+  // Write several times. The members in `holders` will keep these writes after the cluster has lost them. They can
+  // prove the loss of a write only if they know that it was committed, and they learn that from a later entry.
   for (let count = 0; count < 3; count++) await writers.writeUntilAcknowledged(holders);
   await pause(2);
-  // Abandon the incident if the term has changed. After a term change, the old and the new Raft log could end up with
-  // the same terms. The members that still hold the lost writes could then not prove that those writes were lost.
+  // Abandon the incident if the Raft term has changed since the disk snapshot was taken. The entries that are about to
+  // be lost, and the entries that replace them, could then have the same terms. The members that keep the lost entries
+  // could not prove the loss.
   if (victim.node.raft.term !== term) return heal();
   for (const machine of [...holders, victim]) machine.powerOff();
-  // Let the heartbeats in transit expire before the victim is reverted. If the victim received one, it would notice the
-  // rollback.
+  // Let the heartbeats in transit expire before the VM is reverted. If the reverted member received one, it would
+  // notice that its log was rolled back.
   await deployment.sleep(2 * deployment.sim.config.network.delayMs);
   heal();
   revert(victim, snapshot);
@@ -312,9 +321,9 @@ async function revertedVmWithLoss(context: IncidentContext): Promise<void> {
 }
 
 /**
- * Reinstalls a machine and starts it while the other machines are down. With a shared secret, the machine waits for the
- * others. Without one, it bootstraps a separate cluster: both clusters must then report the split brain, and `cluster
- * rejoin` must resolve it.
+ * Wipes one machine's disk, and starts that machine while all others are down. If the machines find each other through
+ * a shared secret (--join-secret), the wiped machine waits for the others. Otherwise it bootstraps a second cluster.
+ * Once the others are back, both clusters must report the split brain, and `cluster rejoin` must resolve it.
  */
 async function reinstalledMachine({ deployment, writers, machines, pause }: IncidentContext): Promise<void> {
   const [victim, ...others] = machines as [Machine, ...Machine[]];

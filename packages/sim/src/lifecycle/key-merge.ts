@@ -20,10 +20,12 @@ import type { KeyState } from "../oracles/revision-ledger.ts";
 import { keysOf } from "../recovery/snapshot-file.ts";
 
 /**
- * Returns the keys that the cluster lacks and that `cluster merge` would copy into it from the store `copy`. The
- * argument `record` describes the writes that the cluster lacks; it is null if `copy` comes from a member whose history
- * has diverged. If the revision at which the two stores forked is unknown, the simulated operator passes
- * --create-missing.
+ * Returns the keys that `cluster merge` would copy from `copy`, the store of an old data directory, into `cluster`,
+ * which lacks them. The merge needs the revision at which the two stores forked. If that revision is unknown, the
+ * simulated operator passes --create-missing.
+ *
+ * @param record the cluster's record of the writes that it lacks. Null if `copy` belongs to a member whose history has
+ * diverged from the cluster's.
  */
 export function keysToMerge(copy: Store, cluster: Store, record: UnmergedWrites | null): string[] {
   const isSameCluster = record === null || record.cause === "force";

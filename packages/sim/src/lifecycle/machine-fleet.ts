@@ -49,9 +49,9 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
   /** The time at which a partition last healed. */
   healedMs = 0;
   /**
-   * For each --force-new-cluster start, the IDs of the members that the start removed. A start's entry is deleted if
-   * the member that was started with that flag gives way to the old cluster. The checkers use these IDs to tell the
-   * forced cluster from the old one.
+   * One list for each start with --force-new-cluster: the IDs of the members that the start removed. Such a start
+   * splits off a one-member cluster with the same cluster ID, so the checkers use these lists to tell the two clusters
+   * apart. A list is deleted if its one-member cluster gives up and the removed members continue.
    */
   forcedOut: readonly (readonly NodeId[])[] = [];
 

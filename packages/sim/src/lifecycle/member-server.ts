@@ -3,10 +3,10 @@
  * peers, serves the peer port, and opens to clients. This file only transports requests; packages/lifecycle makes the
  * decisions. After the member is opened:
  *
- *   1. If the member has moved, the server fences off the member's old address.
- *   2. The server dials its peers and accepts their dials. If a newer cluster has replaced this one, that cluster
- *      rejects the first dial, which interrupts the member.
- *   3. Once the member is ready, the server queries the peers that are not connected.
+ *   1. If the member has moved to a new address, the server fences off the old address.
+ *   2. The server dials its peers and accepts their dials. A disaster recovery may have replaced the member's cluster
+ *      with a new one. A peer in the new cluster then rejects the first dial, which interrupts the member.
+ *   3. Once the member is ready, the server asks the peers that are not connected whether the cluster was replaced.
  *   4. The server opens to clients.
  */
 import type { SelfReport } from "@quorate/health";
@@ -70,7 +70,10 @@ export interface ServerMachine extends Addressed {
   readonly directory: DataDirectory;
   /** The server if its peer port is open, otherwise null. */
   readonly running: MemberServer | null;
-  /** Like `running`, but also returns a server whose member is still waiting for its address change to be confirmed. */
+  /**
+   * The server of the member that is open on this machine, or null if none is open. Unlike `running`, this includes a
+   * server whose member has moved to a new address and is still waiting for the move to be confirmed.
+   */
   readonly openServer: MemberServer | null;
   readonly joiner: { readonly flag: string | null; untilVoter(server: MemberServer): Promise<void> };
   /** The peer URLs of --new-addresses. */
@@ -103,16 +106,22 @@ export class MemberServer implements Routing, Caller {
    */
   hasStarted = false;
   /**
-   * The IDs of the clusters that this cluster has replaced. A joining member learns these IDs only when it starts
-   * serving.
+   * If disaster recovery created this member's cluster, the IDs of the older clusters that it replaced. Empty until the
+   * server opens to clients, because a joining member learns these IDs only then.
    */
   replaces: readonly string[] = [];
   readonly #fleet: Fleet<ServerMachine>;
   readonly #machine: ServerMachine;
   readonly #lock: RecoveryLock;
-  /** For each peer, the server that has accepted this member's stream, or null while a dial is in progress. */
+  /**
+   * The Raft streams that this server has dialed, by the peer's member ID. The value is the peer's server once it has
+   * accepted the dial, and null while the dial is in progress.
+   */
   readonly #streams = new Map<NodeId, MemberServer | null>();
-  /** For each peer, the server whose dial this server has accepted. Messages for the peer are sent there. */
+  /**
+   * The Raft streams that peers have dialed and this server has accepted, by the peer's member ID. The value is the
+   * peer's server, to which this server sends its messages for that peer.
+   */
   readonly #callers = new Map<NodeId, MemberServer>();
   readonly #identity: MemberIdentity;
   readonly #monitor: IdentityMonitor;
@@ -173,9 +182,10 @@ export class MemberServer implements Routing, Caller {
   }
 
   /**
-   * A name for this member's cluster: the cluster ID, plus the number of starts with --force-new-cluster. The number is
-   * needed because such a start keeps the cluster ID. Members store a history ID for the same purpose, but the name
-   * does not use it, because the history ID is under test.
+   * A name by which the checkers tell clusters apart. The cluster ID alone is not enough, because a start with
+   * --force-new-cluster creates a second cluster with the same ID. So the name also includes the number of such starts.
+   * The production code tells these clusters apart by a history ID, but the checkers cannot rely on that ID, because it
+   * is under test.
    */
   get cluster(): string {
     const { membership } = this.member.state;
@@ -269,8 +279,8 @@ export class MemberServer implements Routing, Caller {
   }
 
   /**
-   * Returns the rejection to send if the sender belongs to an old cluster that this cluster replaced in a disaster
-   * recovery. Returns null for any other sender.
+   * Checks whether a request comes from a member of an old cluster that this server's cluster replaced in a disaster
+   * recovery. If so, returns the rejection that informs the sender of the replacement. Otherwise returns null.
    */
   supersessionFor({ clusterId, memberId, peerUrl, position }: Sender): Supersession | null {
     const { directory } = this.#machine;

@@ -91,8 +91,8 @@ export class Operator {
     const isFenced = ({ contents }: Machine): boolean => contents === "superseded" || contents === "diverged";
     const isSettled = (): boolean => isOneCluster(all.filter((each) => !isFenced(each)));
     await deployment.until("every member serves one cluster, or is fenced", isSettled);
-    // Wait for the last requests of the old cluster's members. Those members no longer serve, but their requests may
-    // still be in transit.
+    // Members of a replaced cluster have stopped serving by now, but their last requests may still be in transit. Wait
+    // for those requests to arrive.
     await deployment.sleep(sim.config.electionMs);
     await deployment.until("every member serves one cluster, or is fenced", isSettled);
     const survivors = all.filter((each) => !isFenced(each));
@@ -103,8 +103,9 @@ export class Operator {
       }
     }
     await deployment.until("all machines are voters of one cluster again", () => isOneCluster(all) && isComplete(all));
-    // Check for lost writes again after `cluster merge` has copied an old member's writes into the cluster. A power
-    // failure may have undone the move of that member's files, so the old member may have reconnected since.
+    // If `cluster merge` has to run again, check afterwards that nothing is left to merge. It may have to: a power
+    // failure can undo the quarantine of an old member's files. That member then reconnects, after its writes were
+    // already merged into the cluster.
     const left = (await this.#mergeAll(all)) ? await this.#loss.validate(all) : [];
     if (left.length > 0)
       throw sim.verdict.violate("no-silent-loss", "a merge resolves its finding", left[0]!.finding.title);
@@ -185,9 +186,9 @@ export class Operator {
   }
 
   /**
-   * Simulates `cluster merge`, which copies missing writes from an old data directory into the surviving cluster.
-   * `unmergedCopies` are the directories that one problem report of `cluster status` points to. As that report advises,
-   * the merge uses the directory on the first machine that the report names.
+   * Simulates `cluster merge`, which copies the writes that the cluster lacks from an old data directory into the
+   * cluster. `unmergedCopies` are all the directories that one problem reported by `cluster status` points to. If that
+   * problem names several machines, the merge follows its advice and uses the first.
    */
   async #merge(survivors: readonly Machine[], unmergedCopies: readonly UnmergedCopy[]): Promise<void> {
     const { sim, all } = this.#deployment;
@@ -201,9 +202,9 @@ export class Operator {
     const isDiverged = finding.memberId !== undefined;
     const isMeant = (each: UnmergedCopy): boolean =>
       isDiverged ? finding.memberId === idText(each.roster!.memberId) : recordsOf(each).length > 0;
-    // Prefer the data directories of recent members. A machine might also have kept the directory of an earlier member
-    // of the same cluster. Ranking by Raft log alone could pick that older directory, which has the higher term if
-    // --force-new-cluster was used in between.
+    // A machine may hold the data directories of two members of the same cluster: a recent member, and one that left
+    // during an earlier incident. Prefer the recent member's directory. Comparing Raft logs alone could pick the older
+    // directory, whose term is higher if --force-new-cluster was used in between.
     const age = ({ roster }: UnmergedCopy): number => Number(this.#formerIds.has(roster!.memberId));
     const meant = unmergedCopies.filter((each) => each.machine === machine && isMeant(each));
     const copy = meant.sort((a, b) => age(a) - age(b) || compareLogEnds(b.lastEntry, a.lastEntry))[0]!;

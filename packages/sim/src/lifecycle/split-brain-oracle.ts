@@ -1,17 +1,17 @@
 /**
- * Checks for split brain. Among a cluster and the clusters that were recovered from it, at most one may accept writes
- * once their members can communicate. All clusters of a simulation run are related in this way. Only acknowledged
- * writes are examined.
+ * Checks for split brain. A disaster recovery creates a new cluster while the old cluster may still be running. Once
+ * members of the two can communicate, at most one of the clusters may accept writes. The rule applies to any two
+ * clusters of a simulation run, because all descend from the same cluster. Only acknowledged writes are examined.
  *
- * Two members can communicate once no partition separates them and the member of the newer cluster is serving. The
- * older cluster then has a grace period in which to stop accepting writes:
+ * The members can communicate once no partition separates them and the new cluster's member is serving. The old cluster
+ * then has a grace period in which to stop accepting writes:
  *
  * - Normally the grace period covers one failed dial and one successful dial.
- * - A member of the older cluster that starts later gets no grace period.
- * - Two clusters that were recovered from the same cluster do not dial each other. They get the documented time for
- *   discovering each other.
- * - A member started with --force-new-cluster stops the other members only after its first write. The grace period
- *   starts no earlier than that write.
+ * - A member of the old cluster that starts later gets no grace period.
+ * - If both clusters were recovered from the same third cluster, they do not dial each other. The grace period then
+ *   includes the documented time that they need to discover each other.
+ * - If --force-new-cluster created the new cluster, it stops the old cluster only after its own first write. The grace
+ *   period starts no earlier than that write.
  *
  * This file also checks that no two machines accept writes as the same member.
  */
@@ -51,8 +51,9 @@ export class SplitBrainOracle {
   }
 
   /**
-   * Checks two writes that different machines acknowledged under the same member ID. That is legal only if the second
-   * machine began serving after the first write was sent, as when the member has moved.
+   * Checks that two machines did not run as the same member at once. Machine A acknowledged the write `earlier`, and
+   * machine B acknowledged `later` under the same member ID. That is legal only if B began serving after `earlier` was
+   * sent, as when the member has moved from A to B.
    */
   #checkCopies(earlier: AcknowledgedWrite, later: AcknowledgedWrite): void {
     if (later.server.servingSinceMs! > earlier.sentMs) return;

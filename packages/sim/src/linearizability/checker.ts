@@ -1,7 +1,11 @@
 /**
- * Decides whether a history is linearizable: whether each operation can take effect at one instant between its call and
- * its return, such that a sequential object (the model) produces every observed response. The search is Wing and Gong's
- * algorithm with Lowe's cache of visited configurations, as in Porcupine. It is deterministic and has a step budget.
+ * Decides whether a history of client operations is linearizable: whether each operation can take effect at one instant
+ * between its call and its return, such that a sequential object (the model) produces every observed response. The
+ * search is Wing and Gong's algorithm with Lowe's cache of visited configurations, as in Porcupine. It is deterministic
+ * and has a step budget.
+ *
+ * The search builds an order one operation at a time. To "linearize" an operation is to append it to that order. The
+ * next operation must have been called before any remaining operation returned.
  *
  * A configuration is the set of linearized operations plus the model's state. Operations are sorted by call time, so
  * the set is almost always a prefix of the list, and is stored as a prefix length plus a small bit window:
@@ -9,16 +13,16 @@
  *      0 1 2 3 4 5 6 7 8 9 …        first = 4: all earlier operations are linearized
  *      ■ ■ ■ ■ □ ■ □ ■ □ □          window = 0b1010: 5 and 7 are linearized too, 4 and 6 are not
  *
- * The next operation to linearize must have been called before any remaining operation returned. Operations with an
- * unknown outcome never return, so they stay candidates forever, and trying all their subsets makes histories with
- * failures intractable. Three rules prune that search:
+ * An operation's outcome is unknown if its client never learned whether it took effect, as after a timeout. Such an
+ * operation has no return time, so it stays a candidate forever. Trying every subset of such operations would make
+ * histories with failures intractable. Three rules prune the search. In each, U is an operation with an unknown
+ * outcome:
  *
- * - Linearizing such an operation means that it changed the state, and omitting it means that it did not. The model
- *   therefore rejects those that would change nothing.
- * - The next operation must observe the state. If a blind write or nothing follows, omitting the unknown operation
- *   explains the history equally well.
- * - Among unknown operations with the same effect, only the earliest is tried, because it works wherever a later one
- *   would.
+ * - U is linearized only where it changes the state. Where U would change nothing, leaving U out has the same result.
+ * - The operation right after U must depend on the state. If an unconditional write follows U, or nothing does, leaving
+ *   U out explains the history equally well.
+ * - If several operations like U have the same effect, only the earliest is tried, because it works wherever a later
+ *   one would.
  */
 
 /** The sequential object. `Op` is the type of the history's operations. */
@@ -27,8 +31,8 @@ export interface Model<Op extends Timed, State> {
   /** Returns the state after `op`, whose outcome is known, or null if its response is impossible in `state`. */
   step(state: State, op: Op): State | null;
   /**
-   * Returns the state after `op`, whose outcome is unknown, has taken effect, or null if it could not have changed the
-   * state.
+   * Applies an operation whose client never learned the outcome, assuming that the operation took effect. Returns the
+   * new state, or null if `op` could not have changed `state`.
    */
   stepUnknown(state: State, op: Op): State | null;
   /**
@@ -37,30 +41,31 @@ export interface Model<Op extends Timed, State> {
    */
   isTooLate(state: State, op: Op): boolean;
   /**
-   * Returns true if the effect or the response of `op` depends on the previous state. Returns false otherwise, as for
-   * an unconditional write.
+   * Returns true if the effect or the response of `op` depends on the state before it, as for a read. Returns false
+   * otherwise, as for an unconditional write.
    *
-   * One kind of dependency does not count: a dependency on a fact that holds even if an earlier operation with an
-   * unknown outcome never took effect.
+   * The search uses this to decide whether `op` may need an earlier operation with an unknown outcome to have taken
+   * effect. So a dependency does not count if it would be satisfied without that earlier operation too.
    */
   observes(op: Op): boolean;
   /**
-   * Returns a key for the effect of `op`, whose outcome is unknown. Two such operations get the same key if nothing in
-   * this history can distinguish their effects.
+   * Returns a string that identifies what `op` would do if it took effect. Called only for operations whose client
+   * never learned the outcome. Two of them get the same string if nothing in this history can tell their effects apart.
    */
   effect(op: Op): string;
   /** Returns a string that is equal if and only if the states are equal. */
   key(state: State): string;
   /**
-   * Returns the operation's search priority, lowest first. Candidates with a known outcome are tried before those with
-   * an unknown outcome. A good ranking makes the search fast for legal histories.
+   * Returns the operation's search priority: lower values are tried first. Whatever their priority, operations that
+   * received a response are tried before operations whose outcome is unknown. A good ranking makes the search fast for
+   * legal histories.
    */
   rank(op: Op): number;
 }
 
 export interface Timed {
   readonly call: number;
-  /** The return time, or null if the outcome is unknown. */
+  /** The time at which the response arrived, or null if the client never learned whether the operation took effect. */
   readonly return: number | null;
 }
 
@@ -73,7 +78,10 @@ export type SearchVerdict<Op, State> =
       readonly prefix: readonly Op[];
       /** The model's state after `prefix`. */
       readonly state: State;
-      /** The operations with a known outcome that could have come next. The model accepts none of them. */
+      /**
+       * The operations that received a response and, by their timing, could have come right after `prefix`. The model
+       * accepts none of them there.
+       */
       readonly stuck: readonly Op[];
     }
   | { readonly kind: "unknown"; readonly steps: number };
@@ -94,7 +102,10 @@ export function search<Op extends Timed, State>(
 interface Configuration<Op, State> {
   readonly first: number;
   readonly window: bigint;
-  /** Bit i is set if `unknown[i]` has been linearized. */
+  /**
+   * Records which of the operations with an unknown outcome are assumed to have taken effect so far. Bit i stands for
+   * `Search.#unknown[i]`.
+   */
   readonly used: bigint;
   readonly state: State;
   /**
@@ -105,13 +116,17 @@ interface Configuration<Op, State> {
   readonly by: Op | null;
   /** True if the next operation to linearize must be one that depends on the model's state, not a blind write. */
   readonly mustObserve: boolean;
-  /** The operations that may be linearized next, as indexes into `known`, most promising first. */
+  /**
+   * The operations that received a response and may be linearized next, most promising first. Each is an index into
+   * `Search.#known`.
+   */
   readonly candidates: readonly number[];
   /** The earliest return time of the remaining operations. Only an operation called before this time may come next. */
   readonly bound: number;
   /**
-   * The next candidate to try. Values below `candidates.length` index `candidates`, and higher values index the unknown
-   * operations.
+   * The position of the next operation to try from this configuration. The search first goes through `candidates`, and
+   * then through the operations whose outcome is unknown because their client got no response. So the value
+   * `candidates.length + i` means `Search.#unknown[i]`.
    */
   next: number;
 }
@@ -120,12 +135,16 @@ class Search<Op extends Timed, State> {
   readonly #model: Model<Op, State>;
   readonly #known: readonly (Op & { readonly return: number })[];
   readonly #unknown: readonly Op[];
-  /** For each index into `unknown`, the index of the previous operation with the same effect, or -1. */
+  /**
+   * Links the operations with an unknown outcome that would have the same effect. Element i is the index of the closest
+   * operation before `#unknown[i]` with that effect, or -1 if there is none.
+   */
   readonly #twinBefore: readonly number[];
   readonly #budget: number;
   /**
-   * The search states that were already visited. Each value lists the sets of unknown-outcome operations (`used`) with
-   * which a state was reached. The key encodes the rest of the state.
+   * The configurations that the search has already visited. A key encodes a whole configuration except `used`, the set
+   * of operations with an unknown outcome that are assumed to have taken effect. The value lists each such set with
+   * which the search has reached that key.
    */
   readonly #visited: Map<string, bigint[]> = new Map();
   #steps = 0;
@@ -213,8 +232,11 @@ class Search<Op extends Timed, State> {
   }
 
   /**
-   * True if the search must explore this configuration. False if the search already reached it using the same
-   * unknown-outcome operations or a subset of them, because leaving such operations unused only adds options.
+   * Records a visit to this configuration, and returns true if the search must explore it.
+   *
+   * `used` is the set of operations with an unknown outcome that are assumed to have taken effect. Returns false if an
+   * earlier visit differed at most in having used fewer of them. That visit still had the others available, so it
+   * covered every option of this one.
    */
   #isNew(first: number, window: bigint, used: bigint, state: State, mustObserve: boolean): boolean {
     const key = `${first}/${window.toString(36)}/${mustObserve ? 1 : 0}/${this.#model.key(state)}`;

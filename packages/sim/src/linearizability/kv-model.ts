@@ -2,13 +2,18 @@
  * Models one etcd key as a sequential object, and checks a whole history with that model, key by key. Used by the
  * simulator and the fault tests.
  *
- * The checker searches for the Raft log's order. In that order header revisions never decrease, and a write's revision
- * exceeds all earlier ones. The state therefore includes the highest revision seen so far, which finds more errors than
- * values alone and guides the search. The revision of a write with an unknown outcome is unknown too: the state then
- * holds a lower bound until a read reveals the revision.
+ * The checker searches for the order that the operations had in the Raft log. In that order, the revisions in response
+ * headers never decrease, and a write's revision exceeds all earlier ones. So the state holds the highest revision seen
+ * so far, as well as the key's value. That finds more errors than values alone, and guides the search.
  *
- *   absent, mod 0 ──put at 5──▶ "a", mod = 5 ──put, unknown──▶ "b", mod > 5 ──get: "b", mod 7 at 9──▶ "b", mod = 7
- *                               known 5                        known 6                               known 9
+ * If a client got no response to a write, the write's revision is unknown. The state then holds a lower bound for the
+ * key's mod revision, until a read reveals the exact number. For example:
+ *
+ *   operation                                 value    mod revision   store revision
+ *   (initial state)                           absent   0              at least 0
+ *   put "a", response at revision 5           "a"      5              at least 5
+ *   put "b", no response                      "b"      above 5        at least 6
+ *   get at revision 9 finds "b" with mod 7    "b"      7              at least 9
  */
 import { type Model, search } from "./checker.ts";
 import {
@@ -41,8 +46,8 @@ export function keyModel(operations: readonly Operation[]): Model<Operation, Key
     ...key,
     effect: ({ input }) => effect(input, observed),
     // Try operations in Raft log order where the responses reveal that order: a read comes after the write whose
-    // revision it saw. Among the writes with an unknown outcome, those whose value some client has read are tried last.
-    // Such a write then stays available to explain the read.
+    // revision it saw. A write that got no response has no revision to sort by. If some client has read the value of
+    // such a write, try that write last, so that it is still available to explain the read.
     rank: (op) =>
       op.output !== null
         ? op.output.revision * 2 + (changedStore(op) ? 0 : 1)
@@ -124,7 +129,8 @@ function stepTxn(
   output: KvOutput & { readonly kind: "txn" },
 ): KeyState | null {
   if (!output.succeeded) {
-    // Compare against the state after the get, which may have revealed a mod revision that was unknown before.
+    // The comparison failed, so the transaction read the key instead. Apply that read first, and then check that the
+    // comparison is indeed false: the read may reveal a mod revision that was unknown before.
     const after = seen(state, output.revision, output.found);
     return after === null || holds(after, input.compare) === "yes" ? null : after;
   }

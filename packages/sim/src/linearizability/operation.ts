@@ -12,8 +12,8 @@ export interface Operation {
   readonly client: number;
   readonly call: number;
   /**
-   * The return time, or null if the outcome is unknown. Such an operation may take effect at any time after the call,
-   * or never.
+   * The time at which the response arrived, or null if the client never learned the outcome, as after a timeout. In
+   * that case the operation may take effect at any time after the call, or never.
    */
   readonly return: number | null;
   readonly input: KvInput;

@@ -27,13 +27,13 @@ export type RevisionVerdict =
   | { readonly kind: "illegal"; readonly explanation: string };
 
 /**
- * Checks the revisions in responses:
+ * Checks that the revisions in the responses agree with each other:
  *
- * - no two successful writes have the same revision;
- * - a write that began after another operation returned has a higher revision than that operation, and a read has no
- *   lower one;
- * - a read returns no mod revision above its header revision, and its key and value match the write at that mod
- *   revision, if known.
+ * - No two successful writes have the same revision.
+ * - If operation B began after operation A returned, B's revision is at least A's. If B changed the store, it is
+ *   higher.
+ * - The mod revision that a read returns is not above the revision in the read's response header.
+ * - If the history has the write that was made at that mod revision, the read returns that write's key and value.
  */
 export function checkRevisions(history: readonly Operation[]): RevisionVerdict {
   const known = history.filter((operation) => operation.return !== null);
@@ -81,9 +81,12 @@ function checkRealTime(known: readonly Operation[]): RevisionVerdict | null {
 }
 
 /**
- * Checks the responses against all events of the store, sorted by revision: each successful write is the event at its
- * revision, each read matches the events up to its revision, and each event was requested by some client. `history`
- * must contain every write, including those with an unknown outcome.
+ * Checks the clients' responses against `events`, the complete list of the store's changes in revision order:
+ *
+ * - Each successful write matches the event at its revision.
+ * - Each read returns what the events up to its revision have left in the key.
+ * - Each event was requested by some client. For this check `history` must contain every write, including those that
+ *   got no response.
  */
 export function checkAgainstEvents(history: readonly Operation[], events: readonly WatchEvent[]): RevisionVerdict {
   const byKey = new Map<string, WatchEvent[]>();

@@ -1,11 +1,12 @@
 /**
- * Destroys a simulated cluster, and replaces it with a new cluster that has its own actors (clients, fault injectors
- * and checkers). The recovery is a restore from a backup, --force-new-cluster, or `cluster rescue` (Quorate's recovery
- * from quorum loss).
+ * Destroys a simulated cluster, and replaces it with a new one. Each cluster has its own actors: clients, fault
+ * injectors and checkers.
  *
- *   old cluster and actors ──disaster──▶ the operator recovers ──▶ new cluster and actors ──▶ … until healing, or the next disaster
- *
- * The old actors start no more steps and are not waited for. The old oracles still check whatever the old members do.
+ *   1. A disaster strikes. The old cluster's actors start no more steps, and the simulation does not wait for them.
+ *      Its checkers still check whatever the old members do.
+ *   2. The operator recovers, by a restore from a backup, by --force-new-cluster, or by `cluster rescue` (Quorate's
+ *      recovery from quorum loss).
+ *   3. The new cluster runs with new actors, until the simulation heals all faults or the next disaster strikes.
  */
 import type { Entry } from "@quorate/raft";
 import type { ActiveCluster, Actor } from "../actor.ts";
@@ -30,7 +31,10 @@ export class Disaster implements Actor {
   readonly #createActors: (cluster: Cluster) => Actor[];
   /** By index, the term of each entry that was applied. */
   readonly #terms: number[] = [];
-  /** The cluster's initial revision. The log indexes of earlier revisions belong to a previous cluster's log. */
+  /**
+   * The revision at which this cluster started. If the cluster was recovered from an earlier one, the changes up to
+   * this revision were made there, so their log indexes refer to the earlier cluster's Raft log.
+   */
   readonly #firstRevision: number;
   /** The time of the disaster, or null before it. */
   #startedMs: number | null = null;

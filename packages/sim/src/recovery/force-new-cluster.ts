@@ -1,8 +1,9 @@
 /**
- * Simulates --force-new-cluster, used correctly and by mistake.
+ * Simulates two uses of --force-new-cluster:
  *
- *   all but one are lost ─▶ the survivor starts with the flag ─▶ runs alone, with its whole log ─▶ the flag may stay in its unit file
- *   others are running ───▶ one member starts with the flag ───▶ the start is rejected
+ * - Correct use. All members but one are lost. The survivor starts with the flag, and runs alone with its whole Raft
+ *   log. The operator may then forget to remove the flag from the unit file.
+ * - Mistaken use. One member starts with the flag while other members are running. That start must be rejected.
  */
 import { BootstrapError } from "@quorate/member";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
@@ -24,8 +25,8 @@ export async function forceNewCluster(recovery: Recovery, survivor: SimNode): Pr
   const next = new Cluster(sim, new Map([[survivor.name, identity]]));
   const node = next.nodes[0]!;
   copyDirectory(survivor.disk, MEMBER_DIRECTORY, node.disk, MEMBER_DIRECTORY);
-  // After an earlier --force-new-cluster start, the operator must start the member once without the flag. Simulate that
-  // start, which only removes the marker file.
+  // The marker file shows that this member has used --force-new-cluster before. The flag works again only after one
+  // start without it. All that such a start does is remove the marker file, so simulate it by removing the file.
   if (node.disk.exists(MARKER)) node.disk.remove(MARKER);
   node.disk.syncDirectory(MEMBER_DIRECTORY);
   setFlag(node, true);
@@ -66,8 +67,9 @@ class ForcedCluster implements Actor {
     const { serviceManager } = this.#next;
     if (node !== this.#node) return;
     if (this.#lastIndex !== null) {
-      // The operator may leave --force-new-cluster set, unless the member could not write its marker file and asked for
-      // the flag to be removed.
+      // This is a restart after --force-new-cluster has taken effect. The operator may forget to remove the flag, which
+      // is harmless if the member has written its marker file. If the member could not write that file, it has asked
+      // for the flag to be removed, and the operator does so.
       setFlag(node, this.#isFlagForgotten && node.disk.exists(MARKER));
       if (node.machine.settings.forceNewCluster) sim.count("startsWithForgottenFlag");
     } else if (sim.phase === "faults" && rng.oneIn(2)) {
@@ -113,8 +115,9 @@ class ForcedCluster implements Actor {
         detail,
       );
     }
-    // Take the peer URLs and removed member IDs from the member's own state, because those values depend on entries
-    // that the old cluster may never have committed.
+    // Update the member list that the simulator expects. Take the peer URLs and the removed member IDs from the
+    // survivor's own state: --force-new-cluster applies the survivor's whole log, including entries that the old
+    // cluster may never have committed.
     const { history } = next.operator;
     const members = [{ id: node.id, peerUrls: membership.member(node.id)?.peerUrls ?? [], isLearner: false }];
     history.lists[0] = { ...history.latest, members, removed: membership.removedIds() };

@@ -1,16 +1,20 @@
 /**
- * Simulates the members of an old cluster after `cluster rescue` (recovery from quorum loss) has replaced that cluster.
- * The lost members restart, and may form a majority. Each dials its peers, and a member of the new cluster rejects the
- * dial with the production code (disaster-recovery/lineage.ts). This file transports the requests, and the production
- * supervisor acts on the rejection.
+ * Simulates the members of an old cluster after `cluster rescue` (recovery from quorum loss) has replaced it with a new
+ * cluster. The old members that were lost restart, and may form a majority again.
  *
- * An old member dials its peers as soon as it starts. Once it is ready, it queries its peers and then opens to clients.
- * It may be rejected at any of these points. If the new cluster lists the member, the member then restarts in the new
- * cluster. Otherwise it exits, and never opens again.
+ *   1. An old member dials its peers as soon as it starts.
+ *   2. Once it is ready, it asks its peers whether its cluster was replaced.
+ *   3. It opens to clients.
  *
- * This file checks that a returning member accepts no write and exits. There are two exceptions: the member does not
- * know the address of the new cluster's first member, or that first member was down or too slow when queried. Quorate
- * guarantees no more than that (docs/internals/decisions/0011-recovery-makes-a-new-cluster.md).
+ * At any of these steps, a peer that belongs to the new cluster may reject the old member. If the new cluster lists the
+ * old member, the old member then restarts in the new cluster. Otherwise it exits, and is never opened again. This file
+ * only transports the requests. Production code creates the rejection (disaster-recovery/lineage.ts), and the
+ * production supervisor acts on it.
+ *
+ * This file checks that a restarted old member accepts no write and exits. That depends on reaching the new cluster's
+ * first member, the one that `cluster rescue` built. So the check is waived if the old member does not know the first
+ * member's address, or if the first member was down or too slow in step 2. Quorate guarantees no more than that
+ * (docs/internals/decisions/0011-recovery-makes-a-new-cluster.md).
  */
 import type { Superseded } from "@quorate/lifecycle";
 import { LineageInquiry, type Supersession, supersessionFor } from "@quorate/lifecycle/disaster-recovery/lineage";
@@ -39,7 +43,8 @@ interface Running {
   readonly inquiry: LineageInquiry;
   isReady: boolean;
   /**
-   * True if a query to the new cluster's first member has failed, so the old member may not know that it was replaced.
+   * True if this old member has tried and failed to ask the new cluster's first member whether the old cluster was
+   * replaced. The old member may then be unaware of the replacement, and is allowed to accept writes.
    */
   mayBeUnaware: boolean;
 }
@@ -204,8 +209,9 @@ export class OldMembers implements Actor {
   }
 
   /**
-   * Moves a member of the old cluster into the new cluster that replaced it. There, a different SimNode represents the
-   * same machine. That SimNode receives the data directory that the old member prepared, and starts from it.
+   * Moves a member of the old cluster into the new cluster that replaced it. The simulator represents the member's
+   * machine by two nodes: `node` in the old cluster, and `successor` in the new one. `node` has prepared a data
+   * directory for the new cluster. This method copies that directory to `successor`, and starts `successor`.
    */
   #follow(node: SimNode, memberId: string): void {
     const { sim, nodes, operator } = this.#next;

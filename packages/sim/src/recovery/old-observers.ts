@@ -1,11 +1,12 @@
 /**
- * Simulates observers (read replicas outside the Raft membership) that outlive their cluster and connect to a new
- * cluster with the same ID. The new cluster's history may or may not extend an observer's log. Either way, the observer
- * must not mix the two histories. It must continue with exactly the new cluster's keys, or fail with ObserverDiverged.
- * After such a failure it discards its data and fetches a new copy, and must still end up serving the new cluster.
+ * Simulates observers (read replicas outside the Raft membership) that outlive their cluster. A disaster recovery has
+ * replaced that cluster with a new one that has the same cluster ID, and the observers connect to the new cluster.
  *
- * These observers' logs may contain entries that the new cluster never had. They therefore run as detached nodes, which
- * no other checker or client sees.
+ * An observer's log may contain entries that the new cluster never had, and the observer must not mix the two
+ * histories. It must either continue with exactly the new cluster's keys, or fail with ObserverDiverged, discard its
+ * data and fetch a new copy. Either way, it must end up serving the new cluster.
+ *
+ * Because of those entries, these observers run as detached nodes, which no other checker or client sees.
  */
 import { ObserverDiverged } from "@quorate/member";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
@@ -17,9 +18,9 @@ import { differenceOfKeys, keysOf } from "./snapshot-file.ts";
 
 const COUNT_MAX = 3;
 /**
- * The possible upper limits on the delay before an observer (read replica) of the old cluster restarts. The unit is one
- * election timeout. When the observer restarts, the new cluster's Raft log might be shorter or longer than the
- * observer's log.
+ * The choices for the longest delay, in election timeouts, before an observer (read replica) of the old cluster
+ * restarts. With different delays, the new cluster's Raft log is sometimes shorter and sometimes longer than the
+ * observer's log at that restart.
  */
 const RETURN_TIMEOUTS = [0, 2, 10];
 
@@ -88,8 +89,9 @@ export class OldObservers implements Actor {
         throw sim.verdict.violate("observers", "an observer of an earlier cluster does not exit", detail);
       },
       started: () => {
-        // An observer that has fetched a new copy of the data may apply entries that are older than the simulator's
-        // reference history of the new cluster. So check such an observer only once it is ready.
+        // The checks compare the observer's keys with the simulator's record of the new cluster's history. An observer
+        // that has diverged and fetched a new copy of the data may apply entries from before that record begins. So
+        // check such an observer only once it is ready.
         oldIndex = hasDiverged ? Number.POSITIVE_INFINITY : node.raft.lastIndex;
         checkedIndex = 0;
         this.#undecided.add(node);

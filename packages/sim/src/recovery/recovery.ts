@@ -51,9 +51,9 @@ export class InitialStateOracle implements Actor {
   readonly #unchecked: Set<SimNode>;
 
   /**
-   * Creates the checker for the new cluster `next`, which was built from the snapshot `source`. The reference history
-   * of `next` (its ledger) must already reach the snapshot's revision. Every machine of `next` that is still in use
-   * must have been built from that snapshot.
+   * Creates the checker for the new cluster `next`, which was built from the snapshot `source`. Every machine of `next`
+   * that is still in use must have been built from that snapshot. `next.ledger`, the simulator's record of the expected
+   * keys at each revision, must already reach the snapshot's revision.
    */
   constructor({ old }: Recovery, next: Cluster, source: Source, bumpRevision: number) {
     const { revision } = source;

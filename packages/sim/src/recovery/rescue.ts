@@ -66,8 +66,8 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
     initialMembers.set(each.name, { ...bootstrap, kind: "join", memberId: successors.get(each)! });
   const next = new Cluster(sim, initialMembers);
   const first = next.nodes[0]!;
-  // Keep the new cluster's other machines off for now. Each joins only after its old member has learned of the new
-  // cluster.
+  // Start only the new cluster's first member for now. Each other surviving machine still runs its member of the old
+  // cluster, and joins the new cluster only after that member has learned of the replacement.
   for (const node of next.nodes.slice(1)) node.retire();
   const { history } = next.operator;
   history.lists[0] = { ...history.latest, removed: [...new Set(contents.removedIds)] };
@@ -85,10 +85,12 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
 }
 
 /**
- * Checks the data that `cluster rescue` (recovery from quorum loss) took from a surviving member. Starts the new
- * cluster's reference history (its ledger) from that data. The data may extend beyond `heldRevision`, through entries
- * that were never committed or not yet applied. The effects of those entries are recorded as a single change, which is
- * enough because the new cluster's history is compacted.
+ * Checks the data that `cluster rescue` (recovery from quorum loss) took from a surviving member. Then initializes the
+ * new cluster's ledger, the simulator's record of the expected keys at each revision, from that data.
+ *
+ * `heldRevision` is the old cluster's newest revision that the survivor had stored. The data may go beyond it, because
+ * the rescue also applies log entries that the old cluster had not committed or not yet applied. The ledger records all
+ * their effects as a single change. That is enough, because the new cluster's history is compacted.
  */
 function continueLedger(old: Cluster, next: Cluster, file: Buffer, heldRevision: number, survivor: SimNode): Source {
   const { sim, ledger } = next;

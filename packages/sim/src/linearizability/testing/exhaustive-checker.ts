@@ -1,8 +1,10 @@
 /**
- * A brute-force linearizability checker, used to test the fast one. It tries every subset of the operations with an
- * unknown outcome and every order that respects real time, so it suits only histories of a few operations on one key.
- * It shares no logic with the model: its store assigns revisions itself, and may skip revisions as if other keys had
- * been written.
+ * A brute-force linearizability checker, used to test the fast checker (checker.ts). An operation that got no response
+ * may or may not have taken effect, so this checker tries every subset of those operations, in every order that
+ * respects real time. It therefore suits only histories of a few operations on one key.
+ *
+ * It shares no logic with the fast checker's model. Its store assigns revisions itself, and may skip revisions as if
+ * other keys had been written.
  */
 import type { KvInput, Operation } from "../operation.ts";
 
@@ -29,7 +31,10 @@ function extend(waiting: readonly Operation[], store: Store, highest: number): b
   });
 }
 
-/** Returns all possible store states after the operation, over all header revisions that its response may have. */
+/**
+ * Returns every state that the store could be in after the operation. If the operation got no response, its revision is
+ * unknown, so each revision up to `highest` is tried.
+ */
 function outcomes(store: Store, { input, output }: Operation, highest: number): Store[] {
   const stores: Store[] = [];
   for (let revision = store.revision; revision <= highest; revision++) {
