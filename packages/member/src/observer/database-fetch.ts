@@ -1,13 +1,13 @@
 /**
- * Downloads a member's whole database for an observer (a read replica), when no member still has the entries that the
- * observer needs next. The member that provides the database is called the donor. Raft sees the database as a snapshot
- * from the leader, and it is installed as on a follower. Only one fetch runs at a time.
+ * Downloads a member's whole database for an observer (a read replica), when no member still has the Raft entries that
+ * the observer needs next. The member that provides the database is called the donor. Only one download runs at a time.
  *
- *   begin ─▶ the file arrives ─▶ the file is loaded, and Raft accepts it ─▶ ended
- *                 └─ failed ─────────────┴─▶ ended: the next attempt backs off, and tries another donor
+ * 1. The observer downloads the database file from the donor.
+ * 2. The file is passed to the observer's Raft instance as a snapshot, and is installed as on a follower.
+ * 3. If either step fails, the observer backs off and then tries another donor.
  *
- * The repair of a corrupt database (startup/database-repair.ts) uses the same transfer with a different retry policy.
- * The member under repair is closed, so it polls for donors, drops a donor that has failed, and as a last resort
+ * A member that repairs its corrupt database (startup/database-repair.ts) uses the same transfer, but retries
+ * differently. That member is not serving, so it polls for donors, drops a donor that has failed, and as a last resort
  * rejoins the cluster. An observer keeps running, knows the members' log positions from its replication streams, and
  * retries forever.
  */

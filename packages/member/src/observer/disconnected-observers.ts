@@ -1,7 +1,9 @@
 /**
- * Remembers observers (read replicas) whose replication streams have closed. Observers are in no member list, so this
- * is the only way to detect that an observer is missing. Clean shutdowns are remembered too, so that this member can
- * correct other members that missed the shutdown notice and report the observer as lost.
+ * Remembers the observers (read replicas) that have disconnected from this member. These observers are not in the
+ * cluster's member list, so nothing else would show that one is missing.
+ *
+ * Clean shutdowns are remembered too. If another member missed an observer's shutdown notice and reports the observer
+ * as lost, this member's record corrects that report.
  */
 import type { ObserverHello, ObserverProgress } from "@quorate/api/messages";
 
@@ -40,7 +42,8 @@ export class DisconnectedObservers {
 
   add({ hello, progress, silentMs }: LastObserverStatus, nowMs: number): void {
     const heardMs = nowMs - silentMs;
-    // Keep the newer record: a half-open stream may be closed later than the stream that replaced it.
+    // Ignore this stream if there is a newer record of the same observer. An observer can reconnect while its old
+    // stream is still half-open here, so the old stream may be the last to close.
     if (heardMs < (this.#disconnected.get(hello.id)?.heardMs ?? heardMs)) return;
     this.#disconnected.delete(hello.id);
     this.#disconnected.set(hello.id, { hello, progress, heardMs });

@@ -1,11 +1,13 @@
 /**
- * Checks whether the Raft log of an observer (a read replica) is a prefix of a member's log. Within one cluster it
- * always is. But a cluster that was restarted with --force-new-cluster, or wiped and bootstrapped again, keeps its
- * cluster ID and might have different entries at the same index and term. An observer that kept replicating would serve
- * a mix of two histories.
+ * Checks that an observer (a read replica) can safely replicate from a member: the observer's Raft log must be a prefix
+ * of the member's.
  *
- * The cluster before such an event and the cluster after it have different history IDs; that ID exists to tell them
- * apart. Comparing history IDs is not enough, because not every member or observer knows its history ID.
+ * Normally it is. But suppose that the cluster is restarted with --force-new-cluster, or wiped and bootstrapped again,
+ * while the observer keeps its data. The cluster keeps its ID, but may write different entries at indexes and terms
+ * that the observer already has. If the observer kept replicating, it would serve a mix of old and new data.
+ *
+ * Such a restart also gives the cluster a new history ID, which exists to reveal it. But not every member or observer
+ * knows its history ID, so the logs are compared too.
  */
 import type { LogPosition } from "@quorate/api/messages";
 import type { Store } from "@quorate/mvcc";
@@ -44,8 +46,8 @@ export function positionOf(history: History, last: { readonly index: number; rea
 }
 
 /**
- * Returns false if this member's history provably does not contain the log position of an observer (a read replica),
- * which means that the two have diverged. The member must have applied `position.index`.
+ * Returns false if an observer (a read replica) provably has data that this member never had. `position` is the end of
+ * the observer's Raft log, as the observer reported it. This member must have applied `position.index`.
  */
 export function containsPosition(history: History, position: LogPosition): boolean {
   const at = index(position.index);
@@ -55,9 +57,9 @@ export function containsPosition(history: History, position: LogPosition): boole
   if (head.length > 0 && position.head.length > 0 && Buffer.compare(head, position.head) !== 0) return false;
   const { store, backend } = history.state;
   if (position.revision > store.revision) return false;
-  // The member's revision cannot be ahead of the observer's by more than the number of entries between them, because
-  // each entry creates at most one revision. One more entry may be partly applied. A larger difference means that the
-  // cluster was restored with a bumped revision, which nothing else reveals.
+  // Detect that the cluster was restored with a bumped revision, which nothing else reveals. Each entry creates at most
+  // one revision. So a member that has applied N more entries than the observer can be at most N revisions ahead, plus
+  // one for an entry that is partly applied.
   const entryCount = backend.appliedIndex + 1 - position.appliedIndex;
   if (position.appliedIndex > 0 && store.revision - position.revision > entryCount) return false;
   const timeMs = timeOf(history, position.revision);

@@ -1,7 +1,11 @@
 /**
- * A member's end of the replication streams to observers (replication-stream.ts). It sends each observer the member's
- * status, sends log entries to the observers that replicate from this member, and relays their proposals and ReadIndex
- * requests to consensus. Raft does not know about observers, and nothing here waits for one.
+ * Runs on a member, and serves the observers (read replicas) that connect to it (replication-stream.ts). These
+ * observers are outside the Raft membership, and the member never waits for one.
+ *
+ * - Every observer is sent the member's status.
+ * - An observer that replicates from this member is sent the newly applied entries at the end of each event-loop turn,
+ *   in one write, as far as its flow-control window allows.
+ * - An observer's proposals and ReadIndex requests are relayed to Raft.
  *
  *   end of a turn ─▶ for each replicating observer: the newly applied entries, up to its flow-control window ─▶ one write
  *
@@ -134,9 +138,9 @@ export class ReplicationSender {
   }
 
   /**
-   * The index after which the Raft log must keep all entries, because an observer (a read replica) still needs them.
-   * Only the observers that replicate from this member or are loading its database are considered. If there is no such
-   * observer, the index is Infinity, which means that no entry has to be kept.
+   * The index after which this member must keep its Raft log entries, because an observer (a read replica) still needs
+   * them. An observer needs entries if it replicates from this member, or is loading a database that it downloaded from
+   * this member. Infinity if no observer needs any.
    */
   get neededIndex(): number {
     let least = Number.POSITIVE_INFINITY;
@@ -296,9 +300,11 @@ export class ReplicationSender {
   }
 
   /**
-   * Checks the Hello message of an observer (a read replica) for two problems: the observer comes from a different
-   * cluster history, or it is a clone that has another observer's ID. A second stream with the same ID counts as a
-   * clone only if the first stream is still active, because a stream stays open after its observer loses power.
+   * Checks the Hello message of an observer (a read replica) for two problems:
+   *
+   * - Its history ID differs from this member's, for example because the cluster has since been restored from a backup.
+   * - It is a clone: another process has already connected with the same observer ID. That counts only if the earlier
+   *   stream is still active, because an observer that loses power and restarts also leaves its old stream open.
    */
   #checkIdentity(session: ObserverSession, { id, historyId, process }: ObserverHello): void {
     const { electionTicks, identity, log } = this.#options;
@@ -331,8 +337,9 @@ export class ReplicationSender {
       readReady: () => {
         session.readCount--;
         if (!this.#sessions.includes(session)) return;
-        // An observer (a read replica) that is ahead of this member's index or term must have diverged. A quorum has
-        // just confirmed that nothing is committed beyond this index, and that no later term has a leader.
+        // Check whether the observer (a read replica) has entries that are not from this cluster. A quorum has just
+        // confirmed that nothing is committed beyond this member's index, and that no later term has a leader. An
+        // observer stores only committed entries, so it cannot legitimately have a higher index or term.
         if (lastIndex > consensus.appliedIndex || term > consensus.term) this.#markDiverged(session);
         const answer = { context, index: consensus.appliedIndex };
         if (this.#check(session)) session.stream.send(frameOf(FrameKind.ReadIndex, ObserverReadIndex, answer));
@@ -358,14 +365,15 @@ export class ReplicationSender {
     this.#hurry(message.from);
     const relay = (): void => consensus.relay(message.entries, message.term);
     if (space.admitsRelayed(message.entries)) relay();
-    // The writes do not fit, so relay them only in the next event-loop turn. The delay lets the NOSPACE alarm enter the
-    // Raft log first, and the writes are then rejected when they are applied.
+    // The writes would exceed the storage quota, so delay them until the next event-loop turn. That lets the NOSPACE
+    // alarm enter the Raft log first, and the writes are then rejected when they are applied.
     else this.#options.timers.nextTurn(relay);
   }
 
   /**
-   * Makes the leader send new commit indexes to the follower `source` without delay. An observer (a read replica)
-   * replicates from that follower, and one of the observer's clients is waiting for the entries.
+   * Speeds up a request from an observer (a read replica) that replicates from the follower `source`. The follower
+   * passes entries on only once it knows that they are committed, so this makes the leader send it new commit indexes
+   * without delay.
    */
   #hurry(source: NodeId): void {
     const { consensus, state } = this.#deps;

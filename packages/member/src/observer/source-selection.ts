@@ -29,8 +29,8 @@ export interface SourceCriteria {
   /** The last index of the observer's Raft log. */
   readonly lastIndex: number;
   /**
-   * A member counts as lagging if it has not applied this Raft index. The index is one that at least one member had
-   * already applied between one and two election timeouts ago.
+   * The Raft index that a member must have applied to count as up to date. It is the highest index that any member had
+   * applied between one and two election timeouts ago.
    */
   readonly dueIndex: number;
   /** The member that the observer currently replicates from; null if there is none. */

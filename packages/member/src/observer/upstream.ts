@@ -1,22 +1,24 @@
 /**
- * The peer network of an observer (a read replica). The observer's own Raft instance is a follower outside the
- * cluster's configuration, so it never votes or campaigns. Its log, state machine and services are the same as a
- * member's.
+ * Connects the Raft instance of an observer (a read replica) to the cluster, in place of a member's peer network. The
+ * observer runs Raft as a follower that is not in the member list, so it never votes or campaigns. Its log, state
+ * machine and services are the same as a member's.
  *
- * This class plays the leader's part for that Raft instance. It converts the frames of the replication streams
- * (replication-stream.ts) into leader messages. Messages that Raft addresses to the leader are sent to a member. The
- * member that the observer replicates from is called the source.
+ * The real leader's Raft does not know the observer, so this class acts as the leader towards the observer's Raft. It
+ * keeps a replication stream to every member (replication-stream.ts), and translates in both directions:
  *
- *   status of all members ───▶ who is the leader, which source to use (source-selection.ts)
- *   Entries of the source ───▶ MsgApp that commits them ──▶ Raft ── MsgAppResp: stored ───────▶ Progress to the source
- *   its database ────────────▶ MsgSnap (database-fetch.ts) ▶      ── MsgProp, MsgReadIndex ────▶ the leader, or through
- *   ReadIndex ───────────────▶ MsgReadIndexResp ──────────▶                                     any of its followers
+ * 1. From the statuses that the members send, it determines who leads and which member to replicate from
+ *    (source-selection.ts). That member is called the source.
+ * 2. It passes the source's entries to Raft as a MsgApp that also commits them. Raft's MsgAppResp, which confirms that
+ *    they are stored, goes to the source as a Progress frame.
+ * 3. It passes a downloaded database to Raft as a MsgSnap (database-fetch.ts).
+ * 4. It sends Raft's MsgProp and MsgReadIndex to the real leader, directly or through any of its followers. It passes
+ *    the returned read index to Raft as a MsgReadIndexResp.
  *
  * Invariants:
- * - the Raft log holds only committed entries, so it is never truncated, and any member can continue it;
- * - Raft's term increases only with a leader or an entry of that term: proposals carry the term, and are valid in no
- *   other;
- * - nothing is accepted from a member that has found the observer's log to have diverged.
+ * - the observer's Raft log holds only committed entries, so it is never truncated, and any member can continue it;
+ * - the observer moves to a higher term only when it learns of a leader or an entry of that term, because its proposals
+ *   carry the term and are valid in no other;
+ * - nothing is accepted from a member that has found the observer's log to have diverged from its own.
  */
 import {
   LogPosition,
@@ -177,9 +179,9 @@ export class Upstream implements PeerNetwork {
       ended: () => this.#reevaluate(),
     };
     this.#fetch = new DatabaseFetch(deps, options, {
-      // Ask the member that sent the database to keep the Raft log entries that are newer than that database. Otherwise
-      // the member keeps those entries only briefly after the transfer, and loading the database can take longer than
-      // that.
+      // The observer (a read replica) has downloaded a member's database, and will need the Raft entries that follow
+      // it. Ask that member to keep them. By default it keeps them only briefly after the transfer, and loading the
+      // database can take longer.
       arrived: (donor) => {
         this.#sendProgress(donor);
         donor.flush();
@@ -323,9 +325,9 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * Returns the connections to responsive members that this observer (a read replica) may use. If a leader reports that
-   * the observer's log has diverged, that leader's followers are excluded too, because they may lag too much to notice
-   * the divergence themselves.
+   * Returns the connections to the responsive members that this observer (a read replica) may use. A member that
+   * reports that the observer's log has diverged from its own is excluded. If that member is the leader, so are its
+   * followers, which may lag too much to notice the divergence themselves.
    */
   #usable(): MemberConnection[] {
     const responsive = this.#responsive();
@@ -358,10 +360,10 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * Sends each new leader one ReadIndex request, whose only purpose is to check the log of this observer (a read
-   * replica) for divergence. If the observer is ahead of a member, either the observer has diverged or the member is
-   * lagging. Only a commit index confirmed by a quorum tells the two cases apart. If the leader is not connected, the
-   * request goes through one of its followers.
+   * Has each new leader check that the log of this observer (a read replica) has not diverged from the cluster's, by
+   * sending it one ReadIndex request. Comparing indexes with a member is not enough: if the observer is ahead, the
+   * member may simply be lagging. ReadIndex yields a commit index that a quorum has confirmed, and only a diverged
+   * observer can be ahead of that. If the leader is not connected, the request goes through one of its followers.
    */
   #verifyLeader(connection: MemberConnection): void {
     const { status } = connection;
@@ -380,8 +382,9 @@ export class Upstream implements PeerNetwork {
   #received(connection: MemberConnection, frame: Uint8Array): void {
     if (frame[0] === FrameKind.Standing) {
       const status = MemberStanding.decode(frame, 1);
-      // The member that the observer replicates from has stopped sending entries, or has not received the Follow
-      // request yet. Choose a member again; duplicate entries are harmless.
+      // This observer replicates from the member, but the member's status says that it is not sending entries. Either
+      // it has stopped, or it has not received the observer's request (the Follow frame) yet. Choose a member again in
+      // both cases; duplicate entries are harmless.
       if (connection === this.#source && !status.isFeeding) this.#source = null;
       connection.status = status;
       return this.#reevaluate();
@@ -484,8 +487,11 @@ export class Upstream implements PeerNetwork {
   }
 
   /**
-   * Shuts this observer (a read replica) down if the members reject it. That happens if another process has the same
-   * ID, or if two consecutive checks find the observer incompatible with every member that has a leader.
+   * Shuts this observer (a read replica) down if the members reject it, which happens in two cases:
+   *
+   * - Another running observer has the same ID.
+   * - In two consecutive checks, no member that has a leader is usable, because the observer's log has diverged or its
+   *   --max-learners differs from the cluster's.
    */
   #checkRejection(): void {
     const { maxLearners } = this.#options;

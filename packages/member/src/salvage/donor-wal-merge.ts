@@ -44,15 +44,15 @@ export function withDonatedEntries(log: LogReading, donor: LogReading): LogReadi
 
 function lastSharedIndex(log: LogReading, donor: LogReading): number {
   const [ownEnds, donorEnds] = [endsOfTerms(log), endsOfTerms(donor)];
-  // All entries of a term come from one leader. So if both logs have entries of a term, the logs are identical up to
-  // the lower of their last indexes in that term.
+  // Find how far the two logs are known to be identical. All entries of a term come from one leader. So if one log has
+  // entries of term T up to index 10 and the other up to index 15, the logs are identical up to index 10.
   const ofSameTerm = [...ownEnds].map(([term, index]) => Math.min(index, donorEnds.get(term) ?? 0));
   const shared = Math.max(committedInBoth(log, donor), ...ofSameTerm);
   const isPrefix = shared >= (log.entries.at(-1)?.index ?? 0);
   if (!isPrefix) return shared;
-  // Check that the other member's WAL (`donor`) has reached this member's term. If it has not, a later leader might
-  // have overwritten the donor's uncommitted entries. The replacement entries might have been in the lost end of this
-  // member's WAL.
+  // This member's WAL (`log`) is a prefix of another member's WAL (`donor`), so the donor can extend it. Use the
+  // donor's uncommitted entries only if its last entry is from this member's current term or later. Otherwise a later
+  // leader may have replaced those entries, and the replacements may have been in the lost end of this member's WAL.
   const isDonorCurrent = (donor.entries.at(-1)?.term ?? 0) >= (log.hardState?.term ?? Infinity);
   return isDonorCurrent ? Infinity : Math.max(shared, donor.hardState?.commit ?? 0);
 }

@@ -1,6 +1,6 @@
 /**
- * Makes a state that was recovered from corrupt files safe to serve, when rows of its auth or lease tables may be lost.
- * It ensures that no user gains access, and that no key whose lease was lost lives forever.
+ * Makes data that was recovered from corrupt files safe to serve, even if some users, roles or leases were lost. No
+ * user may gain access through the loss, and a key whose lease was lost must not live forever.
  */
 import { type AuthStore, ROOT } from "@quorate/auth";
 import { RecordSpan, RecordView } from "@quorate/mvcc";
@@ -18,9 +18,10 @@ export const RECREATED_TTL_SECONDS = 3600;
 export type RevokedRoles = ReadonlyMap<string, readonly string[]>;
 
 /**
- * Enables authentication, sets a new root password, and revokes all roles from the other users, because a lost row may
- * have enabled auth, changed a password or revoked a permission. Users and roles are kept, so that the operator can
- * review them and grant the roles again.
+ * Restricts access to root after auth data may have been lost to corruption. The lost data may have enabled auth,
+ * changed a password or revoked a permission. So this enables auth, sets a new root password, and revokes all roles
+ * from the other users. The users and roles themselves are kept, so that the operator can review them and grant the
+ * roles again.
  */
 export function lockDown(auth: AuthStore, rootPasswordHash: Uint8Array): RevokedRoles {
   auth.disable();

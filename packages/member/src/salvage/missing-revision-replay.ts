@@ -1,15 +1,15 @@
 /**
- * Rebuilds revisions that are missing from a corrupt database (holes) by replaying the WAL. It is used when it is
- * unknown which entries created those revisions. The manifest, the database's journal of commits, normally has that
- * information, but it drops old commits when it is rewritten.
+ * Rebuilds revisions that are missing from a corrupt database by replaying the WAL, when it is unknown which WAL
+ * entries created them. The database's journal of commits (the manifest) normally has that information, but it drops
+ * old commits when it is rewritten.
  *
- *     records   … │ before │ hole │ hole │ after │ …
- *     entries        └ an entry that could have created `before` ─▶ replay from there, up to the revision `after`
+ * Let `before` be the last revision before the missing ones, and `after` the first revision after them.
  *
- * The replay starts from the keys as of revision `before`, unless a compaction has removed some of them. The leases and
- * permissions of that time are unknown, so the replay accepts every write. If the member had rejected one of those
- * writes, the replayed revision numbers shift. The records after the holes then do not match, and the result is
- * discarded.
+ * 1. Start from the keys as of `before`. Give up if a compaction may have removed some of them.
+ * 2. Find a WAL entry that could have created `before`, and replay the entries that follow it until `after` is reached.
+ *    Accept every write, because the leases and permissions of that time are unknown.
+ * 3. Compare the result with the database's readable records, and discard it if they differ. They differ if the member
+ *    had rejected one of the replayed writes, because accepting that write shifts the later revision numbers.
  */
 import { RaftOp } from "@quorate/api";
 import { revisionsOf, storedCompactions } from "@quorate/mvcc";
@@ -69,8 +69,9 @@ export function fillHoles(
       lastIndex = entry.index;
     }
     const state = scratch.close();
-    // If the missing revisions extend to the end of the database, there are no later records to verify the replay
-    // against. Verify it against the database's applied index and revision instead.
+    // Check that the replay ended where it should. Normally it must reach `after`, the first readable revision after
+    // the missing ones. If the database's newest revisions are the missing ones, there is no such revision, so the
+    // replay must end at the database's own revision and applied index instead.
     const isComplete =
       state.revision === Math.min(after, own.revision) && (after <= own.revision || lastIndex === own.appliedIndex);
     if (!isComplete || differ(state.records(), own.records()) !== null) return [];

@@ -1,15 +1,17 @@
 /**
- * Salvages a stopped member's data: builds a snapshot from everything that can be recovered from its corrupt files, and
- * reports what is lost. `cluster rescue` (recovery from quorum loss) starts a new cluster from the snapshot. The
- * member's files are only read.
+ * Recovers as much data as possible from a stopped member's corrupt files, writes it to a snapshot, and reports what is
+ * lost. The member's files are only read. `cluster rescue` (recovery from quorum loss) then starts a new cluster from
+ * the snapshot.
  *
- *   1. Replay the WAL onto a state with no missing data: the database, the database as of a commit before its first missing
- *      revision, a backup, or the empty state. If the WAL has no gap from there to its end, nothing is lost.
- *   2. Otherwise give each key its newest known value (missing-revision-replay.ts, mvcc/src/salvage/merged-keys.ts). Bring the other
- *      tables to the same Raft index, and replay the rest of the WAL onto keys and tables (taint-tracking-replay.ts).
+ * 1. Pick a starting point with no missing data: the database, the database as of a commit before its first missing
+ *    revision, a backup, or an empty database. Replay the WAL onto it. If the WAL has no gap from that point to its
+ *    end, nothing is lost, and the remaining steps are skipped.
+ * 2. Give each key its newest known value (missing-revision-replay.ts, mvcc/src/salvage/merged-keys.ts).
+ * 3. Bring the other tables, such as leases and users, to the same Raft index as the keys.
+ * 4. Replay the rest of the WAL onto the keys and tables (taint-tracking-replay.ts).
  *
- * The corrupt files of other members, called donors, can supply missing WAL entries (donor-wal-merge.ts) and records
- * for step 2.
+ * Other members' files, even corrupt ones, can supply missing WAL entries (donor-wal-merge.ts), and missing records for
+ * step 2. Such a member is called a donor.
  *
  * As always with `cluster rescue`, entries that the member did not know to be committed are applied too.
  *
@@ -56,8 +58,8 @@ export interface SalvageOptions extends ScratchPlatform {
    */
   readonly donors?: ReadonlyMap<string, MemberFiles>;
   /**
-   * The hexadecimal IDs of the members that are known without reading the database. A backup is used only if it
-   * contains one of these members.
+   * The hexadecimal IDs of the cluster's members, as far as they are known without reading the corrupt database. A
+   * backup is used only if it lists one of these members, or one that the database still lists.
    */
   readonly memberIds: readonly string[];
   /** An empty directory, which the caller removes afterwards. */
@@ -81,7 +83,9 @@ export interface Salvage {
    * supply missing data.
    */
   readonly usedDonors: readonly string[];
-  /** The `backupPaths` that belong to a different history. */
+  /**
+   * The `backupPaths` that were not used because their contents show that they are not backups of this member's data.
+   */
   readonly rejectedBackups: readonly string[];
 }
 
@@ -98,11 +102,14 @@ export interface Loss {
   /** Keys that are omitted, because their last known value is attached to a lease that no longer exists. */
   readonly expiredKeys: readonly string[];
   readonly unnamed: readonly UnnamedLoss[];
-  /** Entries missing from both the WAL and the database. They may have changed any key. */
+  /**
+   * The ranges of Raft entries that are missing from the WAL and whose effects are not in the database either. They may
+   * have changed any key.
+   */
   readonly entries: readonly LogGap[];
   /**
-   * True if part of the manifest (the database's journal of commits) is lost. A compression dictionary may then have no
-   * checksum to verify it, and the loss of the newest database file may go undetected.
+   * True if part of the database's journal of commits (the manifest) is lost. Further damage may then go undetected:
+   * the checksum of a compression dictionary may be gone, and so may the only record that the newest data file existed.
    */
   readonly isManifestIncomplete: boolean;
   /** True if changes to leases, users, roles or members might have been lost. */
@@ -126,8 +133,8 @@ interface Source extends DatabaseState {
 
 const KEY_OPS: readonly RaftOp[] = [RaftOp.Put, RaftOp.DeleteRange, RaftOp.Txn, RaftOp.Compaction];
 /**
- * The minimum number of WAL write batches in which auth can be enabled. Enabling takes three sequential calls: add
- * root, grant its role, and enable.
+ * Enabling auth takes three calls, one after the other: add root, grant its role, and enable. So a gap in the WAL that
+ * lost fewer than three write batches cannot hide all of them.
  */
 const BATCHES_TO_ENABLE_AUTH = 3;
 
@@ -195,8 +202,9 @@ class Salvager {
   }
 
   /**
-   * True if the backup shares the member's history. This compares contents, because clusters started with the same
-   * flags have the same IDs, and a restore resets the Raft index.
+   * True if the backup was taken from the same data as the member's corrupt files. IDs and Raft indexes alone cannot
+   * show that: separate clusters started with the same flags have the same IDs, and a restore resets the Raft index. So
+   * the contents are compared too.
    */
   #fits(backup: DatabaseState): boolean {
     const { database, log } = this.#files;
@@ -216,8 +224,9 @@ class Salvager {
   }
 
   /**
-   * Among the states with no missing data, picks the state from which the WAL can be replayed farthest, and replays the
-   * WAL onto it. Returns null if there is no such state.
+   * Tries to rebuild the database by WAL replay alone. The possible starting points are those with no missing data: the
+   * member's own database before its first unreadable record, an empty database, and each backup. Picks the one from
+   * which the WAL can be replayed farthest, and returns the result of the replay, or null if none is usable.
    */
   #replayCompleteState(backups: readonly Source[]): Source | null {
     const { database, log } = this.#files;
@@ -257,8 +266,8 @@ class Salvager {
       database.isManifestComplete || (base.revision >= keys.revision && base.appliedIndex >= database.appliedIndex);
     const candidates = isAligned ? [] : candidateEntries(log, this.#lastRecords(keys));
     const flushedIndex = Math.max(base.appliedIndex, database.appliedIndex, isAligned ? 0 : (log.mark?.index ?? 0));
-    // If several WAL entries could have created the database's last revision, assume the earliest: reapplying entries
-    // is better than skipping entries.
+    // Decide where the WAL replay resumes. It may be unknown which of several WAL entries (`candidates`) the database
+    // applied last. Assume the earliest, because applying an entry twice is better than skipping it.
     const appliedIndex = Math.max(flushedIndex, candidates[0]?.index ?? 0);
     const rowGaps = gapsAfter(log, base.appliedIndex);
     const lacksRows = rowGaps.some(({ firstIndex }) => firstIndex <= appliedIndex);
@@ -268,7 +277,8 @@ class Salvager {
     const scratch = this.#scratch({ records: keys.records, tables });
     const replay = new TaintTrackingReplay(scratch, keys);
     if (lacksRows || (!isAligned && candidates.length !== 1)) replay.diverge({ areRowsLost: lacksRows });
-    // A crash in the middle of a database commit may have stored only part of the last transaction's changes.
+    // Mark the keys of the last transaction that the database may have applied as uncertain. A crash in the middle of a
+    // database commit may have stored only some of that transaction's changes.
     for (const candidate of candidates)
       if (candidate.index > flushedIndex && effectsOf(candidate).op !== RaftOp.Put) replay.taint(candidate);
     let next = appliedIndex + 1;
@@ -335,18 +345,18 @@ class Salvager {
   ): boolean {
     const isLater = ({ index }: Entry): boolean => index > gaps.at(-1)!.lastIndex;
     if (auth.isEnabled) {
-      // Each auth change increments the auth revision, and each authenticated entry carries the auth revision at which
-      // it was proposed. So no auth change was lost if the highest auth revision in the entries after the gaps equals
-      // the recovered state's auth revision.
+      // Use the auth revision to check whether the WAL's gaps hid an auth change. Every auth change increments that
+      // counter, and every authenticated entry records the counter's value when it was proposed. If the highest value
+      // recorded after the gaps equals the value in the recovered data, no change was lost.
       const later = this.#files.log.entries.filter(isLater);
       return (
         isRevisionCounted &&
         later.reduce((most, entry) => Math.max(most, effectsOf(entry).authRevision), 0) === auth.revision
       );
     }
-    // Look for proof that auth was off: an unauthenticated write that created a revision. With auth enabled, that write
-    // would have been rejected. The proof holds only for that moment: if user records are lost, auth could have been
-    // enabled afterwards.
+    // Auth is off in the recovered data, but a lost WAL entry may have enabled it. Look for proof that it was still off
+    // after the lost entries: an unauthenticated write that succeeded, which auth would have rejected. That proves it
+    // only for the time of the write: if user records are lost, auth could have been enabled afterwards.
     const isAnonymous = (entry: Entry): boolean =>
       isLater(entry) && effectsOf(entry).user === "" && effectsOf(entry).op !== RaftOp.LeaseRevoke;
     const enablesAt =
@@ -372,10 +382,12 @@ function areInOrder(one: DatabaseState, other: DatabaseState): boolean {
 }
 
 /**
- * True if `donor`, the files of another member, comes from the same cluster history as `own`. The cluster IDs must
- * match; if either WAL has lost its cluster ID, both sets of files must instead list a common member. Matching IDs are
- * not enough, because separate clusters started with the same flags have the same IDs. So both sets must also contain a
- * common request or record.
+ * True if another member's files (`donor`) hold the same cluster's data as the files being recovered (`own`), and so
+ * can fill their gaps.
+ *
+ * The cluster IDs must match. If either WAL has lost its cluster ID, the two member lists must have a member in common
+ * instead. That is not enough, because separate clusters started with the same flags have the same IDs. So both members
+ * must also have stored a common client request or key change.
  */
 function isSameHistory(own: MemberFiles, donor: MemberFiles): boolean {
   const [ownId, donorId] = [own, donor].map(({ log }) => log.metadata && decodeIdentity(log.metadata).clusterId);
@@ -400,9 +412,11 @@ function flushedOf(base: DatabaseState, database: DatabaseFiles): number {
 }
 
 /**
- * True if both sets of tables store the same auth revision. Used after a database commit was lost. If auth rows were
- * lost with that commit, the stored auth revision is outdated, which reveals the loss. But a later commit that changes
- * the auth revision again hides the loss.
+ * True if both sets of tables store the same auth revision (the counter of auth changes).
+ *
+ * Data recovery uses this after a database commit was lost. If that commit changed users or roles, the stored counter
+ * is too low, which reveals the loss. But if a later, readable commit has stored a new counter value, the counter looks
+ * right and hides the loss. So it is reliable only if the later commits left it unchanged.
  */
 function hasSameAuthRevision(one: Tables, other: Tables): boolean {
   const revisionIn = (tables: Tables): string =>

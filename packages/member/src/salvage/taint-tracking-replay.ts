@@ -1,11 +1,14 @@
 /**
- * Replays the WAL's last entries onto a state that has lost data, and tracks which keys are tainted, meaning that their
- * values may be wrong.
+ * Replays the last WAL entries onto a database that has lost data, and tracks which keys may end up with wrong values.
+ * Such keys are called tainted.
  *
- * A plain put has the same effect whatever was lost. But a transaction that compares a tainted key may take a different
- * branch than it originally did. Revision numbers may then differ from the original ones too. They may also differ
- * after any entry that may have created a revision originally but creates none in the replay. From that point on, every
- * transaction's condition counts as tainted.
+ * 1. A key whose newest change may be lost is tainted from the start. A plain put is unaffected: it has the same effect
+ *    whatever was lost.
+ * 2. A transaction that compares a tainted key may take a different branch than it did before the loss, so the keys
+ *    that it writes may be wrong too.
+ * 3. After such a transaction, revision numbers may differ from the original ones. The same is true after an entry that
+ *    may have created a revision originally but creates none in the replay, such as the delete of a lost key. From then
+ *    on, no transaction's comparison is trusted.
  */
 import { RaftOp } from "@quorate/api";
 import { isSingleKey } from "@quorate/mvcc";
@@ -23,11 +26,14 @@ export class TaintTrackingReplay {
    * or deleted.
    */
   readonly losses: Map<string, KeyLoss>;
-  /** Keys that a conditional write may have changed differently in this replay than on the original member. */
+  /**
+   * Keys that may be wrong because a conditional write may have had a different outcome in this WAL replay than when
+   * the member first applied it.
+   */
   readonly uncertainKeys: Set<string> = new Set();
   /**
-   * Keys that may be wrong because permissions were lost: the replay may have allowed a write that the original member
-   * denied, or the reverse.
+   * Keys that may be wrong because auth data was lost: this WAL replay may have allowed a write that was denied when
+   * the member first applied it, or the reverse.
    */
   readonly unauthorizedKeys: Set<string> = new Set();
   /** Keys whose value is certain because of a later plain put or delete. */
@@ -49,8 +55,8 @@ export class TaintTrackingReplay {
   }
 
   /**
-   * Records that, from this point of the replay on, any key may differ from its value on the original member. With
-   * `areRowsLost`, leases and permissions may differ too.
+   * Records that, from this point of the WAL replay on, any key may differ from the value that it had before the
+   * member's files became corrupt. With `areRowsLost`, leases and permissions may differ too.
    */
   diverge({ areRowsLost }: { readonly areRowsLost: boolean }): void {
     this.#hasDiverged = true;
@@ -79,9 +85,9 @@ export class TaintTrackingReplay {
     const isDoubtful = (range: KeyRange): boolean => this.#isTainted(range);
     const lacksLease = this.#areRowsLost && this.#provideLeases(effects);
     const isConditionTainted = conditions.length > 0 && (this.#hasDiverged || conditions.some(isDoubtful));
-    // Decide whether the entry may have had a different outcome on the original member. If lease or auth rows are lost,
-    // that includes any put with a lease: with auth enabled, such a put needs permission for the lease's other keys
-    // too.
+    // Decide whether the entry's outcome in this replay may differ from its outcome when the member first applied it.
+    // If lease or auth data is lost, that is true of every put with a lease, because with auth enabled such a put also
+    // needs permission for the lease's other keys.
     const isUncertain =
       isConditionTainted || lacksLease || (this.#areRowsLost && puts.some(({ lease }) => lease !== 0n));
     const mayShiftRevisions = deletes.some(isDoubtful) || (op === RaftOp.LeaseRevoke && this.#hasTaintedKeys);

@@ -9,7 +9,10 @@ import type { Entry } from "@quorate/raft";
 import type { LogGap, LogReading } from "@quorate/wal/log-reading";
 import { covers, effectsOf } from "./entry-effects.ts";
 
-/** Returns the ranges of entries after `index` that the WAL has lost or released, in ascending order. */
+/**
+ * Returns the ranges of Raft entries after `index` that are missing from the WAL, in ascending order. They were lost to
+ * corruption, or deleted with old WAL segments.
+ */
 export function gapsAfter(log: LogReading, index: number): LogGap[] {
   const gaps: LogGap[] = [];
   const add = (firstIndex: number, lastIndex: number): void => {
@@ -18,8 +21,8 @@ export function gapsAfter(log: LogReading, index: number): LogGap[] {
       firstIndex,
       lastIndex,
       batchCountMax:
-        // A gap that starts at index 1 may hide any number of writes, because the first entry of a restored cluster
-        // represents the entire contents of the backup.
+        // The number of lost write batches has no upper bound if the gap starts at index 1. In a cluster that was
+        // restored from a backup, entry 1 stands for the backup's entire contents, and so for any number of writes.
         known === undefined || firstIndex === 1 ? Infinity : Math.min(lastIndex - firstIndex + 1, known.batchCountMax),
     });
   };
@@ -40,8 +43,9 @@ export function contiguousEntriesAfter(log: LogReading, index: number): Entry[] 
 }
 
 /**
- * True if the terms in the WAL prove that the last entry applied to the database state belongs to a different history
- * than the WAL.
+ * True if the database cannot have been built from this WAL, judging by the index and term of its last applied entry.
+ * Terms never decrease along a Raft log, so the WAL must have no lower term from that index on, and no higher term up
+ * to it.
  */
 export function contradicts(log: LogReading, { appliedIndex, appliedTerm }: DatabaseState): boolean {
   return log.entries.some(

@@ -1,16 +1,23 @@
 /**
- * Reads a possibly corrupt database directory (storage/database-directory.ts) without modifying it. The manifest is the
- * database's journal of commits. Replaying the commits yields the catalog: the list of data files and their blocks. A
- * hole is a range of unreadable records.
+ * Reads what is still readable in a possibly corrupt database directory (storage/database-directory.ts), without
+ * modifying it.
  *
- *     manifest   commit │ commit │ commit │ unreadable │ commit │ commit
- *                └── the catalog: {@link DatabaseFiles.state} ─┘  └── only the metadata table rows are usable
- *     records    those in the catalog, except for the holes       │  found by scanning the files: {@link DatabaseFiles.foundRecords}
+ * Terms:
+ * - The data files hold the records (key changes), grouped in blocks.
+ * - The manifest is the database's journal of commits. Replaying it yields the catalog: the list of data files and
+ *   their blocks.
+ * - A hole is a range of unreadable records.
+ *
+ * Steps:
+ * 1. Replay the manifest up to its first unreadable commit, and read the records in the resulting catalog
+ *    ({@link DatabaseFiles.state}). Of any later commits, only the metadata table rows are usable.
+ * 2. If the manifest is incomplete, scan the data files for records that the catalog does not list
+ *    ({@link DatabaseFiles.foundRecords}).
  *
  * Invariants:
  * - Every record returned has passed its checksum, so it is a genuine part of the history.
- * - Every live record that is not returned is in one of {@link DatabaseFiles.holes}. If the end of the manifest is
- *   lost, there is no way to know whether the newest records are present.
+ * - Every live record that is not returned is in one of {@link DatabaseFiles.holes}. The exception: if the end of the
+ *   manifest is lost, there is no way to know whether the newest records are present.
  */
 import { type Corruption, type Disk, NO_BYTES } from "@quorate/platform";
 import { comparePositions, type RecordPosition, type RecordRange, StorageVersionError } from "../backend/storage.ts";
@@ -73,7 +80,8 @@ export class DatabaseFiles {
   readonly #catalog: Catalog;
   readonly #found: FoundFile[] = [];
   /**
-   * The number of readable records that had been counted when the last hole (range of unreadable records) was added.
+   * The value of `recordCount` when the last range of unreadable records was found. If the count has not changed when
+   * the next range is found, no readable record lies between the two, and they are merged.
    */
   #countAtLastHole = -1;
 
@@ -115,8 +123,8 @@ export class DatabaseFiles {
   }
 
   /**
-   * Returns the metadata tables of `state`, updated with the later commits that are still readable in this database's
-   * manifest (its journal). `state` may come from another database.
+   * Returns the metadata tables (such as leases and users) of `state`, plus the changes from every newer commit that is
+   * still readable in this database's journal. `state` may come from another database, such as a backup.
    */
   tablesAfter(state: DatabaseState): Tables {
     const tables = new Tables(state.tables.toSection());
@@ -134,9 +142,9 @@ export class DatabaseFiles {
   }
 
   /**
-   * Returns the records that were found only by scanning the data files, in ascending order. The manifest (the
-   * database's journal of commits) does not list their blocks, so there are none if the manifest is complete. The
-   * result may include records that a compaction had dropped.
+   * Returns the records that were found only by scanning the data files, in ascending order. The scan is needed when
+   * corruption has destroyed the commits that listed those records, so the result is empty if the database's journal of
+   * commits (the manifest) is complete. It may include records that a compaction had dropped.
    */
   foundRecords(): Iterable<StoredRecord> {
     return joined(this.#found.map((file) => readable(this.#readFound(file))));
@@ -189,9 +197,9 @@ export class DatabaseFiles {
   }
 
   /**
-   * Reads the blocks that were found by scanning a file, and that the manifest (the database's journal of commits) does
-   * not list. Gaps between the blocks may have held records, so the gaps are reported as holes (lost record ranges).
-   * Bytes after the last block are reported as a hole too, although they may only be a torn write.
+   * Yields the records in the blocks that a scan found in one data file. The commits that listed those blocks are lost,
+   * so it is unknown what lay between them. Each gap between blocks is therefore yielded as a `Hole` (a range of lost
+   * records). So are any bytes after the last block, although they may only be a torn write.
    */
   *#readFound({ id, blocks }: FoundFile): Generator<StoredRecord | Hole> {
     const fileReader = this.#open(id, ignore);
@@ -217,9 +225,8 @@ export class DatabaseFiles {
   }
 
   /**
-   * Scans the files for blocks that the manifest (the database's journal of commits) does not list, and returns the
-   * newest revision. If records may be missing among those blocks, adds one hole (lost record range) that covers all
-   * the missing records.
+   * Scans the data files for records whose commits were lost from the database's journal (the manifest), and returns
+   * the newest revision. If some of those records may be missing, adds a single range that covers them all to `holes`.
    */
   #findRecords(): number {
     const names = this.#disk.exists(this.directory) ? this.#disk.readDirectory(this.directory) : [];
@@ -262,9 +269,9 @@ export class DatabaseFiles {
     );
     const end = { main: revision + 1, sub: 0 };
     if (revision > last.main) miss(last.main < start.main ? start : positionAfter(last), end);
-    // If any file is missing, treat all revisions after those listed in the manifest (the database's journal) as
-    // possibly lost. The missing file might have been replaced by a copy that omits its compacted records. Those
-    // omissions can be undetectable, because dropping the last change of a transaction leaves no gap in the revisions.
+    // If a data file is missing, treat every revision after the last usable commit as possibly lost. The file may have
+    // been replaced by a copy without its compacted records, and the scan cannot always see which records that copy
+    // omits: dropping the last change of a transaction leaves no gap in the revision numbers.
     const { files, nextFileId } = this.#catalog;
     const newIds = ids.filter((id) => id >= nextFileId);
     const isAnyRemoved = files.some(({ id }) => !ids.includes(id)) || newIds.some((id, i) => id !== nextFileId + i);

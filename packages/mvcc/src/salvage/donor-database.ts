@@ -16,8 +16,9 @@ export class Donor {
    */
   readonly compactedRevision: number;
   /**
-   * The revision of the last finished compaction in the donor (another member's database that supplies missing
-   * records). Each of the donor's records up to this revision holds the value that its key had at this revision.
+   * The revision of the last compaction that finished in this database, which belongs to another member and supplies
+   * missing records. At or below that revision, the database has only one record per key: the key's value as of the
+   * compaction.
    */
   readonly settledRevision: number;
   /**
@@ -29,8 +30,8 @@ export class Donor {
   readonly #lastRevision: number;
 
   /**
-   * `files` is the donor: another member's database that supplies missing records. `lastRevision` is the last revision
-   * of the database being recovered. Later donor records are ignored, because replaying the recovering member's WAL
+   * `files` is another member's database, from which missing records are taken. `lastRevision` is the last revision of
+   * the corrupt database that is being recovered. Records after `lastRevision` are not taken, because the WAL replay
    * recreates them.
    */
   constructor(files: DatabaseFiles, lastRevision: number) {
@@ -42,9 +43,10 @@ export class Donor {
     // If the end of the manifest (the database's journal of commits) is lost, the last transaction found in the files
     // may be incomplete.
     const end = files.isManifestComplete ? files.revision : Math.max(files.state.revision, files.revision - 1);
-    // This database (the donor) supplies records only up to `lastRevision`, and its later records are ignored. If the
-    // donor was compacted beyond `lastRevision`, the compaction might have removed any earlier record that one of the
-    // ignored records superseded. So in that case all revisions count as unknown.
+    // Work out from which revision on this database cannot fill the gaps of the database being recovered. Normally that
+    // is just after its own end. But if it was compacted beyond `lastRevision`, it may lack any earlier record: the
+    // compaction may have dropped the record in favor of one after `lastRevision`, which is ignored. Then all revisions
+    // count as unknown.
     const from = { main: scheduled > lastRevision ? 0 : end + 1, sub: 0 };
     const holes = files.holes.filter((hole) => comparePositions(hole.from, from) < 0);
     this.unknown = [...holes, { from, until: { main: Number.POSITIVE_INFINITY, sub: 0 } }];

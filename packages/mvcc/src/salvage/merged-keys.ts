@@ -1,19 +1,22 @@
 /**
- * Determines the best recoverable value for each key of a corrupt database, from its readable records and these other
- * sources:
+ * Determines the best recoverable value for each key of a corrupt database. Besides the database's readable records,
+ * there are three kinds of sources:
  *
- *     a complete state   a backup, possibly with the WAL replayed on it: all keys and values at its revision
- *     the checkpoint     a saved copy of the key index: all keys, without values, at its revision
- *     a donor            another member's corrupt database (donor-database.ts): its readable records
+ * - A complete state has all keys and values at its revision. An example is a backup, possibly with the WAL replayed
+ *   onto it.
+ * - The checkpoint is a saved copy of the key index. It has all keys at its revision, but no values.
+ * - A donor is another member's database, possibly corrupt too (donor-database.ts). It supplies its readable records.
  *
  * Each key gets the newest change found in any source. Older changes are omitted, because `cluster rescue` (recovery
- * from quorum loss) compacts the history. The newest complete state or checkpoint shows which keys were in the
- * unreadable records up to its revision. The contents of later unreadable records are reported as unknown, unless a
- * donor has them.
+ * from quorum loss) compacts the history.
+ *
+ * Up to the revision of the newest complete state or checkpoint, all keys are known, so a loss is reported by key, in
+ * `losses`. Unreadable records after that revision are reported as a revision range, in `unnamed`, unless a donor has
+ * them.
  *
  * Invariants:
  * - Every record in the result was its key's value at some revision.
- * - Every key that differs from the original database is in `losses`, or is covered by an entry in `unnamed`.
+ * - Every key that differs from the uncorrupted database is in `losses`, or is covered by an entry in `unnamed`.
  */
 import { type Corruption, type Disk, NO_BYTES, readOrZeroes } from "@quorate/platform";
 import {
@@ -76,15 +79,16 @@ interface KeyState {
   newest: RecordPosition;
   isTombstone: boolean;
   /**
-   * True if the manifest (the database's journal of commits) lists the key's newest known change as an uncompacted
-   * record.
+   * True if the key's newest known change was read from the corrupt database itself, and its journal of commits (the
+   * manifest) lists that record as not compacted. False if the change is known only from a file scan or another source,
+   * such as a backup.
    */
   isCataloged: boolean;
   /** The revision of the newest readable put; null if there is none or the key was deleted since. */
   value: RecordPosition | null;
   /**
-   * True if the key exists in the newest source that lists all keys. Such a source is a complete database state, such
-   * as a backup, or a saved copy of the key index.
+   * True if the key appears in the newest full list of keys that is available to the recovery. That list comes from a
+   * database with no missing data, such as a backup, or from a saved copy of the key index.
    */
   isListed: boolean;
 }
@@ -124,8 +128,8 @@ export function mergeKeys(
   index: Checkpoint | null,
   donorFiles: readonly DatabaseFiles[] = [],
 ): MergedKeys {
-  // Ignore the saved key index (the checkpoint) if it is newer than the database's last commit and no commit is lost.
-  // Such a checkpoint belongs to a different database.
+  // Check that the saved key index (the checkpoint) belongs to this database. If the database has lost no commit, its
+  // own checkpoint cannot be newer than its last revision, so a newer one is ignored.
   const checkpoint = index !== null && (!files.isManifestComplete || index.lastMain <= files.revision) ? index : null;
   const listedRevision = Math.max(0, checkpoint?.lastMain ?? 0, ...states.map(({ revision }) => revision));
   const revision = Math.max(files.revision, listedRevision);
@@ -148,9 +152,9 @@ export function mergeKeys(
     const isBeyondCatalog = newest.main > files.state.revision;
     const isCompacted = !state.isCataloged && !isInHole && !isBeyondCatalog;
     const isDeleted = state.isTombstone || (newest.main <= listedRevision && !state.isListed);
-    // Look for a donor (another member's database) in which compaction has removed the key's newest known record. That
-    // proves that the key was changed later. The later change was a deletion, unless it lies in a range of unreadable
-    // records.
+    // Check whether another member's database (a donor) has compacted away the newest record that is known for this
+    // key. Compaction removes only superseded records, so the key must have changed again. That change was a deletion,
+    // unless it is among the records that no member can read.
     const dropper = donorKeys.find(
       ({ donor, heldKeys }) =>
         newest.main <= donor.compactedRevision && !heldKeys.has(key) && donor.hasAllRecords(newest, newest.main),
@@ -163,9 +167,10 @@ export function mergeKeys(
     } else if (dropper !== undefined) {
       losses.set(key, { kind: "deletion", revision: newest.main });
     } else if (!state.isCataloged && !isBeyondCatalog && scheduled > Math.max(newest.main, listedRevision)) {
-      // The key's newest known record is unreadable in this database, and a later compaction was scheduled. Compaction
-      // leaves no trace of a deleted key, so the key may have been deleted, unless another member's database shows that
-      // it still exists.
+      // The key's newest known record is unreadable in the database being recovered, so the value came from another
+      // source. A compaction was scheduled after that record. If the key was deleted in between, the compaction has
+      // left no trace of the deletion. So report a possibly lost deletion, unless another member's database shows that
+      // the key still exists.
       const isKnownToLive = donorKeys.some(({ donor, heldKeys }) => {
         const main = Math.max(newest.main, donor.settledRevision + 1);
         return heldKeys.has(key) && (main > scheduled || donor.hasAllRecords({ main, sub: 0 }, scheduled));

@@ -45,17 +45,19 @@ export class RevisionFileReader {
   readonly #report: Report;
   readonly #asStored: Decompressor;
   /**
-   * Two decompressors that together detect which records are safe to decompress when the compression dictionary is
-   * partly corrupt. Null if the whole dictionary is trusted. Their two dictionaries share the prefix that passed its
-   * checksum, and differ in every later byte. So a record that both decompress identically depends only on the intact
-   * prefix.
+   * Two decompressors that detect which records are still safe to read when the end of the compression dictionary is
+   * corrupt. Null if the whole dictionary is trusted. Both use the dictionary's intact prefix, but one has the rest
+   * filled with 0x00 and the other with 0xff. If both produce the same bytes for a record, the record does not depend
+   * on the corrupt part.
    */
   readonly #verified: readonly [Decompressor, Decompressor] | null = null;
 
   /**
-   * Opens the file. `states` describe the file after each commit that changed it, oldest first, as read from the
-   * manifest (the database's journal). If commits were lost, the file's compression dictionary may have grown beyond
-   * its last recorded size, and the extra part is used unverified. Call {@link close} after use.
+   * Opens the data file. Call {@link close} after use.
+   *
+   * `states` has the file's metadata after each commit that changed the file, oldest first. It includes the size and
+   * checksum of the file's compression dictionary. If commits were lost, the dictionary may have grown beyond the last
+   * size in `states`, and the extra part is used unverified.
    */
   constructor(disk: Disk, path: string, id: number, states: readonly CommittedFile[], report: Report) {
     this.path = path;

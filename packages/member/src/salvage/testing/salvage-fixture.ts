@@ -35,8 +35,8 @@ export class SalvageFixture {
   /** The member's contents when it stopped or was killed. */
   expected!: Contents;
   /**
-   * The revision of each key's last put or delete. If a lease revocation deleted the key, the list also has the
-   * revision of the put that attached the key to the lease.
+   * For each key, the revision of its last put or delete. If the key was deleted because its lease was revoked, the
+   * list also has the revision of the put that attached the lease.
    */
   readonly changedAt: Map<string, number[]> = new Map();
   /** The Raft index of each key's last change. */
@@ -165,8 +165,8 @@ export class SalvageFixture {
   }
 
   /**
-   * True if the position is in or after the last batch of the active WAL segment, and the database has not flushed all
-   * entries.
+   * True if corrupting the file at `position` would cut entries off the end of the WAL while the database has not yet
+   * flushed all entries. That is the case in or after the last batch of the active WAL segment.
    */
   isInUnflushedEnd(path: string, position: number): boolean {
     if (!path.endsWith(".wal")) return false;
