@@ -36,9 +36,10 @@ export function ownMember(config: Pick<ClusterConfig, "name">, cluster: readonly
 }
 
 /**
- * Throws {@link BootstrapError} if the cluster lists this member as already started. In that case the member's WAL was
- * lost or is stale, and the member has forgotten its votes and entries. A member publishes its client URLs, which mark
- * it as started, only once its Raft log has entries.
+ * Throws {@link BootstrapError} if this member is starting with a missing or empty Raft log, although the cluster's
+ * member list shows that it has run before. A member publishes its client URLs only once its Raft log has entries. So
+ * if the list has client URLs for this member, its WAL was lost or is stale, and it has forgotten its votes and
+ * entries.
  */
 export function rejectIfAlreadyStarted(
   members: readonly Member[],

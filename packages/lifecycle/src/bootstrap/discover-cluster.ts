@@ -2,25 +2,25 @@
  * Determines the members and their IDs at a member's first start, before there is a Raft log. If the start is rejected,
  * nothing has been written.
  *
- *   --initial-cluster ───────┐
- *   --discovery-srv (DNS) ───┼─▶ names and URLs ─┬─ new ──────▶ IDs from URLs and token          (bootstrapNewCluster)
- *   --discovery-endpoints ───┘                   └─ existing ─▶ IDs from the running cluster     (join-existing-cluster.ts)
+ * 1. Get the members' names and URLs from --initial-cluster, --discovery-srv (DNS) or --discovery-endpoints.
+ * 2. For a new cluster, compute the IDs from the URLs and the cluster token (bootstrapNewCluster). For an existing
+ *    cluster, fetch the IDs from its running members (join-existing-cluster.ts).
+ *
+ * A first start may end before the Raft log has any entry: in a crash, or while the leader is still sending a snapshot,
+ * which can take long. That is safe to resume. The WAL has the member's identity and all its votes, so the next start
+ * only requests the member list again. The cluster does not list the member as started yet, because a member announces
+ * its start only once its Raft log has entries.
  *
  * Invariants:
  * - a new cluster's IDs depend only on the configuration, so that all its members compute the same IDs;
- * - a member that has run before is rejected if its disk is empty, or is a copy from before its first entry. Such a
- *   member has forgotten its votes and entries, so under its old ID it could elect a second leader or undo acknowledged
- *   writes;
+ * - a member that the cluster lists as started is rejected if its disk is empty, or is a copy from before its first
+ *   entry. Such a member has forgotten its votes and entries, so under its old ID it could elect a second leader or
+ *   undo acknowledged writes;
  * - a member joins a running cluster only if it supports the cluster's version, and takes the IDs from the cluster, not
  *   from its flags.
  *
  * A joining member checks its ID with an assertion. The other invariants depend on other members' responses, so
  * discover-cluster.test.ts checks them.
- *
- * A start may end before the Raft log has any entry: in a crash, or while the leader is still sending a snapshot, which
- * can take long. The next start then finds a WAL with the member's identity and all its votes, so the member continues,
- * and only requests the member list again. A member announces to the cluster that it has started only once its Raft log
- * has entries.
  */
 import { type Bootstrap, BootstrapError, type WalIdentity } from "@quorate/member";
 import { clusterIdOf, type Member, memberIdOf } from "@quorate/membership";
@@ -58,10 +58,13 @@ export async function discoverCluster(config: ClusterConfig, deps: DiscoveryDeps
 }
 
 /**
- * Repeats discovery for a member whose WAL exists but has no entries. The WAL decides whether the member joins or
- * bootstraps a cluster, whatever the current flags are. A joining member may start even if no peer responds, because
- * the leader knows the member and will connect. But the start is rejected if any peer lists the member as already
- * started. Rejects as {@link discoverCluster} does.
+ * Repeats discovery for a member whose first start was interrupted, so that its WAL exists but has no entries. The WAL
+ * records whether that start was joining a cluster or bootstrapping one, and this start does the same, whatever the
+ * flags are now.
+ *
+ * A joining member may start even if no peer responds, because the leader knows the member and will connect. But if any
+ * peer lists the member as already started, the member has lost entries, and the start is rejected. Rejects as
+ * {@link discoverCluster} does.
  */
 export async function discoverAgain(
   stored: WalIdentity,
@@ -163,8 +166,9 @@ async function bootstrapNewCluster(
   }
   checkDuplicates("discovery cluster", met);
   const found = withIds(met, token);
-  // If this member's ID is missing, another member has registered with v3 discovery under the same name. The two
-  // entries were then parsed as one member with the URLs of both.
+  // Detect a duplicate member name. If two members register with v3 discovery under one name, their entries are parsed
+  // as a single member with the URLs of both. IDs are computed from URLs, so this member's own ID is then missing from
+  // the result.
   if (!found.members.some((each) => each.id === memberId)) {
     throw new BootstrapError(
       `discovery cluster ${formatClusterMap(met)} has another member of the name ${JSON.stringify(config.name)}`,

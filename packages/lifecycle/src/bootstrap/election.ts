@@ -1,7 +1,14 @@
 /**
- * The bootstrap election. After each round of discovery handshakes, decides what a machine without data does: join the
- * cluster of the machines that it has found, wait, or bootstrap a new cluster. When in doubt the machine waits, because
- * a second cluster would be a split brain.
+ * The bootstrap election: machines without data agree on which one of them creates a new cluster. Each machine
+ * repeatedly asks all the others for their status (one round of discovery handshakes). After each round, this file
+ * decides whether the machine joins an existing cluster, waits, or bootstraps a new cluster. When in doubt the machine
+ * waits, because a second cluster would be a split brain.
+ *
+ * 1. A machine takes part once it has found enough machines, and all of them respond and have no data.
+ * 2. The machine with the lowest peer URL becomes the candidate. It announces a candidacy, which is a unique ID for
+ *    this attempt.
+ * 3. The other machines vote for that candidacy.
+ * 4. The candidate bootstraps the cluster once all machines that it finds vote for its candidacy.
  *
  * If a machine finds enough machines, and all of them respond and have no data, it votes for the machine with the
  * lowest peer URL. That machine first announces a candidacy, and bootstraps the cluster when all machines that it finds
@@ -105,8 +112,9 @@ export class BootstrapElection {
   }
 
   /**
-   * Withdraws this machine's vote on which machine bootstraps the cluster, if the machine that it voted for has ended
-   * that candidacy.
+   * Withdraws this machine's vote in the bootstrap election if the machine that it voted for has given up that attempt
+   * to bootstrap the cluster. If this machine is the candidate itself, it gives up when `isFirst` is false: it does not
+   * have the lowest peer URL, or no cluster may be bootstrapped at the moment.
    */
   #withdrawVote(machines: readonly EmptyStatus[], isFirst: boolean): void {
     if (this.#vote === null) return;

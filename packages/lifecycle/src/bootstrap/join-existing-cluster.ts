@@ -64,9 +64,11 @@ function checkLearnerCount(members: readonly Member[], maxLearners: number): voi
 }
 
 /**
- * Queries the peers in order, and returns the first member list that matches the configured members. A peer with a
- * different list is skipped: it may lag, or be a joining member with an empty list, and it cannot catch up if electing
- * a leader needs this member's vote. Rejects with {@link BootstrapError} if no list matches.
+ * Queries the peers in order, and returns the first member list that matches the configured members. Rejects with
+ * {@link BootstrapError} if no list matches.
+ *
+ * A peer with a different list may just be lagging, or may still be joining and have an empty list. Such a peer is
+ * skipped instead of waited for: it needs a leader to catch up, and electing a leader may need this member's vote.
  */
 async function runningCluster(
   cluster: readonly ClusterMember[],
@@ -141,12 +143,12 @@ async function matchMembers(
 }
 
 /**
- * Checks that this server's version may join the cluster. Rejects if none of `others` (members with their IDs)
- * responds, or if any of them runs a cluster version that this server does not support.
+ * Checks that this server's version may join the cluster. `others` are the other members, with their IDs. Rejects if
+ * none of them responds, or if any of them runs a cluster version that this server does not support.
  *
- * The other members are also asked whether a downgrade is in progress, and no response is taken to mean that none is.
- * They can respond only if they have a quorum. So they are not asked if they need this member for a quorum, as when a
- * single-member cluster has just added it. Otherwise both sides would wait for each other.
+ * The check also asks the other members whether a downgrade is in progress, and takes no response to mean no. They need
+ * a quorum to answer that, so the question is skipped if they have no quorum without this member. For example, a
+ * single-member cluster A has just added B. If B asked, B would wait for A's answer while A waits for B to start.
  */
 export async function checkVersions(
   config: Pick<ClusterConfig, "electionTicks" | "heartbeatMs">,

@@ -7,8 +7,8 @@ import { idText, type Member } from "@quorate/membership";
 import type { ClusterMember } from "./initial-cluster.ts";
 
 /**
- * The advice for bringing a machine into a cluster that uses the built-in CA. The advice is the same whatever has
- * happened to the machine: create a join token and start with it.
+ * The advice for bringing a machine into a cluster that uses the built-in CA: create a join token and start the machine
+ * with it. The same advice applies whether the machine is new, was removed, or has lost its data.
  */
 export const JOIN_TOKEN_ADVICE =
   'run "quorate cluster invite" on the machine of another member, and start this one with the --join that it prints';
@@ -57,18 +57,21 @@ export function addAdvice(own: ClusterMember, members: readonly Member[]): strin
       `${addCommand(own, members, false)}; then start it with the ETCD_INITIAL_CLUSTER that this prints${tlsNote(members)}`
     );
   }
-  // A member that has not started yet has no name, and any name works for it.
+  // A member that was added but has not started yet has no name in the member list. --initial-cluster accepts any name
+  // for such a member, so use its ID.
   const nameOf = (member: Member): string => (isOwn(member) ? own.name : member.name || idText(member.id));
   const list = members.flatMap((member) => member.peerUrls.map((url) => `${nameOf(member)}=${url}`)).join(",");
   return `the cluster's members are --initial-cluster=${word(list)}`;
 }
 
 /**
- * Returns advice for the operator on re-adding `own`, a removed member. `others` are the remaining members.
+ * Returns advice for the operator on re-adding `own`, a member that was removed from its cluster. `others` are the
+ * remaining members. The advice depends on how the member learned of its removal (`toldBy`):
  *
- * If the member's own Raft log has the removal, a quorum has committed it, and the member's data is obsolete. But peers
- * also report a member as removed after --force-new-cluster. In that case the removed member may be the only one with
- * the newest writes.
+ * - "its log": the removal is in its own Raft log. A quorum has committed the removal, so the member's data is obsolete
+ *   and can be deleted.
+ * - "others": its peers reported the removal. A peer also reports that after it was restarted with --force-new-cluster.
+ *   The removed member may then be the only one with the newest writes, so its data must be kept.
  */
 export function returnAdvice(
   own: ClusterMember & { readonly isInvited?: boolean },
@@ -91,8 +94,10 @@ export function returnAdvice(
 }
 
 /**
- * Returns advice for the operator of `own`, an observer (read replica) that must join as a learner but lacks permission
- * to add itself. If the observer has lost its data, `former` is its old learner entry in the member list.
+ * Returns the commands with which an operator adds the observer (read replica) `own` to the member list as a learner.
+ * They are needed if no member can replicate to an observer outside the member list, and the observer lacks permission
+ * to add itself. If the observer was a learner before and has lost its data, `former` is its old entry, which must be
+ * removed first.
  */
 export function learnerAdvice(own: ClusterMember, others: readonly Member[], former: Member | undefined): string {
   const removal = former === undefined ? "" : `${ctl(others)} member remove ${idText(former.id)} && `;

@@ -1,6 +1,13 @@
 /**
- * Bootstrap by a shared secret: a machine with --join-secret and no usable data searches for the other machines,
- * without a time limit.
+ * Cluster discovery with a shared secret. A machine that has --join-secret and no usable data repeats these steps,
+ * without a time limit, until it can join or bootstrap a cluster:
+ *
+ * 1. Resolve the names in --join to addresses.
+ * 2. Request the status of the machine at each address. In this handshake, only machines with the same secret respond.
+ * 3. If a voter of an existing cluster has responded with a join token, obtain a certificate with it, as with any other
+ *    join token.
+ * 4. If there is no cluster, and all machines have elected this machine (election.ts), bootstrap a cluster.
+ * 5. Otherwise wait, and start over.
  *
  *   names of --join ─▶ addresses ─▶ handshakes ─┬─ a voter issues a join token ─▶ a certificate, as with any other join token
  *         ▲                                     ├─ all machines agree that this machine bootstraps the cluster
@@ -61,9 +68,9 @@ export interface SecretDiscoveryOptions {
   /** True if this machine's files show that a cluster exists. */
   readonly knowsCluster: boolean;
   /**
-   * The join token that an earlier, unfinished join has stored on disk. Default: none. The peers listed in this token
-   * are queried in addition to the --join endpoints, because after `cluster rejoin` (a switch to another cluster) the
-   * --join flag might not name any of those peers.
+   * The join token that an earlier, unfinished join has stored on disk. Default: none. The token lists some members'
+   * addresses, and discovery queries those in addition to the --join endpoints. That matters after `cluster rejoin` has
+   * moved this machine to another cluster, because --join may still name only the old cluster.
    */
   readonly storedToken?: string | null;
   /**
@@ -141,11 +148,13 @@ export async function discoverBySecret(
 }
 
 /**
- * Resolves with true if member `id` was removed from its cluster, according to any one voter that has a leader.
- * `fingerprint` identifies the cluster's CA.
+ * Asks the machines at `endpoints` whether member `id` was removed from its cluster. Resolves with true if at least one
+ * voter that has a leader confirms the removal. Only voters of the member's own cluster count, which are recognized by
+ * the `fingerprint` of the cluster's CA.
  *
- * A member normally accepts that it was removed only if a majority of its peers report that. But a pod may start on an
- * old volume after a StatefulSet scale-down, and most peers in that volume's member list no longer exist.
+ * Normally a member believes that it was removed only if a majority of its peers report that. But after a StatefulSet
+ * scale-down, a pod may start on an old volume whose member list consists mostly of peers that no longer exist. No
+ * majority could ever respond to that pod.
  */
 export async function wasRemoved(
   id: bigint,
@@ -175,9 +184,9 @@ export async function askForJoinToken(
 }
 
 /**
- * Returns the machines that must be present before a new cluster is bootstrapped. In a StatefulSet these always include
- * the pods with the lowest ordinals, because those pods hold the data. Without this requirement, the new pods of a
- * scale-up could form a second cluster.
+ * Returns how many machines, and which ones, must be present before a new cluster is bootstrapped. In a StatefulSet the
+ * pods with the lowest ordinals are always required, because if a cluster already exists, they hold its data. Otherwise
+ * the empty pods that a scale-up adds could find only each other, and form a second cluster.
  */
 export function requiredMachines(
   { count, pod }: Pick<SecretDiscoveryOptions, "count" | "pod">,

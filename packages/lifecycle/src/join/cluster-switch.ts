@@ -1,10 +1,13 @@
 /**
- * Resolves a split brain: the only member of a cluster leaves that cluster, and joins the other cluster that lists a
- * member at the same address. Only an operator on the member's machine can request this switch, with `quorate cluster
- * rejoin` or by starting the member with the other cluster's join token.
+ * Resolves a split brain by moving a member from one cluster to another. The member is the only member of its old
+ * cluster, while the target cluster also lists a member at the same address. Only an operator on the member's machine
+ * can request the switch, with `quorate cluster rejoin` or by starting the member with a join token of the target
+ * cluster.
  *
- *   request ─▶ the member closes ─▶ the other cluster admits it ─▶ its files are quarantined ─▶ it starts empty, as a learner
- *                                   └─ otherwise nothing changes
+ * 1. The member shuts down.
+ * 2. The target cluster admits the member. If it does not, the switch ends here and nothing has changed.
+ * 3. The member's old files are moved aside (quarantined).
+ * 4. The member starts with empty data, as a learner of the target cluster.
  */
 import type { UnmergedWrites } from "@quorate/health";
 import { idText } from "@quorate/membership";
@@ -14,8 +17,9 @@ import type { CopyContents } from "../disaster-recovery/wal-replay.ts";
 import { decodeJoinToken } from "./join-token.ts";
 
 /**
- * Identifies the cluster to switch to, by its join token or by its members' peer URLs. Peer URLs are sufficient if this
- * member was started with --join-secret, or with etcd's flags instead of --address or --join.
+ * Identifies the cluster that a member is to switch to: by a join token of that cluster, or by its members' peer URLs.
+ * A member that uses the built-in CA (--address or --join) needs the join token, unless it has --join-secret. For a
+ * member that is configured with etcd's flags, the peer URLs are sufficient.
  */
 export type SwitchRequest = { readonly token: string } | { readonly peerUrls: readonly string[] };
 
@@ -28,10 +32,11 @@ export function switchRequestIn(text: string): SwitchRequest {
 }
 
 /**
- * Returns why the member may not leave its cluster for another (`cluster rejoin`); null if it may. The text is worded
- * to complete an error message. `hasOwnCa` is true if the member uses the built-in CA (--address or --join).
- * `hasSecret` is true if the member also has --join-secret, with which it can obtain a join token from the other
- * cluster.
+ * Checks whether this member may leave its cluster and join another (`cluster rejoin`). Returns null if it may, and
+ * otherwise the reason, worded as the second half of an error message.
+ *
+ * `hasOwnCa` is true if the member uses the built-in CA (--address or --join). Such a member needs a join token from
+ * the target cluster. `hasSecret` is true if the member has --join-secret, with which it can request that token itself.
  */
 export function switchProblem(
   memberList: CachedMemberList | null,
@@ -53,8 +58,9 @@ export function switchProblem(
 }
 
 /**
- * Returns a phrase such as "3 changes" that describes the data of the cluster being left, to follow the word "holds" in
- * a message. `revision` is null if the data is unreadable.
+ * Describes how much data a member leaves behind when it switches to another cluster. Returns a phrase such as "3
+ * changes", to follow the word "holds" in a message. `revision` is the revision of that data; null if the data is
+ * unreadable.
  */
 export function heldText(revision: number | null, { replaces }: Pick<CachedMemberList, "replaces">): string {
   if (revision === null) return "an unknown number of changes";
@@ -64,9 +70,10 @@ export function heldText(revision: number | null, { replaces }: Pick<CachedMembe
 }
 
 /**
- * Returns a record of the writes that a member leaves behind in its old data directory when it switches to another
- * cluster; null if there are none. The new cluster reports these writes until an operator has copied them in (`cluster
- * merge`) or dismissed them. `copy` is null if the old data is unreadable.
+ * When a member switches to another cluster, the writes that it accepted before stay behind in its old data directory.
+ * Returns a record of those writes; null if there are none. The new cluster reports the record until an operator has
+ * copied the writes in (`cluster merge`) or dismissed them. `copy` describes the old data; null if that data is
+ * unreadable.
  */
 export function unmergedOfLeft(
   copy: Pick<CopyContents, "revision" | "lastEntry" | "committedAuthVersion"> | null,
@@ -74,7 +81,8 @@ export function unmergedOfLeft(
   peerUrl: string,
   leftAtMs: number,
 ): UnmergedWrites | null {
-  // The two clusters share only revision 1, the empty state in which every cluster starts.
+  // The member's old cluster and its new cluster have no history in common except revision 1, the empty state in which
+  // every cluster starts. So every later revision of the old cluster counts as unmerged.
   const rescue = { shared: 1, rescued: 1, first: 2, sharedAuthVersion: UNUSED_VERSION };
   const upTo = { term: 0, index: 0 };
   const { revision = rescue.shared, lastEntry = upTo, committedAuthVersion = UNUSED_VERSION } = copy ?? {};
@@ -85,9 +93,12 @@ export function unmergedOfLeft(
 }
 
 /**
- * Returns the cluster ID and member ID of a member that another cluster has added at one of `ownUrls` and that has
- * never started; null if there is none. `lists` are the member lists that the other cluster's members returned. If any
- * one list shows the member as started, it counts as started: the other lists may lag, and the member may have voted.
+ * Finds the identity under which this member can join another cluster (the target cluster). Looks for an entry in the
+ * target cluster's member list that has one of `ownUrls` and has never been started. Returns the cluster ID and member
+ * ID of that entry; null if there is none.
+ *
+ * `lists` are the member lists that the target cluster's members returned. An entry that even one list shows as started
+ * is not used: the other lists may lag, and a member may already have voted under that ID.
  */
 export function awaitedIdentity(
   lists: readonly Pick<CachedMemberList, "clusterId" | "members">[],

@@ -32,17 +32,18 @@ export type PostJoin = (peer: string, request: JoinRequest | ObserverRequest) =>
 
 const RETRY_MS = 500;
 /**
- * A join fails if no member responds for this long before the join has changed anything, because the configured address
- * is then probably wrong.
+ * How long a joining machine keeps trying when no member responds. The limit applies only while the join has not
+ * changed anything yet, when silence probably means that the configured address is wrong.
  */
 const NO_RESPONSE_TIMEOUT_MS = 10_000;
 const UNATTENDED_TIMEOUT_MS = 120_000;
 /**
- * The number of consecutive failures after which this machine stops asking to be added as a learner. The request is
- * retried for two reasons:
- * - On busy machines the request might time out, and so might the connection that the handling member opens back to
- *   this machine.
- * - A request that timed out might still have added the learner. An abandoned learner would block other joins.
+ * How many times in a row a joining machine's request to be added as a learner may fail before the machine gives up.
+ * One failure is not enough, for two reasons:
+ * - On busy machines the request might time out. So might the member's check that it can connect back to the joining
+ *   machine.
+ * - A request that timed out might still have added the learner. If the machine gave up then, that unused learner would
+ *   block other joins.
  */
 const ADD_LEARNER_ATTEMPTS = 3;
 
@@ -113,8 +114,8 @@ export class JoinClient {
       if (answer.kind !== "silence") heardMs = clock.monotonicMs();
       else if (clock.monotonicMs() - heardMs >= silenceMs && !mustRetry)
         throw new BootstrapError(`no member of the join token answers: ${why}. ${SILENCE_ADVICE}`);
-      // Follow a redirect to new peers without the retry delay. Do wait if the previous redirect was already followed
-      // without the delay.
+      // If the response redirects to different peers, try them without the retry delay. But never skip the delay twice
+      // in a row, so that members that redirect to each other cannot cause a busy loop.
       isRedirected = isNews && !isRedirected;
       if (isRedirected) continue;
       if (why !== told) log.info("this new member has to wait", { for: wants, why });

@@ -1,18 +1,21 @@
 /**
- * Admits new members. A joining member has no certificate yet, so the peer port accepts one request without a
- * certificate: POST /join with a join token (join-token.ts). The joining member makes three requests in order, and may
- * repeat each:
+ * The join service, which admits new members. A joining machine has no certificate yet, so the peer port serves one
+ * route without a certificate: POST /join, authenticated by a join token (join-token.ts). The joining machine sends
+ * three requests in order, named by their `wants` field, and may repeat each:
  *
- *   "certificate"  signs its key                        ── it can bind its ports and connect to members
- *   "place"        adds it as a learner                 ── the leader sends it the data
- *   "vote"         promotes it once it has caught up, in place of the member that the join token replaces, if any
+ * 1. "certificate": the cluster's CA signs the machine's key. The machine can then bind its ports and connect to
+ *    members.
+ * 2. "place": the machine is added as a learner, and the leader sends it the data.
+ * 3. "vote": the learner is promoted once it has caught up. If the join token names a member to replace, that member is
+ *    removed.
  *
- * An existing member with the joining member's address is removed before the learner is added: the joining member's
- * response at that address proves that the old member is gone.
+ * The member list may still have an old member at the joining machine's address. Step 2 removes the old member first.
+ * That is safe because the joining machine now responds at that address, which proves that the old member is gone.
  *
- * Nothing changes before the learner is added, so every problem with the joining member is reported before that step.
+ * The cluster does not change until step 2, so every problem with the joining machine is reported before the learner is
+ * added.
  *
- * An observer requests only a certificate (observer-admission.ts).
+ * An observer (read replica) stays outside the member list, and requests only a certificate (observer-admission.ts).
  */
 import { createPublicKey, type KeyObject } from "node:crypto";
 import { isIP } from "node:net";
@@ -220,8 +223,9 @@ export class JoinService {
     }
     const offClock = nowMs === undefined ? null : clockProblem(nowMs, clock.wallMs());
     if (offClock !== null) return refused(offClock);
-    // Leave existing members' hostnames out of the joining member's certificate. A certificate with a voter's hostname
-    // would let its holder fetch the CA's private key.
+    // Members' certificates may carry extra DNS names. Leave out any that is an existing member's hostname. Voters are
+    // recognized by the hostname in their certificate, so the joining machine could otherwise pass for a voter and
+    // fetch the CA's private key.
     const taken = host.members().flatMap(({ peerUrls }) => peerUrls.map((url) => parseUrl(url).host));
     const names = this.#options.names?.filter((name) => !taken.includes(name));
     const certificate = authority.certify(createPublicKey(publicKey), parseUrl(peerUrl).host, clock, names);
@@ -251,9 +255,9 @@ export class JoinService {
       }
       if (host.leader() === 0n) return { kind: "later", why: NO_MAJORITY };
       if (there !== undefined) {
-        // This member has just requested GET /members from the joining machine's address. A machine that is really
-        // joining responds with "has not started". A member list in the response means that another member is running
-        // there.
+        // The member list has an old member at the joining machine's address. Remove the old member only if it is
+        // really gone. The GET /members request above shows what runs at that address: a joining machine responds with
+        // "has not started", while a running member responds with a member list.
         if (reached.kind === "answered") return refused(`the cluster has a member at ${peerUrl} already, which runs`);
         const waiting = await this.#changeMembership({ toAdd: [], toRemove: [idText(there.id)] });
         if (waiting !== null) return waiting;

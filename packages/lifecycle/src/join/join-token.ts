@@ -1,18 +1,24 @@
 /**
- * The join token, with which a new member finds its cluster and is admitted:
+ * The join token, with which a new member finds its cluster and is admitted. A token is "q1-" followed by these fields,
+ * encoded as base64url:
  *
- *   q1-  base64url of:  member ID │ replaces │ valid until │ authority │ proof │ peer addresses
- *                       8 bytes   │ 8        │ 4, seconds  │ 16        │ 16    │ each: length, host:port
+ *   member ID       8 bytes   the ID that the new member will have
+ *   replaces        8 bytes   the ID of the member that the new member replaces, or 0
+ *   valid until     4 bytes   the expiry time, in seconds
+ *   authority       16 bytes  a prefix of the SHA-256 of the CA's public key
+ *   proof           16 bytes  a prefix of an HMAC-SHA-256 of all other fields
+ *   peer addresses  the rest  for each address: its length, then host:port
  *
- *   authority   a prefix of the SHA-256 of the CA's public key, so that no man in the middle can impersonate the cluster
- *   proof       a prefix of an HMAC-SHA-256 of all other fields, with a key that only the cluster's voters have
+ * The new member checks the cluster's CA against `authority`, so that no man in the middle can impersonate the cluster.
+ * The cluster checks `proof`, whose HMAC key only the voters have.
  *
  * The cluster does not store tokens. Any voter can verify a token's proof. Each token has a new member ID, so a token
  * has been used if that ID is among the current or removed members.
  *
- * Observers (read replicas) are not in the member list. So a token admits any number of observers, until it expires or
- * a member uses it. An observer-only token has the member ID 0, and its proof is made with a different key. A release
- * without observers therefore rejects such a token as forged, instead of adding a member with ID 0.
+ * Observers (read replicas) that use a token stay outside the member list, and so do not use it up. A token admits any
+ * number of observers, until it expires or a member uses it. An observer-only token has the member ID 0, and its proof
+ * is made with a different key. A Quorate release that predates observers therefore rejects such a token as forged,
+ * instead of adding a member with ID 0.
  */
 import { createHash, createHmac, type KeyObject, timingSafeEqual } from "node:crypto";
 import { timeText } from "../time-text.ts";

@@ -1,14 +1,14 @@
 /**
- * Handles the request with which an observer (a read replica outside the Raft membership) obtains or renews its
- * certificate from the join service (join-service.ts). The membership does not change. The observer authenticates in
- * one of two ways:
+ * Issues and renews the certificates of observers (read replicas outside the member list), as part of the join service
+ * (join-service.ts). The membership does not change. An observer authenticates its request in one of two ways:
  *
- *   a join token       for members or for observers, that has not expired and that no member has used
- *   its certificate    issued by this CA, expired or not, with a signature by its key over the requested hosts
+ * - With a join token, for members or for observers. The token must not have expired or been used by a member.
+ * - With its current certificate, which this CA must have issued but which may have expired. The observer also signs
+ *   the hostnames that it requests, with the certificate's private key.
  *
- * The certificate is verified here instead of in the TLS handshake, so that renewal works after the machine was
- * switched off for a year. Replaying such a request gains nothing: the new certificate is for the observer's key, which
- * only the observer has.
+ * The current certificate is verified here, because the TLS handshake would reject an expired one. So renewal works
+ * even after the observer's machine was switched off for a year. Replaying a renewal request gains nothing: the new
+ * certificate is useless without the observer's private key.
  */
 import { createPublicKey, type KeyObject } from "node:crypto";
 import { type Clock, type Log, throwIfBroken } from "@quorate/platform";

@@ -1,5 +1,13 @@
 /**
- * Decides at startup how a member with --address or --join obtains its certificate and its cluster membership.
+ * Decides at startup how a member with --address or --join obtains its certificate and its cluster membership. The
+ * first case that applies is used:
+ *
+ * 1. The member has a WAL: resume, unless the flags contradict the files.
+ * 2. --join has a new join token: obtain a certificate with that token.
+ * 3. --join-secret is given: discover the other machines (bootstrap/secret-discovery.ts).
+ * 4. An unfinished join has stored its join token on disk: resume that join.
+ * 5. A member has run in this data directory before: reject the start, because that member's data is lost.
+ * 6. Otherwise: bootstrap a cluster, unless members of an existing cluster dial this machine.
  *
  *   the member has a WAL ───────────▶ resume, unless the flags contradict the files
  *   a new join token ───────────────▶ redeem the token
@@ -20,8 +28,9 @@ export interface StartFacts {
   readonly hasWal: boolean;
   readonly ca: CaFiles & {
     /**
-     * The join token that an unfinished join has stored on disk. The machine either received the token or issued it for
-     * itself. Null if no token is stored, or if the member is already a voter.
+     * The join token that an unfinished join has stored on disk. Either the cluster gave the token to this machine, or
+     * the machine was already a member and issued the token itself, in order to join again. Null if no token is stored,
+     * or if the member is already a voter.
      */
     readonly invitation: string | null;
     /** A member has run in this data directory. */
@@ -72,22 +81,29 @@ function choose({ hasWal, ca, token, hasSecret }: StartFacts): StartPlan {
   const stored = ca.invitation;
   if (token !== null) {
     if (stored === codeIn(token)) return { kind: "resume" };
-    // No earlier join attempt has left any data, so use the token from --join. But keep the token stored on disk as a
-    // fallback, because the --join token might have been redeemed already, at the member's first start. That happens if
-    // a member with corrupt files issued itself a new token and was then interrupted.
+    // There is no WAL, and the token in --join differs from the token stored on disk, if any. Try the --join token
+    // first, and fall back to the stored token. The fallback covers this case: a member joined with the --join token,
+    // which used the token up. Later it found its files corrupt, issued itself a new token in order to join again,
+    // stored that token, and was interrupted. It now restarts with the same command line, and only the stored token
+    // still works.
     return { kind: "redeemToken", token, hasFallback: ca.hasKey && stored !== null };
   }
-  // A machine that has a CA certificate but not the CA's private key must have received the certificate from an
-  // existing cluster.
+  // Work out whether the files show that a cluster exists, in which case this machine must not bootstrap one. They do
+  // if a member has run here. They also do if there is a CA certificate without its private key, because such a
+  // certificate can only have come from an existing cluster.
   if (hasSecret) return { kind: "discover", knowsCluster: (ca.exists && !ca.hasKey) || ca.hasRun };
   if (stored !== null) return { kind: "resume" };
   return { kind: ca.hasRun ? "rejectLostData" : "bootstrapUnlessDialed" };
 }
 
 /**
- * Decides how a member whose WAL is missing or has no entries enters its cluster. `stored` has the IDs in that WAL, and
- * `token` is the join token stored on disk. The result "awaitLeader" means that the cluster already lists the member,
- * as after a disaster recovery that included it, so the member only waits for the leader to connect.
+ * Decides how a member whose WAL is missing or has no entries enters its cluster. `stored` has the IDs in that WAL
+ * (null without a WAL), and `token` is the join token stored on disk.
+ *
+ * - "bootstrap": the member creates a new cluster.
+ * - "join": the member asks to be added, with the join token.
+ * - "awaitLeader": the cluster already lists the member, for example because a disaster recovery included it. The
+ *   member only waits for the leader to connect.
  */
 export function planEntry(
   stored: Pick<WalIdentity, "kind" | "memberId"> | null,
@@ -99,9 +115,12 @@ export function planEntry(
 }
 
 /**
- * Returns the peers (`host:port`) that a learner asks to promote it, in order: first the current voters, then the peers
- * `named` in its join token. The voters come first because disaster recovery might have removed the named peers since
- * the token was issued. Removed peers cannot rejoin while this learner occupies the cluster's only learner slot.
+ * Returns the peers (`host:port`) that a learner asks to promote it, in order: first the current voters, then the other
+ * peers `named` in its join token.
+ *
+ * The voters come first because a disaster recovery might have removed the token's peers since the token was issued.
+ * Waiting for those peers would be a deadlock: they cannot rejoin while this learner occupies the cluster's only
+ * learner slot.
  */
 export function promotersOf(named: readonly string[], voters: readonly Pick<Member, "peerUrls">[]): string[] {
   const voting = voters.flatMap(({ peerUrls }) => peerUrls.map(peerOf));

@@ -1,13 +1,17 @@
 /**
  * Makes one attempt to find the cluster of an observer (a read replica) that has no WAL yet, and decides how the
- * observer attaches to that cluster:
+ * observer receives its data. An observer normally runs outside the member list. But etcd and older Quorate releases
+ * replicate only to members, so with them the observer must be in the member list, as a learner (learner.ts).
  *
- *   seed URLs ─▶ the member list ─┬─ a learner was added for this observer ──────────────▶ run as that learner
- *                                 ├─ a member supports observers ────────────────────────▶ run as an observer, with a random ID
- *                                 ├─ some members do not respond ────────────────────────▶ wait
- *                                 └─ all members are etcd, or releases without observers ─▶ join as a new learner (learner.ts)
+ * The observer fetches the member list from its configured peer URLs (the seeds), and asks each member whether it can
+ * replicate to observers outside the list. The first case that applies is used:
  *
- * Invariant: only the last case changes the membership, so that case needs a response from every member.
+ * 1. The list already has a learner for this observer: run as that learner.
+ * 2. At least one member can replicate to observers: run outside the member list, with a random ID.
+ * 3. Some members have not responded: wait.
+ * 4. All members have responded that they cannot: join as a new learner.
+ *
+ * Invariant: the observer adds a new learner only if every member has responded, because that changes the membership.
  */
 
 import { type Bootstrap, BootstrapError, fanOut } from "@quorate/member";
@@ -42,8 +46,9 @@ export interface ObserverQueries {
 export interface Search {
   readonly config: ObserverAddress & { readonly electionTicks: number; readonly heartbeatMs: number };
   /**
-   * True if the observer (read replica) may join the cluster as a Raft learner. False in a cluster with the built-in
-   * CA, where an observer's certificate does not allow Raft messages.
+   * True if the observer (read replica) may enter the member list as a Raft learner, instead of running outside the
+   * list. False in a cluster with the built-in CA, because an observer's certificate does not allow it to send Raft
+   * messages.
    */
   readonly mayBeLearner: boolean;
   /** Returns a random member ID. */

@@ -1,6 +1,12 @@
 /**
- * Attaches an observer (a read replica) to a cluster of etcd servers. etcd replicates only to members, so the observer
- * joins as a learner that serves the whole API and never requests promotion.
+ * Attaches an observer (a read replica) to a cluster of etcd servers. An observer normally runs outside the member
+ * list, but etcd replicates only to members. So here the observer enters the member list as a learner, which serves the
+ * whole API and never requests promotion.
+ *
+ * - If an unused learner entry has already been added for the observer's peer URL, the observer uses that entry.
+ * - If there is no entry, the observer adds one through the members' client API.
+ * - If the observer has run under an entry before and has since lost its data, it removes that entry and adds a new
+ *   one. Under the old ID, the leader would treat the empty WAL as lost Raft entries.
  *
  * The observer uses the learner entry that was added for its peer URL, or adds one through the members' client API. If
  * the observer has run as that learner before and has lost its data, it removes the old entry first. Otherwise the
@@ -81,16 +87,18 @@ export async function joinAsLearner(
 }
 
 /**
- * Returns true if this member list entry is a learner that belongs to the observer (read replica) `own`. Either the
- * entry was added for the observer, or the observer ran under it before losing its data.
+ * Returns true if the given member list entry belongs to `own`, an observer (read replica) that runs as a learner. The
+ * entry must be a learner with one of the observer's peer URLs. Its name is empty if it was added for the observer and
+ * never used, and is the observer's name if the observer ran under it before losing its data.
  */
 export function isOwnLearner(own: ObserverAddress, { isLearner, name, peerUrls }: Member): boolean {
   return isLearner && ["", own.name].includes(name) && peerUrls.some((url) => own.advertisePeerUrls.includes(url));
 }
 
 /**
- * Throws {@link BootstrapError} if the leader would be unable to reach this learner at its peer URLs. That is the case
- * if another member has one of those URLs, or if only this learner is limited to loopback addresses.
+ * Throws {@link BootstrapError} if the leader would be unable to reach this observer once it has joined as a learner.
+ * That is the case if an existing member already has one of the observer's peer URLs, or if the observer advertises
+ * only loopback addresses and no existing member does.
  */
 function checkAddress({ advertisePeerUrls: peerUrls, isLoopback }: LearnerConfig, others: readonly Member[]): void {
   const holder = others.find((each) => each.peerUrls.some((url) => peerUrls.includes(url)));

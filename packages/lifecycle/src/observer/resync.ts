@@ -1,15 +1,18 @@
 /**
- * Decides when and how an observer (a read replica) starts over with empty data. An observer holds only data replicated
- * from the members, so this needs no operator. If its files are corrupt, or no longer match its cluster (as after a
- * restore), the observer moves the files aside (quarantines them) and resyncs under a new ID. This file decides when
- * another cluster has replaced the observer's cluster, which quarantined directories are deleted, and how long to back
- * off.
+ * The rules for a resync, in which an observer (a read replica) moves its files aside into a quarantine directory, and
+ * starts over with empty data and a new ID. An observer holds only data replicated from the members, so it resyncs
+ * without an operator. There are two causes:
  *
- * Intact files that no longer match the cluster are worth keeping. They may have writes that the cluster lacks, or be
- * the only copy of a cluster whose voters have restarted empty.
+ * - Its files are corrupt.
+ * - Its files are intact but no longer match the cluster, for example because the cluster was restored from a backup.
+ *   Such files are worth keeping: they may have writes that the cluster lacks, or be the only copy left after all
+ *   voters have restarted empty.
+ *
+ * This file decides whether another cluster has replaced the observer's cluster, which quarantine directories are
+ * deleted, and how long to wait between resyncs.
  *
  * Invariants:
- * - the largest intact quarantined directory is never deleted, however often the cluster restarts empty;
+ * - the largest quarantine directory with intact files is never deleted, however often the cluster restarts empty;
  * - quarantining corrupt files never causes intact files to be deleted.
  */
 import { fanOut } from "@quorate/member";
@@ -26,8 +29,8 @@ export interface Quarantined {
 }
 
 /**
- * How many of an observer's old, intact data directories are kept when it starts over with empty data. The most recent
- * ones are kept, including the one being moved aside now.
+ * Each time an observer (read replica) starts over with empty data, it moves its old data directory aside. This many of
+ * the most recent uncorrupted directories are kept, counting the one being moved aside now.
  */
 const INTACT_KEPT = 3;
 /** Corruption that recurs within this time suggests a failing disk. */
@@ -35,8 +38,9 @@ const REPEATED_WITHIN_MS = 5 * 60_000;
 const PAUSE_MS_MAX = 60_000;
 
 /**
- * Returns the old data directories to delete when an observer (read replica) moves one more aside, for the reason
- * `cause`. `earlier` lists the directories that were moved aside before, oldest first.
+ * Limits the old data directories that an observer (read replica) keeps. Each time the observer starts over with empty
+ * data, it moves its current directory aside, and this function returns the older directories to delete. `cause` is why
+ * the observer starts over. `earlier` lists the directories that were moved aside before, oldest first.
  */
 export function displacedBy<T extends Quarantined>(cause: ResyncCause, earlier: readonly T[]): T[] {
   const intact = cause === "damaged" ? [] : earlier.filter(({ isCorrupt }) => !isCorrupt);
@@ -66,29 +70,32 @@ export interface ReplacementSearch {
   /** The peer URLs at which the observer is connected to a member. */
   readonly connected: readonly string[];
   /**
-   * Asks a member whether its cluster has replaced the observer's cluster. Resolves with null if not, or if the member
-   * does not respond.
+   * Asks the member at `peerUrl` whether it belongs to a cluster that was created from the observer's cluster by a
+   * restore or a disaster recovery, and so replaces it. Resolves with null if not, or if the member does not respond.
    */
   supersession(
     peerUrl: string,
   ): Promise<{ readonly clusterId: string; readonly by: string; readonly atMs: number } | null>;
   /**
-   * Resolves with true if a voter that has the same --join-secret as this observer uses a different CA, which means
-   * that the voter is in a different cluster. Always false without --join-secret, or if --join has a join token.
+   * Detects that the cluster was created again from scratch. Resolves with true if a voter has the same --join-secret
+   * as this observer but a different CA, and so belongs to a different cluster. Always false without --join-secret, or
+   * if --join has a join token.
    */
   isOtherCaFound(): Promise<boolean>;
 }
 
 /**
- * Checks whether another cluster has replaced the cluster of an observer (read replica) that has no leader. Resolves
- * with the new cluster, including its ID if known, or with null if there is none.
+ * Called when an observer (read replica) has no leader. Checks whether the reason is that its cluster has been
+ * replaced: restored from a backup, recovered after quorum loss, or created again from scratch. Resolves with the
+ * replacement cluster, including its ID if known, or with null if there is none.
  */
 export async function findReplacement(
   search: ReplacementSearch,
 ): Promise<{ readonly clusterId: string | null; readonly why: string } | null> {
   const { seeds, connected } = search;
-  // Do not query the members that this observer is connected to, which are known to be in the same cluster. Otherwise
-  // hundreds of observers would query them at once during every leader election.
+  // Query only the members that this observer is not connected to. A connected member is known to be in the observer's
+  // own cluster. Querying it would also add load: during every leader election, hundreds of observers would do so at
+  // once.
   const strangers = seeds.filter((url) => !connected.includes(url));
   const [news] = (await fanOut(strangers, (url) => search.supersession(url))).answers.values();
   if (news !== undefined) {

@@ -63,9 +63,12 @@ export interface OpenedObserverFacts {
 }
 
 /**
- * Returns true if an opened data directory belongs to an observer (read replica). If the member list has this member,
- * the list takes precedence over the file that marks the directory as an observer's. An observer that ran as a learner
- * may have been promoted to voter since that file was written.
+ * Returns true if an opened data directory belongs to an observer (read replica).
+ *
+ * A WAL that was created for an observer outside the member list settles the question. But an observer may also run in
+ * the member list, as a learner, and may have been promoted to voter since its directory was marked as an observer's.
+ * So if the member list has this server, it is an observer only if it is listed as a learner. The marker file decides
+ * only if the server is not listed.
  */
 export function isObserverDirectory({ isObserver, isLearner, isMarked }: OpenedObserverFacts): boolean {
   return isObserver || (isLearner ?? isMarked);

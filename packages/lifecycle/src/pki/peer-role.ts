@@ -13,9 +13,13 @@ export interface PeerCertificate {
 }
 
 /**
- * Returns the role that a peer's certificate proves. An observer (read replica) is recognized only by the certificate's
- * common name, because it may have the same address as a voter. A member certificate alone does not prove that the peer
- * is a voter. A machine receives that certificate before it is added, and its join may have been rejected since.
+ * Returns the role that a peer's certificate proves:
+ *
+ * - "observer": the certificate has the common name reserved for observers (read replicas). The address is not used for
+ *   this, because an observer may run at the same address as a voter.
+ * - "voter": a member certificate that is valid for the host of a current voter.
+ * - "member": any other member certificate. Its holder need not be in the cluster, because a joining machine receives
+ *   its certificate before it is added, and the join may have been rejected since.
  */
 export function peerRoleOf(
   shown: PeerCertificate,

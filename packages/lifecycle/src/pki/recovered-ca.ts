@@ -20,16 +20,18 @@ export type CaSource<Files> =
   /** Copy the certificate and the key from these files. */
   | { readonly kind: "copy"; readonly from: Files }
   /**
-   * Keep the old CA without its private key for now. An old voter that is part of the new cluster will send the key
-   * once that cluster runs.
+   * Keep the old CA, although this machine lacks its private key for now. Another machine, which was a voter before the
+   * recovery and is part of the recovered cluster, has the key and will send it once the cluster runs.
    */
   | { readonly kind: "voter" }
   /** Create a CA, which no client trusts yet. */
   | { readonly kind: "create" };
 
 /**
- * Chooses where a recovered cluster gets its CA's private key. `own` is this machine's CA files, which lack the key.
- * `copies` are the CA files of the other data directories that the recovery has read, best first.
+ * Chooses where a cluster gets its CA's private key after disaster recovery. `own` is this machine's CA files, which
+ * lack the key. `copies` are the CA files of the other data directories that the recovery has read, best first.
+ * `isVoterAlong` is true if a voter of the old cluster will be part of the recovered cluster, and so can supply the key
+ * later.
  */
 export function caSourceFor<Files extends CaFiles>(
   own: CaFiles,

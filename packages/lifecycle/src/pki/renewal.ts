@@ -65,8 +65,9 @@ export interface RenewalFacts {
   /** An operator has asked for a new certificate. */
   readonly isRequested: boolean;
   /**
-   * Returns why the member's certificate needs renewal ({@link renewalReason}). This is a function so that the
-   * certificate is read only when needed. An operator's renewal request thus works even if the certificate is corrupt.
+   * Reads the member's certificate, and returns why it needs renewal ({@link renewalReason}); null if it does not. Not
+   * called if an operator has requested the renewal, so that the request works even if the certificate is too corrupt
+   * to read.
    */
   readonly reason: () => RenewalReason | null;
 }

@@ -5,14 +5,18 @@
  * pods from the highest ordinal down, and waits only for pods with higher ordinals (kubernetes/kubernetes#96218). But
  * the controller does wait for a terminating pod, so a member that delays its shutdown pauses the rollout.
  *
- *   serving ── SIGTERM ──▶ waiting ── the others are a quorum ──▶ stopping ── they still are ──▶ the member stops
- *                             ▲───────────── they are not ────────────┘
+ * Each member reports its state to the other voters, normally "serving". On SIGTERM:
  *
- * Invariant: a member reports "stopping" before its last quorum check, and from then on the other members do not count
- * it. So if two members check at the same time, at least one sees that the other is stopping.
+ * 1. The member reports "waiting", and checks repeatedly whether the other voters form a quorum without it.
+ * 2. Once they do, the member reports "stopping". From then on, other members do not count it in their own checks.
+ * 3. The member checks once more. If the other voters still form a quorum, it stops. Otherwise it returns to step 1.
  *
- * Pods without --keep-quorum stop immediately. A pod with the flag protects such pods at lower ordinals by failing its
- * readiness probe, which also pauses the rollout.
+ * Invariant: a member reports "stopping" before its last check. So if members A and B check at the same time, at least
+ * one of them sees that the other is stopping.
+ *
+ * A pod without --keep-quorum stops immediately on SIGTERM. If restarting such a pod would cost the quorum, a pod that
+ * has the flag and a higher ordinal fails its own readiness probe. That pauses the rollout before it reaches the
+ * unprotected pod.
  */
 
 import { fanOut, type Member, type Platform } from "@quorate/member";
@@ -36,8 +40,9 @@ export interface QuorumGuardDeps {
 /** The timeout for another voter's response, in election timeouts. */
 const ANSWER_ELECTIONS = 2;
 /**
- * If a member completes no linearizable read within this many election timeouts after SIGTERM, its cluster has no
- * quorum to lose, so the member may stop. An election takes up to two election timeouts.
+ * How long a member waits after SIGTERM for a successful linearizable read, in election timeouts, while too few voters
+ * for a quorum are connected. If no read succeeds in that time, the cluster has already lost its quorum, so stopping
+ * this member does no further harm. An election takes up to two election timeouts.
  */
 const NO_QUORUM_ELECTIONS = 5;
 /**
@@ -100,15 +105,17 @@ export class QuorumGuard {
     const others = this.#otherVoters();
     const connected = others.filter((each) => this.#isConnected(each));
     const down = others.filter((each) => !connected.includes(each));
-    // Let the rolling update proceed if the other connected voters form a quorum on their own. Together with this
-    // member, the cluster then has one voter to spare for the next restart.
+    // A voter may be down, but the rolling update can still proceed if the other connected voters form a quorum without
+    // this member. Counting this member too, the cluster then has one voter more than it needs, so it survives the next
+    // restart.
     if (down.length === 0 || isQuorumWithout(others.map((each) => (down.includes(each) ? "down" : "serving"))))
       return null;
     const lower = connected.filter(({ name }) => (podOf(name)?.ordinal ?? pod.ordinal) < pod.ordinal);
     const { answers } = await fanOut(lower, (each) => this.#ask(each));
-    // Pause the rolling update only for voters that have confirmed that they run without --keep-quorum. A voter that
-    // has not responded may lack the flag too. But pausing makes this pod unready, and if that voter is the only other
-    // pod, clients would have no ready pod.
+    // The cluster cannot spare another voter, and the rolling update restarts the pods with lower ordinals next. Pause
+    // the update only if one of those pods has confirmed that it runs without --keep-quorum ("unguarded"), and so would
+    // stop immediately. A pod that did not respond may lack the flag too, but is no reason to pause: pausing makes this
+    // pod unready, and if the silent pod is the only other one, clients would have no ready pod.
     const unguarded = lower.filter((each) => answers.get(each) === "unguarded");
     if (unguarded.length === 0) return null;
     return `the rollout waits for ${namesOf(down)}, because a restart of ${namesOf(unguarded)} would cost the quorum`;

@@ -1,6 +1,13 @@
 /**
- * With --follow-stateful-set the cluster shrinks with its StatefulSet. A member is surplus if its pod's ordinal is at
- * least the replica count. With 0 replicas no member is surplus, because the cluster is only being shut down.
+ * With --follow-stateful-set the cluster shrinks with its StatefulSet. A member is called surplus if a scale-down has
+ * eliminated its pod, that is, if the pod's ordinal is at least the replica count. With 0 replicas no member is
+ * surplus, because the cluster is only being shut down.
+ *
+ * A surplus member is removed in one of two ways:
+ *
+ * - On SIGTERM, the member transfers leadership if it is the leader, and then asks the leader to remove it. It keeps
+ *   voting until it is removed.
+ * - If the member has already stopped, the leader removes it without a request.
  *
  *   a surplus member gets SIGTERM ────▶ transfers leadership, if it leads ─▶ asks the leader to remove it, and votes until it is removed
  *   a surplus member is already gone ─▶ the leader removes it
@@ -92,9 +99,10 @@ export class ScaleDown {
     let why = "";
     for (; clock.monotonicMs() < untilMs; await sleep(timers, RETRY_MS)) {
       const { membership } = member.state;
-      // If only one other voter remains, this member must not stop as soon as it has applied its own removal. That
-      // voter needs this member's vote until it has persisted the removal too. So keep sending the request to leave
-      // until that voter confirms it.
+      // Decide whether this member may stop now. Normally it may as soon as it has applied its own removal. The
+      // exception is a cluster that shrinks from two voters to one. Until the remaining voter has persisted the removal
+      // too, that voter still needs this member's vote for a quorum. So in that case, keep sending the request to leave
+      // until the remaining voter confirms it.
       const isFree = membership.isRemoved(member.id) && membership.voters().length > 1;
       const refusal = isFree ? null : await this.#askToLeave(replicas);
       if (refusal === null) return true;
@@ -126,8 +134,9 @@ export class ScaleDown {
       });
       return "this member leads";
     }
-    // Ask the leader if it is known, and otherwise the other members. A member that was removed but missed the response
-    // has no leader, and any other member can confirm the removal.
+    // Send the request to the leader or, if no leader is known, to the voters that stay after the scale-down. This
+    // member may have been removed already and have missed the response. It then has no leader, but any of those voters
+    // can confirm the removal.
     const leader = others.find(({ id }) => id === member.consensus.leader);
     let why = "no member leads";
     for (const { peerUrls } of leader === undefined
@@ -142,8 +151,9 @@ export class ScaleDown {
 
   async #removeGone(): Promise<void> {
     const member = this.#member;
-    // Avoid querying Kubernetes when the replica count cannot matter: when no disconnected member would be removed even
-    // by a scale-down to one replica.
+    // Only the leader removes members, and it queries Kubernetes for the replica count only if the answer can matter.
+    // `#gone(1)` lists the disconnected members that the most drastic scale-down, to one replica, would remove. If that
+    // list is empty, no replica count would remove anyone.
     if (this.#isChecking || !member.consensus.isLeader || this.#gone(1).length === 0) return;
     this.#isChecking = true;
     const replicas = await this.#set.replicas();

@@ -32,15 +32,16 @@ export function isQuorumWithout(others: readonly VoterState[]): boolean {
  */
 export function isWaitingUseless(others: readonly VoterState[], replicas: number | null): boolean {
   const voterCount = others.length + 1;
-  // `replicas` is also 0 if Kubernetes denied the request, and the cause of a denial might merely be that the pod's
-  // token has expired. So conclude that the StatefulSet is shutting down only if no other pod is still serving
-  // normally.
+  // Stop waiting if the whole StatefulSet is shutting down. `replicas === 0` alone does not prove that: the value is
+  // also 0 if Kubernetes denied the query, perhaps only because the pod's token has expired. So also require that no
+  // other pod is still serving normally.
   if (replicas === 0 && !others.some((state) => state === "serving" || state === "unguarded")) return true;
-  // Do not wait if this member is the only voter, because no other member depends on it for a quorum. The only reason
-  // to wait would be a replica count which shows that more voters are about to join, and here that count is unknown.
+  // The only voter of a cluster has no other members whose quorum it must protect. It waits only if the replica count
+  // shows that more voters are about to join. If Kubernetes has not supplied that count, do not wait.
   if (voterCount === 1 && replicas === null) return true;
-  // A cluster of one or two voters loses its quorum in any restart, so waiting is useless. The exception is a replica
-  // count that differs from the voter count: a voter is then about to join, or this voter is about to be removed.
+  // A cluster of one or two voters loses its quorum whenever a voter restarts, so waiting is useless. But do wait if
+  // the cluster is about to change size, which shows as a nonzero replica count that differs from the voter count:
+  // another voter is then about to join, or this voter is about to be removed.
   return voterCount <= 2 && others.every(stays) && (replicas === voterCount || replicas === 0);
 }
 
