@@ -7,8 +7,6 @@
  *   in one write, as far as its flow-control window allows.
  * - An observer's proposals and ReadIndex requests are relayed to Raft.
  *
- *   end of a turn ─▶ for each replicating observer: the newly applied entries, up to its flow-control window ─▶ one write
- *
  * Invariants:
  * - only applied entries are sent: they are committed, and the in-memory Raft log has their final form;
  * - entries and read indexes are sent only to an observer whose Raft log is a prefix of this member's
