@@ -10,10 +10,6 @@
  * 3. The other machines vote for that candidacy.
  * 4. The candidate bootstraps the cluster once all machines that it finds vote for its candidacy.
  *
- * If a machine finds enough machines, and all of them respond and have no data, it votes for the machine with the
- * lowest peer URL. That machine first announces a candidacy, and bootstraps the cluster when all machines that it finds
- * vote for this candidacy.
- *
  * Invariants:
  * - a machine keeps voting for one candidacy until the machine at the candidate's URL reports a different candidacy or
  *   none;
@@ -21,8 +17,8 @@
  * - a machine that has ever learned of a cluster neither votes nor bootstraps, and reports that cluster to the other
  *   machines.
  *
- * So no machine votes for two winners, even if the machines see different DNS records. No single machine can check
- * that, so election.test.ts does.
+ * So no machine votes for two candidates that both bootstrap a cluster, even if the machines see different DNS records.
+ * No single machine can check that, so election.test.ts does.
  */
 import { assert } from "@quorate/platform";
 import { decodeJoinToken, peerOf } from "../join/join-token.ts";

@@ -3,15 +3,12 @@
  * without a time limit, until it can join or bootstrap a cluster:
  *
  * 1. Resolve the names in --join to addresses.
- * 2. Request the status of the machine at each address. In this handshake, only machines with the same secret respond.
+ * 2. Request the status of the machine at each address. This handshake succeeds only between machines with the same
+ *    secret.
  * 3. If a voter of an existing cluster has responded with a join token, obtain a certificate with it, as with any other
  *    join token.
  * 4. If there is no cluster, and all machines have elected this machine (election.ts), bootstrap a cluster.
  * 5. Otherwise wait, and start over.
- *
- *   names of --join ─▶ addresses ─▶ handshakes ─┬─ a voter issues a join token ─▶ a certificate, as with any other join token
- *         ▲                                     ├─ all machines agree that this machine bootstraps the cluster
- *         └──────────── election.ts: wait ──────┘
  *
  * Invariant: a machine whose files show that a cluster exists never bootstraps a new cluster.
  */

@@ -3,18 +3,11 @@
  * first case that applies is used:
  *
  * 1. The member has a WAL: resume, unless the flags contradict the files.
- * 2. --join has a new join token: obtain a certificate with that token.
+ * 2. --join has a join token: obtain a certificate with it. If that token is already stored on disk, resume the join.
  * 3. --join-secret is given: discover the other machines (bootstrap/secret-discovery.ts).
  * 4. An unfinished join has stored its join token on disk: resume that join.
  * 5. A member has run in this data directory before: reject the start, because that member's data is lost.
  * 6. Otherwise: bootstrap a cluster, unless members of an existing cluster dial this machine.
- *
- *   the member has a WAL ───────────▶ resume, unless the flags contradict the files
- *   a new join token ───────────────▶ redeem the token
- *   --join-secret ──────────────────▶ discover the other machines (bootstrap/secret-discovery.ts)
- *   a stored join token ────────────▶ resume the join
- *   a member has run here before ───▶ reject the start: that member's data is lost
- *   otherwise ──────────────────────▶ bootstrap a cluster, unless members of an existing cluster dial this machine
  *
  * Invariant: a machine that has data, has run a member, or is given a join token never bootstraps a cluster.
  */

@@ -8,10 +8,6 @@
  * - If the observer has run under an entry before and has since lost its data, it removes that entry and adds a new
  *   one. Under the old ID, the leader would treat the empty WAL as lost Raft entries.
  *
- * The observer uses the learner entry that was added for its peer URL, or adds one through the members' client API. If
- * the observer has run as that learner before and has lost its data, it removes the old entry first. Otherwise the
- * leader would treat the empty WAL as lost entries.
- *
  * Invariant: an observer never removes any member except its own former learner.
  */
 

@@ -9,9 +9,6 @@
  *   voting until it is removed.
  * - If the member has already stopped, the leader removes it without a request.
  *
- *   a surplus member gets SIGTERM ────▶ transfers leadership, if it leads ─▶ asks the leader to remove it, and votes until it is removed
- *   a surplus member is already gone ─▶ the leader removes it
- *
  * The leader makes one membership change at a time, following a plan that never loses the quorum
  * (health/src/membership-plan.ts). Kubernetes is queried only at startup, at shutdown, and by a leader that has lost
  * its connection to a member.
