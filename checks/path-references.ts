@@ -28,7 +28,7 @@ const FILE = /(?<![\w*/.<>{}$…:-]|\]\()(?:[\w@.-]+\/)*[\w-][\w.-]*\.(?:ts|md|j
 const DIRECTORY = /(?<![\w*/.<>{}$…:@"-]|\]\()([\w-]+)(?:\/[\w-]+)+(?![\w-]|[/.][\w*<{-]|\/?[*<{]|\]\()/g;
 /** Paths in a data directory, such as `member/wal` and `member/db`, which look like paths in the package `member`. */
 const DATA =
-  /^member\/(?:aside|damaged|db|diverged|forgetful|identity|index|lock|mended|mending|merged|owner|snap|superseded|swap|wal)\b/;
+  /^member\/(?:aside|conversion|damaged|db|diverged|forgetful|identity|index|lock|mended|mending|merged|owner|snap|superseded|swap|wal)\b/;
 const DECISION = /\bdecisions?[ /](\d{4})\b/g;
 /** Matches a whole Markdown table that lists the subdirectories of a directory. */
 const DIRECTORY_TABLE = /^\| directory of `([^`]+)` \|.*\n(?:\|.*\n)*/gm;
