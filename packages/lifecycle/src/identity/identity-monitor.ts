@@ -433,8 +433,8 @@ export function duplicateOf(memberId: bigint, peerUrl: string): Interruption {
 }
 
 /**
- * Given two clusters that descend from the same data, returns true if `rival` is the one that must stop, and it may
- * hold acknowledged writes that `own` lacks.
+ * Of two clusters that descend from the same data, one must stop. Returns true if both of these hold: `rival` must
+ * stop, and `rival` might hold acknowledged writes that `own` lacks.
  */
 function losesWrites(rival: Profile, own: Profile): boolean {
   return (useAgainst(rival, own) === "used" || hasRecoveredMore(rival, own)) && yieldsTo(rival, own);

@@ -120,7 +120,7 @@ class StorageVersion {
     this.#stored = stored === undefined || stored.length === 0 ? null : Buffer.from(stored).toString();
   }
 
-  /** The version as "major.minor.0"; null before any entry was applied. */
+  /** The storage version as "major.minor.0"; null before any entry was applied. */
   get text(): string | null {
     return this.#stored ?? (this.#backend.appliedTerm > 0 ? UNSTATED : null);
   }

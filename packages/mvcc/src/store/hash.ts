@@ -54,7 +54,7 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   readonly revision: number;
   readonly compactRevision: number;
   readonly #state: StoreState;
-  /** The preliminary search for any key that exists at the hashed revision; null once the search has finished. */
+  /** Finds out, before hashing starts, whether at least one key exists at the hashed revision. Null once it is done. */
   #search: KeptSearch | null;
   #isFiltering = false;
   readonly #view = new RecordView();
