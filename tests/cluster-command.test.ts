@@ -92,7 +92,7 @@ test("a command restarts killed members, and the cluster is not started twice", 
   assert.match((await inDirectory("up")).stderr, /runs already, in another terminal\. Ctrl-C there stops it/);
   for (const name of ["m1", "m3"]) process.kill(up.pids(name)[0]!, "SIGKILL");
   await up.prints(/1 of 3 run/);
-  assert.match(up.output, /^m1 +\| to bring it back, in another terminal: node .* cluster start m1 --data-dir=/m);
+  await up.prints(/^m1 +\| to bring it back, in another terminal: node .* cluster start m1 --data-dir=/m);
   assert.match((await inDirectory("up")).stderr, /m1 and m3 have exited; .* cluster start --data-dir=/);
   const end = await inDirectory("start");
   assert.equal(end.code, 0, end.stderr);
