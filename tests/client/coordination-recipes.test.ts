@@ -19,7 +19,7 @@ import {
   watchGroup,
   watchService,
 } from "@quorate/client/recipes";
-import type { Cluster } from "../harness/cluster.ts";
+import { type Cluster, LONG_RAFT_LOG } from "../harness/cluster.ts";
 import { RunningCommand } from "../harness/processes.ts";
 import { goClient, withoutGoClient } from "../harness/third-party-clients.ts";
 import { endpointsOf, onBothStores } from "./test-clusters.ts";
@@ -28,7 +28,7 @@ import { endpointsOf, onBothStores } from "./test-clusters.ts";
 const MISSING = withoutGoClient();
 const GO = MISSING === false ? goClient() : "";
 
-onBothStores({ size: 3 }, (clusters) => {
+onBothStores({ size: 3, flags: [LONG_RAFT_LOG] }, (clusters) => {
   test("an increment whose response is lost is counted once, whether or not it was applied", () =>
     clusters.with(async (cluster) => {
       await using store = connect(endpointsOf(cluster));
@@ -297,6 +297,19 @@ onBothStores({ size: 3 }, (clusters) => {
       await operator.set("theme", { value: "dark", percent: 70 });
       await flags.reach();
       assert(dark.every((user) => flags.get("theme", user) === "dark"));
+    }));
+
+  // The tests in this file expect a response to every write, which a follower that needs a snapshot cannot give.
+  test("a follower that misses a burst of additions to a queue catches up without a snapshot", () =>
+    clusters.with(async (cluster) => {
+      const follower = await cluster.follower();
+      await follower.end("SIGKILL");
+      await using store = connect((await cluster.leader()).clientUrl);
+      await using burst = queue(store, "burst");
+      await Promise.all(Array.from({ length: 300 }, () => burst.add("job")));
+      await follower.start();
+      await cluster.untilHealthy();
+      assert.doesNotMatch(follower.log, /applied snapshot/);
     }));
 
   // This test comes last, because any later test would need the leader restarted.

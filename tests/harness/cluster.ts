@@ -50,6 +50,13 @@ const FLAGS: readonly string[] = [
   CHEAP_PASSWORDS,
 ];
 
+/**
+ * The flag for tests that send many writes at once and expect a response to each. With the short Raft log, a burst of
+ * 60 writes can make a healthy follower need a snapshot. A follower that receives its clients' writes in a snapshot
+ * never applies them one by one, so it cannot respond to them. The value is etcd's default.
+ */
+export const LONG_RAFT_LOG = "--snapshot-catchup-entries=5000";
+
 /** How much of each member's log the message of a failure shows. */
 const LOG_CHARACTERS_SHOWN = 4000;
 const LOG_CHARACTERS_KEPT = 200_000;
