@@ -121,6 +121,15 @@ export function isGenuine(code: string, secret: Buffer): boolean {
   return timingSafeEqual(bytes.subarray(PROOF_AT, PEERS_AT), proofOf(contents, secret));
 }
 
+/**
+ * Returns the ID by which the certificate registry knows a join token, from any text that {@link codeIn} accepts. The
+ * ID is a hash of the token's proof, so it reveals nothing, and every spelling of one token has the same ID.
+ */
+export function tokenIdOf(text: string): string {
+  const proof = Buffer.from(codeIn(text).slice(PREFIX.length), "base64url").subarray(PROOF_AT, PEERS_AT);
+  return createHash("sha256").update(proof).digest("hex").slice(0, 16);
+}
+
 export const NOT_GENUINE = "the join token is not by a member of this cluster, or was altered";
 
 export function expiredText(untilMs: number): string {

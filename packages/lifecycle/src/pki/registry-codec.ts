@@ -1,0 +1,110 @@
+/**
+ * Encodes the certificate registry, for its file and for the peer port alike:
+ *
+ *   quorate-registry 1 <SHA-256 of the second line, in hexadecimal>
+ *   {"issued":[...],"revocations":[...],"rotation":null,"shedUntilMs":0}
+ *
+ * Equal registries have equal encodings, so the checksum also serves as the digest by which machines compare them.
+ */
+import { createHash } from "node:crypto";
+import { canonicalJson, type Issued, Registry, type Revocation } from "./registry.ts";
+import { parseRotation } from "./rotation.ts";
+
+/** The text is not an intact registry. */
+export class CorruptRegistry extends Error {
+  readonly kind = "CorruptRegistry";
+}
+
+/** The maximum size of an encoded registry that is accepted from another machine. */
+export const REGISTRY_BYTES_MAX: number = 64 * 1024 * 1024;
+
+const HEAD = "quorate-registry 1 ";
+const DIGEST_LENGTH = 64;
+
+/** Returns the registry as ASCII text. */
+export function encodeRegistry({ issued, revocations, shedUntilMs, rotation, unknown }: Registry): string {
+  const json = canonicalJson({ ...unknown, issued, revocations, shedUntilMs, rotation }).replace(
+    /[\u007f-\uffff]/g,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
+  return `${HEAD}${checksumOf(json)}\n${json}\n`;
+}
+
+/** Returns the digest of a registry that {@link encodeRegistry} has encoded. */
+export function digestIn(encoded: string): string {
+  return encoded.slice(HEAD.length, HEAD.length + DIGEST_LENGTH);
+}
+
+/** Decodes a registry. A byte order mark and CRLF line ends are ignored. Throws {@link CorruptRegistry}. */
+export function decodeRegistry(text: string): Registry {
+  const [head = "", json = "", ...rest] = text.trim().split(/\s*\n/);
+  if (!head.startsWith(HEAD)) throw new CorruptRegistry("it is not a certificate registry that this release can read");
+  if (head !== HEAD + checksumOf(json) || rest.length > 0) throw new CorruptRegistry("its checksum does not match");
+  const { issued, revocations, shedUntilMs, rotation: stored = null, ...unknown } = objectIn(json);
+  const rotation = stored === null ? null : parseRotation(stored);
+  if (
+    !isListOf(issued, isIssued) ||
+    !isListOf(revocations, isRevocation) ||
+    !isTime(shedUntilMs) ||
+    (stored !== null && rotation === null)
+  ) {
+    throw new CorruptRegistry("it has a malformed record");
+  }
+  return Registry.EMPTY.merge({ issued, revocations, shedUntilMs, rotation, unknown });
+}
+
+function objectIn(json: string): Record<string, unknown> {
+  try {
+    return { ...JSON.parse(json) };
+  } catch (cause) {
+    throw new CorruptRegistry("it is not JSON", { cause });
+  }
+}
+
+function checksumOf(json: string): string {
+  return createHash("sha256").update(json).digest("hex");
+}
+
+/** Any `kind` is accepted, here and in revocations, because a later release may add kinds. */
+function isIssued(value: unknown): value is Issued {
+  const record: Record<string, unknown> = { ...(value as object) };
+  return (
+    [record.kind, record.id, record.name, record.ca].every(isText) &&
+    [record.expiresAtMs, record.recordedAtMs].every(isTime) &&
+    [record.serial, record.key, record.token, record.memberId].every((each) => each === undefined || isText(each)) &&
+    [record.hosts, record.formerAddresses, record.issuedAfter].every((each = []) => isListOf(each, isText))
+  );
+}
+
+function isRevocation(value: unknown): value is Revocation {
+  const {
+    id,
+    kind,
+    value: target,
+    by,
+    label = "",
+    cas,
+    supersedes = [],
+    revokedAtMs,
+    expiresAtMs = 0,
+  } = {
+    ...(value as Record<string, unknown>),
+  };
+  return (
+    [id, kind, target, by, label].every(isText) &&
+    [revokedAtMs, expiresAtMs].every(isTime) &&
+    [cas, supersedes].every((each) => isListOf(each, isText))
+  );
+}
+
+function isListOf<T>(value: unknown, isItem: (item: unknown) => item is T): value is T[] {
+  return Array.isArray(value) && value.every(isItem);
+}
+
+function isText(value: unknown): value is string {
+  return typeof value === "string";
+}
+
+function isTime(value: unknown): value is number {
+  return Number.isFinite(value);
+}

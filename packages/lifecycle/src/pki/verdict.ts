@@ -1,0 +1,64 @@
+/**
+ * Decides whether the certificate registry admits a credential. Every port, both directions of a connection, the join
+ * service and the commands ask this one function. The caller has verified the credential's signature.
+ */
+import type { CredentialKind, Issued, Registry, Revocation } from "./registry.ts";
+import { rotationVerdict } from "./rotation.ts";
+
+/** What a certificate or join token says about itself. Fields that do not apply to its kind are empty. */
+export interface Presented {
+  readonly kind: CredentialKind;
+  /** The certificate's serial number, or the join token's ID. */
+  readonly serial: string;
+  /** The fingerprint of the certificate's public key. */
+  readonly key: string;
+  /** A client's common name. */
+  readonly name: string;
+  /** The IP addresses and DNS names of a member or observer. The first is the machine's address. */
+  readonly hosts: readonly string[];
+  /** The fingerprint of the public key of the CA that signed it. */
+  readonly ca: string;
+  readonly expiresAtMs: number;
+  /** The IDs of the revocations of its name or address that its issuer knew. */
+  readonly issuedAfter: readonly string[];
+}
+
+export interface VerdictContext {
+  /** The IDs of the current members, in hexadecimal. Null while this machine has not loaded its member list. */
+  readonly memberIds: readonly string[] | null;
+}
+
+/** Returns one sentence that says why the credential is rejected, or null if it is admitted. */
+export function verdictOf(registry: Registry, presented: Presented, context: VerdictContext): string | null {
+  if (revocationOf(registry, presented) !== null) return `${subjectOf(presented)} has been revoked`;
+  // Observers renew expired certificates, and members are revoked only by key, so shedding concerns neither.
+  const isSheddable = presented.kind !== "observer" && presented.kind !== "member";
+  if (isSheddable && presented.expiresAtMs <= registry.shedUntilMs) return `${subjectOf(presented)} has expired`;
+  return registry.rotation === null ? null : rotationVerdict(registry.rotation, presented, context);
+}
+
+/** Returns a revocation that covers the credential, or null. */
+export function revocationOf(registry: Registry, presented: Presented): Revocation | null {
+  const { kind, serial, key, name, hosts, issuedAfter } = presented;
+  if (kind === "joinToken" || kind === "observerToken") return registry.liveRevocations("token", serial)[0] ?? null;
+  const covering = [
+    ...registry.liveRevocations("key", key),
+    ...registry.liveRevocations("serial", serial),
+    ...[
+      ...(kind === "client" ? registry.liveRevocations("name", name) : []),
+      ...(kind === "observer" ? registry.liveRevocations("address", hosts[0] ?? "") : []),
+    ].filter(({ id }) => !issuedAfter.includes(id)),
+  ];
+  return covering[0] ?? null;
+}
+
+/** Returns the credential that a record describes, so that a listing can show its verdict. */
+export function presentedOf(issued: Issued): Presented {
+  const { kind, id, name, ca, expiresAtMs, serial = id, key = "", hosts = [], issuedAfter = [] } = issued;
+  return { kind, serial, key, name, hosts, ca, expiresAtMs, issuedAfter };
+}
+
+function subjectOf({ kind, name }: Presented): string {
+  if (kind === "client") return `the client certificate of ${JSON.stringify(name)}`;
+  return kind === "observer" || kind === "member" ? `the ${kind}'s certificate` : "the join token";
+}
