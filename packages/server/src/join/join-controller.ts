@@ -36,6 +36,7 @@ import { text } from "../http/responses.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { NOT_FOUND, type RouteHandlers } from "../peers/router.ts";
 import { BuiltInCa, isObserverCertificate, isValidForHost, randomId } from "../pki/built-in-ca.ts";
+import { hasOwnKey } from "../pki/own-key-routes.ts";
 import { JoinListener } from "./join-listener.ts";
 import { JoiningMember } from "./joining-member.ts";
 
@@ -268,6 +269,11 @@ export class JoinController {
       isFor: (host: string) => isValidForHost(presented, host),
     };
     return peerRoleOf(certificate, member.state.membership.voters());
+  }
+
+  /** True if the caller holds this member's private key. */
+  hasOwnKey(request: IncomingMessage): boolean {
+    return hasOwnKey(this.#ca, request);
   }
 
   #joiningMember(token: string): JoiningMember {

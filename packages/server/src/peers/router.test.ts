@@ -59,6 +59,13 @@ test("each route rejects a certificate with a weaker role than it requires, even
   }
 });
 
+test("the administration routes accept only the member's own key, not even a voter's certificate", async (t) => {
+  const rows = ROWS.filter(([, { credential }]) => credential === "own key");
+  const stranger = await callerOf(t, memberPort({ handlers: handlersFor(rows) }));
+  const owner = await callerOf(t, memberPort({ handlers: handlersFor(rows), hasOwnKey: () => true }));
+  for (const [name, route] of rows) assert.deepEqual([await stranger(route), await owner(route)], [403, name]);
+});
+
 test("a caller without a certificate reaches the join service and the summary, and with the join secret also the discovery handshake", async (t) => {
   for (const knowsSecret of [false, true]) {
     const handlers = handlersFor(ROWS);

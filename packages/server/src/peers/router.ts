@@ -47,6 +47,8 @@ export interface PeerPort {
    * built-in CA carry roles.
    */
   readonly roleOf?: (request: IncomingMessage) => "observer" | "member" | "voter";
+  /** True if the caller holds this member's private key. Default: no caller does. */
+  readonly hasOwnKey?: (request: IncomingMessage) => boolean;
 }
 
 /** The peer port for callers without a certificate. */
@@ -110,7 +112,10 @@ export function anonymousRouter({ handlers, timers, provesJoinSecret }: Anonymou
 
 function rejectionOf(name: RouteName, { request, response }: PeerCall, port: PeerPort): HttpResponse | null {
   const route = ROUTES[name];
-  if (!hasCertificate(route.credential, request, port)) return text(403, `this route needs a ${route.credential}\n`);
+  if (!hasCertificate(route.credential, request, port)) {
+    const article = route.credential === "own key" ? "this member's" : "a";
+    return text(403, `this route needs ${article} ${route.credential}\n`);
+  }
   if (!allows(route, request.method ?? "")) {
     // etcd's lease routes send no Allow header.
     if (!route.path.startsWith("/leases"))
@@ -124,9 +129,10 @@ function rejectionOf(name: RouteName, { request, response }: PeerCall, port: Pee
   return mismatch === null ? null : text(412, `${mismatch}\n`);
 }
 
-function hasCertificate(credential: Credential, request: IncomingMessage, { roleOf }: PeerPort): boolean {
+function hasCertificate(credential: Credential, request: IncomingMessage, { roleOf, hasOwnKey }: PeerPort): boolean {
   assert(credential !== "join token" && credential !== "join secret", "joins are served without a certificate");
   if (credential === "none" || credential === "peer certificate") return true;
+  if (credential === "own key") return hasOwnKey?.(request) === true;
   const role = roleOf?.(request) ?? "member";
   return credential === "member certificate" ? role !== "observer" : role === "voter";
 }

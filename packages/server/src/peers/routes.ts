@@ -15,6 +15,7 @@ import { FORMAT } from "@quorate/mvcc";
  *   required.
  * - member certificate: the same, except for observer certificates from the built-in CA
  * - voter certificate: a member certificate from the built-in CA that is valid for the host of a current voter
+ * - own key: a certificate for this member's own key, which only commands that can read its data directory have
  */
 export type Credential =
   | "none"
@@ -22,7 +23,8 @@ export type Credential =
   | "join secret"
   | "peer certificate"
   | "member certificate"
-  | "voter certificate";
+  | "voter certificate"
+  | "own key";
 
 /**
  * The request headers that must match this member's values. The cluster ID is not a secret; the check only prevents
@@ -44,6 +46,7 @@ export interface Route {
 export type RouteName =
   | ("message" | "stream" | "probe" | "snapshot" | "filesFormat" | "filesSnapshot")
   | ("version" | "members" | "promote" | "hashKv" | "leaseKeepAlive" | "leaseTimeToLive" | "downgradeEnabled")
+  | ("certificates" | "revoke")
   | ("report" | "database" | "checkpoint" | "observe" | "stopState" | "lineage")
   | ("identity" | "leave" | "diverged" | "recoveryLock" | "renew" | "caKey" | "join" | "greet" | "summary");
 
@@ -83,6 +86,8 @@ export const ROUTES: Readonly<Record<RouteName, Route>> = {
   recoveryLock: route("POST", "/members/recovery-lock", "member certificate", "cluster ID"),
   renew: route("POST", "/members/renew", "member certificate"),
   caKey: route("GET", "/members/authority", "voter certificate"),
+  certificates: route("POST", "/admin/certificates", "own key"),
+  revoke: route("POST", "/admin/revoke", "own key"),
   join: route("POST", "/join", "join token"),
   greet: route("POST", "/greet", "join secret"),
   summary: route("POST", "/members/summary", "none"),

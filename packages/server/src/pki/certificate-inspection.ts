@@ -6,14 +6,9 @@ import { createPrivateKey, type X509Certificate } from "node:crypto";
 import { connect } from "node:net";
 import { CaPool, certificatesIn, pemText, verifyPeer } from "@quorate/certificates";
 import { inspectCertificates } from "@quorate/certificates/machine";
-import { silentLog } from "@quorate/platform";
-import { configOf } from "../config/config.ts";
-import { PeerClient } from "../peers/peer-client.ts";
-import { MachineClock, MachineTimers } from "../system/clock.ts";
 import type { ServerAddress } from "../tls/client-tls.ts";
-import { Credentials } from "../tls/credentials.ts";
 import { causeOf } from "../tls/pem-files.ts";
-import { ownCertificates } from "./local-ca.ts";
+import { peerClientOf } from "./own-key-requests.ts";
 
 export { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 
@@ -82,14 +77,6 @@ export async function requestRenewal(
   peerUrls: readonly string[],
   timeoutMs: number,
 ): Promise<string | null> {
-  const { caFile, certFile, keyFile } = ownCertificates(dataDirectory)!;
-  const flags = { "peer-trusted-ca-file": caFile, "peer-cert-file": certFile, "peer-key-file": keyFile };
-  const { peerTls } = configOf(
-    new Map(Object.entries({ ...flags, "listen-peer-urls": "https://localhost:2380" })),
-    true,
-  );
-  const tls = new Credentials(peerTls, new MachineClock(), silentLog);
-  const client = new PeerClient({ tls, electionTimeoutMs: timeoutMs, timers: new MachineTimers() });
-  const outcome = await client.renew(peerUrls, timeoutMs);
+  const outcome = await peerClientOf(dataDirectory, timeoutMs).renew(peerUrls, timeoutMs);
   return outcome.kind === "renewed" ? null : outcome.message;
 }

@@ -337,6 +337,7 @@ export async function openServer(
           summary: (call) => handleSummary(splits, call),
           identity: identityRoute((question) => (member.isStopping ? null : identityMonitor.answer(question))),
         },
+        hasOwnKey: (request) => joinController?.hasOwnKey(request) === true,
         fence: (call) => supersededResponse(member, unmerged, call),
         ...(joinController && { roleOf: (request) => joinController.roleOf(member, request) }),
       });

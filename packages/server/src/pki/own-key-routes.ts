@@ -1,0 +1,49 @@
+/** The member's side of the peer port routes with the credential "own key"; own-key-requests.ts is the other side. */
+import type { IncomingMessage } from "node:http";
+import type { TLSSocket } from "node:tls";
+import { throwIfBroken } from "@quorate/platform";
+import { json, text } from "../http/responses.ts";
+import { readSmallBody } from "../peers/dialer.ts";
+import type { PeerCall } from "../peers/router.ts";
+import type { BuiltInCa } from "./built-in-ca.ts";
+
+const BODY_LIMITS = { idleTimeoutMs: 5000, sizeBytes: 1024 * 1024 } as const;
+
+/**
+ * True if the caller has proved in the TLS handshake that it holds this member's private key. Keys are compared, because
+ * whoever has the CA key can issue a certificate with any name or address.
+ */
+export function hasOwnKey(ca: Pick<BuiltInCa, "memberKey">, { socket }: IncomingMessage): boolean {
+  const presented = "encrypted" in socket ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
+  return presented?.checkPrivateKey(ca.memberKey()) === true;
+}
+
+/**
+ * Creates the handler of a route that takes a JSON object and responds with one. If `answer` throws or rejects, the
+ * caller gets the error's message with status 409.
+ */
+export function jsonRoute(
+  answer: (request: Readonly<Record<string, unknown>>, call: PeerCall) => object | Promise<object>,
+): (call: PeerCall) => void {
+  return (call) => {
+    readSmallBody(call.request, BODY_LIMITS, async (body) => {
+      const request = body === null ? null : objectIn(body);
+      if (request === null) return call.respond(text(400, "the request is not a JSON object\n"));
+      try {
+        call.respond(json(200, JSON.stringify(await answer(request, call))));
+      } catch (error) {
+        throwIfBroken(error);
+        call.respond(text(409, `${(error as Error).message}\n`));
+      }
+    });
+  };
+}
+
+function objectIn(body: Buffer): Record<string, unknown> | null {
+  try {
+    const parsed: unknown = JSON.parse(body.toString("utf8"));
+    return typeof parsed === "object" && !Array.isArray(parsed) ? (parsed as Record<string, unknown> | null) : null;
+  } catch {
+    return null;
+  }
+}
