@@ -18,15 +18,20 @@ import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import { clientFiles } from "@quorate/client/build";
 import { consoleFiles } from "@quorate/console/build";
-import { build } from "esbuild";
+import { Bundler } from "./bundler.js";
 import { isCompiled, remember, sourcesNow } from "./compiled-from.js";
 import { declarations } from "./declarations.js";
-import { notices, packagesIn } from "./notices.js";
+import { notices } from "./notices.js";
+import { packageSbom, SBOM_FILE } from "./sbom.js";
 
 const ROOT = fileURLToPath(new URL("../", import.meta.url));
 const DIST = join(ROOT, "dist");
 
-const { dependencies, optionalDependencies } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
+const MANIFEST = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
+const LOCK = JSON.parse(readFileSync(join(ROOT, "package-lock.json"), "utf8"));
+const { build, packages: bundled } = new Bundler();
+
+const { dependencies, optionalDependencies } = MANIFEST;
 const EXTERNAL = Object.keys({ ...dependencies, ...optionalDependencies });
 const USUAL_OPTIONS = {
   outdir: DIST,
@@ -76,7 +81,7 @@ async function buildApart(name, entry, plugins, define) {
  * opened. The returned `plugin` makes the other bundles import that file.
  */
 async function buildS3() {
-  const { outputFiles, metafile } = await build({
+  const { outputFiles } = await build({
     ...USUAL_OPTIONS,
     absWorkingDir: ROOT,
     entryPoints: { s3: join(ROOT, "packages/server/src/backups/s3-destination.ts") },
@@ -87,12 +92,11 @@ async function buildS3() {
     conditions: ["module"],
     // Users never see this bundle's stack traces, and identifiers are a third of its size.
     minifyIdentifiers: true,
-    metafile: true,
   });
   const [file] = outputFiles;
   const imported = () => ({ path: `./${basename(file.path)}`, external: true });
   const plugin = { name: "s3", setup: ({ onResolve }) => onResolve({ filter: /^\.\/s3-destination\.ts$/ }, imported) };
-  return { file, plugin, packages: packagesIn(metafile) };
+  return { file, plugin };
 }
 
 /** The scripts that a running member starts. */
@@ -198,18 +202,17 @@ async function compiled() {
   ].map((file) => [relative(DIST, file.path), file.contents]);
   const command = compiledFiles.find(([name]) => name === "quorate.js");
   command[1] = Buffer.concat([Buffer.from(HEAD), command[1]]);
-  const page = [...(await consoleFiles())].map(([name, contents]) => [join("console", name), contents]);
-  const licences = notices(ROOT, [
-    ...s3.packages,
-    "node_modules/bcryptjs",
-    "node_modules/preact",
-    "node_modules/uplot",
-  ]);
-  return new Map([...compiledFiles, ...page, ["THIRD-PARTY-NOTICES", licences]]);
+  const page = [...(await consoleFiles(build))].map(([name, contents]) => [join("console", name), contents]);
+  return new Map([...compiledFiles, ...page]);
 }
 
 async function client() {
-  return [...(await clientFiles())].map(([name, contents]) => [join("client", name), contents]);
+  const bundler = new Bundler();
+  const files = await clientFiles(bundler.build);
+  files.set(SBOM_FILE, packageSbom(JSON.parse(files.get("package.json")), bundler.packages, LOCK));
+  // The package `quorate` contains the client.
+  for (const directory of bundler.packages) bundled.add(directory);
+  return [...files].map(([name, contents]) => [join("client", name), contents]);
 }
 
 /** Writes the changed files to dist/, each atomically, because members may be starting from that directory. */
@@ -246,6 +249,8 @@ if (isCompiled({ isWhole })) process.exit();
 const sources = sourcesNow();
 const types = isWhole ? declarations() : new Map();
 const files = new Map([...(await compiled()), ...(isWhole ? await client() : []), ...types]);
+files.set("THIRD-PARTY-NOTICES", notices(ROOT, bundled));
+files.set(SBOM_FILE, packageSbom(MANIFEST, bundled, LOCK));
 try {
   place(files);
   if (isWhole) removeOthers(files);

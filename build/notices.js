@@ -12,20 +12,12 @@ const LICENCE_FILE = /^(licen[cs]e|notice|copyrightnotice)(\.(md|txt))?$/i;
  */
 const AWS_SDK = "@aws-sdk/client-s3";
 
-/** Returns the directories of the packages that have code in an output of esbuild's `metafile`. */
-export function packagesIn(metafile) {
-  const inputs = Object.values(metafile.outputs).flatMap((output) => Object.entries(output.inputs));
-  const paths = inputs.filter(([, { bytesInOutput }]) => bytesInOutput > 0).map(([path]) => path);
-  return paths.flatMap((path) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []);
-}
-
-/** The text of dist/THIRD-PARTY-NOTICES. `folders` are relative to `root`. Throws for a package without a licence. */
+/** The text of dist/THIRD-PARTY-NOTICES. `folders` are absolute. Throws for a package without a licence. */
 export function notices(root, folders) {
   const namesByText = new Map();
-  for (const folder of [...new Set(folders)].sort()) {
-    const { name, version, license } = JSON.parse(readFileSync(join(root, folder, "package.json"), "utf8"));
-    const text =
-      licenceIn(join(root, folder)) || (name.startsWith("@aws-sdk/") && licenceIn(join(root, "node_modules", AWS_SDK)));
+  for (const folder of [...folders].sort()) {
+    const { name, version, license } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
+    const text = licenceIn(folder) || (name.startsWith("@aws-sdk/") && licenceIn(join(root, "node_modules", AWS_SDK)));
     if (!text) throw new Error(`${name} is compiled into the package, and has no licence file`);
     namesByText.set(text, [...(namesByText.get(text) ?? []), `${name} ${version} (${license})`]);
   }

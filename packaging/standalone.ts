@@ -6,6 +6,7 @@
  *   lib/dist               the output of `npm run build`
  *   lib/node_modules       the dependencies, without the files that only compilers and editors read
  *   quorate.service        the systemd unit
+ *   sbom.cdx.json          the software bill of materials (SBOM), which also lists Node
  *
  * The build is reproducible: the same sources, lock file and Node version give the same bytes.
  */
@@ -16,6 +17,7 @@ import {
   copyFileSync,
   cpSync,
   createWriteStream,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -30,6 +32,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
+import { archiveSbom, SBOM_FILE } from "../build/sbom.js";
 
 const ROOT = join(import.meta.dirname, "..");
 const SETTINGS = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
@@ -43,8 +46,8 @@ const NEEDED = /\.([cm]?js|json|node)$|(^|\/)(licen[cs]e|copying|notice)[^/]*$/i
 /** Matches the exceptions to NEEDED: koffi's native module for musl, and hidden directories. */
 const NOT_NEEDED = /(^|\/)\.|musl/;
 
-/** The parts of dist/ that only client programs and the next `npm run build` need. */
-const NOT_RUN = ["client", "compiled-from"].map((name) => join(ROOT, "dist", name));
+/** The parts of dist/ that only client programs, the npm package and the next `npm run build` need. */
+const NOT_RUN = ["client", "compiled-from", SBOM_FILE].map((name) => join(ROOT, "dist", name));
 
 export function standaloneName(arch: Arch): string {
   return `quorate-${SETTINGS.version}-linux-${arch}`;
@@ -75,6 +78,18 @@ export function layOut(arch: Arch, directory: string): void {
 
   copyFileSync(join(ROOT, "LICENSE"), join(directory, "LICENSE"));
   copyFileSync(join(import.meta.dirname, "quorate.service"), join(directory, "quorate.service"));
+  writeFileSync(join(directory, SBOM_FILE), sbomOf(library));
+}
+
+/** Returns the SBOM of the archive whose lib/ is `library`. */
+function sbomOf(library: string): string {
+  return archiveSbom(readFileSync(join(ROOT, "dist", SBOM_FILE), "utf8"), {
+    installedVersion(name) {
+      const manifest = join(library, "node_modules", name, "package.json");
+      return existsSync(manifest) ? JSON.parse(readFileSync(manifest, "utf8")).version : null;
+    },
+    node: { version: SETTINGS.devDependencies.node, binary: readFileSync(join(library, "node")) },
+  });
 }
 
 /** Installs the locked dependencies for this architecture, and keeps only the files that a member needs. */

@@ -30,7 +30,9 @@ describe("the client's package", { timeout: 300_000 }, () => {
     const [{ filename, size, files }] = JSON.parse(packed);
     const strangers = files
       .map(({ path }: { path: string }) => path)
-      .filter((path: string) => !/^(.*\.d\.c?ts|[\w-]+\.c?js|README\.md|LICENSE|package\.json)$/.test(path));
+      .filter(
+        (path: string) => !/^(.*\.d\.c?ts|[\w-]+\.c?js|README\.md|LICENSE|sbom\.cdx\.json|package\.json)$/.test(path),
+      );
     assert.deepEqual(strangers, []);
     assert.ok(size < PACKED_BYTES_MOST, `${size} bytes`);
 

@@ -1,9 +1,10 @@
 /** The archive for machines without Node (packaging/standalone.ts), unpacked elsewhere and run with nothing else on PATH. */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { Etcd3 } from "etcd3";
 import { storeFlags } from "../examples/kubernetes/flags.ts";
@@ -57,6 +58,25 @@ describe("the standalone archive", { skip: !isPossible || without("tar"), timeou
     assert.match(run(join(folder, "bin/etcd"), "--version").stdout, /^etcd Version: 3\.\d+\.\d+\n/);
     assert.match(run(join(folder, "bin/etcdutl"), "version").stdout, /^etcdutl version: 3\.\d+\.\d+\n/);
     assert.match(run(join(folder, "bin/quorate"), "version").stdout, /^quorate \d/);
+  });
+
+  it("has an SBOM that lists its Node, the bundled packages, and exactly the installed ones", () => {
+    const read = (...names: string[]) => JSON.parse(readFileSync(join(folder, ...names), "utf8"));
+    const components: {
+      name: string;
+      version: string;
+      hashes: { content: string }[];
+      properties: { value: string }[];
+    }[] = read("sbom.cdx.json").components;
+    const delivered = (how: string): string[] =>
+      components.filter(({ properties }) => properties.some(({ value }) => value === how)).map(({ name }) => name);
+    const modules = globSync(["[^@]*/package.json", "@*/*/package.json"], { cwd: join(folder, "lib/node_modules") });
+    assert.deepEqual(delivered("installed").sort(), ["node", ...modules.map(dirname)].sort());
+    assert.ok(delivered("bundled").includes("@aws-sdk/client-s3"));
+    const node = components.find(({ name }) => name === "node")!;
+    assert.equal(run(join(folder, "lib/node"), "--version").stdout, `v${node.version}\n`);
+    const binary = readFileSync(join(folder, "lib/node"));
+    assert.equal(node.hashes[0]!.content, createHash("sha256").update(binary).digest("hex"));
   });
 
   describe("as packaging/Dockerfile lays it out", () => {

@@ -10,7 +10,7 @@
 import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { build, transform } from "esbuild";
+import { transform } from "esbuild";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const HERE = fileURLToPath(new URL(".", import.meta.url));
@@ -18,8 +18,8 @@ const HERE = fileURLToPath(new URL(".", import.meta.url));
 /** The entry points, by output name. They are bundled together, so that they share the error classes. */
 const ENTRIES = { index: "./src/index.ts", recipes: "./src/recipes/index.ts", etcd3: "../etcd3-api/src/index.ts" };
 
-/** Returns the contents of the package's files, by file name. */
-export async function clientFiles() {
+/** Returns the contents of the package's files, by file name. `build` is the esbuild function of build/bundler.js. */
+export async function clientFiles(build) {
   const names = Object.keys(ENTRIES);
   const { outputFiles, metafile } = await build({
     entryPoints: ENTRIES,

@@ -2,16 +2,15 @@
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
-import { build } from "esbuild";
 
 const SOURCE = fileURLToPath(new URL("src/", import.meta.url));
 const AS_THEY_ARE = ["index.html", "icon.svg"];
 
 /**
  * Returns the built files as bytes, by name. Each has a precompressed NAME.gz, so that members spend no CPU time on
- * compression. Brotli would save an eighth, and only over TLS.
+ * compression. Brotli would save an eighth, and only over TLS. `build` is the esbuild function of build/bundler.js.
  */
-export async function consoleFiles() {
+export async function consoleFiles(build) {
   const { outputFiles } = await build({
     entryPoints: { app: `${SOURCE}main.tsx` },
     outdir: SOURCE,
