@@ -20,6 +20,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "roster.json",
   "observer.json", // An observer writes it into its data directory.
   "app.json", // An example file in the manual.
+  "sbom.cdx.json", // The build writes it.
 ]);
 
 // Neither pattern matches inside a longer word, a glob (`*.ts`), a URL (`https://…/x.md`) or a link, which is checked
