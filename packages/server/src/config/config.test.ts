@@ -387,6 +387,11 @@ test("browsers may reach a loopback-only member only under configured names, and
   for (const urls of ["http://10.0.0.5:1", "http://:1", "unix:///run/q"]) assert.equal(listening(urls), null, urls);
 });
 
+test("a TLS port does not open the plaintext loopback port beside it to DNS rebinding", () => {
+  assert.deepEqual(configFrom("--address=10.0.0.5").pageHosts, ["10.0.0.5"]);
+  assert.deepEqual(configFrom("--address=node1.org").pageHosts, ["node1.org"]);
+});
+
 test("simulated members run with the defaults of the flags, but write to the database more often", () => {
   const config = configOf(new Map(Object.entries({ name: "m", "data-dir": "/data" })), true);
   const settings = Object.keys(DEFAULT_SETTINGS).map((name) => [name, config[name as keyof MachineSettings]]);

@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { BlockList, isIP } from "node:net";
 import { type NetworkInterfaceInfo, networkInterfaces } from "node:os";
-import { advertiseProblem, listenProblem, parseUrls, type ServiceUrl } from "@quorate/membership";
+import { advertiseProblem, isTls, listenProblem, parseUrls, type ServiceUrl } from "@quorate/membership";
 import { FLAG_BY_NAME } from "./flags.ts";
 import { ConfigError, type SettingValues } from "./settings.ts";
 
@@ -100,9 +100,10 @@ LOOPBACK.addSubnet("127.0.0.0", 8, "ipv4");
 LOOPBACK.addAddress("::1", "ipv6");
 
 /**
- * Returns the host names that browsers may use for a member that listens only on loopback addresses. Without this
- * restriction, any web page could point its own DNS name at 127.0.0.1 (DNS rebinding) and count as same-origin. If a
- * member listens on other addresses, its host names are unknown, so only --host-whitelist restricts them.
+ * Returns the host names that browsers may use for a member that serves plaintext only on loopback addresses, as one
+ * with --address does. Without this restriction, any web page could point its own DNS name at 127.0.0.1 (DNS rebinding)
+ * and count as same-origin. If a member serves plaintext on other addresses, its host names are unknown, so only
+ * --host-whitelist restricts them.
  *
  * The returned names are lowercase. Names that always refer to this host are allowed without being listed. Returns null
  * if every name is allowed.
@@ -111,8 +112,9 @@ export function pageHostsOf(
   values: SettingValues,
   { listenClientUrls, listenClientHttpUrls, advertiseClientUrls }: Addresses,
 ): readonly string[] | null {
-  const ports = [...listenClientUrls, ...listenClientHttpUrls].filter(({ path }) => path === "");
-  // Unix sockets are left out of `ports`, because a browser can reach a Unix socket only through a proxy.
+  const ports = [...listenClientUrls, ...listenClientHttpUrls].filter((url) => url.path === "" && !isTls(url));
+  // Unix sockets are left out of `ports`, because a browser can reach a Unix socket only through a proxy. TLS ports are
+  // left out because their certificate is not valid for a rebound name.
   if (ports.length === 0 || !ports.every(isLoopback)) return null;
   // --host-whitelist already applies to every request, from browsers or not.
   if (values.isSet("host-whitelist")) return null;

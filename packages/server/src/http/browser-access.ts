@@ -44,7 +44,7 @@ function isFixed(name: string): boolean {
 
 function explained(name: string): string {
   return (
-    `This member listens on this machine alone, and does not know the name ${JSON.stringify(name)}. Any web page could reach it\n` +
+    `This port serves this machine alone, and does not know the name ${JSON.stringify(name)}. Any web page could reach it\n` +
     "under a name of its own (DNS rebinding), so browsers are refused here.\n" +
     "If the name is yours, as that of a proxy in front is, start the member with all names that are in use, like this:\n" +
     "  --host-whitelist=NAME,localhost,127.0.0.1\n"

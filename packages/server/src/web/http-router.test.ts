@@ -120,3 +120,15 @@ test("with auth enabled, the JSON API rejects client certificates with a common 
   assert.equal(scene.ask("POST", "/v3/auth/authenticate", { ...request, headers }).text, "json");
   assert.equal(scene.ask("POST", "/v3/kv/range").text, "json");
 });
+
+test("pages of other origins and rebound pages cannot read /debug/, but programs can, and anyone reads /metrics", () => {
+  const foreign = { headers: { origin: "http://other.org", "sec-fetch-site": "cross-site" } };
+  const rebound = { host: "other.org", headers: { "accept-language": "en" } };
+  const scene = new Scene();
+  for (const request of [foreign, rebound]) {
+    assert.equal(scene.ask("GET", "/debug/vars", request).status, 403);
+    assert.equal(scene.ask("GET", "/metrics", request).text, "endpoint");
+  }
+  assert.equal(scene.ask("GET", "/debug/vars", { host: "other.org" }).text, "endpoint");
+  assert.equal(new Scene([], ["*"]).ask("GET", "/debug/vars", foreign).text, "endpoint");
+});

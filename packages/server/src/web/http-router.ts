@@ -53,7 +53,8 @@ export class HttpRouter {
     const path = question < 0 ? target : target.slice(0, question);
     const { loadFrontEnds } = this.#deps;
     const name = loadFrontEnds === null ? null : frontEndOf(path, request);
-    if (name === null || loadFrontEnds === null) this.#endpoint(exchange);
+    if (path.startsWith("/debug/") && this.#isForeignPage(request)) exchange.respond(403, PLAIN, NOT_FOR_PAGES);
+    else if (name === null || loadFrontEnds === null) this.#endpoint(exchange);
     else if (!this.#admits(exchange, name)) return;
     else if (this.#frontEnds !== null) this.#dispatch(this.#frontEnds, name, exchange, path);
     else {
@@ -66,6 +67,12 @@ export class HttpRouter {
         () => exchange.respond(500, PLAIN, "this part of the server could not be loaded; its log says why\n"),
       );
     }
+  }
+
+  /** True if the request comes from a web page that may not use the APIs either. */
+  #isForeignPage(request: HttpRequest): boolean {
+    const { names, origins } = this.#deps;
+    return names.rejectionFor(request) !== null || origins.admit(request, false) === null;
   }
 
   #endpoint(exchange: HttpExchange): void {
@@ -128,6 +135,7 @@ export class HttpRouter {
   }
 }
 
+const NOT_FOR_PAGES = "web pages may not read the command line or profiles; --cors lists the allowed origins\n";
 const NAME_IGNORED =
   "CommonName of client sending a request against gateway will be ignored and not used as expected\n";
 const PLAIN = { "content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff" } as const;
