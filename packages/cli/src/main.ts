@@ -149,6 +149,11 @@ switch (command) {
     process.exitCode = await exec(args, { ...terminal({ showsHints: true }), certificatesFor });
     break;
   }
+  case "console": {
+    const { consoleCommand } = await import("./console/command.ts");
+    process.exitCode = await consoleCommand(args);
+    break;
+  }
   case "utl": {
     const { utl } = await import("./utl/command.ts");
     process.exitCode = await utl(args);

@@ -13,6 +13,7 @@ export const SUBCOMMANDS: readonly (readonly [words: string, does: string])[] = 
   ["cluster invite", "print the command, with a join token, that adds another machine"],
   ["cluster help", "show the commands for membership changes and disaster recovery"],
   ["cluster status", "show a cluster's members and health"],
+  ["console", "serve a remote cluster's web console on this machine"],
   ["top", "show which clients, methods and prefixes keep the members busy"],
   ["history", "show when a key was changed, and by whom"],
   ["diff", "show what has changed under a prefix since some time"],

@@ -6,6 +6,7 @@ const WORDS: Readonly<Record<string, readonly string[]>> = {
   "quorate serve": ["serve", "server", "start", "run", "agent", "etcd"],
   "quorate cluster up": ["cluster", "up"],
   "quorate cluster status": ["status", "health", "info"],
+  "quorate console": ["console", "ui", "dashboard"],
   "quorate exec": ["exec"],
   "quorate gateway start": ["gateway", "proxy"],
   "quorate utl": ["utl", "etcdutl"],

@@ -4,7 +4,7 @@
  * syntax.
  */
 import { parseArgs } from "node:util";
-import { flagConsumedByNpmError } from "../command-line/flags.ts";
+import { type Flag, flagConsumedByNpmError } from "../command-line/flags.ts";
 
 /** The arguments are invalid. The message is printed with the usage, and the process exits with 2. */
 export class UsageError extends Error {
@@ -41,6 +41,20 @@ export function optionsText(options: OptionTable): string {
       return `  ${head}\n${lines.map((line) => `    ${line}\n`).join("")}`;
     })
     .join("");
+}
+
+/** Converts the options to the flags that shell completion offers. */
+export function completionFlagsOf(options: OptionTable): Flag[] {
+  return Object.entries(options)
+    .filter(([, { help }]) => help !== undefined)
+    .map(([name, { type, short, help, choices }]) => ({
+      name,
+      type: type === "boolean" ? "bool" : "string",
+      default: "",
+      help: help!.split(/(?<=\.) /)[0]!,
+      ...(short === undefined ? {} : { short }),
+      ...(choices === undefined ? {} : { choices }),
+    }));
 }
 
 /** Throws {@link UsageError} for an unknown option, a missing value or a stray argument. */

@@ -1,7 +1,6 @@
 /** Shell completion for `quorate cluster`, derived from the option tables of its subcommands. */
 
 import { type Output, TERMINAL } from "../command-line/command-tree.ts";
-import type { Flag } from "../command-line/flags.ts";
 import { type CompletableCommand, handleCompletionRequest } from "../completion/candidates.ts";
 import { completeServeFlags } from "../completion/serve-flags.ts";
 import { COMPLETION_REQUEST } from "../subcommands.ts";
@@ -12,7 +11,7 @@ import { RESERVED_FLAGS, UP_OPTIONS } from "./local/up-command.ts";
 import { INVITE_OPTIONS } from "./membership/join-token-command.ts";
 import { REMOVE_OPTIONS, REPLACE_OPTIONS, RESIZE_OPTIONS } from "./membership/membership-commands.ts";
 import { ROLL_OPTIONS } from "./membership/rolling-restart-command.ts";
-import type { OptionTable } from "./option-parser.ts";
+import { completionFlagsOf, type OptionTable } from "./option-parser.ts";
 import { MERGE_OPTIONS } from "./recovery/merge-command.ts";
 import { RECOVERY_OPTIONS, RESTORE_OPTIONS } from "./recovery/recovery-commands.ts";
 import { REJOIN_OPTIONS } from "./recovery/rejoin-command.ts";
@@ -70,20 +69,12 @@ export function offerForCluster(
     return;
   }
   const commands = (Object.keys(OPTIONS) as ClusterCommand[]).map(
-    (name): CompletableCommand => ({ name, summary: summaryOf(name), flags: flagsOf(OPTIONS[name]), operands: "" }),
+    (name): CompletableCommand => ({
+      name,
+      summary: summaryOf(name),
+      flags: completionFlagsOf(OPTIONS[name]),
+      operands: "",
+    }),
   );
   handleCompletionRequest({ name: "cluster", summary: "", commands }, [], [COMPLETION_REQUEST, ...words], output);
-}
-
-function flagsOf(options: OptionTable): Flag[] {
-  return Object.entries(options)
-    .filter(([, { help }]) => help !== undefined)
-    .map(([name, { type, short, help, choices }]) => ({
-      name,
-      type: type === "boolean" ? "bool" : "string",
-      default: "",
-      help: help!.split(/(?<=\.) /)[0]!,
-      ...(short === undefined ? {} : { short }),
-      ...(choices === undefined ? {} : { choices }),
-    }));
 }

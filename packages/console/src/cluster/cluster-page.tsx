@@ -21,6 +21,7 @@ import { useConfirmation } from "../components/dialog.tsx";
 import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { isUnanswered } from "../member/api-client.ts";
 import { shownText } from "../member/bytes.ts";
+import { consoleUrlOf, isBehindLocalProxy } from "../member/local-proxy.ts";
 import { useLive, usePage, useSession } from "../page-hooks.ts";
 import type { PageProps } from "../routing.ts";
 import { type Action, ActionDialog } from "./action-dialog.tsx";
@@ -73,7 +74,7 @@ export function ClusterPage(_: PageProps) {
           <h1>{HEADLINES[health]}</h1>
           {health !== "down" && <p>{`${leadership} ${backupsText(report.members)}`.trim()}</p>}
         </section>
-      ) : isUnanswered(error) ? (
+      ) : isUnanswered(error) && !isBehindLocalProxy() ? (
         <LostMember report={report} />
       ) : (
         <ErrorNotice error={error} />
@@ -260,7 +261,7 @@ function OtherConsoles({ members }: { members: readonly ReportedMember[] }) {
     <p class="row">
       Continue at
       {urls.map(({ name, url }) => (
-        <a key={url} href={`${url}/ui/`}>
+        <a key={url} href={consoleUrlOf(url)}>
           {name}
         </a>
       ))}

@@ -4,6 +4,7 @@ import type { ComponentChildren } from "preact";
 import { Command, ctl, userOfCommands } from "../components/command.tsx";
 import { Confirmation, Dialog } from "../components/dialog.tsx";
 import type { Member } from "../member/api-client.ts";
+import { consoleUrlOf } from "../member/local-proxy.ts";
 import { useSession } from "../page-hooks.ts";
 
 interface MemberSpecificActionProps {
@@ -57,7 +58,7 @@ export function MemberSpecificAction({
           {/* Link to the console only for a Quorate member, because an etcd member has no console. */}
           {at.kind === "reported" ? (
             <p>
-              Continue <a href={`${url}/ui/`}>at the console of {nameOf(at)}</a>, or run:
+              Continue <a href={consoleUrlOf(url)}>at the console of {nameOf(at)}</a>, or run:
             </p>
           ) : (
             <p>Run this instead:</p>

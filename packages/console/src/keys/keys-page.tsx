@@ -7,6 +7,7 @@ import { Confirmation } from "../components/dialog.tsx";
 import { Empty, ErrorNotice, Notice } from "../components/notice.tsx";
 import type { Member } from "../member/api-client.ts";
 import { keyOfText, textOfKey } from "../member/bytes.ts";
+import { isBehindLocalProxy } from "../member/local-proxy.ts";
 import { usePage, useSession } from "../page-hooks.ts";
 import { goTo, hrefOf, type PageProps } from "../routing.ts";
 import { DeleteBelow } from "./delete-keys.tsx";
@@ -112,8 +113,13 @@ function NoKey({ isPast }: { isPast: boolean }) {
   return (
     <section class="card key-view none">
       <Empty>Choose a key to see its value and its history, and to change it.</Empty>
-      <p class="faint">From a shell, a file becomes a key’s value, and a key’s value a file:</p>
-      <Command text={["-T FILE", "-o FILE"].map((flags) => curl(flags, url, user)).join("\n")} />
+      {/* The URL of `quorate console` holds its secret, which other users could read in curl's arguments. */}
+      {!isBehindLocalProxy() && (
+        <>
+          <p class="faint">From a shell, a file becomes a key’s value, and a key’s value a file:</p>
+          <Command text={["-T FILE", "-o FILE"].map((flags) => curl(flags, url, user)).join("\n")} />
+        </>
+      )}
     </section>
   );
 }

@@ -6,6 +6,7 @@
  * A proxy may mount the root under a prefix such as /store/, so this client converts the paths to URLs relative to the
  * page.
  */
+import { isBehindLocalProxy } from "./local-proxy.ts";
 import { PageState } from "./page-state.ts";
 
 /**
@@ -231,7 +232,8 @@ export async function readLines(response: Response, received: (line: string) => 
 
 function unreachable(cause: unknown): never {
   if (cause instanceof DOMException && cause.name === "AbortError") throw cause;
-  throw new CallError(0, UNAVAILABLE, "the member does not answer");
+  const silent = isBehindLocalProxy() ? 'the member or the command "quorate console"' : "the member";
+  throw new CallError(0, UNAVAILABLE, `${silent} does not answer`);
 }
 
 /** The error of a call that the member rejected, or that could not reach the member (`status` 0). */

@@ -54,6 +54,11 @@ interface ListenerOptions {
    * IPv4 only.
    */
   readonly otherUrls?: readonly ServiceUrl[];
+  /**
+   * Takes over a plaintext HTTP/1.1 connection to an address that requires TLS. `received` holds the bytes that were
+   * already read. Default: the connection is closed.
+   */
+  readonly rejectPlaintext?: ((socket: Socket, received: Buffer) => void) | undefined;
 }
 
 /**
@@ -84,6 +89,7 @@ export class Listener {
   readonly #decideMs: number;
   readonly #otherUrls: readonly ServiceUrl[];
   readonly #reusePort: boolean;
+  readonly #rejectPlaintext: ListenerOptions["rejectPlaintext"];
 
   /**
    * All `urls` have the same address. TLS is offered if any of them has a TLS scheme, and plaintext likewise. As an
@@ -92,6 +98,7 @@ export class Listener {
   constructor(urls: readonly ServiceUrl[], tls: TlsAcceptor | null, log: Log, options: ListenerOptions = {}) {
     const { decideMs = DECIDE_MS, limiter = null, otherUrls = [], reusePort = false } = options;
     this.#reusePort = reusePort;
+    this.#rejectPlaintext = options.rejectPlaintext;
     this.urls = urls;
     this.#otherUrls = otherUrls;
     this.#decideMs = decideMs;
@@ -237,6 +244,8 @@ export class Listener {
           this.#decide(connection, secure, null, true);
         };
         tls.accept(socket, accepted, { begins, maySpeakHttp1: !wantsSlot });
+      } else if (!mayBePlain && protocol === "http1" && this.#rejectPlaintext !== undefined) {
+        this.#rejectPlaintext(socket, received);
       } else if (!mayBePlain || !isNegotiated(socket, protocol)) {
         socket.destroy();
       } else if (protocol === "http2" && grpc !== undefined) {

@@ -17,9 +17,10 @@ import type { Endpoints } from "../http/monitoring-endpoints.ts";
 import { text } from "../http/responses.ts";
 import { answerProbe } from "../http/startup-probes.ts";
 import { ROUTES } from "../peers/routes.ts";
-import { explainRejection, TlsAcceptor, type TlsAcceptorOptions } from "../tls/acceptor.ts";
+import { TlsAcceptor, type TlsAcceptorOptions } from "../tls/acceptor.ts";
 import { commonNameOf, NO_CERTIFICATE } from "../tls/certificate-verification.ts";
 import type { PortCredentials } from "../tls/credentials.ts";
+import { RejectedClients } from "../tls/rejected-clients.ts";
 import type { HttpRouter } from "../web/http-router.ts";
 
 /**
@@ -55,6 +56,7 @@ export class Listeners {
     };
     this.#all = (Object.keys(urls) as Traffic[]).flatMap((traffic) => {
       const endpoint = traffic === "peer" ? "peer" : "client";
+      const rejected = new RejectedClients(config, platform);
       const acceptor = new TlsAcceptor(tls[endpoint], {
         endpoint,
         protocols: traffic === "client" || traffic === "http" ? ["h2", "http/1.1"] : ["http/1.1"],
@@ -62,7 +64,7 @@ export class Listeners {
         clock: platform.clock,
         timers: platform.timers,
         log,
-        ...this.#rejectionOptions(traffic, config, platform),
+        ...this.#rejectionOptions(traffic, config, rejected),
       });
       return byAddress(urls[traffic], config.builtInCa !== null).map((group) => ({
         traffic,
@@ -70,6 +72,8 @@ export class Listeners {
           limiter: limiters[traffic === "http" ? "client" : traffic],
           reusePort: config.reusePort,
           otherUrls: Object.values(urls).flat(),
+          rejectPlaintext:
+            traffic === "peer" ? undefined : (socket, received) => rejected.rejectPlaintext(socket, received),
         }),
       }));
     });
@@ -141,9 +145,9 @@ export class Listeners {
   #rejectionOptions(
     traffic: Traffic,
     { builtInCa }: Config,
-    platform: ListenersDeps,
+    rejected: RejectedClients,
   ): Pick<TlsAcceptorOptions, "explainRejection" | "expectsJoiningMembers"> {
-    if (traffic !== "peer") return { explainRejection: (secure, error) => explainRejection(secure, error, platform) };
+    if (traffic !== "peer") return { explainRejection: (secure, error) => rejected.rejectCertificate(secure, error) };
     if (builtInCa === null) return {};
     return {
       expectsJoiningMembers: true,

@@ -11,7 +11,6 @@ import type { SecureContext, TLSSocket } from "node:tls";
 import { addressText } from "@quorate/certificates";
 import { peerCertificates } from "@quorate/certificates/machine";
 import type { Clock, Log, Timers } from "@quorate/platform";
-import { type HttpHandler, RpcServer } from "@quorate/rpc";
 import { remoteOf } from "../system/sockets.ts";
 import { checkAccepted, NO_CERTIFICATE, type Rejection, type Resolver } from "./certificate-verification.ts";
 import type { Credentials, LoadedFiles } from "./credentials.ts";
@@ -207,39 +206,4 @@ export class HandshakeQueue {
     if (this.#at < this.#batch.length || this.#later.length > 0) this.#setTurn();
     begin();
   }
-}
-
-/** The time that a rejected client gets to send its request and read the response. */
-const REJECTION_TIMEOUT_MS = 5000;
-const NOTHING_RECEIVED = Buffer.alloc(0);
-const CERTIFICATE_REQUIRED = "this server asks for a client certificate; with curl: --cert FILE --key FILE\n";
-
-interface RejectedClientDeps {
-  readonly clock: Clock;
-  readonly timers: Timers;
-}
-
-/**
- * Tells a client over HTTP why its certificate was rejected: responds to its first request with status 403 and the
- * reason `error`, and closes the connection.
- *
- * TLS alerts are unreliable for this. With TLS 1.3, a client finishes its handshake and sends its request before the
- * server sees its certificate. Closing a connection with an unread request resets it, and many clients then report the
- * reset instead of the alert. Node also sends an alert only if there is no certificate at all.
- *
- * The member is not reachable through this connection: a server without any RPC methods gives every request the same
- * response.
- */
-export function explainRejection(secure: TLSSocket, error: string, { clock, timers }: RejectedClientDeps): void {
-  const body = error === NO_CERTIFICATE ? CERTIFICATE_REQUIRED : `certificate refused: ${error}\n`;
-  const headers = { "content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff" };
-  const answer: HttpHandler = (exchange) => {
-    server.drain(REJECTION_TIMEOUT_MS, () => {});
-    exchange.respond(403, headers, body);
-  };
-  const server = new RpcServer({ methods: new Map(), clock, timers, plainHandler: answer });
-  const timer = timers.after(REJECTION_TIMEOUT_MS, () => secure.destroy());
-  secure.once("close", () => timer.cancel());
-  if (secure.alpnProtocol === "h2") server.accept(secure, NOTHING_RECEIVED, { isTls: true, traffic: "http" });
-  else server.acceptHttp1(secure, NOTHING_RECEIVED, { isTls: true, headMs: REJECTION_TIMEOUT_MS, handler: answer });
 }

@@ -8,7 +8,7 @@
  */
 import { resolve } from "node:path";
 import { ClientFileSource, pemsOf } from "@quorate/client/client-file";
-import { TlsDialer } from "@quorate/client/machine";
+import { TlsDialer, type TlsOptions } from "@quorate/client/machine";
 import { ClientTls } from "@quorate/server/client-tls";
 import { directoryWithCa, divergedDirectory, ownCertificates } from "@quorate/server/local-ca";
 import { type ClientFileChoice, chooseClientFile } from "../../ctl/client-file-precedence.ts";
@@ -69,15 +69,19 @@ export const STATUS_TIMEOUTS = { timeoutMs: 2000, recheckDelayMs: 1000 } as cons
 
 /**
  * Resolves the endpoints and credentials with which a command connects. Rejects with {@link UsageError} for invalid
- * options. Unless `allowExpired` is set, also rejects if the user's credentials file has expired.
+ * options. Unless `allowExpired` is set, also rejects if the user's credentials file has expired. `ignoresUser` is for
+ * a command that does not log in, and so needs no password for $ETCDCTL_USER.
  */
 export async function resolveConnection(
   values: OptionValues,
-  { allowExpired = false }: { readonly allowExpired?: boolean } = {},
+  {
+    allowExpired = false,
+    ignoresUser = false,
+  }: { readonly allowExpired?: boolean; readonly ignoresUser?: boolean } = {},
 ): Promise<ConnectionOptions> {
   const source = clientFileOf(values);
   const credentials = {
-    ...credentialsOf(values),
+    ...(ignoresUser ? { tls: tlsOf(values), user: undefined } : credentialsOf(values)),
     ...(source === null ? {} : { tls: tlsFromClientFile(source, values, allowExpired) }),
   };
   const given = setting(values, "endpoints") ?? source?.file.endpoints.join();
@@ -154,10 +158,25 @@ export function credentialsAsOf(values: OptionValues, wallMs: number): Credentia
 }
 
 function tlsFromClientFile(source: ClientFileSource, values: OptionValues, allowExpired: boolean): Credentials["tls"] {
-  const [ca, cert, key] = ["cacert", "cert", "key"].map((name) => setting(values, name));
-  const given = { ca, cert, key, insecureSkipVerify: values["insecure-skip-tls-verify"] === true };
-  const dialler = new TlsDialer(asUsage(() => source.tls(given, allowExpired)));
+  const dialler = new TlsDialer(asUsage(() => source.tls(givenTlsOptions(values), allowExpired)));
   return { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) };
+}
+
+function givenTlsOptions(values: OptionValues): TlsOptions {
+  const [ca, cert, key] = ["cacert", "cert", "key"].map((name) => setting(values, name));
+  return { ca, cert, key, insecureSkipVerify: values["insecure-skip-tls-verify"] === true };
+}
+
+/**
+ * Returns the TLS options for a new connection of a long-running command. Each call rereads the client file, and throws
+ * `UnusableClientFile` if it has expired.
+ */
+export function tlsOptionsOf(values: OptionValues): TlsOptions {
+  const given = givenTlsOptions(values);
+  const source = clientFileOf(values);
+  if (source !== null) return source.tls(given);
+  const { caFile, certFile, keyFile } = tlsFilesOf(values);
+  return { ...given, ca: caFile ?? undefined, cert: certFile ?? undefined, key: keyFile ?? undefined };
 }
 
 /**

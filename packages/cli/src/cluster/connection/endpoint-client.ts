@@ -227,7 +227,7 @@ function isTimeout({ message, cause }: Error): boolean {
  * Returns a short message for a socket error. OpenSSL's errors look like `40BD2CFE:error:0A00045C:SSL
  * routines:ssl3_read_bytes:tlsv13 alert certificate required:...`.
  */
-function problemOf({ message, code }: NodeJS.ErrnoException): string | null {
+export function problemOf({ message, code }: NodeJS.ErrnoException): string | null {
   const reason = /:SSL routines:[^:]*:([^:]+):/.exec(message)?.[1];
   if (reason !== undefined) return `tls: ${reason}`;
   return message === "" ? (code ?? null) : message;

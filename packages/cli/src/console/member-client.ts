@@ -1,0 +1,165 @@
+/** An HTTP/1.1 client for one member's client port. Its errors say whether the member may have executed the request. */
+import { Agent, type IncomingMessage, type OutgoingHttpHeaders, request as startRequest } from "node:http";
+import { connect, type Socket } from "node:net";
+import { UnusableClientFile } from "@quorate/client/client-file";
+import type { TlsDialer } from "@quorate/client/machine";
+import { type Address, addressText, problemOf } from "../cluster/connection/endpoint-client.ts";
+import { withFlagNames } from "../ctl/connection-options.ts";
+
+export interface MemberRequest {
+  readonly method: string;
+  /** The path with its query. */
+  readonly target: string;
+  readonly headers: OutgoingHttpHeaders;
+  readonly body: Buffer;
+}
+
+/** A request got no response from the member's API. The message is a clause for the user. */
+export class RequestFailure extends Error {
+  readonly kind = "RequestFailure";
+  /** False if the member has certainly not executed the request. */
+  readonly mayBeExecuted: boolean;
+
+  constructor(message: string, mayBeExecuted: boolean, options?: ErrorOptions) {
+    // The message may quote the member or its certificate, and is printed in a terminal.
+    super(message.replace(/[\p{Cc}\p{Cf}]+/gu, " ").trim(), options);
+    this.mayBeExecuted = mayBeExecuted;
+  }
+}
+
+/** The longest reason for a rejected certificate that is read from a member, in characters. */
+const REASON_LENGTH_MAX = 300;
+/** The health check of the console's page. It needs a quorum, but no login. */
+const HEALTH_PATH = "/health?exclude=NOSPACE&exclude=CORRUPT";
+const NO_BODY = Buffer.alloc(0);
+const NO_CONSOLE = "it serves no console: it is etcd, or runs with --enable-console=false or --listen-client-http-urls";
+
+export class MemberClient {
+  /** The member's `host:port`. */
+  readonly endpoint: string;
+  readonly #address: Address;
+  readonly #dialer: Pick<TlsDialer, "connect">;
+  readonly #pool: Agent;
+  /** The sockets that have connected and, with TLS, verified the member. No byte of a request leaves any other. */
+  readonly #established = new WeakSet<Socket>();
+
+  constructor(address: Address, dialer: Pick<TlsDialer, "connect">) {
+    this.endpoint = addressText(address);
+    this.#address = address;
+    this.#dialer = dialer;
+    this.#pool = this.#newPool();
+  }
+
+  /** Resolves when the response headers have arrived. Rejects with {@link RequestFailure}, also if `signal` aborts. */
+  send(request: MemberRequest, signal: AbortSignal): Promise<IncomingMessage> {
+    return this.#send(this.#pool, request, signal);
+  }
+
+  /**
+   * Resolves with true if the member has a quorum, and with false if it only serves the console. Rejects with
+   * {@link RequestFailure} if it does neither. The check uses a new connection, and therefore the current client file.
+   * Each of its two requests may take `timeoutMs`.
+   */
+  async checkHealth(timeoutMs: number): Promise<boolean> {
+    const pool = this.#newPool();
+    const statusOf = async (target: string): Promise<number> => {
+      const request = { method: "GET", target, headers: {}, body: NO_BODY };
+      const response = await this.#send(pool, request, AbortSignal.timeout(timeoutMs));
+      await new Promise((resolve) => response.resume().on("close", resolve));
+      return response.statusCode!;
+    };
+    try {
+      const status = await statusOf("/ui/");
+      if (status !== 200)
+        throw new RequestFailure(status === 404 ? NO_CONSOLE : `it responds with status ${status}`, false);
+      return (await statusOf(HEALTH_PATH).catch(() => null)) === 200;
+    } finally {
+      pool.destroy();
+    }
+  }
+
+  /** Closes all connections, which fails the requests in progress. Later requests connect again. */
+  disconnect(): void {
+    this.#pool.destroy();
+  }
+
+  #send(agent: Agent, { method, target, headers, body }: MemberRequest, signal: AbortSignal): Promise<IncomingMessage> {
+    return new Promise((resolve, reject) => {
+      // While authentication is enabled, a member accepts a client certificate under /v3/ only from its console's page,
+      // which it recognizes by Sec-Fetch-Site.
+      const own = { host: this.endpoint, "user-agent": "quorate console", "sec-fetch-site": "same-origin" };
+      const length = body.length === 0 ? {} : { "content-length": body.length };
+      const request = startRequest({ agent, method, path: target, headers: { ...headers, ...own, ...length }, signal });
+      request.on("error", (error) => {
+        const mayBeExecuted = request.socket !== null && this.#established.has(request.socket);
+        reject(new RequestFailure(clauseOf(error), mayBeExecuted, { cause: error }));
+      });
+      request.on("response", (response) => {
+        if (!isCertificateRejection(response)) resolve(response);
+        else void reasonIn(response).then((reason) => reject(new RequestFailure(reason, false)));
+      });
+      request.end(body);
+    });
+  }
+
+  #newPool(): Agent {
+    const pool = new Agent({ keepAlive: true });
+    pool.createConnection = (_options, created) => {
+      try {
+        return this.#connect();
+      } catch (error) {
+        // The credentials have expired or become unreadable.
+        (created as (error: Error) => void)(error as Error);
+        return undefined;
+      }
+    };
+    return pool;
+  }
+
+  #connect(): Socket {
+    const { host, port, isTls } = this.#address;
+    const to = { host, port, noDelay: true };
+    const socket = isTls ? this.#dialer.connect(to, host, ["http/1.1"]) : connect(to);
+    // The dialer's own listener runs first, and destroys the socket if it rejects the member's certificate.
+    socket.once(isTls ? "secureConnect" : "connect", () => {
+      if (!socket.destroyed) this.#established.add(socket);
+    });
+    return socket;
+  }
+}
+
+/**
+ * True for the response with which a member rejects a client certificate (server/src/tls/rejected-clients.ts). Unlike a
+ * permission error of the API, it closes the connection.
+ */
+function isCertificateRejection({ statusCode, headers }: IncomingMessage): boolean {
+  return statusCode === 403 && headers.connection === "close" && /^text\/plain/.test(headers["content-type"] ?? "");
+}
+
+async function reasonIn(response: IncomingMessage): Promise<string> {
+  let text = "";
+  try {
+    for await (const piece of response.setEncoding("utf8")) {
+      text += piece;
+      if (text.length >= REASON_LENGTH_MAX) break;
+    }
+  } catch {
+    // The part of the reason that has arrived is still worth showing.
+  }
+  if (text.includes("asks for a client certificate")) {
+    return "it requires a client certificate: give --client-file, or --cert and --key";
+  }
+  return `it rejects the client certificate: ${text.replace(/^certificate refused: /, "").slice(0, REASON_LENGTH_MAX)}`;
+}
+
+const CLAUSES: Readonly<Record<string, string>> = {
+  ABORT_ERR: "no response in time",
+  ECONNREFUSED: "connection refused",
+  ECONNRESET: "the connection was closed",
+  EPIPE: "the connection was closed",
+};
+
+function clauseOf(error: NodeJS.ErrnoException): string {
+  if (error instanceof UnusableClientFile) return error.message;
+  return CLAUSES[error.code ?? ""] ?? withFlagNames(problemOf(error) ?? "the connection failed");
+}
