@@ -18,6 +18,7 @@ export { peerUrlFindings } from "./findings/peer-urls.ts";
 export { CLIENT_PORT_CLOSED, inconclusiveAdvice, isQuorumKnownLost, withClosedClientPorts } from "./findings/quorum.ts";
 export { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";
 export { canRejoin, clusterAt, splitText, withDisplaced } from "./findings/split-brain.ts";
+export { type SecurityCheck, securityChecksOf } from "./insecure-settings.ts";
 export {
   type Change,
   hasMajority,
@@ -60,6 +61,7 @@ export {
   type UnmergedWrites,
   type WriteTimes,
 } from "./report.ts";
+export type { InsecureSetting, SecurityReport } from "./security-reports.ts";
 export {
   type Fullness,
   fullnessOf,

@@ -6,6 +6,7 @@
 
 import type { BackupSettings, BackupsReport } from "./backup-reports.ts";
 import type { ObserversReport, UpstreamReport } from "./observer-reports.ts";
+import type { SecurityReport } from "./security-reports.ts";
 import type { SpaceReport, VolumeReport } from "./space-usage.ts";
 
 export interface ClusterReport {
@@ -117,6 +118,8 @@ export interface SelfReport {
   readonly memory?: ResourceUse & { readonly limitedBy: "machine" | "container" };
   /** True if the member runs with --unsafe-no-fsync. */
   readonly isUnsynced?: boolean;
+  /** The member's insecure settings. Absent if the member runs an older Quorate release. */
+  readonly security?: SecurityReport;
   /**
    * True if the reporting process is an observer (read replica). An observer runs either outside the member list, or in
    * it as a learner that must not be promoted.

@@ -1,6 +1,7 @@
 /** Creates the auth token provider that --auth-token selects, once at startup. */
 import { NoTokens, SimpleTokens, type Tokens } from "@quorate/auth";
 import type { Clock, Log, Random } from "@quorate/platform";
+import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import type { AuthTokenConfig } from "../config/auth-token.ts";
 
 export interface TokensDeps {
@@ -15,14 +16,16 @@ export interface TokensDeps {
 
 /** Creates the configured token provider. Rejects with JwtKeyError if the JWT keys are missing or invalid. */
 export async function tokensOf(
-  { authToken }: { readonly authToken: AuthTokenConfig },
+  { authToken, builtInCa = null }: { readonly authToken: AuthTokenConfig; readonly builtInCa?: BuiltInCaConfig | null },
   deps: TokensDeps,
 ): Promise<Tokens> {
   switch (authToken.kind) {
     case "none":
       return new NoTokens();
     case "simple":
-      deps.log.warn("simple token is not cryptographically signed");
+      // etcd logs this warning at every start, even with authentication off. A simple token is random and cannot be
+      // forged, so the operator has nothing to fix, and a member with --address or --join omits the warning.
+      if (builtInCa === null) deps.log.warn("simple token is not cryptographically signed");
       return new SimpleTokens({ clock: deps.clock, random: deps.random, ttlMs: authToken.ttlMs });
     case "jwt": {
       const { JwtTokens } = await import("./jwt-tokens.ts");

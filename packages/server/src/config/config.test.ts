@@ -426,10 +426,6 @@ test("a flag that requests the existing behavior gives no notice", () => {
   assert.deepEqual(noticesWith(...asIs, "--feature-gates=LeaseCheckpoint=true,LeaseCheckpointPersist=true"), []);
 });
 
-test("--unsafe-no-fsync gives a notice that says what it may cost", () => {
-  assert.match(noticesWith("--unsafe-no-fsync").join(), /acknowledged are lost/);
-});
-
 const HOUR_MS = 3_600_000;
 
 test("a bare number is hours or revisions, anything else a duration, and an empty text turns compaction off", () => {

@@ -80,7 +80,7 @@ export interface Config extends MemberSettings, StartupSettings, Addresses, Boot
   readonly peerLocalAddress: string | null;
   /** If true, the gRPC health service reports NOT_SERVING during defragmentation. */
   readonly stopsServingOnDefrag: boolean;
-  /** Warnings to log at startup about settings that have no effect or are dangerous. */
+  /** Warnings to log at startup about settings that have no effect. */
   readonly notices: readonly string[];
   /** If true, an etcd data directory is converted in place instead of being rejected. */
   readonly importsEtcd: boolean;
@@ -299,12 +299,8 @@ function checkTiming(heartbeatMs: number, electionMs: number): void {
   }
 }
 
-const NO_FSYNC =
-  "--unsafe-no-fsync: fsync is disabled! If the machine crashes or loses power, writes that were acknowledged " +
-  "are lost, and this member may have to be replaced; if only this process exits, nothing is lost";
-
 /**
- * Returns the startup warnings about settings that are accepted but have no effect or are dangerous. `reusePortProblem`
+ * Returns the startup warnings about settings that are accepted but have no effect. `reusePortProblem`
  * is the reason why SO_REUSEPORT is unavailable, or null if it is available.
  */
 function noticesOf(
@@ -314,7 +310,6 @@ function noticesOf(
   reusePortProblem: string | null,
 ): string[] {
   const notices = backupNotices(values);
-  if (values.boolean("unsafe-no-fsync")) notices.push(NO_FSYNC);
   if (values.boolean("socket-reuse-port") && reusePortProblem !== null) {
     notices.push(`--socket-reuse-port has no effect: ${reusePortProblem}`);
   }

@@ -31,3 +31,12 @@ export function redactedArguments(args: readonly string[]): string[] {
     return redactedValue(before ?? "", argument);
   });
 }
+
+/** Returns the names of the flags that have a secret value in the command-line arguments, each name once. */
+export function secretFlagsIn(args: readonly string[]): string[] {
+  const names = redactedArguments(args).flatMap((redacted, i) => {
+    if (redacted === args[i]) return [];
+    return (/^--?([^=]+)=/.exec(args[i]!) ?? /^--?([^=]+)$/.exec(args[i - 1] ?? ""))?.[1] ?? [];
+  });
+  return [...new Set(names)];
+}

@@ -47,6 +47,7 @@ import {
 import { removeMarker } from "../data-directory/staging-and-quarantine.ts";
 import type { FindingLog } from "../diagnosis/finding-log.ts";
 import { processReportOf } from "../diagnosis/process-report.ts";
+import { securityReportOf } from "../diagnosis/security-report.ts";
 import { text } from "../http/responses.ts";
 import type { JoinController } from "../join/join-controller.ts";
 import type { ZapLog } from "../log/zap-log.ts";
@@ -220,6 +221,7 @@ export async function openServer(
       ...processReportOf({ config, tls, clientLimiter: limiters.client, links: transport?.links ?? [] }),
       ...(unmerged.records.length === 0 ? {} : { unmerged: unmerged.records }),
       ...(unmerged.dismissed.length === 0 ? {} : { dismissedWrites: unmerged.dismissed }),
+      security: securityReportOf(config, member),
       rescuedFrom: member.isStopping ? undefined : rescuePointOf(lineageOf(member.state)),
       ...(backups === null
         ? { predecessorBackups: member.isStopping ? undefined : lineageOf(member.state)?.backups }

@@ -7,6 +7,7 @@
  *
  * An opened server can be stopped at any time, even while it waits for a quorum.
  */
+
 import { type Interruption, interruptionOf, type ResyncCause } from "@quorate/lifecycle";
 import type { Move } from "@quorate/lifecycle/address/address-change";
 import { CHECK_EVERY_MS } from "@quorate/lifecycle/identity/split-brain-detector";
@@ -14,6 +15,7 @@ import { checkBeforeServing } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
 import { Intervals, sleep } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
+import { logInsecureSettings } from "../diagnosis/security-report.ts";
 
 import type { ZapLog } from "../log/zap-log.ts";
 import { RecoveryMonitor } from "../recovery/recovery-monitor.ts";
@@ -198,6 +200,7 @@ export class RunningServer {
     joinController?.serve(member, client, this.#intervals);
     this.#opened.backups?.start();
     this.#opened.findingLog.start(isMember && !this.#opened.isInitialized && this.otherMembers.length > 0);
+    logInsecureSettings(config, member, log.for("diagnosis"));
     logReady(config, log);
     publishServing();
     return true;

@@ -31,8 +31,7 @@ export function hardenProcess(log: Log): void {
 
 /** Applies only the debugger restriction, for long-running commands that hold no keys. */
 export function limitDebugger(log: Log): void {
-  const options = `${process.execArgv.join(" ")} ${process.env.NODE_OPTIONS ?? ""}`;
-  if (!/--inspect(?!-port)/.test(options)) {
+  if (!isDebuggerRequested()) {
     keepDebuggerClosed();
     return;
   }
@@ -50,6 +49,15 @@ export function limitDebugger(log: Log): void {
     address,
   });
   inspector.close();
+}
+
+/** Returns the URL of Node's debugger, or undefined if the debugger is closed. */
+export function debuggerAddress(): string | undefined {
+  return isDebuggerRequested() ? process.getBuiltinModule("node:inspector").url() : undefined;
+}
+
+function isDebuggerRequested(): boolean {
+  return /--inspect(?!-port)/.test(`${process.execArgv.join(" ")} ${process.env.NODE_OPTIONS ?? ""}`);
 }
 
 /**

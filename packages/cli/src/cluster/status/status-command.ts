@@ -9,6 +9,7 @@ import {
   medianOf,
   nameOf,
   observersOf,
+  securityChecksOf,
   sentencesOf,
 } from "@quorate/health";
 import { escapeForTerminal } from "../../ctl/terminal.ts";
@@ -23,6 +24,7 @@ import { HOST_MEMBER_OPTIONS } from "../connection/member-on-this-host.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
 import { connectionFlags, ownCommand, shellQuote, suggestedCtlCommand } from "../suggested-commands.ts";
 import { trustedCaFindings } from "./ca-validity-check.ts";
+import { securityText } from "./security-listing.ts";
 import { type CollectedStatus, collectStatus, diagnoseStatus } from "./status-collector.ts";
 import type { StatusReport } from "./status-report.ts";
 import { printable, roleOf, tablesOf } from "./status-tables.ts";
@@ -32,6 +34,10 @@ export const STATUS_OPTIONS: OptionTable = {
   ...CONNECTION_OPTIONS,
   "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
   "write-out": { type: "string", short: "w", value: "table", help: "table or json.", choices: ["table", "json"] },
+  security: {
+    type: "boolean",
+    help: "Also list each member's insecure settings, with their remedies. With authentication on, this needs the role root. The exit code does not depend on them.",
+  },
   watch: {
     type: "boolean",
     help: "Refresh every two seconds, until Ctrl-C. Without a terminal, print each change of the findings.",
@@ -96,15 +102,17 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
         : observersOf(report)
             .map(({ id }) => id)
             .sort();
+    const security = values.security !== true ? undefined : report === null ? [] : securityChecksOf(report);
     const fingerprint = [
       report && leaderOf(report)?.id,
       observerIds,
+      security,
       ...findings.map((each) => [each.kind, each.severity, each.memberId]),
     ];
     const shown =
       format === "json"
-        ? `${JSON.stringify(jsonOf(report, diagnosis, formatter), null, isWatching ? 0 : 2)}\n`
-        : text(report, diagnosis, formatter);
+        ? `${JSON.stringify({ ...jsonOf(report, diagnosis, formatter), security }, null, isWatching ? 0 : 2)}\n`
+        : text(report, diagnosis, formatter) + (security === undefined ? "" : securityText(security));
     return { health, text: shown, fingerprint: JSON.stringify(fingerprint) };
   };
   if (isWatching) return EXIT_CODES[(await watchStatus(render, format === "json")).health];

@@ -1,0 +1,20 @@
+/** Renders the section that `quorate cluster status --security` adds to the table. */
+import type { SecurityCheck } from "@quorate/health";
+import { escapeForTerminal } from "../../ctl/terminal.ts";
+import { printable } from "./status-tables.ts";
+
+/** Returns the section as complete lines, beginning with an empty one. `checks` is empty if no member responded. */
+export function securityText(checks: readonly SecurityCheck[]): string {
+  const lines = checks.length === 0 ? ["Not checked, because no member responded."] : checks.flatMap(linesOf);
+  return `\nInsecure settings:\n${escapeForTerminal(Buffer.from(lines.map(printable).join("\n")))}\n`;
+}
+
+function linesOf(check: SecurityCheck): string[] {
+  const name = check.isObserver ? `observer ${check.name}` : check.name;
+  if (!check.isChecked) return [`${name}: not checked, because ${check.reason}.`];
+  const { insecureSettings } = check;
+  return [
+    `${name}: ${insecureSettings.length === 0 ? "none" : insecureSettings.length} found.`,
+    ...insecureSettings.flatMap(({ id, risk, remedy }) => [`  ${id}: ${risk}`, `    Remedy: ${remedy}`]),
+  ];
+}
