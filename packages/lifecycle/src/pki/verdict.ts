@@ -29,12 +29,12 @@ export interface VerdictContext {
 }
 
 /** Returns one sentence that says why the credential is rejected, or null if it is admitted. */
-export function verdictOf(registry: Registry, presented: Presented, context: VerdictContext): string | null {
+export function verdictOf(registry: Registry, presented: Presented, _context?: VerdictContext): string | null {
   if (revocationOf(registry, presented) !== null) return `${subjectOf(presented)} has been revoked`;
   // Observers renew expired certificates, and members are revoked only by key, so shedding concerns neither.
   const isSheddable = presented.kind !== "observer" && presented.kind !== "member";
   if (isSheddable && presented.expiresAtMs <= registry.shedUntilMs) return `${subjectOf(presented)} has expired`;
-  return registry.rotation === null ? null : rotationVerdict(registry.rotation, presented, context);
+  return registry.rotation === null ? null : rotationVerdict(registry.rotation, presented);
 }
 
 /** Returns a revocation that covers the credential, or null. */
