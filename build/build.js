@@ -77,14 +77,15 @@ async function buildApart(name, entry, plugins, define) {
 }
 
 /**
- * Bundles the S3 code and the parts of the AWS SDK that it uses into one file, which is loaded only when a bucket is
- * opened. The returned `plugin` makes the other bundles import that file.
+ * Bundles the module `entry` and the parts of libraries that it uses into one file, which is loaded only when it is
+ * needed: the AWS SDK for a bucket, and age for an encrypted backup. The returned `plugin` makes the other bundles
+ * import that file.
  */
-async function buildS3() {
+async function buildLazy(name, entry) {
   const { outputFiles } = await build({
     ...USUAL_OPTIONS,
     absWorkingDir: ROOT,
-    entryPoints: { s3: join(ROOT, "packages/server/src/backups/s3-destination.ts") },
+    entryPoints: { [name]: join(ROOT, entry) },
     entryNames: "[name]-[hash]",
     format: "esm",
     // Tree shaking works only on the SDK's ES modules.
@@ -95,7 +96,8 @@ async function buildS3() {
   });
   const [file] = outputFiles;
   const imported = () => ({ path: `./${basename(file.path)}`, external: true });
-  const plugin = { name: "s3", setup: ({ onResolve }) => onResolve({ filter: /^\.\/s3-destination\.ts$/ }, imported) };
+  const filter = new RegExp(`^[.]/${basename(entry, ".ts")}[.]ts$`);
+  const plugin = { name, setup: ({ onResolve }) => onResolve({ filter }, imported) };
   return { file, plugin };
 }
 
@@ -110,7 +112,7 @@ const WORKERS = {
  * Builds an archive of the workers and all their imports, for a member whose installation has been removed, and the
  * hash by which a member finds the workers of its own build (server/src/system/worker-scripts.ts).
  */
-async function buildWorkerArchive(s3) {
+async function buildWorkerArchive(s3, age) {
   const { outputFiles } = await build({
     ...USUAL_OPTIONS,
     entryPoints: WORKERS,
@@ -118,10 +120,10 @@ async function buildWorkerArchive(s3) {
     format: "esm",
     external: EXTERNAL.filter((name) => name !== "bcryptjs"),
     minifyIdentifiers: true,
-    plugins: [s3.plugin],
+    plugins: [s3.plugin, age.plugin],
     define: { WORKERS_HASH: '""' },
   });
-  const texts = Object.fromEntries([...outputFiles, s3.file].map(({ path, text }) => [basename(path), text]));
+  const texts = Object.fromEntries([...outputFiles, s3.file, age.file].map(({ path, text }) => [basename(path), text]));
   const json = JSON.stringify({ ...texts, "package.json": '{"type":"module"}' });
   const hash = createHash("sha256").update(json).digest("hex").slice(0, 12);
   return { hash, archive: { path: join(DIST, `workers-${hash}.json.gz`), contents: gzipSync(json) } };
@@ -161,11 +163,12 @@ ${readFileSync(join(ROOT, "build/head.sh"), "utf8")}exec node "$0" "$@"
 
 /** The compiled files, as text or bytes by their path inside dist/. */
 async function compiled() {
-  const s3 = await buildS3();
-  const { hash, archive } = await buildWorkerArchive(s3);
+  const s3 = await buildLazy("s3", "packages/server/src/backups/s3-destination.ts");
+  const age = await buildLazy("age", "packages/server/src/offline-tools/age-library.ts");
+  const { hash, archive } = await buildWorkerArchive(s3, age);
   const define = { WORKERS_HASH: JSON.stringify(hash) };
-  const ctl = await buildApart("ctl", "packages/cli/src/ctl/ctl.ts", [s3.plugin], define);
-  const server = await buildApart("server", "packages/server/src/index.ts", [s3.plugin], define);
+  const ctl = await buildApart("ctl", "packages/cli/src/ctl/ctl.ts", [s3.plugin, age.plugin], define);
+  const server = await buildApart("server", "packages/server/src/index.ts", [s3.plugin, age.plugin], define);
   const nameOf = ({ path }) => JSON.stringify(basename(path));
   const { outputFiles } = await build({
     ...USUAL_OPTIONS,
@@ -180,7 +183,7 @@ async function compiled() {
     },
     splitting: true,
     format: "esm",
-    plugins: [APART, s3.plugin],
+    plugins: [APART, s3.plugin, age.plugin],
     define: { ...define, CTL_FILE: nameOf(ctl), SERVER_FILE: nameOf(server) },
   });
   // A CommonJS build for Jest, whose tests call require() and cannot load an ES module that way.
@@ -197,6 +200,7 @@ async function compiled() {
     ctl,
     server,
     s3.file,
+    age.file,
     archive,
     ...forRequire,
   ].map((file) => [relative(DIST, file.path), file.contents]);

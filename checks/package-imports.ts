@@ -44,6 +44,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
     "platform api membership health member node:net{isIP} node:crypto{createHash,createHmac,createPublicKey,KeyObject,timingSafeEqual}",
   server:
     "platform crc32c protobuf api raft wal etcd-wal bbolt mvcc auth lease membership health rpc certificates gateway member lifecycle bcryptjs jose koffi yaml node:*",
+  "server/src/offline-tools/age-library.ts": "age-encryption",
   // The AWS SDK is bundled with these files only.
   "server/src/backups/s3-":
     "platform @aws-sdk/client-s3 @aws-sdk/credential-provider-http @aws-sdk/credential-provider-node @aws-sdk/lib-storage @smithy/core @smithy/node-http-handler node:*",

@@ -133,7 +133,7 @@ describe("the package", { timeout: 300_000 }, () => {
 /** The workspace packages whose dependencies are bundled into the package, or used only to build it. */
 const COMPILED: readonly string[] = ["cli", "client", "console", "sim"];
 /** The workspace packages and the AWS SDK are bundled too. */
-const COMPILED_SCOPES = /^@(quorate|aws-sdk|smithy)\//;
+const COMPILED_SCOPES = /^@(quorate|aws-sdk|smithy)\/|^age-encryption$/;
 
 it("the package depends on the same versions as its workspace packages", () => {
   const names = readdirSync(join(ROOT, "packages")).filter((name) => !COMPILED.includes(name));

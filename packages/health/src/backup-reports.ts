@@ -3,22 +3,45 @@
  * monotonic clock, at the time of the report.
  */
 
-/** The values of --backup-to, --backup-every and --backup-keep. Earlier releases recorded only --backup-to. */
+/** The values of the --backup-* flags, in command-line syntax. Earlier releases recorded only --backup-to. */
 export interface BackupSettings {
   readonly to: string;
   readonly every?: string;
   readonly keep?: string;
+  /** The age recipients, separated by commas. Absent if backups are not encrypted. */
+  readonly encryptTo?: string;
+  /** "false" if encrypted backups leave out the CA, and otherwise absent. */
+  readonly ca?: string;
+  readonly s3Sse?: string;
+  readonly s3SseKmsKeyId?: string;
 }
+
+/** For each setting, the text that precedes its value on a command line. */
+const FLAG_PREFIXES: Readonly<Record<keyof BackupSettings, string>> = {
+  to: "--backup-to ",
+  every: "--backup-every ",
+  keep: "--backup-keep ",
+  encryptTo: "--backup-encrypt-to ",
+  ca: "--backup-ca=",
+  s3Sse: "--backup-s3-sse ",
+  s3SseKmsKeyId: "--backup-s3-sse-kms-key-id ",
+};
+const SETTING_NAMES = Object.keys(FLAG_PREFIXES) as (keyof BackupSettings)[];
 
 /**
  * Parses backup settings from stored JSON. Returns undefined unless each value is a single line of at most 4,096
- * characters.
+ * characters, or 32,768 for the recipients.
  */
 export function backupSettingsIn(json: string): BackupSettings | undefined {
   try {
-    const { to, every, keep } = JSON.parse(json);
-    const isLine = (value: unknown): boolean => typeof value === "string" && /^\P{Cc}{1,4096}$/u.test(value);
-    return [to, every, keep].every(isLine) ? { to, every, keep } : undefined;
+    const stored = JSON.parse(json);
+    const names = SETTING_NAMES.filter((name) => ["to", "every", "keep"].includes(name) || stored[name] !== undefined);
+    const isLine = (name: keyof BackupSettings): boolean =>
+      typeof stored[name] === "string" &&
+      /^\P{Cc}+$/u.test(stored[name]) &&
+      stored[name].length <= (name === "encryptTo" ? 32_768 : 4096);
+    if (!names.every(isLine)) return undefined;
+    return { to: stored.to, ...Object.fromEntries(names.map((name) => [name, stored[name]])) };
   } catch {
     return undefined;
   }
@@ -26,9 +49,9 @@ export function backupSettingsIn(json: string): BackupSettings | undefined {
 
 /** Formats the settings as shell-quoted flags, each preceded by a space; "" without settings. */
 export function backupFlags(settings: BackupSettings | undefined): string {
-  return (["to", "every", "keep"] as const)
-    .map((name) => (settings?.[name] === undefined ? "" : ` --backup-${name} ${shellWord(settings[name])}`))
-    .join("");
+  return SETTING_NAMES.map((name) =>
+    settings?.[name] === undefined ? "" : ` ${FLAG_PREFIXES[name]}${shellWord(settings[name])}`,
+  ).join("");
 }
 
 function shellWord(text: string): string {

@@ -399,7 +399,9 @@ export function isObserverMember({ isLearner, report }: ReportedMember): boolean
  * member does, they are the settings that the cluster had before it was restored.
  */
 export function backupSettingsOf(reports: readonly (SelfReport | null)[]): BackupSettings | undefined {
-  const backups = reports.find((report) => report?.backups !== undefined)?.backups;
+  const all = reports.flatMap((report) => report?.backups ?? []);
+  // Prefer a member that encrypts, so that a new member does not get the flags of one that lacks --backup-encrypt-to.
+  const backups = all.find(({ settings }) => settings?.encryptTo !== undefined) ?? all[0];
   if (backups !== undefined) return backups.settings ?? { to: backups.place };
   return reports.find((report) => report?.predecessorBackups !== undefined)?.predecessorBackups;
 }

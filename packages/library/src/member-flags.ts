@@ -267,6 +267,14 @@ export interface MemberFlags {
    * Backup retention: keep all backups of the first span, then one per unit; 30d is one a day. Default: `"24h,30d"`.
    */
   readonly backupKeep?: string | undefined;
+  /** Encrypt backups to these age public keys (age1...). May be repeated. */
+  readonly backupEncryptTo?: readonly string[] | undefined;
+  /** Encrypted backups carry the built-in CA with its key, so that a restore keeps the clients. Default: `true`. */
+  readonly backupCa?: boolean | undefined;
+  /** Server-side encryption to request from S3: AES256, aws:kms or aws:kms:dsse. */
+  readonly backupS3Sse?: string | undefined;
+  /** The KMS key for server-side encryption: an ID, ARN or alias. Implies aws:kms. */
+  readonly backupS3SseKmsKeyId?: string | undefined;
   /** Time between corruption checks; 0: off. Default: `"0s"`. */
   readonly corruptCheckTime?: Duration | undefined;
   /** Time between checks, with the gate CompactHashCheck. Default: `"1m0s"`. */

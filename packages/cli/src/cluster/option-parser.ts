@@ -14,6 +14,8 @@ export class UsageError extends Error {
 export interface Option {
   readonly type: "string" | "boolean";
   readonly short?: string;
+  /** True if the option may be repeated. Its value is then an array. */
+  readonly multiple?: boolean;
   /** The text after the option's name in the help: the default value, or a placeholder. */
   readonly value?: string;
   /** The help text. Shell completion shows its first sentence. An option without help text is hidden. */

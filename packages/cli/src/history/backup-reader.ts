@@ -13,7 +13,7 @@ import { accessSync, constants, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import type { KeyValue } from "@quorate/api/messages";
-import { backupOf, openDestination } from "@quorate/server/backups";
+import { backupOf, isEncryptedName, openDestination } from "@quorate/server/backups";
 import { ownAmong } from "../backup/clone-detection.ts";
 import { inventoryOfDestination, inventoryOfMembers, type ListedBackup, sourceOf } from "../backup/inventory.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
@@ -63,18 +63,23 @@ const BACKUPS_MAX = 12;
 /**
  * Passes every record of the key range in the backups to `take`; the record is valid only during that call. --from
  * selects the backups; by default they come from the members' backup lists. Rejects with CommandError if a named backup
- * is unavailable, or if any backup is corrupt.
+ * is unavailable, or if any backup is corrupt or cannot be decrypted with the age `identities`.
  */
 export async function readBackups(
   session: Session,
   gap: Gap,
   take: (record: KeyValue, source: number) => void,
   output: Output,
+  identities: readonly string[],
 ): Promise<BackupsRead> {
   const found = await sourcesOf(session, gap);
   const { period, bounds } = gap;
   if (typeof found === "string") {
     return { read: [], uncovered: { revision: bounds.compactRevision, why: found }, firstRevision: 0, lastRevision: 0 };
+  }
+  const encrypted = found.find(({ name }) => isEncryptedName(name));
+  if (encrypted !== undefined && identities.length === 0) {
+    throw unreadable(encrypted, "it is encrypted with age: name the file with its private key in --identity");
   }
   let uncovered: BackupsRead["uncovered"] = null;
   const { visitSnapshotRecords } = await import("@quorate/server/offline-tools");
@@ -92,7 +97,7 @@ export async function readBackups(
     };
     const { path, remove } = await fileOf(source, session.io.environment, output);
     try {
-      const { revision, compactRevision } = await visitSnapshotRecords(path, visit, remove);
+      const { revision, compactRevision } = await visitSnapshotRecords(path, visit, remove, identities);
       const isTooNew = read.length === 0 && !isBefore(source, period) && compactRevision >= period.firstRevision;
       if (isTooNew && source.isNamed !== true) {
         uncovered = {
@@ -104,7 +109,7 @@ export async function readBackups(
     } catch (error) {
       if (error instanceof CommandError || typeof (error as { kind?: unknown }).kind !== "string") throw error;
       const reason = (error as { kind: string }).kind === "Digest" ? "its digest is wrong" : (error as Error).message;
-      throw unreadable(source, reason);
+      throw unreadable(source, reason.startsWith(`${path} is `) ? `it${reason.slice(path.length)}` : reason);
     } finally {
       remove();
     }
@@ -152,12 +157,13 @@ async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] 
   const { values, io } = session;
   const typed = values.text("from");
   if (typed === "none") return "--from none was given";
-  if (values.isSet("by")) return "backups do not record who deleted a key, so --by leaves them out";
+  if (values.isSet("by"))
+    return "--by selects only among the deletions in the cluster's history, so it leaves backups out";
   const from = typed === "" || backupOf(typed) !== null ? typed : sourceOf(typed, io.environment);
   const named = backupOf(basename(from, ".gz"));
   const isUrl = /^\w+:\/\//.test(from);
   const stats = from === "" || isUrl ? undefined : statSync(from, { throwIfNoEntry: false });
-  const isDestination = isUrl ? !/^s3:\/\/[^/]+\/.*\.db(\.gz)?$/.test(from) : stats?.isDirectory() === true;
+  const isDestination = isUrl ? !/^s3:\/\/[^/]+\/.*\.db(\.gz|\.age)?$/.test(from) : stats?.isDirectory() === true;
   const isName = stats === undefined && named?.name === from;
   if (from !== "" && !isDestination && !isName) {
     return [

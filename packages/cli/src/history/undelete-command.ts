@@ -2,6 +2,7 @@
  * `quorate undelete PREFIX --since …`: builds a plan (undelete-plan.ts), prints it (undelete-report.ts), asks for
  * confirmation, and applies it (undelete-writer.ts).
  */
+import { existsSync } from "node:fs";
 import { CompactedError, NoSpaceError } from "@quorate/client";
 import { methods, pause } from "@quorate/client/cluster";
 import { CONFIRMATION_FLAGS, confirmInSession } from "../cluster/confirmation-prompt.ts";
@@ -29,7 +30,8 @@ export const undelete: CtlCommand = {
 written since. Then it asks, and puts the others back with their last values, in the order in which
 they were created. It never overwrites a key, so it may be stopped and run again.
 
-Where the history is compacted it reads the members' backups, or the backup that --from names.`,
+Where the history is compacted it reads the members' backups, or the backup that --from names.
+Encrypted backups need --identity.`,
   examples: `quorate undelete app/ --since 1d --dry-run    # who deleted them?
 quorate undelete app/ --since 02:00
 quorate undelete app/ --revision 5120         # only this deletion
@@ -53,17 +55,19 @@ quorate undelete app/ --since yesterday --from snapshot.db`,
       "string",
       'a snapshot file, a name from "quorate backup list", a directory or s3:// URL with backups, or "none"',
     ),
+    flag("identity", "strings", "files with the age private keys that decrypt encrypted backups"),
     flag("list", "bool", "list every key with what becomes of it", "false"),
     flag("all-keys", "bool", "all keys of the store, in place of a prefix", "false"),
   ],
   async run(session, operands) {
     const prefix = prefixOf(session.values, operands);
     const options = optionsOf(session.values);
+    const identities = await identitiesOf(session.values);
     await withHistoryReader(session, rangeOfPrefix(prefix), async (reader, isJson) => {
       const output = new Output(session.io, isJson);
       const plan = await planWithRetries(
         reader,
-        { ...options, readBackups: (gap, take) => readBackups(session, gap, take, output) },
+        { ...options, readBackups: (gap, take) => readBackups(session, gap, take, output, identities) },
         output,
       );
       try {
@@ -98,6 +102,18 @@ function optionsOf(values: FlagValues): Omit<UndeleteOptions, "readBackups"> {
     if (values.isSet(name) && values.text(name) === "") throw badArguments(`--${name} is empty`);
   const by = values.isSet("by") ? values.text("by") : null;
   return { boundaries: boundariesOf(values, Date.now()), by, leased };
+}
+
+/** Reads the files of --identity, so that an unusable one is reported before any work. */
+async function identitiesOf(values: FlagValues): Promise<string[]> {
+  if (!values.isSet("identity")) return [];
+  const { readIdentities } = await import("@quorate/server/offline-tools");
+  const text = values.text("identity");
+  try {
+    return readIdentities(existsSync(text) ? [text] : text.split(","));
+  } catch (error) {
+    throw new CommandError(EXIT.error, (error as Error).message);
+  }
 }
 
 const PLANS_MAX = 3;

@@ -1,5 +1,5 @@
 /**
- * Findings about scheduled backups: failed attempts, overdue backups, and other clusters' backups at the destination.
+ * Findings about scheduled backups: failed attempts, overdue backups, members that differ in encryption, and other clusters' backups at the destination.
  */
 import { type BackupsReport, backupFlags, type LastBackup } from "../backup-reports.ts";
 import { backupSettingsOf, type ReportedMember } from "../report.ts";
@@ -20,6 +20,7 @@ export function backupFindings(members: readonly ReportedMember[]): Finding[] {
   const last = lastOf(backupMembers);
   return [
     ...overdueFindings(backupMembers, last),
+    ...encryptionFindings(backupMembers),
     ...backupMembers.flatMap((backupMember) => [
       ...failureFindings(backupMember, last),
       ...removalFindings(backupMember),
@@ -74,6 +75,28 @@ function overdueFindings(backupMembers: readonly BackupMember[], last: LastBacku
   return [
     finding("degraded", "backup-overdue", title, { advice: [lastText(last), ...causes].join(" "), ownCommands: LIST }),
   ];
+}
+
+/** Reports members that do not encrypt backups although others do, or that encrypt them to other recipients. */
+function encryptionFindings(backupMembers: readonly BackupMember[]): Finding[] {
+  const recipientsOf = ({ settings }: BackupMember): string =>
+    typeof settings?.encryptTo === "string" ? settings.encryptTo.split(",").sort().join() : "";
+  const encrypting = backupMembers.find((each) => recipientsOf(each) !== "");
+  if (encrypting === undefined) return [];
+  return backupMembers.flatMap((backupMember) => {
+    const { id: memberId, name } = backupMember;
+    if (recipientsOf(backupMember) === recipientsOf(encrypting)) return [];
+    if (recipientsOf(backupMember) !== "") {
+      const title = `${name} and ${encrypting.name} encrypt backups to different recipients.`;
+      const advice =
+        "Which identity restores a backup depends on the member that made it. Give every member the same --backup-encrypt-to.";
+      return finding("note", "backup-recipients-differ", title, { advice, memberId });
+    }
+    const title = `${name} has no --backup-encrypt-to, although ${encrypting.name} encrypts its backups.`;
+    const advice =
+      "Such a member leaves backups to the others, but one of an earlier release keeps making unencrypted backups. Restart it with the same --backup-encrypt-to, or without --backup-to.";
+    return finding("degraded", "backup-unencrypted", title, { advice, memberId, ownCommands: LIST });
+  });
 }
 
 /**

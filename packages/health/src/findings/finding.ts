@@ -8,6 +8,8 @@ export type FindingKind =
   | "alarm"
   | "backup-fails"
   | "backup-overdue"
+  | "backup-recipients-differ"
+  | "backup-unencrypted"
   | "backups-kept"
   | "backups-pile-up"
   | "backups-stopped"

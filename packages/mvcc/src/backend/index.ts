@@ -6,8 +6,9 @@ export { MemoryImage, MemoryStorage, type MemoryStorageOptions } from "./memory-
 export { type Revision, readRevisionKey } from "./revision-key.ts";
 export type { RevisionMetadataTable } from "./revision-metadata.ts";
 export type { RevisionMetadata, RevisionRequestKind } from "./revision-metadata-row.ts";
-export type { SnapshotTarget } from "./snapshot-file.ts";
+export { readDatabase, type SnapshotTarget } from "./snapshot-file.ts";
 export { SnapshotKeyError, type SnapshotStatus, statusOfSnapshot } from "./snapshot-status.ts";
+export { readTrailerSection, writeTrailerSection } from "./snapshot-trailer.ts";
 export {
   DefragmentError,
   RECORD_OVERHEAD_BYTES,

@@ -7,7 +7,7 @@
  *
  * The metadata is stored apart from the records, so hashes match etcd's. Row boundaries depend on a member's restarts;
  * only the decoded entries are equal across members. A revision has no metadata if an earlier release applied it, or if
- * it arrived in a bbolt snapshot, which lacks this table.
+ * it arrived in a bbolt snapshot without a trailer (snapshot-trailer.ts).
  *
  * Invariants:
  * - Metadata is added once its Raft entry is fully applied, so a batch has the metadata of exactly its own revisions.

@@ -28,6 +28,7 @@ import { RecordCorruptError, RecordView } from "../store/key-value.ts";
 import { isHashedNameKey, isUserOrRoleTable, nameInRecord, rowKeyOfName } from "./long-auth-name-key.ts";
 import { SUB_MAX } from "./record-frame.ts";
 import { isRevisionKey, REVISION_KEY_BYTES, type Revision, readRevisionKey, writeRevisionKey } from "./revision-key.ts";
+import { readTrailerSection, visitMetadataRows } from "./snapshot-trailer.ts";
 import {
   type RecordVisitor,
   SnapshotCorruptError,
@@ -222,8 +223,8 @@ export interface SnapshotTarget {
 }
 
 /**
- * Reads a bbolt database into the target. The rows with the applied index and term come last, so that an incomplete
- * target has neither.
+ * Reads a bbolt database into the target, with the revision metadata in its trailer, if any (snapshot-trailer.ts). The
+ * rows with the applied index and term come last, so that an incomplete target has neither.
  * @param path the file name to report in errors.
  * @throws SnapshotCorruptError, and errors from `source` and `target`.
  */
@@ -238,6 +239,7 @@ export function readDatabase(path: string, source: BboltSource, target: Snapshot
 
 class DatabaseReader {
   readonly #path: string;
+  readonly #source: BboltSource;
   readonly #reader: BboltReader;
   readonly #target: SnapshotTarget;
   readonly #revision: Revision = { main: 0, sub: 0, isTombstone: false };
@@ -245,6 +247,7 @@ class DatabaseReader {
 
   constructor(path: string, source: BboltSource, target: SnapshotTarget) {
     this.#path = path;
+    this.#source = source;
     this.#reader = new BboltReader(source);
     this.#target = target;
   }
@@ -259,6 +262,9 @@ class DatabaseReader {
     }
     this.#readRecords();
     for (const table of TABLES) if (table !== "meta") this.#readTable(table);
+    const stamps = readTrailerSection(this.#path, this.#source, "stamps");
+    if (stamps !== null)
+      visitMetadataRows(this.#path, stamps, (key, value) => this.#target.addRow("stamps", key, value));
     this.#readMeta();
   }
 

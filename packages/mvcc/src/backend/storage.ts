@@ -130,6 +130,13 @@ export interface SnapshotOptions {
   readonly lifetime?: SnapshotLifetime;
   /** The snapshot's file format. Default "bbolt". A storage without a native file format always writes "bbolt". */
   readonly form?: SnapshotForm;
+  /** Whether a "bbolt" snapshot gets a trailer with the revision metadata (snapshot-trailer.ts). Default: false. */
+  readonly hasRevisionMetadata?: boolean;
+  /**
+   * If set, `path` is an existing empty file on the volume of this directory, such as an unlinked file. The caller owns
+   * that file, and must keep it until `done` is called. By default the file is created, and removed after a failure.
+   */
+  readonly existingFileIn?: string | undefined;
 }
 
 /**

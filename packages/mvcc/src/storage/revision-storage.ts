@@ -331,9 +331,19 @@ export class RevisionStorage implements Storage {
   #beginSnapshot(snapshot: Snapshot): void {
     const { platform, directory, reserveBytes = null } = this.#options;
     const { path } = snapshot;
-    const { form = "bbolt", lifetime = "durable", rows = [] } = snapshot.options;
+    const { form = "bbolt", lifetime = "durable", rows = [], ...others } = snapshot.options;
     const manifestBytes = this.#manifestBytes;
-    const task = { kind: "write", path, form, lifetime, rows, directory, manifestBytes, reserveBytes } as const;
+    const task = {
+      ...others,
+      kind: "write",
+      path,
+      form,
+      lifetime,
+      rows,
+      directory,
+      manifestBytes,
+      reserveBytes,
+    } as const;
     snapshot.running = platform.startTask(task, (outcome) => {
       if (outcome.kind === "failed" && this.#detectCorruptManifest(outcome.problem)) {
         snapshot.running = null;

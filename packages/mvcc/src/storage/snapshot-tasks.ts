@@ -6,7 +6,7 @@
  * is stable, because commits only append and space reclamation is paused meanwhile. Both tasks abort before the disk is
  * full, and clean up on failure.
  */
-import type { DiskFile } from "@quorate/platform";
+import { assert, type DiskFile } from "@quorate/platform";
 import {
   type ProgressCheck,
   readDatabase,
@@ -15,6 +15,7 @@ import {
   snapshotInfoOf,
   writeDatabase,
 } from "../backend/snapshot-file.ts";
+import { encodeMetadataRows, writeTrailerSection } from "../backend/snapshot-trailer.ts";
 import type { SnapshotInfo } from "../backend/storage.ts";
 import { fillFrom } from "./database-builder.ts";
 import { buildDirectory, parentOf } from "./database-directory.ts";
@@ -58,6 +59,12 @@ export function runTask(platform: StorageDisk, task: Task, isCancelled: () => bo
 
 function writeSnapshot(platform: StorageDisk, task: TaskOf<"write">, checkCancelled: () => void): SnapshotInfo {
   const { disk } = platform;
+  if (task.existingFileIn !== undefined) {
+    return withFile(disk.open(task.path, "write"), (file) => {
+      assert(file.sizeBytes() === 0, "a snapshot overwrites nothing");
+      return writeInto(file, platform, task, checkCancelled);
+    });
+  }
   const file = disk.open(task.path, "create");
   try {
     const info = withFile(file, () => writeInto(file, platform, task, checkCancelled));
@@ -77,10 +84,11 @@ function writeInto(
 ): SnapshotInfo {
   const { disk } = platform;
   const { directory, form, lifetime } = task;
-  const reserveBytes = task.reserveBytes ?? SNAPSHOT_RESERVE_BYTES * shareOf(platform, parentOf(task.path));
+  const volume = task.existingFileIn ?? parentOf(task.path);
+  const reserveBytes = task.reserveBytes ?? SNAPSHOT_RESERVE_BYTES * shareOf(platform, volume);
   const { catalog } = readManifest(disk, directory, task.manifestBytes);
   const checkFreeSpace = (neededBytes: number): void =>
-    checkSpace(platform, parentOf(task.path), { purpose: "a snapshot", neededBytes, reserveBytes });
+    checkSpace(platform, volume, { purpose: "a snapshot", neededBytes, reserveBytes });
   const liveBytes = catalog.total("sizeBytes") - catalog.total("droppedBytes");
   checkFreeSpace(catalog.tables.sizeBytes + (form === "files" ? catalog.total("diskBytes") : liveBytes));
   const check = periodicCheck(checkCancelled, () => {
@@ -108,8 +116,13 @@ function writeInto(
       form === "files"
         ? snapshotInfoOf(contents, catalog.files.at(-1)?.lastMain ?? 0, packFiles(catalog, reader, file, check))
         : writeDatabase(contents, file, check);
+    let { sizeBytes } = info;
+    if (form === "bbolt" && task.hasRevisionMetadata === true) {
+      const rows = encodeMetadataRows((visit) => contents.scan("stamps", visit));
+      sizeBytes = writeTrailerSection(file, sizeBytes, "stamps", rows);
+    }
     if (lifetime === "durable") file.sync();
-    return info;
+    return { ...info, sizeBytes };
   } finally {
     reader.close();
   }

@@ -114,6 +114,9 @@ export type Task =
       readonly form: SnapshotForm;
       readonly lifetime: SnapshotLifetime;
       readonly rows?: readonly SnapshotRow[];
+      readonly hasRevisionMetadata?: boolean;
+      /** See `SnapshotOptions.existingFileIn`. */
+      readonly existingFileIn?: string | undefined;
       readonly directory: string;
       readonly manifestBytes: number;
       /** The bytes to leave free on the snapshot's volume; null picks a default from the volume's size. */

@@ -37,7 +37,15 @@ function attempt(
   };
   const position = { clusterId: "c1", revision: 3, nowMs: Date.UTC(2026, 0, 1, 3) };
   const made = attemptBackup({
-    config: { destination: "/place", everyMs: 3_600_000, keep: parseRetention("1h"), settings: { to: "" } },
+    config: {
+      destination: "/place",
+      everyMs: 3_600_000,
+      keep: parseRetention("1h"),
+      encryption: null,
+      serverSideEncryption: null,
+      settings: { to: "" },
+    },
+    caState: () => null,
     scratch,
     callWorker: callWorker as CallWorker,
     log: silentLog,

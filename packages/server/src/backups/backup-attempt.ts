@@ -3,6 +3,8 @@
  *
  *   prepare the destination ─▶ snapshot and hash the database ─▶ test restore ─▶ claim a name ─▶ upload, read back ─▶ delete expired backups
  *
+ * An encrypted backup is verified and encrypted in place of the test restore (backup-encryption.ts).
+ *
  * The destination is prepared first, so that no snapshot is wasted on an unusable one. Expired backups are also deleted
  * at that point, so that shortening --backup-keep frees space in a full destination.
  */
@@ -12,6 +14,7 @@ import type { BackupSeries } from "@quorate/health";
 import { type Log, throwIfBroken } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
+import type { CaState } from "../offline-tools/encrypted-snapshot.ts";
 import type { ClusterPosition } from "./retention.ts";
 import type { Capture } from "./snapshot-capture.ts";
 import type { CallWorker } from "./worker-process.ts";
@@ -32,7 +35,10 @@ export interface AttemptDeps {
    * record of which backups this cluster wrote).
    */
   record(snapshot: Omit<Backup, "name" | "series">, listed: readonly Backup[]): Promise<Backup>;
+  /** Takes a snapshot into `path`. For an encrypted backup, takes it into the file that the worker inherited instead. */
   capture(path: string): Promise<Capture>;
+  /** Returns the current state of the built-in CA, or null if this member has no CA key. */
+  caState(): CaState | null;
 }
 
 export interface AttemptResult {
@@ -71,7 +77,7 @@ export async function attemptBackup(deps: AttemptDeps): Promise<AttemptResult> {
   try {
     const { path, snapshot, timeoutMs } = await verifiedSnapshot(deps, directory);
     const backup = await claimedBackup(deps, path, snapshot, left);
-    await callWorker(timeoutMs, "put", config.destination, path, backup.name, true);
+    await callWorker(timeoutMs, "put", config.destination, path, backup.name, true, config.serverSideEncryption);
     const after = await removeExpired(deps, [...left.filter(({ name }) => name !== backup.name), backup]);
     return { backup, listed: after.left, removalProblem: after.problem };
   } finally {
@@ -85,17 +91,22 @@ async function verifiedSnapshot(
   deps: AttemptDeps,
   directory: string,
 ): Promise<{ path: string; snapshot: Omit<Backup, "name" | "series">; timeoutMs: number }> {
-  const path = join(directory, "snapshot.db");
+  const { encryption } = deps.config;
+  const path = join(directory, encryption === null ? "snapshot.db" : "snapshot.db.age");
   for (let count = 0; count < CAPTURES_MAX; count++) {
     const { clusterId, nowMs } = deps.position();
     const { revision, sizeBytes, expected } = await deps.capture(path).catch(failedAt("no snapshot could be taken"));
     const timeoutMs = LONG_TIMEOUT_MS + 1000 * Math.ceil(sizeBytes / SLOWEST_BYTES_PER_SECOND);
-    const verdict = await deps
-      .callWorker(timeoutMs, "try", path, expected)
-      .catch(failedAt("the test restore of the snapshot failed"));
-    const snapshot = { timeMs: nowMs, revision, clusterId, sizeBytes: (await stat(path)).size };
-    if (verdict === "same") return { path, snapshot, timeoutMs };
-    await rm(path);
+    const ca = encryption?.carriesCa ? deps.caState() : null;
+    const verdict = await (encryption === null
+      ? deps.callWorker(timeoutMs, "try", path, expected).catch(failedAt("the test restore of the snapshot failed"))
+      : deps
+          .callWorker(timeoutMs, "encrypt", { to: path, recipients: encryption.recipients, ca, expected })
+          .catch(failedAt("the snapshot could not be verified and encrypted")));
+    if (verdict === "same") {
+      return { path, snapshot: { timeMs: nowMs, revision, clusterId, sizeBytes: (await stat(path)).size }, timeoutMs };
+    }
+    await rm(path, { force: true });
   }
   throw new Error(`compactions came between the snapshot and its hash ${CAPTURES_MAX} times in a row`);
 }
@@ -110,9 +121,11 @@ async function claimedBackup(
   snapshot: Omit<Backup, "name" | "series">,
   listed: readonly Backup[],
 ): Promise<Backup> {
+  const { destination, serverSideEncryption } = deps.config;
   for (let count = 0; count < CLAIMS_MAX; count++) {
     const backup = await deps.record({ ...snapshot, timeMs: snapshot.timeMs + 1000 * count }, listed);
-    if (await deps.callWorker(SHORT_TIMEOUT_MS, "claim", deps.config.destination, path, backup)) return backup;
+    if (await deps.callWorker(SHORT_TIMEOUT_MS, "claim", destination, path, backup, serverSideEncryption))
+      return backup;
   }
   throw new Error(
     `another cluster with the same id has taken ${CLAIMS_MAX} names in a row: give each its own --backup-to`,

@@ -8,12 +8,16 @@
  * - the member's process never accesses the destination, and shutdown never waits for it;
  * - a member creates or deletes a backup only right after a quorum has confirmed its state;
  * - only a backup that the ledger records counts as the cluster's latest, or is deleted (backup-ownership.ts);
- * - every file with a backup's name has passed a test restore, matched the member's hash, and was complete when it got
+ * - every file with a backup's name has been verified, has matched the member's hash, and was complete when it got
  *   that name.
  * The second is asserted here and the third in backup-ownership.ts. tests/backups.test.ts checks the first, and
  * backup-attempt.test.ts the last.
+ *
+ * Members may differ in --backup-encrypt-to. One that has the flag disregards unencrypted backups and the members that
+ * make them, so that it encrypts a backup in every interval. One that lacks the flag leaves backups to those that have it.
  */
-import { rm } from "node:fs/promises";
+import { close } from "node:fs";
+import { mkdir, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { AlarmType } from "@quorate/api";
 import { type BackupsReport, FAR_BEHIND_ENTRIES, type LastBackup } from "@quorate/health";
@@ -21,10 +25,11 @@ import { type BackupListing, fanOut, type MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert, formatDuration, Intervals, type Log, throwIfBroken } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
-import type { Backup } from "../config/backup-names.ts";
+import { type Backup, isEncryptedName } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { freeMemory } from "../system/free-memory.ts";
+import { openUnlinked } from "../system/unlinked-file.ts";
 import { type AttemptResult, attemptBackup, SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
 import { isRecorded, type Review, review } from "./backup-ownership.ts";
 import { Ledger, locationOf } from "./ledger.ts";
@@ -37,9 +42,16 @@ import {
   withKillMarker,
 } from "./memory-guard.ts";
 import { type ClusterPosition, latestOf } from "./retention.ts";
-import { backoffMsAfter, type Candidate, cautionMs, nextBackupMember } from "./schedule.ts";
+import {
+  backoffMsAfter,
+  type Candidate,
+  cautionMs,
+  encrypts,
+  nextBackupMember,
+  plaintextObstacle,
+} from "./schedule.ts";
 import { saveSettings } from "./settings-file.ts";
-import { capture, isUpToDate } from "./snapshot-capture.ts";
+import { capture, isUpToDate, truncate, type UnlinkedTarget } from "./snapshot-capture.ts";
 import { BackupWorkers, type CallWorker } from "./worker-process.ts";
 
 type BackupControllerMember = Pick<
@@ -80,6 +92,8 @@ export class BackupController {
     null;
   /** True if every other member responded to the latest request for its status report. */
   #hasAllReports = false;
+  /** Why this member must not make unencrypted backups, as of the latest poll. */
+  #plaintextObstacle: string | null = null;
   #failureCount = 0;
   #backoffUntilMs = 0;
   /**
@@ -142,7 +156,10 @@ export class BackupController {
       await this.#noteListing(listed);
       const position = this.#position();
       const own = listed.filter((backup) => this.#isOwn(backup));
-      const latest = latestOf(own, position);
+      const latest = latestOf(
+        own.filter(({ name }) => this.#counts(name)),
+        position,
+      );
       if (latest !== null) this.#learn({ ...summaryOf(latest), ageMs: Math.max(0, position.nowMs - latest.timeMs) });
     }).then(() => this.#poll());
     this.#intervals.every(Math.min(POLL_INTERVAL_MS_MAX, config.everyMs / 4), () => void this.#poll());
@@ -212,12 +229,26 @@ export class BackupController {
     const isDue = this.#last === null || this.#nowMs() - this.#last.atMs >= config.everyMs;
     if (!isDue || this.#isFetchingReports || this.#workingSinceMs !== null || this.#stopping.signal.aborted) return;
     this.#isFetchingReports = true;
-    const others = await this.#fetchPeerReports();
+    const reported = await this.#fetchPeerReports();
+    const others = config.encryption === null ? reported : reported.filter(encrypts);
     this.#isFetchingReports = false;
     for (const { backups } of others) if (backups.last !== undefined) this.#learn(backups.last);
+    if (config.encryption === null) this.#notePlaintextObstacle(others);
     const id = idText(member.id);
     if (this.#stopping.signal.aborted || nextBackupMember([...others, { id, backups: this.report() }]) !== id) return;
     await this.#work(() => this.#backUp());
+  }
+
+  #notePlaintextObstacle(others: readonly Candidate[]): void {
+    const reason = plaintextObstacle(others, this.#hasAllReports, this.#last?.backup.name);
+    if (reason !== null && reason !== this.#plaintextObstacle)
+      this.#options.log.warn("this member makes no backups", { reason });
+    this.#plaintextObstacle = reason;
+  }
+
+  /** True if a backup of this name postpones this member's next backup. */
+  #counts(name: string): boolean {
+    return this.#options.config.encryption === null || isEncryptedName(name);
   }
 
   /**
@@ -289,6 +320,11 @@ export class BackupController {
       ? withKillMarker(this.#killMarkerPath(), killCount, attempt)
       : attempt());
     const tookMs = this.#nowMs() - beganMs;
+    if (config.encryption === null && isEncryptedName(this.#last?.backup.name ?? "")) {
+      log.warn("backups are unencrypted from this one on, because no member has --backup-encrypt-to", {
+        name: backup.name,
+      });
+    }
     this.#last = { backup: summaryOf(backup), atMs: beganMs };
     this.#lastListing = { listed, kept: this.#review(listed).kept, atMs: this.#nowMs() };
     this.#failure = null;
@@ -302,30 +338,48 @@ export class BackupController {
     });
   }
 
-  #attempt(neededBytes: number): Promise<AttemptResult> {
+  async #attempt(neededBytes: number): Promise<AttemptResult> {
     assert(this.#isConfirmed, "a quorum has confirmed the state of a member that makes or deletes a backup");
+    if (this.#options.config.encryption === null) return this.#attemptWith(null, neededBytes);
+    await mkdir(this.#scratch, { recursive: true, mode: 0o700 });
+    const plaintext = { descriptor: openUnlinked(this.#scratch), directory: this.#scratch };
+    try {
+      return await this.#attemptWith(plaintext, neededBytes);
+    } finally {
+      // Truncating frees the space even if a hung worker still has the file open.
+      await truncate(plaintext).catch(() => {});
+      close(plaintext.descriptor, () => {});
+    }
+  }
+
+  #attemptWith(plaintext: UnlinkedTarget | null, neededBytes: number): Promise<AttemptResult> {
     const { config, member, log } = this.#options;
-    return this.#withWorker(neededBytes, (callWorker, signal) =>
-      attemptBackup({
-        config,
-        scratch: this.#scratch,
-        callWorker,
-        log,
-        records: this.#ledger.records,
-        position: () => this.#position(),
-        expired: (listed) => this.#review(listed).expired,
-        record: (snapshot, listed) => this.#ledger.add(snapshot, config, listed, this.#hasAllReports),
-        capture: (path) => capture(member, path, this.#options.config.settings, signal),
-      }),
+    return this.#withWorker(
+      neededBytes,
+      (callWorker, signal) =>
+        attemptBackup({
+          config,
+          scratch: this.#scratch,
+          callWorker,
+          log,
+          records: this.#ledger.records,
+          position: () => this.#position(),
+          expired: (listed) => this.#review(listed).expired,
+          record: (snapshot, listed) => this.#ledger.add(snapshot, config, listed, this.#hasAllReports),
+          capture: (path) => capture(member, plaintext ?? path, config.settings, signal),
+          caState: () => null,
+        }),
+      plaintext?.descriptor,
     );
   }
 
   #withWorker<Result>(
     neededBytes: number,
     work: (callWorker: CallWorker, signal: AbortSignal) => Promise<Result>,
+    sharedDescriptor?: number,
   ): Promise<Result> {
     return this.#memory.run(neededBytes, this.#stopping.signal, (signal) =>
-      this.#workers.with((callWorker) => work(callWorker, signal), signal),
+      this.#workers.with((callWorker) => work(callWorker, signal), signal, sharedDescriptor),
     );
   }
 
@@ -369,6 +423,7 @@ export class BackupController {
    * Otherwise members that report the backup to each other would keep resetting its age.
    */
   #learn({ ageMs, ...backup }: LastBackup): void {
+    if (!this.#counts(backup.name)) return;
     const atMs = this.#nowMs() - ageMs;
     if (this.#last === null || (backup.name !== this.#last.backup.name && atMs > this.#last.atMs))
       this.#last = { backup, atMs };
@@ -382,7 +437,7 @@ export class BackupController {
     if (consensus.commitIndex - consensus.appliedIndex > FAR_BEHIND_ENTRIES) return "it is lagging";
     if (state.corruption.text !== null) return "its database is corrupt";
     const isCorrupt = state.alarms.list(AlarmType.CORRUPT).some(({ memberId }) => memberId === id);
-    return isCorrupt ? "its data differ from the others'" : null;
+    return isCorrupt ? "its data differ from the others'" : this.#plaintextObstacle;
   }
 
   #position(): ClusterPosition {
@@ -413,5 +468,6 @@ function summaryOf({ name, timeMs, revision }: Backup): Omit<LastBackup, "ageMs"
  */
 function isValidReport(backups: BackupsReport | undefined): backups is BackupsReport {
   if (typeof backups?.everyMs !== "number") return false;
+  if (backups.last !== undefined && typeof backups.last?.name !== "string") return false;
   return [backups.last, backups.failure].every((each) => each === undefined || typeof each?.ageMs === "number");
 }

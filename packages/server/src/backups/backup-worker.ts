@@ -5,12 +5,13 @@
 import { writeFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
+import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
 import { isRecorded } from "./backup-ownership.ts";
 import { tailOf } from "./directory-destination.ts";
 import { openDestination } from "./index.ts";
 import { claim, DIGEST_BYTES, expire, listWithSeries, prepareAndList } from "./owner-markers.ts";
-import type { WorkerCommands, WorkerRequest, WorkerResponse } from "./worker-process.ts";
+import { SHARED_DESCRIPTOR, type WorkerCommands, type WorkerRequest, type WorkerResponse } from "./worker-process.ts";
 
 const COMMANDS: WorkerCommands = {
   list: async (destination) => listWithSeries(await openDestination(destination)),
@@ -24,15 +25,23 @@ const COMMANDS: WorkerCommands = {
     await appendDigest(path);
     return verifyByRestore(path, expected);
   },
-  claim: async (destination, path, backup) => {
-    if (await claim(await openDestination(destination), backup, await tailOf(path, DIGEST_BYTES))) return true;
+  encrypt: async (request) => {
+    const { verifyAndEncrypt } = await import("./backup-encryption.ts");
+    lowerPriority();
+    return verifyAndEncrypt(pathOfDescriptor(SHARED_DESCRIPTOR), request);
+  },
+  claim: async (destination, path, backup, encryption) => {
+    const opened = await openDestination(destination, process.env, encryption);
+    if (await claim(opened, backup, await tailOf(path, DIGEST_BYTES))) return true;
     // The backup name is taken. Names contain a timestamp in seconds, so wait for the next second. A random delay is
     // added, so that two writers that collided do not collide again.
     await sleep(Math.min(1000, Math.max(0, backup.timeMs + 1000 - Date.now())) + Math.random() * CLAIM_JITTER_MS);
     return false;
   },
-  put: async (destination, path, name, wantsProgress) =>
-    (await openDestination(destination)).put(path, name, wantsProgress ? progressReporter() : undefined),
+  put: async (destination, path, name, wantsProgress, encryption) => {
+    const opened = await openDestination(destination, process.env, encryption);
+    await opened.put(path, name, wantsProgress ? progressReporter() : undefined);
+  },
   expire: async (destination, backup) => expire(await openDestination(destination), backup),
   remove: async (destination, name) => (await openDestination(destination)).remove(name),
 };

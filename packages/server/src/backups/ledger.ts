@@ -20,6 +20,7 @@ import { join } from "node:path";
 import type { BackupSeries } from "@quorate/health";
 import { assert } from "@quorate/platform";
 import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
+import type { BackupConfig } from "../config/backups.ts";
 import { merged, type Policy, recordsIn, seriesToContinue } from "./backup-ownership.ts";
 import { syncDirectory } from "./directory-destination.ts";
 
@@ -86,7 +87,7 @@ export class Ledger {
    */
   async add(
     snapshot: Omit<Backup, "name" | "series">,
-    { everyMs, keep }: Policy,
+    { everyMs, keep, encryption = null }: Policy & Partial<Pick<BackupConfig, "encryption">>,
     listed: readonly Backup[],
     hasAllReports: boolean,
   ): Promise<Backup> {
@@ -94,7 +95,7 @@ export class Ledger {
     const isOwn = this.#records.some(({ id, isInherited }) => id === continued && !isInherited);
     assert(continued === null || isOwn, "an inherited series is not continued");
     const id = continued ?? randomBytes(4).toString("hex");
-    const backup = { ...backupOf(backupName(snapshot), snapshot.sizeBytes)!, series: id };
+    const backup = { ...backupOf(backupName(snapshot, encryption !== null), snapshot.sizeBytes)!, series: id };
     const record = { id, lastTimeMs: backup.timeMs, lastRevision: backup.revision, isInherited: false, everyMs, keep };
     this.#records = merged(this.#records, [record]);
     await this.save();

@@ -7,6 +7,9 @@
  *    .owner-20261224T180000Z-rev4711-cdf818194e3a8c32-3fa9c27b-90b1c4e7a2d35f68
  *                                                     series   prefix of the SHA-256 at the end of the backup
  *
+ * The marker of an encrypted backup has `.age` after the cluster ID, and the first bytes of the file's last 32 in place
+ * of the digest. Earlier releases ignore such a marker, and so do not delete it as an orphan.
+ *
  * Invariants:
  * - a marker is written before its backup and deleted after it, so a crash never leaves a backup without its marker;
  * - after writing its marker, a writer lists the markers for that name and proceeds only if there is no other, so two
@@ -117,8 +120,8 @@ export async function expire(destination: BackupDestination, backup: Backup): Pr
 
 async function markersIn(destination: BackupDestination, prefix: string): Promise<Marker[]> {
   return (await destination.names(prefix)).flatMap((name) => {
-    const [, stem, series = "", digest = ""] = MARKER.exec(name) ?? [];
-    const backup = backupOf(`quorate-${stem}.db`);
+    const [, stem = "", series = "", digest = ""] = MARKER.exec(name) ?? [];
+    const backup = backupOf(`quorate-${stem.replace(/(\.age)?$/, ".db$1")}`);
     return backup === null ? [] : [{ name, backup: { ...backup, series }, digest }];
   });
 }
@@ -145,7 +148,7 @@ async function exists(destination: BackupDestination, { name }: Backup): Promise
 }
 
 function prefixOf({ name }: Backup): string {
-  return `${PREFIX}${name.slice("quorate-".length, -".db".length)}-`;
+  return `${PREFIX}${name.slice("quorate-".length).replace(".db", "")}-`;
 }
 
 function shortened(digest: Buffer): string {

@@ -63,20 +63,27 @@ export async function verifyByRestore(snapshotPath: string, expected: ExpectedHa
       silentLog,
     );
     const { hashRevision: revision } = expected;
-    const { hash, compactRevision } = await keysHashOf({
+    const found = await keysHashOf({
       path: dataDirectory,
       revision,
       timeoutMs: 0,
       isPrivate: true,
       log: silentLog,
     });
-    if (compactRevision > expected.compactRevision) return "overtaken";
-    if (hash === expected.hash) return "same";
-    throw new Error(`restored, it has the hash ${hash} at revision ${revision}, and the member has ${expected.hash}`);
+    return verdictOf(found, expected);
   } catch (error) {
     if (error instanceof CompactedError) return "overtaken";
     throw error;
   } finally {
     await rm(dataDirectory, { recursive: true, force: true });
   }
+}
+
+/** Compares the hash `found` in a snapshot with the member's. Throws if the hashes differ. */
+export function verdictOf(found: ExpectedHash, expected: ExpectedHash): Verdict {
+  if (found.compactRevision > expected.compactRevision) return "overtaken";
+  if (found.hash === expected.hash) return "same";
+  throw new Error(
+    `restored, it has the hash ${found.hash} at revision ${expected.hashRevision}, and the member has ${expected.hash}`,
+  );
 }

@@ -17,15 +17,20 @@ import {
   ListMultipartUploadsCommand,
   ListObjectsV2Command,
   PutObjectCommand,
+  type PutObjectCommandInput,
   paginateListParts,
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
 import { type Backup, backupOf, byTime, type DestinationAddress } from "../config/backup-names.ts";
+import type { ServerSideEncryption } from "../config/backups.ts";
 import type { BackupDestination } from "./destination.ts";
 import { type BucketClient, backOff, openClient, RETRIES_MAX, TIMING, type Timing } from "./s3-client.ts";
 import { ArchivedError, BucketError, explained, type SdkError, StalledError } from "./s3-errors.ts";
 
-type BucketAddress = Extract<DestinationAddress, { kind: "bucket" }>;
+type BucketAddress = Extract<DestinationAddress, { kind: "bucket" }> & {
+  /** The encryption that every upload requests. Default: none, so the bucket's default applies. */
+  readonly serverSideEncryption?: ServerSideEncryption | null;
+};
 type Limit = { readonly abortSignal: AbortSignal };
 
 /** The maximum number of listed objects. One backup per minute takes more than two months to reach it. */
@@ -62,13 +67,19 @@ class S3Destination implements BackupDestination {
   readonly text: string;
   readonly #bucket: string;
   readonly #prefix: string;
+  readonly #encryption: ServerSideEncryption | null;
   readonly #client: BucketClient;
   readonly #timing: Timing;
 
-  constructor({ text, bucket, prefix }: BucketAddress, client: BucketClient, timing: Timing) {
+  constructor(
+    { text, bucket, prefix, serverSideEncryption = null }: BucketAddress,
+    client: BucketClient,
+    timing: Timing,
+  ) {
     this.text = text;
     this.#bucket = bucket;
     this.#prefix = prefix;
+    this.#encryption = serverSideEncryption;
     this.#client = client;
     this.#timing = timing;
   }
@@ -96,8 +107,15 @@ class S3Destination implements BackupDestination {
   }
 
   async putEmpty(name: string): Promise<void> {
-    const request = new PutObjectCommand({ ...this.#objectOf(name), Body: Buffer.alloc(0) });
-    await this.#client.s3.send(request).catch(this.#explain("s3:PutObject"));
+    const request = new PutObjectCommand({ ...this.#newObjectOf(name), Body: Buffer.alloc(0) });
+    const stored = await this.#client.s3.send(request).catch(this.#explain("s3:PutObject"));
+    // A server may ignore headers that it does not know. An empty owner marker precedes every backup, so checking the
+    // response here keeps a backup from being stored without the requested encryption.
+    if (this.#encryption === null || stored.ServerSideEncryption === this.#encryption.algorithm) return;
+    await this.remove(name).catch(() => {});
+    throw new BucketError(
+      `the server does not confirm the encryption ${this.#encryption.algorithm} that --backup-s3-sse requests`,
+    );
   }
 
   async fetch(name: string, path: string): Promise<void> {
@@ -162,7 +180,7 @@ class S3Destination implements BackupDestination {
     const { size } = await stat(path);
     const Body = createReadStream(path, { highWaterMark: 1024 * 1024 });
     // We abort failed uploads ourselves, because the SDK would hide the original error if its abort failed too.
-    const params = { ...this.#objectOf(name), Body };
+    const params = { ...this.#newObjectOf(name), Body };
     const upload = new Upload({ client: s3, params, ...partsOf(size), leavePartsOnError: true });
     try {
       await upload.done();
@@ -271,6 +289,13 @@ class S3Destination implements BackupDestination {
 
   #objectOf(name: string): { Bucket: string; Key: string } {
     return { Bucket: this.#bucket, Key: this.#prefix + name };
+  }
+
+  /** Returns the parameters of an upload. Bucket policies that require encryption apply to owner markers too. */
+  #newObjectOf(name: string): PutObjectCommandInput {
+    if (this.#encryption === null) return this.#objectOf(name);
+    const { algorithm, kmsKeyId } = this.#encryption;
+    return { ...this.#objectOf(name), ServerSideEncryption: algorithm, SSEKMSKeyId: kmsKeyId ?? undefined };
   }
 
   #backupOf(key: string | undefined): Backup | null {

@@ -8,6 +8,7 @@
 
 import type { BackupsReport } from "@quorate/health";
 import { Backoff } from "@quorate/platform";
+import { isEncryptedName } from "../config/backup-names.ts";
 
 /** A reachable member that has --backup-to. */
 export interface Candidate {
@@ -41,6 +42,22 @@ export function nextBackupMember(candidates: readonly Candidate[]): string | nul
     .filter(({ backups }) => backups.isReady && ageMs >= backups.everyMs)
     .sort((a, b) => rankOf(a.backups, ageMs) - rankOf(b.backups, ageMs) || (a.id < b.id ? -1 : 1));
   return first?.id ?? null;
+}
+
+/** True if the member runs with --backup-encrypt-to. */
+export function encrypts({ backups }: Candidate): boolean {
+  return typeof backups.settings?.encryptTo === "string";
+}
+
+/**
+ * Returns why a member without --backup-encrypt-to must not make a backup, or null if it may. It may not while another
+ * member encrypts backups, or might do so: one has not responded (`hasAllReports` is false), and the cluster's last
+ * backup is encrypted.
+ */
+export function plaintextObstacle(others: readonly Candidate[], hasAllReports: boolean, lastName = ""): string | null {
+  if (others.some(encrypts)) return "it has no --backup-encrypt-to, and another member encrypts backups";
+  if (hasAllReports || !isEncryptedName(lastName)) return null;
+  return "it has no --backup-encrypt-to, the last backup is encrypted, and a member that might encrypt does not respond";
 }
 
 /**

@@ -6,10 +6,13 @@
  * not after the snapshot is complete, which may be several compactions later. The snapshot contains the hashed
  * revision, and possibly a few more that were applied during a flush.
  */
+import { ftruncate } from "node:fs";
+import { promisify } from "node:util";
 import type { BackupSettings } from "@quorate/health";
 import { backupSettingsRow } from "@quorate/lifecycle/disaster-recovery/backup-settings";
 import { hashKv, type MemberView } from "@quorate/member";
 import type { SnapshotTask } from "@quorate/mvcc";
+import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import type { ExpectedHash } from "./restore-verification.ts";
 
 export interface Capture {
@@ -28,17 +31,31 @@ export function isUpToDate({ consensus }: Pick<MemberView, "consensus">): Promis
 
 type CaptureMember = Pick<MemberView, "counters" | "isStopping" | "longReads" | "options" | "state">;
 
+/** An open, unlinked file on the volume of `directory`, for the plaintext of an encrypted backup. */
+export interface UnlinkedTarget {
+  readonly descriptor: number;
+  readonly directory: string;
+}
+
+/** Discards the contents of an unlinked file. Rejects with file system errors. */
+export function truncate({ descriptor }: UnlinkedTarget): Promise<void> {
+  return promisify(ftruncate)(descriptor, 0);
+}
+
 /**
- * Writes a snapshot of the database to `path`, in the storage's own thread. Rejects with the storage's error, such as a
- * full disk.
+ * Writes a snapshot of the database, in the storage's own thread. `target` is the path of a new file, or an unlinked
+ * file, which also receives the revision metadata. That thread has finished with the file when the result settles.
+ * Rejects with the storage's error, such as a full disk.
  */
 export async function capture(
   member: CaptureMember,
-  path: string,
+  target: string | UnlinkedTarget,
   settings: BackupSettings,
   signal: AbortSignal,
 ): Promise<Capture> {
+  if (typeof target !== "string") await truncate(target);
   signal.throwIfAborted();
+  const path = typeof target === "string" ? target : pathOfDescriptor(target.descriptor);
   let writing: SnapshotTask | null = null;
   let isWanted = true;
   const cancel = (): void => {
@@ -61,6 +78,7 @@ export async function capture(
       writing = storage.writeSnapshot(path, (error, cut) => (cut === null ? reject(error) : resolve(cut)), {
         lifetime: "process",
         rows: [backupSettingsRow(settings)],
+        ...(typeof target === "string" ? {} : { existingFileIn: target.directory, hasRevisionMetadata: true }),
       });
     });
   });
@@ -69,6 +87,8 @@ export async function capture(
     return { revision, sizeBytes, expected };
   } catch (error) {
     cancel();
+    // The caller may close the descriptor next. The thread must not open its path after the number has been reused.
+    if (writing !== null) await written.catch(() => {});
     throw error;
   } finally {
     signal.removeEventListener("abort", cancel);

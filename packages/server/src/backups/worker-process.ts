@@ -8,8 +8,10 @@ import { fileURLToPath } from "node:url";
 import type { BackupSeries } from "@quorate/health";
 import { formatDuration, type Timer, type Timers } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
+import type { ServerSideEncryption } from "../config/backups.ts";
 import { nodeProgram } from "../system/node-executable.ts";
 import { workerScript } from "../system/worker-scripts.ts";
+import type { EncryptionRequest } from "./backup-encryption.ts";
 import type { ExpectedHash, Verdict } from "./restore-verification.ts";
 
 /**
@@ -26,16 +28,24 @@ export interface WorkerCommands {
   prepare(destination: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
   /** Turns the database at `path` into a snapshot file, and verifies it with a test restore. */
   try(path: string, expected: ExpectedHash): Promise<Verdict>;
+  /** Verifies and encrypts the database in the worker's {@link SHARED_DESCRIPTOR}. */
+  encrypt(request: EncryptionRequest): Promise<Verdict>;
   /**
    * Reserves the name of `backup` in the destination, for the snapshot file at `path`. The name contains a timestamp in
    * seconds. If the name is taken, waits until that second has passed, and resolves with false.
    */
-  claim(destination: string, path: string, backup: Backup): Promise<boolean>;
+  claim(destination: string, path: string, backup: Backup, encryption?: ServerSideEncryption | null): Promise<boolean>;
   /**
    * Stores the backup file in the destination. A member of an earlier release omits `wantsProgress`, because that
    * member would mistake a progress message for the response.
    */
-  put(destination: string, path: string, name: string, wantsProgress?: boolean): Promise<void>;
+  put(
+    destination: string,
+    path: string,
+    name: string,
+    wantsProgress?: boolean,
+    encryption?: ServerSideEncryption | null,
+  ): Promise<void>;
   expire(destination: string, backup: Backup): Promise<boolean>;
   /**
    * Deletes a file from the destination. Only a member that still runs an earlier release of Quorate sends this
@@ -72,6 +82,9 @@ export type CallWorker = <Kind extends keyof WorkerCommands>(
  */
 const PROCESSES_MAX = 4;
 
+/** The descriptor under which a worker inherits the file that the member shares with it. */
+export const SHARED_DESCRIPTOR = 4;
+
 export class BackupWorkers {
   readonly #timers: Timers;
   /** The workers that have not exited yet, each with the function that cancels it. */
@@ -82,12 +95,19 @@ export class BackupWorkers {
     this.#timers = timers;
   }
 
-  /** Runs `work` with a new worker process, which is killed afterwards or when `signal` is aborted. */
-  async with<Result>(work: (callWorker: CallWorker) => Promise<Result>, signal?: AbortSignal): Promise<Result> {
+  /**
+   * Runs `work` with a new worker process, which is killed afterwards or when `signal` is aborted. The worker inherits
+   * the file descriptor `shared`, which stays the caller's.
+   */
+  async with<Result>(
+    work: (callWorker: CallWorker) => Promise<Result>,
+    signal?: AbortSignal,
+    shared?: number,
+  ): Promise<Result> {
     if (this.#isStopped) throw new Error("the member is stopping");
     if (this.#alive.size >= PROCESSES_MAX)
       throw new Error(`${PROCESSES_MAX} earlier attempts still hang, and cannot be killed`);
-    const child = startWorker();
+    const child = startWorker(shared);
     const { promise: gone, reject } = rejection();
     const cancel = (reason: string): void => {
       reject(new Error(reason));
@@ -146,7 +166,7 @@ export class BackupWorkers {
   }
 }
 
-function startWorker(): ChildProcess {
+function startWorker(shared: number | undefined): ChildProcess {
   const program = nodeProgram();
   if (program === null) {
     throw new Error(`${process.execPath} has been removed, and there is no other Node on the PATH: restart the member`);
@@ -154,7 +174,7 @@ function startWorker(): ChildProcess {
   return spawn(program, [fileURLToPath(workerScript("backup-worker", import.meta.url))], {
     // The worker does not inherit the member's stdout or stderr, because a program that reads those pipes would wait
     // for a hung worker to close them.
-    stdio: ["ignore", "ignore", "ignore", "ipc"],
+    stdio: ["ignore", "ignore", "ignore", "ipc", ...(shared === undefined ? [] : [shared])],
     // If the member is embedded in Electron, the executable would otherwise launch a second instance of the
     // application.
     env: { ...process.env, ELECTRON_RUN_AS_NODE: "1" },

@@ -4,6 +4,8 @@
  *
  *   quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db
  *           time in UTC      revision cluster id
+ *
+ * The name of an encrypted backup ends in `.db.age`. Earlier releases do not recognize such a file, and so never delete it.
  */
 import { resolve } from "node:path";
 
@@ -25,11 +27,19 @@ export interface Backup {
   readonly sizeBytes: number;
 }
 
-const NAME = /^quorate-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-rev(\d{1,16})-([0-9a-f]{1,16})\.db$/;
+const NAME = /^quorate-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-rev(\d{1,16})-([0-9a-f]{1,16})\.db(?:\.age)?$/;
 
-export function backupName({ timeMs, revision, clusterId }: Pick<Backup, "timeMs" | "revision" | "clusterId">): string {
+/** True if `name` is that of a file in the age format. */
+export function isEncryptedName(name: string): boolean {
+  return name.endsWith(".age");
+}
+
+export function backupName(
+  { timeMs, revision, clusterId }: Pick<Backup, "timeMs" | "revision" | "clusterId">,
+  isEncrypted = false,
+): string {
   const time = new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, "");
-  return `quorate-${time}-rev${revision}-${clusterId}.db`;
+  return `quorate-${time}-rev${revision}-${clusterId}.db${isEncrypted ? ".age" : ""}`;
 }
 
 /**
@@ -41,7 +51,7 @@ export function backupOf(name: string, sizeBytes = 0): Backup | null {
   const timeMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
   if (clusterId === undefined || Number.isNaN(timeMs)) return null;
   const backup = { name, timeMs, revision: Number(revision), series: "", clusterId, sizeBytes };
-  return backupName(backup) === name ? backup : null;
+  return backupName(backup, isEncryptedName(name)) === name ? backup : null;
 }
 
 /** Sort comparator that puts the oldest backup first. */

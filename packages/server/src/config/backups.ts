@@ -1,8 +1,9 @@
-/** Parses the flags for automatic backups: destination, interval and retention. */
+/** Parses the flags for automatic backups: destination, interval, retention and encryption. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import type { BackupSettings } from "@quorate/health";
 import { parseDurationMs, SPAN_UNIT_MS } from "@quorate/platform";
+import { hasPrivateKey, parseRecipients } from "./age-keys.ts";
 import { readDestination } from "./backup-destination.ts";
 import { ConfigError, type SettingValues } from "./settings.ts";
 
@@ -19,11 +20,32 @@ export interface RetentionPolicy {
   readonly thinned: readonly { readonly periodMs: number; readonly count: number }[];
 }
 
+/** The encryption of backups with age, before they leave the member. */
+export interface BackupEncryption {
+  /** The age public keys. Each of their private keys decrypts a backup. */
+  readonly recipients: readonly string[];
+  /** True if backups carry the built-in CA and its revocations. */
+  readonly carriesCa: boolean;
+}
+
+const SSE_ALGORITHMS = ["AES256", "aws:kms", "aws:kms:dsse"] as const;
+
+/** The encryption at rest that uploads request from an S3 server. */
+export interface ServerSideEncryption {
+  readonly algorithm: (typeof SSE_ALGORITHMS)[number];
+  /** The ID, ARN or alias of the KMS key. Null selects the server's default key. */
+  readonly kmsKeyId: string | null;
+}
+
 export interface BackupConfig {
   /** An absolute path, or s3://BUCKET/PREFIX. */
   readonly destination: string;
   readonly everyMs: number;
   readonly keep: RetentionPolicy;
+  /** Null if backups are not encrypted. */
+  readonly encryption: BackupEncryption | null;
+  /** Null if the bucket's default applies, or the destination is a directory. */
+  readonly serverSideEncryption: ServerSideEncryption | null;
   /** The same settings in the form of command-line flag values, for commands that pass the settings on. */
   readonly settings: BackupSettings;
 }
@@ -39,14 +61,50 @@ export function backupsOf(values: SettingValues): BackupConfig | null {
   if (keep.thinned.length === 0 && values.text("backup-keep").trim().endsWith("m") && keep.allMs < everyMs) {
     throw new ConfigError("--backup-keep is shorter than --backup-every: m means minutes, and a month is 30d");
   }
+  const encryption = values.isSet("backup-encrypt-to")
+    ? { recipients: parseRecipients(values.text("backup-encrypt-to")), carriesCa: values.boolean("backup-ca") }
+    : null;
+  const serverSideEncryption = serverSideEncryptionOf(values);
   if (to === null) return null;
+  const destination = destinationOf(to);
+  if (serverSideEncryption !== null && !destination.startsWith("s3://")) {
+    throw new ConfigError(
+      "--backup-s3-sse needs an s3:// destination; --backup-encrypt-to encrypts backups in a directory",
+    );
+  }
+  const settings: BackupSettings = {
+    to: destination,
+    every: values.text("backup-every"),
+    keep: values.text("backup-keep"),
+    ...(encryption === null ? {} : { encryptTo: encryption.recipients.join() }),
+    ...(encryption?.carriesCa === false ? { ca: "false" } : {}),
+    ...(serverSideEncryption === null ? {} : { s3Sse: serverSideEncryption.algorithm }),
+    ...(serverSideEncryption?.kmsKeyId ? { s3SseKmsKeyId: serverSideEncryption.kmsKeyId } : {}),
+  };
+  return { destination, everyMs, keep, encryption, serverSideEncryption, settings };
+}
+
+function destinationOf(to: string): string {
   try {
-    const destination = readDestination(to, process.env);
-    const settings = { to: destination, every: values.text("backup-every"), keep: values.text("backup-keep") };
-    return { destination, everyMs, keep, settings };
+    return readDestination(to, process.env);
   } catch (error) {
     throw new ConfigError(`--backup-to: ${(error as Error).message}`, { cause: error });
   }
+}
+
+function serverSideEncryptionOf(values: SettingValues): ServerSideEncryption | null {
+  const given = values.text("backup-s3-sse").trim().toLowerCase();
+  const kmsKeyId = values.text("backup-s3-sse-kms-key-id").trim() || null;
+  if (given === "" && kmsKeyId === null) return null;
+  const algorithm = SSE_ALGORITHMS.find((each) => each.toLowerCase() === (given || "aws:kms"));
+  if (algorithm === undefined) throw new ConfigError(`--backup-s3-sse must be one of ${SSE_ALGORITHMS.join(", ")}`);
+  if (kmsKeyId !== null && algorithm === "AES256") {
+    throw new ConfigError("--backup-s3-sse-kms-key-id needs --backup-s3-sse aws:kms, because AES256 uses no KMS key");
+  }
+  if (kmsKeyId !== null && (!/^[\w:/.+=@-]{1,2048}$/.test(kmsKeyId) || hasPrivateKey(kmsKeyId))) {
+    throw new ConfigError("--backup-s3-sse-kms-key-id must be the ID, ARN or alias of a KMS key");
+  }
+  return { algorithm, kmsKeyId };
 }
 
 /**
@@ -57,12 +115,17 @@ export function backupNotices(values: SettingValues): string[] {
   const to = values.textOrNull("backup-to");
   if (to !== null) {
     const [literal, destination] = [resolve(to), backupsOf(values)!.destination];
-    if (literal === destination || !existsSync(literal)) return [];
+    const isCaIgnored = values.isSet("backup-ca") && values.boolean("backup-ca") && !values.isSet("backup-encrypt-to");
+    const notices = isCaIgnored
+      ? ["--backup-ca has no effect without --backup-encrypt-to: an unencrypted backup never carries the CA"]
+      : [];
+    if (literal === destination || !existsSync(literal)) return notices;
     return [
+      ...notices,
       `--backup-to means ${destination}; backups that an earlier release has made in ${JSON.stringify(literal)} stay there`,
     ];
   }
-  return ["backup-every", "backup-keep"]
+  return ["backup-every", "backup-keep", "backup-encrypt-to", "backup-ca", "backup-s3-sse", "backup-s3-sse-kms-key-id"]
     .filter((name) => values.isSet(name))
     .map((name) => `--${name} has no effect without --backup-to`);
 }

@@ -431,6 +431,20 @@ export const FLAGS: readonly Flag[] = [
     "24h,30d",
     "Backup retention: keep all backups of the first span, then one per unit; 30d is one a day.",
   ),
+  own("backup-encrypt-to", "list", "", "Encrypt backups to these age public keys (age1...). May be repeated."),
+  own(
+    "backup-ca",
+    "boolean",
+    "true",
+    "Encrypted backups carry the built-in CA with its key, so that a restore keeps the clients.",
+  ),
+  own("backup-s3-sse", "string", "", "Server-side encryption to request from S3: AES256, aws:kms or aws:kms:dsse."),
+  own(
+    "backup-s3-sse-kms-key-id",
+    "string",
+    "",
+    "The KMS key for server-side encryption: an ID, ARN or alias. Implies aws:kms.",
+  ),
   // Flags for optional features.
   flag("corrupt-check-time", "duration", "0s", "Time between corruption checks; 0: off."),
   flag("compact-hash-check-time", "duration", "1m0s", "Time between checks, with the gate CompactHashCheck."),

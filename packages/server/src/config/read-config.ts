@@ -8,7 +8,7 @@ import { type Config, configOf } from "./config.ts";
 import { readConfigFile } from "./config-file.ts";
 import { environmentName, FLAG_BY_NAME, FLAGS, type Flag, IGNORED_FLAGS } from "./flags.ts";
 import { defaultHost } from "./listen-urls.ts";
-import { redactedVariable } from "./secret-redaction.ts";
+import { redactedValue, redactedVariable } from "./secret-redaction.ts";
 import { ConfigError, HelpRequested, type Settings, UsageError, valueProblem } from "./settings.ts";
 import { literalDirectoryNotice, newDirectoryProblem } from "./unexpanded-paths.ts";
 
@@ -93,7 +93,8 @@ export function configFrom({ settings, file }: FoundSettings): Config {
 
 /**
  * Parses argv into settings, with the syntax of Go's flag package, which etcd's users and scripts rely on: `-x` or
- * `--x`; the value after `=` or in the next argument, for booleans only after `=`; the last of a repeated flag wins.
+ * `--x`; the value after `=` or in the next argument, for booleans only after `=`; the last of a repeated flag wins,
+ * except that the recipients of --backup-encrypt-to accumulate.
  * config.ts checks the rules between flags.
  *
  * Throws {@link UsageError}, {@link HelpRequested}, or {@link ConfigError} for a stray argument.
@@ -102,7 +103,8 @@ export function parseArguments(args: readonly string[]): Settings {
   const settings: Settings = new Map();
   for (let i = 0; i < args.length; i++) {
     const argument = args[i]!;
-    if (!argument.startsWith("-") || argument === "-") throw new ConfigError(`"${argument}" is not a valid flag`);
+    if (!argument.startsWith("-") || argument === "-")
+      throw new ConfigError(`"${redactedValue("", argument)}" is not a valid flag`);
     if (argument === "--") {
       if (i + 1 < args.length) throw new ConfigError(`"${args[i + 1]}" is not a valid flag`);
       break;
@@ -128,7 +130,9 @@ export function parseArguments(args: readonly string[]): Settings {
           : `invalid value ${JSON.stringify(value)} for flag -${name}: ${problem}`,
       );
     }
-    settings.set(name, value);
+    // A dropped recipient would be noticed only when its key fails to decrypt a backup.
+    const earlier = name === "backup-encrypt-to" ? settings.get(name) : undefined;
+    settings.set(name, earlier === undefined ? value : `${earlier},${value}`);
   }
   return settings;
 }
@@ -216,6 +220,8 @@ export function parseEnvironment(
 const NEVER_QUOTED: ReadonlySet<string> = new Set([
   "auto-compaction-mode",
   "auto-compaction-retention",
+  "backup-s3-sse",
+  "backup-s3-sse-kms-key-id",
   "backup-to",
   "initial-cluster",
   "log-format",

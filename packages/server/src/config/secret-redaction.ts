@@ -1,5 +1,6 @@
 /** Redacts passwords and tokens wherever the configuration is shown: in the log output and by --print-config. */
 import { HIDDEN, withoutUrlPasswords } from "@quorate/platform";
+import { hasPrivateKey } from "./age-keys.ts";
 import { environmentName } from "./flags.ts";
 
 /** Flags whose whole value is secret. Anyone who knows a discovery token or a join token can join the cluster. */
@@ -8,6 +9,8 @@ const SECRETS: ReadonlySet<string> = new Set(["discovery-password", "discovery-t
 /** Returns a flag's value with its secret part redacted. */
 export function redactedValue(name: string, text: string): string {
   if (text === "") return text;
+  // No flag takes a private key, but one may be given in place of a public key or a path.
+  if (hasPrivateKey(text)) return HIDDEN;
   // --join holds either host names, which are shown, or a secret join token. A token is recognized by its "q1-" prefix,
   // or by being longer than a DNS label (63 characters).
   if (name === "join" && !/q1-|[\w-]{64}/.test(text)) return text;

@@ -2,6 +2,7 @@
  * Detects, by their first bytes, files that users mistake for snapshots: archives, encrypted files and failed
  * downloads.
  */
+import { closeSync, openSync, readSync, statSync } from "node:fs";
 
 /** The number of leading bytes that is enough to detect all formats here. */
 export const HEAD_BYTES = 1024;
@@ -31,6 +32,7 @@ const text =
     pattern.test(head.replace(/^\xef\xbb\xbf/, "").trimStart());
 
 const isGzipHead = beginning("\x1f\x8b\x08");
+const isAgeHead = text(/^(age-encryption\.org\/|-----BEGIN AGE ENCRYPTED FILE)/);
 const unpack = (command: string): string => `unpack it with "${command}", and name the result`;
 const extract = (command: string): string =>
   `extract it with "${command}", and name the snapshot or data directory in it`;
@@ -48,8 +50,8 @@ const FORMATS: readonly Format[] = [
   { name: "compressed with lz4", advice: unpack("lz4 -d"), fits: beginning("\x04\x22\x4d\x18") },
   {
     name: "encrypted with age",
-    advice: 'decrypt it with "age -d", and name the result',
-    fits: text(/^(age-encryption\.org\/|-----BEGIN AGE ENCRYPTED FILE)/),
+    advice: 'decrypt it with "age -d", and name the result; "cluster restore" and "undelete" take --identity instead',
+    fits: isAgeHead,
   },
   { name: "encrypted with OpenPGP", advice: 'decrypt it with "gpg -d", and name the result', fits: isOpenPgp },
   {
@@ -67,6 +69,31 @@ const FORMATS: readonly Format[] = [
   },
   { name: "encoded as base64", advice: 'decode it with "base64 -d", and name the result', fits: isBase64 },
 ];
+
+/**
+ * Returns up to `lengthBytes` from the start of a file. Returns no bytes for an unreadable file, so that the caller
+ * reports the error when it opens the file.
+ */
+export function headOf(path: string, lengthBytes: number = HEAD_BYTES): Buffer {
+  try {
+    // Do not probe a pipe, because the bytes read from it would be lost.
+    if (!statSync(path).isFile()) return Buffer.alloc(0);
+    const descriptor = openSync(path, "r");
+    try {
+      const head = Buffer.alloc(lengthBytes);
+      return head.subarray(0, readSync(descriptor, head, 0, lengthBytes, 0));
+    } finally {
+      closeSync(descriptor);
+    }
+  } catch {
+    return Buffer.alloc(0);
+  }
+}
+
+/** Whether a file that begins with `head` is encrypted with age, in the binary or the armored form. */
+export function isAge(head: Uint8Array): boolean {
+  return isAgeHead(latin1Of(head));
+}
 
 /** Whether a file that begins with `head` is compressed with gzip. */
 export function isGzip(head: Uint8Array): boolean {

@@ -1,12 +1,12 @@
 /** Decompresses a gzipped snapshot into a file, because reading a database needs random access. */
-import { closeSync, createReadStream, openSync, readSync, statSync, writeFileSync } from "node:fs";
+import { closeSync, createReadStream, openSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { freeBytes } from "../storage/storage-disk.ts";
 import { withFile, withSystemErrors } from "./errors.ts";
-import { foreignFormatOf, HEAD_BYTES, isGzip } from "./file-type-detection.ts";
+import { foreignFormatOf, HEAD_BYTES, headOf, isGzip } from "./file-type-detection.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
 /**
@@ -20,19 +20,13 @@ const RESERVE_BYTES_MAX = 256 * 1024 * 1024;
  * reports the error when it opens the file.
  */
 export function isGzipped(path: string): boolean {
-  try {
-    // Do not probe a pipe, because the bytes read from it would be lost.
-    if (!statSync(path).isFile()) return false;
-    const descriptor = openSync(path, "r");
-    try {
-      const head = Buffer.alloc(HEAD_BYTES);
-      return isGzip(head.subarray(0, readSync(descriptor, head)));
-    } finally {
-      closeSync(descriptor);
-    }
-  } catch {
-    return false;
-  }
+  return isGzip(headOf(path));
+}
+
+/** Returns how many bytes an unpacked or decrypted snapshot may take in `directory`. */
+export function availableBytesIn(directory: string): number {
+  const free = freeBytes(directory);
+  return free - Math.min(free / 10, RESERVE_BYTES_MAX);
 }
 
 /**
@@ -53,8 +47,7 @@ export async function gunzipTo(path: string, to: string): Promise<void> {
  * truncated, contains another format such as tar, or would fill the disk.
  */
 export async function gunzipInto(path: string, descriptor: number, directory: string): Promise<void> {
-  const free = freeBytes(directory);
-  const availableBytes = free - Math.min(free / 10, RESERVE_BYTES_MAX);
+  const availableBytes = availableBytesIn(directory);
   // The empty callback is safe: the pipeline propagates errors to its last stream, and the loop below receives them.
   const chunks: AsyncIterable<Buffer> = pipeline(
     createReadStream(path),

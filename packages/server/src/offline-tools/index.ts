@@ -5,6 +5,7 @@
 
 export { VERSIONS } from "@quorate/membership";
 export { parseDurationMs } from "@quorate/platform";
+export { readIdentities } from "./age-identities.ts";
 export { defragmentDirectory, migrateDirectory } from "./defrag-and-migrate.ts";
 export { consoleLog, FileError } from "./errors.ts";
 export { exportEtcd } from "./export-etcd.ts";

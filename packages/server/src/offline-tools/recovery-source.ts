@@ -5,14 +5,14 @@
  *
  *   directory ─▶ copied to a scratch directory ─▶ all WAL entries are applied (wal-replay.ts) ─▶ snapshot file
  */
-import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, openSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { NoTokens } from "@quorate/auth";
 import { type CachedMemberList, cachedMemberListOf } from "@quorate/lifecycle/directory/member-list-cache";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { applyWholeLog, type CopyContents, knownOf } from "@quorate/lifecycle/disaster-recovery/wal-replay";
 import { AppliedState, type Platform } from "@quorate/member";
-import { BboltStorage } from "@quorate/mvcc";
+import { BboltStorage, readTrailerSection } from "@quorate/mvcc";
 import { sleep, throwIfBroken } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import { backupOf } from "../config/backup-names.ts";
@@ -20,6 +20,8 @@ import { type Config, memberOptionsOf } from "../config/config.ts";
 import { hasDatabase } from "../data-directory/database-directories.ts";
 import { type OpenedMember, openDataDirectory } from "../data-directory/open-data-directory.ts";
 import { formatAdvice } from "../data-directory/salvage-advice.ts";
+import { type CaState, decryptCa } from "./encrypted-snapshot.ts";
+import { withFile } from "./errors.ts";
 import { gunzipTo, isGzipped } from "./gzipped-snapshot.ts";
 import { importEtcd } from "./import-etcd.ts";
 import { SnapshotFile } from "./snapshot-file.ts";
@@ -30,6 +32,8 @@ export interface Copy extends CopyContents {
   readonly path: string;
   /** The modification time of the files, in milliseconds since 1970. A plain `cp` does not preserve it. */
   readonly writtenMs: number;
+  /** The built-in CA that an encrypted backup carries. Absent if there is none, or no identity was given. */
+  readonly ca?: CaState;
 }
 
 interface CopyLocation {
@@ -38,6 +42,8 @@ interface CopyLocation {
   readonly walDirectory?: string | undefined;
   /** A path that does not exist yet. It receives the resulting snapshot, and the caller must remove it. */
   readonly scratch: string;
+  /** The age identities that decrypt the CA in a snapshot's trailer. Default: none. */
+  readonly identities?: readonly string[];
 }
 
 /**
@@ -52,9 +58,9 @@ const PAUSE_MS = 500;
  * the files.
  */
 export async function readCopy(paths: CopyLocation, platform: Platform): Promise<Copy> {
-  const { path, scratch } = paths;
+  const { path, scratch, identities = [] } = paths;
   if (!existsSync(path)) throw new RefusedError("there is no such file or directory");
-  if (!statSync(path).isDirectory()) return readSnapshot(path, await plainSnapshot(paths), platform);
+  if (!statSync(path).isDirectory()) return readSnapshotWithCa(path, await plainSnapshot(paths), identities, platform);
   const walDirectory = paths.walDirectory ?? `${path}/member/wal`;
   if (!existsSync(walDirectory)) {
     const isMembers = existsSync(`${path}/member`);
@@ -91,6 +97,32 @@ export function lastWrittenMs(walDirectory: string): number {
   return Math.max(0, ...segments.map((name) => statSync(join(walDirectory, name)).mtimeMs));
 }
 
+/** Like {@link readSnapshot}, but also decrypts the CA that the snapshot carries, if there are `identities`. */
+export async function readSnapshotWithCa(
+  path: string,
+  snapshotPath: string,
+  identities: readonly string[],
+  platform: Platform,
+): Promise<Copy> {
+  const copy = readSnapshot(path, snapshotPath, platform);
+  if (identities.length === 0) return copy;
+  const source = openSnapshot(path, snapshotPath);
+  try {
+    const payload = readTrailerSection(path, source, "ca");
+    return payload === null ? copy : { ...copy, ca: await decryptCa(path, payload, identities) };
+  } finally {
+    source.close();
+  }
+}
+
+/** Opens `snapshotPath`, which may be an unpacked or decrypted copy. Errors name the original `path`. */
+function openSnapshot(path: string, snapshotPath: string): SnapshotFile {
+  return new SnapshotFile(
+    path,
+    withFile("open", path, () => openSync(snapshotPath, "r")),
+  );
+}
+
 /**
  * Reads a snapshot file. `owner` identifies the member that the data came from, which a snapshot does not record. The
  * result has a member list only if `owner` is given.
@@ -101,7 +133,7 @@ export function readSnapshot(
   { clock, log }: Platform,
   owner: Pick<CachedMemberList, "clusterId" | "memberId"> | null = null,
 ): Copy {
-  const source = new SnapshotFile(snapshotPath);
+  const source = openSnapshot(path, snapshotPath);
   try {
     // Verify the digest if there is one. A missing digest is an error only for a backup, because a plain copy of etcd's
     // database file never has one.

@@ -5,10 +5,9 @@
  *
  *     │ database: pages of 4096 bytes and more │ 32 bytes │
  */
-import { createHash, type Hash, randomBytes } from "node:crypto";
-import { closeSync, fstatSync, openSync, readSync, statSync, unlinkSync } from "node:fs";
+import { createHash, type Hash } from "node:crypto";
+import { closeSync, fstatSync, openSync, readSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { BboltDamagedError, type BboltSource } from "@quorate/bbolt";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import {
@@ -21,7 +20,9 @@ import {
   statusOfSnapshot,
 } from "@quorate/mvcc";
 import { type Log, silentLog } from "@quorate/platform";
+import { openUnlinked } from "../system/unlinked-file.ts";
 import { withStoppedMember } from "./defrag-and-migrate.ts";
+import { decryptToUnlinked, isEncrypted } from "./encrypted-snapshot.ts";
 import { DigestError, IntegrityError, withFile } from "./errors.ts";
 import { foreignFormatOf, HEAD_BYTES } from "./file-type-detection.ts";
 import { gunzipInto, isGzipped } from "./gzipped-snapshot.ts";
@@ -37,14 +38,16 @@ export class SnapshotFile implements BboltSource {
 
   /**
    * Opens a snapshot that may be gzipped. A gzipped one is decompressed into an unlinked file in TMPDIR, so that no
-   * secrets remain on disk however the process exits. Rejects with FileError or RefusedError.
+   * secrets remain on disk however the process exits. An encrypted one is decrypted in the same way, if the command
+   * takes --identity and so passes `identities`. Rejects with FileError or RefusedError.
    */
-  static async open(path: string): Promise<SnapshotFile> {
+  static async open(path: string, identities?: readonly string[]): Promise<SnapshotFile> {
+    if (identities !== undefined && isEncrypted(path)) {
+      return new SnapshotFile(path, await decryptToUnlinked(path, identities, tmpdir()));
+    }
     if (!isGzipped(path)) return new SnapshotFile(path);
-    const unpacked = join(tmpdir(), `quorate-${randomBytes(8).toString("hex")}.db`);
-    const descriptor = withFile("open", unpacked, () => openSync(unpacked, "wx+", 0o600));
+    const descriptor = withFile("create a file in", tmpdir(), () => openUnlinked(tmpdir()));
     try {
-      unlinkSync(unpacked);
       await gunzipInto(path, descriptor, tmpdir());
     } catch (error) {
       closeSync(descriptor);

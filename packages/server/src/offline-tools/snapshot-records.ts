@@ -14,14 +14,15 @@ import { SnapshotFile } from "./snapshot-file.ts";
  * Visits every record in revision order. Returns the last revision and the compaction revision, which is below 1 if the
  * store was never compacted. A deletion has only its key and `modRevision`. Key and value bytes are borrowed until
  * `visit` returns. The file's digest, if any, is verified first. The file may be removed once `opened` has been called.
- * Rejects with FileError, RefusedError, DigestError, IntegrityError or SnapshotCorruptError.
+ * `identities` decrypt an encrypted file. Rejects with FileError, RefusedError, DigestError, IntegrityError or SnapshotCorruptError.
  */
 export async function visitSnapshotRecords(
   path: string,
   visit: (record: KeyValue) => void,
   opened: () => void,
+  identities?: readonly string[],
 ): Promise<{ readonly revision: number; readonly compactRevision: number }> {
-  const source = await SnapshotFile.open(path);
+  const source = await SnapshotFile.open(path, identities);
   let revision = 0;
   try {
     opened();

@@ -15,7 +15,8 @@
  * cluster.
  */
 
-import { existsSync, rmSync, statSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import { closeSync, existsSync, readdirSync, rmdirSync, rmSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import type { BackupSettings } from "@quorate/health";
 import { type MemberPaths, markerPath, takeRecoveryLocks } from "@quorate/lifecycle";
@@ -51,17 +52,21 @@ import {
   stagedIn,
   withdraw,
 } from "../data-directory/staging-and-quarantine.ts";
+import { readIdentities } from "../offline-tools/age-identities.ts";
 import { isRunningIn } from "../offline-tools/defrag-and-migrate.ts";
-import { type Copy, readCopy } from "../offline-tools/recovery-source.ts";
+import { decryptToUnlinked, isEncrypted } from "../offline-tools/encrypted-snapshot.ts";
+import { type Copy, readCopy, readSnapshotWithCa } from "../offline-tools/recovery-source.ts";
 import type { Loss, SalvagedCopy, SalvageSources } from "../offline-tools/salvage-directory.ts";
 import { machinePlatform } from "../offline-tools/staging-directory.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { BuiltInCa, randomId } from "../pki/built-in-ca.ts";
 import { ownCertificates } from "../pki/local-ca.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
+import { removeAtExit } from "../system/cleanup-process.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { writePrivateFile } from "../system/private-file.ts";
+import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { chownedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyParents } from "./file-ownership.ts";
 import { clientOf } from "./member-rejoin.ts";
 
@@ -80,6 +85,8 @@ export interface RecoveryTargetOptions {
    * data directory.
    */
   readonly tls: { readonly caFile: string; readonly certFile: string; readonly keyFile: string } | null;
+  /** The paths of age identity files, which decrypt encrypted backups. Default: none. */
+  readonly identityFiles?: readonly string[];
 }
 
 export interface CorruptDirectory {
@@ -116,6 +123,11 @@ export class RecoveryTarget {
   readonly #platform: Platform = machinePlatform(silentLog);
   readonly #client: PeerClient;
   readonly #scratch: string;
+  /** The part of the scratch directory that holds data. Its name is unique, because it may be removed after exit. */
+  readonly #work: string;
+  readonly #identities: readonly string[];
+  /** The descriptors of the unlinked files that hold decrypted backups. */
+  readonly #decrypted: number[] = [];
   readonly #owner: Owner;
   /** True if the data directory did not exist when this object was created. */
   readonly #isNew: boolean;
@@ -154,14 +166,20 @@ export class RecoveryTarget {
     if (target.#isNew && existsSync(target.#owner.directory)) chownedTo(target.#owner, target.#owner.directory);
     target.#lock = await DirectoryLock.acquire(target.#scratch);
     rmSync(`${target.#scratch}/work`, { recursive: true, force: true });
+    // A database under construction needs named files, so it would survive a kill of this command in plaintext.
+    if (target.#identities.length > 0) await removeAtExit(target.#work);
     return target;
   }
 
-  private constructor({ settings, tls }: RecoveryTargetOptions) {
+  private constructor({ settings, tls, identityFiles = [] }: RecoveryTargetOptions) {
+    this.#identities = readIdentities(identityFiles);
     this.config = configOf(settings, true);
     const directory = resolve(this.config.dataDirectory);
     // The scratch directory is on the data's own volume, which has enough space and allows an atomic rename into place.
-    this.#scratch = existsSync(directory) ? `${directory}/recovering` : `${directory}.recovering`;
+    // Decrypted data never leaves the data directory, even if that has to be created first.
+    const isInside = existsSync(directory) || this.#identities.length > 0;
+    this.#scratch = isInside ? `${directory}/recovering` : `${directory}.recovering`;
+    this.#work = `${this.#scratch}/work/${randomUUID()}`;
     this.#owner = ownerFor(directory);
     this.#isNew = !existsSync(directory);
     const files = tls ?? ownCertificates(directory);
@@ -200,7 +218,7 @@ export class RecoveryTarget {
 
   /** Returns an unused path on the data's own volume. Anything created there is removed by {@link close}. */
   freePath(): string {
-    const path = `${this.#scratch}/work/copy-${++this.#copyCount}`;
+    const path = `${this.#work}/copy-${++this.#copyCount}`;
     makeDurably(dirname(path), this.#platform);
     return path;
   }
@@ -209,11 +227,18 @@ export class RecoveryTarget {
    * Reads the snapshot file or data directory at `path`, by default the local data directory. `walOfPath` defaults to
    * member/wal below `path`. Rejects with an Error that describes the problem with the files.
    */
-  read(path?: string, walOfPath?: string): Promise<Copy> {
+  async read(path?: string, walOfPath?: string): Promise<Copy> {
     const { dataDirectory, walDirectory } = this.config;
     const scratch = this.freePath();
+    if (path !== undefined && isEncrypted(path)) {
+      const descriptor = await decryptToUnlinked(path, this.#identities, this.#scratch);
+      this.#decrypted.push(descriptor);
+      return readSnapshotWithCa(path, pathOfDescriptor(descriptor), this.#identities, this.#platform);
+    }
     return readCopy(
-      path === undefined ? { path: dataDirectory, walDirectory, scratch } : { path, walDirectory: walOfPath, scratch },
+      path === undefined
+        ? { path: dataDirectory, walDirectory, scratch }
+        : { path, walDirectory: walOfPath, scratch, identities: this.#identities },
       this.#platform,
     );
   }
@@ -339,7 +364,7 @@ export class RecoveryTarget {
     const forced = ids === null ? undefined : storedFork(source, ids, platform);
     const { bootstrap, contents, successors } = newCluster({ ...plan, forced }, randomId, platform.clock.wallMs());
     const { clusterId } = bootstrap;
-    const directory = `${this.#scratch}/work/member`;
+    const directory = `${this.#work}/member`;
     makeDurably(`${directory}/wal`, platform);
     await buildMember(directory, `${directory}/wal`, contents, bootstrap, { ...platform, storage: storageMachine() });
     platform.disk.syncDirectory(directory);
@@ -407,7 +432,10 @@ export class RecoveryTarget {
     if (this.#lock === null) return;
     if (this.#offered !== null) withdraw(this.config.dataDirectory, this.#offered);
     rmSync(this.#scratch, { recursive: true, force: true });
-    if (this.#isNew) removeEmptyParents(this.#owner, this.config.dataDirectory);
+    for (const descriptor of this.#decrypted.splice(0)) closeSync(descriptor);
+    const { dataDirectory } = this.config;
+    if (this.#isNew && existsSync(dataDirectory) && readdirSync(dataDirectory).length === 0) rmdirSync(dataDirectory);
+    if (this.#isNew) removeEmptyParents(this.#owner, dataDirectory);
     this.#lock.release();
     this.#lock = null;
   }

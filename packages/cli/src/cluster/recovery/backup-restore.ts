@@ -54,7 +54,8 @@ async function readBackup({ recoveryTarget, values, local }: RecoveryContext, gi
   };
   const { path, origin, timeMs } = await findBackup(given, search);
   const copy = await recoveryTarget.read(path).catch((error: Error) => {
-    throw new CommandFailure(`cannot read ${origin}: ${error.message.replaceAll(path, origin)}`, { cause: error });
+    const reason = error.message.startsWith(`${path} is `) ? `it${error.message.slice(path.length)}` : error.message;
+    throw new CommandFailure(`cannot read ${origin}: ${reason.replaceAll(path, origin)}`, { cause: error });
   });
   for (const warning of await provenanceWarnings(origin, search)) printLine(warning);
   // A backup written by an older Quorate release does not record the cluster's backup settings, so guess the

@@ -19,6 +19,12 @@ export const RECOVERY_OPTIONS: OptionTable = {
     value: "URL",
     help: "On a machine without a member, instead: where other members will find it.",
   },
+  identity: {
+    type: "string",
+    multiple: true,
+    value: "FILE",
+    help: "A file with the age private key that decrypts an encrypted backup. May be repeated.",
+  },
   cacert: {
     type: "string",
     value: "FILE",
@@ -62,6 +68,7 @@ const RESTORE_HELP = `Usage:
   quorate cluster restore BACKUP [flags]
     Restore from a backup: replace the existing cluster with a new one that has the contents of BACKUP. BACKUP is a name from
     "quorate backup list", an s3:// URL (with the AWS_* variables), a snapshot file, or a data directory.
+    An encrypted backup needs --identity. On a machine without the built-in CA it also restores the CA, so client files keep working.
 ${restOf(RESTORE_OPTIONS)}`;
 
 /**

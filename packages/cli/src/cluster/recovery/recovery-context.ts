@@ -82,7 +82,8 @@ export async function openRecoveryContext(values: OptionValues): Promise<Recover
     "initial-advertise-peer-urls": peerUrl,
   };
   const defined = Object.entries(settings).filter((each): each is [string, string] => each[1] !== undefined);
-  const recoveryTarget = await RecoveryTarget.open({ settings: new Map(defined), tls });
+  const identityFiles = [values.identity ?? []].flat().map(String);
+  const recoveryTarget = await RecoveryTarget.open({ settings: new Map(defined), tls, identityFiles });
   const isRunning = await isRunningIn(recoveryTarget.config.dataDirectory);
   return {
     recoveryTarget,

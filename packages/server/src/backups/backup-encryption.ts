@@ -1,0 +1,65 @@
+/**
+ * Turns a member's snapshot into an encrypted backup, in the worker process.
+ *
+ *   unlinked snapshot ─▶ append the encrypted CA and the digest ─▶ verify ─▶ encrypt into a named file
+ *
+ * A member has no private key, so the snapshot is verified before it is encrypted. A test restore would leave a
+ * plaintext directory if the process were killed. The snapshot is therefore read in place, with the reader and the
+ * checks that a restore uses.
+ */
+import { createHash } from "node:crypto";
+import { dirname } from "node:path";
+import { CompactedError, readDatabase, writeTrailerSection } from "@quorate/mvcc";
+import { type DiskFile, silentLog } from "@quorate/platform";
+import { type CaState, encryptCa, encryptFile } from "../offline-tools/encrypted-snapshot.ts";
+import { keysHashOf } from "../offline-tools/snapshot-file.ts";
+import { NodeDisk } from "../system/disk.ts";
+import { checkFreeSpace } from "./directory-destination.ts";
+import { type ExpectedHash, type Verdict, verdictOf } from "./restore-verification.ts";
+
+export interface EncryptionRequest {
+  /** The path of the encrypted file to create. */
+  readonly to: string;
+  readonly recipients: readonly string[];
+  /** The built-in CA for the backup to carry, or null for none. */
+  readonly ca: CaState | null;
+  readonly expected: ExpectedHash;
+}
+
+const CHUNK_BYTES = 1024 * 1024;
+
+/**
+ * Completes, verifies and encrypts the database at `path`. The encrypted file is created only if the verdict is "same".
+ * Rejects if the snapshot is corrupt, its hash differs from the member's, or the disk lacks space.
+ */
+export async function verifyAndEncrypt(
+  path: string,
+  { to, recipients, ca, expected }: EncryptionRequest,
+): Promise<Verdict> {
+  const file = new NodeDisk().open(path, "write");
+  try {
+    checkFreeSpace(dirname(to), "encrypting the backup", file.sizeBytes());
+    if (ca !== null) writeTrailerSection(file, file.sizeBytes(), "ca", await encryptCa(ca, recipients));
+    const digest = digestOf(file);
+    file.write(digest, 0, digest.length, file.sizeBytes());
+    readDatabase("the snapshot", file, { addRecord: () => {}, addRow: () => {} });
+    const found = await keysHashOf({ path, revision: expected.hashRevision, timeoutMs: 0, log: silentLog });
+    if (verdictOf(found, expected) === "overtaken") return "overtaken";
+  } catch (error) {
+    if (error instanceof CompactedError) return "overtaken";
+    throw error;
+  } finally {
+    file.close();
+  }
+  await encryptFile(path, to, recipients);
+  return "same";
+}
+
+function digestOf(file: DiskFile): Buffer {
+  const hash = createHash("sha256");
+  const chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
+  for (let at = 0, sizeBytes = file.sizeBytes(); at < sizeBytes; at += CHUNK_BYTES) {
+    hash.update(chunk.subarray(0, file.read(chunk, CHUNK_BYTES, at)));
+  }
+  return hash.digest();
+}

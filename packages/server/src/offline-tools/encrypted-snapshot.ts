@@ -1,0 +1,141 @@
+/**
+ * Encrypts and decrypts snapshots in the age format, in constant memory. A decrypted snapshot exists only as an unlinked
+ * file (system/unlinked-file.ts).
+ *
+ * The built-in CA travels in a section of the snapshot's trailer (mvcc/src/backend/snapshot-trailer.ts), as JSON that is
+ * encrypted a second time to the same recipients. So the output of `age -d`, and the database that etcdutl makes of it,
+ * do not reveal the CA key.
+ */
+import { closeSync, writeFileSync } from "node:fs";
+import { type FileHandle, open } from "node:fs/promises";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
+import { openUnlinked } from "../system/unlinked-file.ts";
+import type { Decrypter, Encrypter } from "./age-library.ts";
+import { withFile, withSystemErrors } from "./errors.ts";
+import { headOf, isAge } from "./file-type-detection.ts";
+import { availableBytesIn } from "./gzipped-snapshot.ts";
+
+/** The files of the built-in CA that a restore needs, as text by file name. */
+export type CaState = Readonly<Record<string, string>>;
+
+const READ_BYTES = 256 * 1024;
+/** The limit on a file's header, which the library reads into memory. Sixteen post-quantum recipients need 25 KiB. */
+const HEADER_BYTES_MAX = 1024 * 1024;
+
+/** Detects the age format by the file's contents instead of its name. Returns false for an unreadable file. */
+export function isEncrypted(path: string): boolean {
+  return isAge(headOf(path));
+}
+
+/**
+ * Encrypts the file `from` into the new file `to`, with mode 0600. The caller must remove that file, even after a
+ * failure. Rejects with file system errors.
+ */
+export async function encryptFile(from: string, to: string, recipients: readonly string[]): Promise<void> {
+  const encrypter = await encrypterFor(recipients);
+  await withHandle(open(from), (source) =>
+    withHandle(open(to, "wx", 0o600), async (target) => {
+      for await (const chunk of await encrypter.encrypt(streamOf(source))) writeFileSync(target.fd, chunk);
+    }),
+  );
+}
+
+/**
+ * Decrypts `path` into an unlinked file on the volume of `directory`, and resolves with that file's descriptor, which
+ * the caller must close. Rejects with RefusedError if no identity fits, the file is truncated or corrupt, or the volume
+ * would fill up, and with FileError if no file can be created in `directory`.
+ */
+export async function decryptToUnlinked(
+  path: string,
+  identities: readonly string[],
+  directory: string,
+): Promise<number> {
+  if (identities.length === 0) {
+    throw new RefusedError(`${path} is encrypted with age: name the file with its private key in --identity`);
+  }
+  const head = headOf(path, HEADER_BYTES_MAX).toString("latin1");
+  if (!head.startsWith("age-encryption.org/") || /^-> scrypt /m.test(head.slice(0, 100))) {
+    throw new RefusedError(
+      `${path} is encrypted with age's --armor or --passphrase: decrypt it with "age -d", and name the result`,
+    );
+  }
+  if (!head.includes("\n--- ")) throw damaged(path);
+  const decrypter = await decrypterFor(identities);
+  const descriptor = withFile("create a file in", directory, () => openUnlinked(directory));
+  const decrypt = async (source: FileHandle): Promise<void> => {
+    if ((await source.stat()).size > availableBytesIn(directory)) {
+      throw new RefusedError(`no space left in ${directory} to decrypt ${path}`);
+    }
+    for await (const chunk of await decrypter.decrypt(streamOf(source))) writeFileSync(descriptor, chunk);
+  };
+  try {
+    await withSystemErrors(() => withHandle(open(path), decrypt));
+    return descriptor;
+  } catch (error) {
+    closeSync(descriptor);
+    throw explained(path, error as Error);
+  }
+}
+
+/** Returns the payload of the trailer section "ca". */
+export async function encryptCa(state: CaState, recipients: readonly string[]): Promise<Uint8Array> {
+  return (await encrypterFor(recipients)).encrypt(JSON.stringify(state));
+}
+
+/** Decodes the trailer section "ca" of the snapshot `path`. Rejects with RefusedError. */
+export async function decryptCa(path: string, payload: Uint8Array, identities: readonly string[]): Promise<CaState> {
+  const decrypter = await decrypterFor(identities);
+  try {
+    const state: CaState = JSON.parse(await decrypter.decrypt(payload, "text"));
+    if (Object.values(state).every((text) => typeof text === "string")) return state;
+  } catch (error) {
+    throw explained(`the CA in ${path}`, error as Error);
+  }
+  throw damaged(`the CA in ${path}`);
+}
+
+/** Converts an error of the library into a sentence. The library's errors differ only in their messages. */
+function explained(subject: string, cause: Error): Error {
+  if (cause instanceof RefusedError) return cause;
+  if (!cause.message.startsWith("no identity matched")) return damaged(subject, cause);
+  return new RefusedError(`${subject} is not encrypted to any key in --identity`, { cause });
+}
+
+/** Authenticated encryption cannot tell a missing end from changed bytes. */
+function damaged(subject: string, cause?: Error): RefusedError {
+  return new RefusedError(`${subject} is truncated or corrupt: copy it again, or use another backup`, { cause });
+}
+
+async function encrypterFor(recipients: readonly string[]): Promise<Encrypter> {
+  const encrypter = new (await import("./age-library.ts")).Encrypter();
+  for (const recipient of recipients) encrypter.addRecipient(recipient);
+  return encrypter;
+}
+
+async function decrypterFor(identities: readonly string[]): Promise<Decrypter> {
+  const decrypter = new (await import("./age-library.ts")).Decrypter();
+  for (const identity of identities) decrypter.addIdentity(identity);
+  return decrypter;
+}
+
+/** Streams a file from its start. The stream reads only as fast as it is consumed. */
+function streamOf(file: FileHandle): ReadableStream<Uint8Array> {
+  let position = 0;
+  return new ReadableStream({
+    async pull(controller) {
+      const { buffer, bytesRead } = await file.read(Buffer.allocUnsafeSlow(READ_BYTES), 0, READ_BYTES, position);
+      position += bytesRead;
+      if (bytesRead === 0) controller.close();
+      else controller.enqueue(buffer.subarray(0, bytesRead));
+    },
+  });
+}
+
+async function withHandle(opening: Promise<FileHandle>, work: (file: FileHandle) => Promise<void>): Promise<void> {
+  const file = await opening;
+  try {
+    await work(file);
+  } finally {
+    await file.close();
+  }
+}
