@@ -122,13 +122,19 @@ test("with auth enabled, the JSON API rejects client certificates with a common 
 });
 
 test("pages of other origins and rebound pages cannot read /debug/, but programs can, and anyone reads /metrics", () => {
-  const foreign = { headers: { origin: "http://other.org", "sec-fetch-site": "cross-site" } };
-  const rebound = { host: "other.org", headers: { "accept-language": "en" } };
+  const ask = (scene: Scene, target: string, headers: Record<string, string>): FakeExchange => {
+    const exchange = new FakeExchange("GET", target, { headers });
+    Object.assign(exchange.request, { host: headers.host ?? "localhost" });
+    scene.web.handle(exchange);
+    return exchange;
+  };
+  const foreign = { origin: "http://other.org", "sec-fetch-site": "cross-site" };
+  const rebound = { host: "other.org", "accept-language": "en" };
   const scene = new Scene();
   for (const request of [foreign, rebound]) {
-    assert.equal(scene.ask("GET", "/debug/vars", request).status, 403);
-    assert.equal(scene.ask("GET", "/metrics", request).text, "endpoint");
+    assert.equal(ask(scene, "/debug/vars", request).status, 403);
+    assert.equal(ask(scene, "/metrics", request).text, "endpoint");
   }
-  assert.equal(scene.ask("GET", "/debug/vars", { host: "other.org" }).text, "endpoint");
-  assert.equal(new Scene([], ["*"]).ask("GET", "/debug/vars", foreign).text, "endpoint");
+  assert.equal(ask(scene, "/debug/vars", { host: "other.org" }).text, "endpoint");
+  assert.equal(ask(new Scene([], ["*"]), "/debug/vars", foreign).text, "endpoint");
 });
