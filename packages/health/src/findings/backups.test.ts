@@ -94,3 +94,12 @@ test("settings from a file are ignored unless each is one line of text", () => {
     assert.equal(backupSettingsIn(json), undefined);
   }
 });
+
+test("members that differ in --backup-encrypt-to are reported", () => {
+  const to = (encryptTo: string): Partial<BackupsReport> => ({ settings: { to: "/b", encryptTo } });
+  assert.deepEqual(kinds(diagnoseMembers(members(to("a,b"), to("b,a")))), []);
+  assert.deepEqual(kinds(diagnoseMembers(members(to("a,b"), to("a")))), ["backup-recipients-differ"]);
+  const { health, findings } = diagnoseMembers(members({}, to("a")));
+  assert.equal(health, "degraded");
+  assert.match(sentencesOf(findings[0]!), /^m1 has no --backup-encrypt-to, although m2 encrypts its backups/);
+});

@@ -119,3 +119,19 @@ test("an unreadable object is not deleted, unless it is in archive storage", asy
   assert.equal(await expire(destination, backup!), true);
   assert.equal(s3.objects.size, 0);
 });
+
+test("encrypted and unencrypted backups in one destination have their own markers, and expire separately", async (t) => {
+  const [directory, source] = [scratch(t), join(scratch(t), "file")];
+  const destination = await openDestination(directory);
+  const plain = { ...at(1, OURS), sizeBytes: 32 };
+  const encrypted = { ...plain, name: `${plain.name}.age`, series: CLONE };
+  for (const backup of [plain, encrypted]) {
+    writeFileSync(source, digestOf(backup.name));
+    assert.ok(await claim(destination, backup, digestOf(backup.name)));
+    await destination.put(source, backup.name);
+  }
+  assert.deepEqual((await seriesIn(destination)).sort(), [OURS, CLONE]);
+  assert.ok(await expire(destination, encrypted));
+  assert.deepEqual(await listWithSeries(destination), [plain]);
+  assert.equal((await destination.names(".owner-")).length, 1);
+});

@@ -305,3 +305,21 @@ test("errors name their cause, and contain no credentials that the server echoes
   s3.faults.ListObjectsV2 = (call) => call.answer(400, elsewhere);
   await assert.rejects(destination.list(), /set AWS_REGION to eu-west-1$/);
 });
+
+test("server-side encryption is requested when an object is created, and a server that ignores it is reported", async (t) => {
+  const { s3 } = await bucket(t);
+  const serverSideEncryption = { algorithm: "aws:kms", kmsKeyId: "alias/backups" } as const;
+  const destination = await openBucket(
+    { ...ADDRESS, serverSideEncryption },
+    { ...KEYS, AWS_ENDPOINT_URL: s3.endpoint },
+  );
+  await assert.rejects(destination.putEmpty("marker"), /does not confirm the encryption aws:kms/);
+  assert.equal(s3.objects.size, 0);
+  for (const { path } of [SMALL, IN_PARTS]) await destination.put(path, NAME);
+  assert.ok(s3.operations.includes("CreateMultipartUpload"));
+  for (const { operation, request } of s3.calls) {
+    const sent = ["", "-aws-kms-key-id"].map((suffix) => request.headers[`x-amz-server-side-encryption${suffix}`]);
+    const creates = operation === "PutObject" || operation === "CreateMultipartUpload";
+    assert.deepEqual(sent, creates ? ["aws:kms", "alias/backups"] : [undefined, undefined], operation);
+  }
+});

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BackupsReport } from "@quorate/health";
-import { backoffMsAfter, cautionMs, nextBackupMember } from "./schedule.ts";
+import { backoffMsAfter, cautionMs, nextBackupMember, plaintextObstacle } from "./schedule.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -66,4 +66,13 @@ test("members that are low on memory wait for a peer that has stopped responding
   assert.equal(cautionMs([], [], 3_600_000), 0);
   assert.equal(cautionMs(["a"], [{ id: "b", backups }], 3_600_000), 300_000);
   assert.equal(cautionMs([], [{ id: "a", backups: { ...backups, killPauseMs: 7000 } }], 1000), 7000);
+});
+
+test("a member without --backup-encrypt-to makes no backup while another member encrypts, or might", () => {
+  const backups = { place: "/b", everyMs: HOUR_MS, watchedMs: 0, isReady: false };
+  const encrypting = { id: "b", backups: { ...backups, settings: { to: "/b", encryptTo: "age1" } } };
+  assert.match(plaintextObstacle([encrypting], true, "n.db")!, /another member encrypts/);
+  assert.match(plaintextObstacle([], false, "n.db.age")!, /does not respond/);
+  assert.equal(plaintextObstacle([{ id: "b", backups }], true, "n.db.age"), null);
+  assert.equal(plaintextObstacle([], false, "n.db"), null);
 });

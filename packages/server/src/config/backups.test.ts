@@ -16,6 +16,8 @@ test("--backup-to alone takes hourly backups, and keeps all for a day and one a 
     destination: "s3://vault/a",
     everyMs: 3_600_000,
     keep: { allMs: 86_400_000, thinned: [{ periodMs: 86_400_000, count: 30 }] },
+    encryption: null,
+    serverSideEncryption: null,
     settings: { to: "s3://vault/a", every: "1h", keep: "24h,30d" },
   });
 });
@@ -66,4 +68,16 @@ test("a data or WAL directory with an unexpanded name is not created, and one th
   assert.equal(dataDirectory, literal);
   assert.equal(started("wal-dir", `${literal}/new/wal`).walDirectory, `${literal}/new/wal`);
   assert.match(notices.join(), /^--data-dir has a variable .* names the directory/);
+});
+
+test("server-side encryption takes S3's algorithms, and a KMS key implies aws:kms", () => {
+  const of = (algorithm: string, key = "", to = "s3://vault"): unknown =>
+    configWith({ "backup-to": to, "backup-s3-sse": algorithm, "backup-s3-sse-kms-key-id": key }).backups
+      ?.serverSideEncryption;
+  assert.deepEqual(of(" aes256"), { algorithm: "AES256", kmsKeyId: null });
+  assert.deepEqual(of("", "alias/backups"), { algorithm: "aws:kms", kmsKeyId: "alias/backups" });
+  assert.throws(() => of("kms"), /must be one of AES256, aws:kms/);
+  assert.throws(() => of("AES256", "alias/backups"), /AES256 uses no KMS key/);
+  assert.throws(() => of("aws:kms", "a\r\nx-amz-acl: public-read"), /must be the ID, ARN or alias/);
+  assert.throws(() => of("AES256", "", "/backups"), /needs an s3:\/\/ destination/);
 });

@@ -61,9 +61,7 @@ export function backupsOf(values: SettingValues): BackupConfig | null {
   if (keep.thinned.length === 0 && values.text("backup-keep").trim().endsWith("m") && keep.allMs < everyMs) {
     throw new ConfigError("--backup-keep is shorter than --backup-every: m means minutes, and a month is 30d");
   }
-  const encryption = values.isSet("backup-encrypt-to")
-    ? { recipients: parseRecipients(values.text("backup-encrypt-to")), carriesCa: values.boolean("backup-ca") }
-    : null;
+  const encryption = encryptionOf(values);
   const serverSideEncryption = serverSideEncryptionOf(values);
   if (to === null) return null;
   const destination = destinationOf(to);
@@ -90,6 +88,12 @@ function destinationOf(to: string): string {
   } catch (error) {
     throw new ConfigError(`--backup-to: ${(error as Error).message}`, { cause: error });
   }
+}
+
+function encryptionOf(values: SettingValues): BackupEncryption | null {
+  const [text, carriesCa] = [values.text("backup-encrypt-to"), values.boolean("backup-ca")];
+  // An empty value is rejected, because an unset shell variable would otherwise turn encryption off.
+  return values.isSet("backup-encrypt-to") ? { recipients: parseRecipients(text), carriesCa } : null;
 }
 
 function serverSideEncryptionOf(values: SettingValues): ServerSideEncryption | null {
