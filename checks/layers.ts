@@ -25,6 +25,7 @@ export const SERVER_LAYERS: readonly string[] = [
   "http",
   "metrics",
   "peers",
+  "audit",
   "diagnosis",
   "web",
   "pki",

@@ -24,7 +24,7 @@ export interface GatewayContext {
 /** The client on whose behalf a call is made: the properties that the authentication and authorization checks need. */
 export type CallOrigin = Pick<
   ServerCall,
-  "assumedUser" | "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName"
+  "assumedUser" | "audit" | "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName"
 > &
   Partial<Pick<ServerCall, "sendHeader">>;
 

@@ -8,3 +8,4 @@ export { httpStatusOf } from "./context.ts";
 export { JsonApi } from "./json/json-api.ts";
 export { KeyUrls } from "./keys/kv-router.ts";
 export type { JsonList } from "./keys/list.ts";
+export { operationOf } from "./operation.ts";

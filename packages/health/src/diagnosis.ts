@@ -4,6 +4,7 @@
  * the result depends only on the arguments.
  */
 
+import { auditLogFindings } from "./findings/audit-log.ts";
 import { backupFindings } from "./findings/backups.ts";
 import { certificateFindings } from "./findings/certificates.ts";
 import { clusterSetupFindings } from "./findings/cluster-setup.ts";
@@ -93,6 +94,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...heavyHitterFindings(members),
     ...certificateFindings(members, nowMs),
     ...backupFindings(members),
+    ...auditLogFindings(members),
     ...largeRevisionFindings(report),
     ...clusterSetupFindings(members, quorum.voters),
     ...observerPartitionFindings(reachedByPeers),

@@ -38,6 +38,7 @@ export type { ObserverState, SeenObserver, UpstreamReport } from "./observer-rep
 export { forPeerPort, type Observer, observersOf, unlistedCount } from "./observer-status.ts";
 export {
   type Alarm,
+  type AuditReport,
   backupSettingsOf,
   type Certificate,
   type ClusterReport,

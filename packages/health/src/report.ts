@@ -116,6 +116,8 @@ export interface SelfReport {
   readonly connections?: ResourceUse;
   /** The resident memory and the memory limit of the machine or container, in bytes. */
   readonly memory?: ResourceUse & { readonly limitedBy: "machine" | "container" };
+  /** The state of the audit log; absent without --audit-log. */
+  readonly audit?: AuditReport;
   /** True if the member runs with --unsafe-no-fsync. */
   readonly isUnsynced?: boolean;
   /** The member's insecure settings. Absent if the member runs an older Quorate release. */
@@ -268,6 +270,18 @@ export interface RescueRevisions {
  */
 export function reportText(report: SelfReport | ClusterReport, isForRoot: boolean): string {
   return JSON.stringify(report, (name, value) => (name === "forRoot" && !isForRoot ? undefined : value));
+}
+
+/** The state of a member's audit log. */
+export interface AuditReport {
+  /** Why lines are not being written; absent if they are. */
+  readonly problem?: string;
+  /** True while --audit-log-required makes the member refuse requests. */
+  readonly isRefusing: boolean;
+  /** The number of lines lost since the process started. */
+  readonly droppedLines: number;
+  /** True if a line was lost in the last ten minutes. */
+  readonly hasRecentLoss: boolean;
 }
 
 /** The recent latencies of durable writes. */

@@ -259,6 +259,14 @@ export interface MemberFlags {
   readonly logRotationConfigJson?: string | undefined;
   /** Slower calls are logged. Default: `"300ms"`. */
   readonly warningUnaryRequestDuration?: Duration | undefined;
+  /** Append a JSON line for each write, admin request, login and denial to this file, or to stdout. */
+  readonly auditLog?: string | undefined;
+  /** Also log every read to the audit log. Default: `false`. */
+  readonly auditLogReads?: boolean | undefined;
+  /** Also log the reads that overlap these key prefixes to the audit log. */
+  readonly auditLogReadPrefixes?: readonly string[] | undefined;
+  /** Refuse requests while their audit lines cannot be written. Default: `false`. */
+  readonly auditLogRequired?: boolean | undefined;
   /** Take automatic backups to this directory or to s3://BUCKET/PREFIX (configured by AWS_* environment variables). */
   readonly backupTo?: string | undefined;
   /** Time between backups, such as 15m or 1d. Default: `"1h"`. */

@@ -56,6 +56,7 @@ export class JsonCall
   state: unknown = undefined;
   usage: unknown = undefined;
   trace: unknown = undefined;
+  audit: unknown;
   isRead = false;
   isCarriedOut = false;
   receivedBytes = 0;
@@ -88,6 +89,7 @@ export class JsonCall
   constructor(exchange: HttpExchange, route: Route, method: Method, timeoutMs: number, shared: SharedResources) {
     this.path = route.path;
     this.connection = exchange.connection;
+    this.audit = exchange.audit;
     this.deadlineMs =
       timeoutMs === Number.POSITIVE_INFINITY ? timeoutMs : shared.context.clock.monotonicMs() + timeoutMs;
     this.#exchange = exchange;

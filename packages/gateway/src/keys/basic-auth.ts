@@ -205,7 +205,7 @@ class SteppedCall implements RunningCall {
 
 /** Returns a call origin that carries `token` instead of the client's password. */
 function withToken(origin: CallOrigin, token: string | null): CallOrigin {
-  const { connection, deadlineMs, peerCommonName } = origin;
+  const { audit, connection, deadlineMs, peerCommonName } = origin;
   const metadata = (name: string): string | undefined => {
     if (name === "authorization") return undefined;
     return name === "token" ? (token ?? undefined) : origin.metadata(name);
@@ -215,7 +215,7 @@ function withToken(origin: CallOrigin, token: string | null): CallOrigin {
     return value === undefined ? undefined : Buffer.from(value, "latin1");
   };
   const sendHeader = (name: string, value: string): void => origin.sendHeader?.(name, value);
-  return { connection, deadlineMs, peerCommonName, metadata, metadataBytes, sendHeader };
+  return { audit, connection, deadlineMs, peerCommonName, metadata, metadataBytes, sendHeader };
 }
 
 /** True if logging in again may fix the failure. etcd's client retries on the same errors. */

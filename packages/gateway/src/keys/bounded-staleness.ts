@@ -23,7 +23,7 @@ export function isBounded({ parameters }: KeyRequest): boolean {
  */
 export function boundedOrigin(request: KeyRequest, stricter: Partial<Bound> = {}): CallOrigin {
   if (!isBounded(request)) return request;
-  const { assumedUser, connection, deadlineMs, exchange, parameters, peerCommonName } = request;
+  const { assumedUser, audit, connection, deadlineMs, exchange, parameters, peerCommonName } = request;
   // A bare number means seconds, as for `ttl` and `timeout`.
   const requestedAge = parameters.get("max-age")?.replace(/^\s*([\d.]+)\s*$/, "$1s");
   const requestedMs = requestedAge === undefined ? undefined : checked("max-age", parseMaxAge(requestedAge));
@@ -33,6 +33,7 @@ export function boundedOrigin(request: KeyRequest, stricter: Partial<Bound> = {}
   const revision = `${Math.max(requestedRevision, stricter.minRevision ?? 0)}`;
   return {
     assumedUser,
+    audit,
     connection,
     deadlineMs,
     peerCommonName,

@@ -26,6 +26,7 @@ export class KeyRequest implements CallOrigin {
   readonly key: Buffer;
   readonly parameters: URLSearchParams;
   readonly connection: ServerPeer;
+  readonly audit: unknown;
   readonly deadlineMs: number = Number.POSITIVE_INFINITY;
   /**
    * The user as whom this request runs if it is a read without credentials (--anonymous-reader). Undefined for other
@@ -41,6 +42,7 @@ export class KeyRequest implements CallOrigin {
     this.key = bytesOf(question < 0 ? target.slice(PREFIX.length) : target.slice(PREFIX.length, question));
     this.parameters = new URLSearchParams(question < 0 ? "" : target.slice(question + 1));
     this.connection = exchange.connection;
+    this.audit = exchange.audit;
     const isRead = method === "GET" || method === "HEAD";
     for (const [header, parameter] of BOUND_HEADERS) {
       const value = isRead ? exchange.request.header(header) : undefined;

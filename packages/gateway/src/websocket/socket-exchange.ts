@@ -35,6 +35,7 @@ const NOTHING = Buffer.alloc(0);
 export class SocketExchange implements HttpExchange, FrameSink {
   readonly request: HttpRequest;
   readonly connection: ServerPeer;
+  readonly audit: unknown;
   owner: ExchangeOwner | null = null;
   commonHeaders: HeaderFields = {};
   readonly #socket: Duplex;
@@ -82,6 +83,7 @@ export class SocketExchange implements HttpExchange, FrameSink {
     const header = (name: string): string | undefined => headers.get(name);
     this.request = { method: "POST", target, host, isTls, version, header, names: () => [...headers.keys()] };
     this.connection = outer.connection;
+    this.audit = outer.audit;
     this.#socket = socket;
     this.#hasOneRequest = hasOneRequest;
     this.#timers = timers;

@@ -6,6 +6,8 @@ import { type Alarm, type ClusterReport, nameOf, type ReportedMember, type SelfR
 
 export type FindingKind =
   | "alarm"
+  | "audit-log"
+  | "audit-log-gap"
   | "backup-fails"
   | "backup-overdue"
   | "backup-recipients-differ"

@@ -70,6 +70,8 @@ export interface HttpExchange {
   /** False once the response is complete or the client has disconnected. */
   readonly isOpen: boolean;
   owner: ExchangeOwner | null;
+  /** The audit log's state for this request, which the calls made for it inherit; undefined without an audit log. */
+  readonly audit?: unknown;
   /**
    * Extra response headers, which are sent in addition to the headers passed to `respond` or `begin`. Initially empty.
    */

@@ -37,6 +37,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
   state: unknown = undefined;
   usage: unknown = undefined;
   trace: unknown = undefined;
+  audit: unknown = undefined;
   isRead = false;
   isCarriedOut = false;
   receivedBytes = 0;

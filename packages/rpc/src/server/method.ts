@@ -58,6 +58,8 @@ export interface ServerCall {
   state: unknown;
   /** Per-call state that a service or the server's hooks use to account for the client's usage. */
   usage: unknown;
+  /** The audit log's state for the client request that this call serves; undefined without an audit log. */
+  audit?: unknown;
   /**
    * The service sets this flag if the call is read-only although its method can write. The server's hooks read the
    * flag.
@@ -198,7 +200,7 @@ export interface AcceptedSocket {
 }
 
 /** The view of a call that the metrics and tracing hooks ({@link RpcHooks}) receive. */
-export interface ObservedCall extends Pick<ServerCall, "state" | "usage"> {
+export interface ObservedCall extends Pick<ServerCall, "audit" | "state" | "usage"> {
   readonly path: string;
   readonly connection: ServerPeer;
   /** The monotonic time at which the call began. */

@@ -78,7 +78,7 @@ export function readSource(typed: string, environment: NodeJS.ProcessEnv): strin
  * Removes surrounding whitespace and quotes. Also removes zero-width spaces and surrounding curly quotes, because text
  * copied from a web page might contain them. The call to `trim` removes a byte order mark and no-break spaces as well.
  */
-function bare(text: string): string {
+export function bare(text: string): string {
   const trimmed = text.replaceAll("\u200b", "").trim();
   return /^(?:".*"|'.*'|\u201c.*\u201d|\u2018.*\u2019)$/s.test(trimmed) ? trimmed.slice(1, -1).trim() : trimmed;
 }

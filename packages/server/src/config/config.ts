@@ -10,6 +10,7 @@ import type { AutoCompaction, MemberOptions, MemberSettings, Platform, StartupSe
 import { isTls, VERSIONS } from "@quorate/membership";
 import { parseDurationMs } from "@quorate/platform";
 import { type BuiltInCaConfig, OBSERVER_NAME, withAddress } from "./address-flag.ts";
+import { type AuditConfig, auditOf } from "./audit.ts";
 import { type AuthTokenConfig, parseAuthToken, refusalToIssue } from "./auth-token.ts";
 import { type BackupConfig, backupNotices, backupsOf } from "./backups.ts";
 import { bootstrapOf } from "./bootstrap.ts";
@@ -69,6 +70,8 @@ export interface Config extends MemberSettings, StartupSettings, Addresses, Boot
   readonly log: LogConfig;
   /** The distributed tracing settings, or null if tracing is disabled. */
   readonly tracing: TracingConfig | null;
+  /** The audit log's settings, or null if it is off. */
+  readonly audit: AuditConfig | null;
   /** The automatic backup settings, or null if this member takes no backups. */
   readonly backups: BackupConfig | null;
   readonly slowRequestMs: number;
@@ -174,6 +177,7 @@ export function configOf(
     peerTls: builtInCa === null ? peerTls : { ...peerTls, callersCommonName: OBSERVER_NAME },
     log: logOf(values),
     tracing: tracingOf(values),
+    audit: auditOf(values),
     backups: backupsOf(values),
     heartbeatMs,
     snapshotCount: values.positive("snapshot-count", 10_000),

@@ -417,6 +417,16 @@ export const FLAGS: readonly Flag[] = [
     "Size (megabytes) at which logs rotate, and how many days and files to keep (0: all).",
   ),
   flag("warning-unary-request-duration", "duration", "300ms", "Slower calls are logged."),
+  // Audit log flags.
+  own(
+    "audit-log",
+    "string",
+    "",
+    "Append a JSON line for each write, admin request, login and denial to this file, or to stdout.",
+  ),
+  own("audit-log-reads", "boolean", "false", "Also log every read to the audit log."),
+  own("audit-log-read-prefixes", "list", "", "Also log the reads that overlap these key prefixes to the audit log."),
+  own("audit-log-required", "boolean", "false", "Refuse requests while their audit lines cannot be written."),
   // Backup flags.
   own(
     "backup-to",

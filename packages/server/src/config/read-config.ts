@@ -218,6 +218,7 @@ export function parseEnvironment(
  * itself.
  */
 const NEVER_QUOTED: ReadonlySet<string> = new Set([
+  "audit-log",
   "auto-compaction-mode",
   "auto-compaction-retention",
   "backup-s3-sse",

@@ -181,6 +181,8 @@ export class Listener {
 
   #accept(socket: Socket): void {
     socket.on("error", ignoreReset);
+    // Node caches the address at its first use. The kernel does not report it once the client has reset the connection.
+    void socket.remoteAddress;
     if (this.#limiter?.admit(socket) === false) {
       socket.destroy();
       return;

@@ -34,6 +34,7 @@ import type { Config } from "../config/config.ts";
 import type { AutoBootstrapConfig } from "../config/join-flags.ts";
 import { text } from "../http/responses.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
+import type { PeerAudit } from "../peers/router.ts";
 import { NOT_FOUND, type RouteHandlers } from "../peers/router.ts";
 import { BuiltInCa, isObserverCertificate, isValidForHost, randomId } from "../pki/built-in-ca.ts";
 import { hasOwnKey } from "../pki/own-key-routes.ts";
@@ -181,7 +182,7 @@ export class JoinController {
    * Creates the listener through which new members join the cluster. It admits them only once this member is serving.
    * Until then, it only tells machines that probe with --join-secret that a cluster exists.
    */
-  createJoinListener(member: Member, client: PeerClient, splits: SplitDetector): JoinListener {
+  createJoinListener(member: Member, client: PeerClient, splits: SplitDetector, audit?: PeerAudit): JoinListener {
     const { clock, timers, log } = this.#deps;
     return new JoinListener({
       timers,
@@ -193,6 +194,7 @@ export class JoinController {
       names: this.#config.names,
       handshakes: this.#handshakes,
       splits,
+      audit,
       isServing: () => this.#isServing,
     });
   }

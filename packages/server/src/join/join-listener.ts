@@ -20,7 +20,7 @@ import type { Handshakes } from "../bootstrap/discovery-handshake.ts";
 import { PeerHttpServer } from "../http/peer-http-server.ts";
 import { json } from "../http/responses.ts";
 import { readSmallBody } from "../peers/dialer.ts";
-import { anonymousRouter, type PeerCall } from "../peers/router.ts";
+import { anonymousRouter, type PeerAudit, type PeerCall } from "../peers/router.ts";
 import { handleSummary } from "../peers/split-brain-probe.ts";
 import type { BuiltInCa } from "../pki/built-in-ca.ts";
 import { observerRequestOf, verifyRenewal } from "./observer-certificate-request.ts";
@@ -29,6 +29,7 @@ interface JoinListenerOptions extends Omit<JoinServiceOptions, "admitObserver"> 
   readonly authority: BuiltInCa;
   readonly timers: Timers;
   readonly splits: SplitDetector;
+  readonly audit?: PeerAudit | undefined;
   /** Handles discovery handshakes. Default: they are rejected. */
   readonly handshakes?: Handshakes | null;
 }
@@ -53,6 +54,7 @@ export class JoinListener {
         ...(handshakes && { greet: (call) => handshakes.answer(call, (id) => statusOfMember(options, id)) }),
       },
       timers,
+      audit: options.audit,
       provesJoinSecret: (request) => handshakes?.isProvenBy(request) === true,
     });
     this.#http = new PeerHttpServer({ raw }, null, HEAD_MS);
@@ -63,11 +65,16 @@ export class JoinListener {
     this.#http.accept(socket, socket, Buffer.alloc(0));
   }
 
-  #join({ request, respond }: PeerCall): void {
+  #join({ request, respond, audit }: PeerCall): void {
     readSmallBody(request, { idleTimeoutMs: IDLE_TIMEOUT_MS }, (body) => {
       const asked = body === null ? null : joinRequestIn(body.toString("utf8"));
       if (asked === null) return respond(json(400, ""));
-      void this.#service.answer(asked).then((answer) => respond(json(200, JSON.stringify(answer))));
+      audit?.({ fields: { wants: asked.wants, peer_url: "peerUrl" in asked ? asked.peerUrl : undefined } });
+      void this.#service.answer(asked).then((answer) => {
+        const isPostponed = answer.kind === "later" || answer.kind === "elsewhere";
+        audit?.({ outcome: answer.kind === "refused" ? "denied" : isPostponed ? "failed" : "ok" });
+        respond(json(200, JSON.stringify(answer)));
+      });
     });
   }
 }

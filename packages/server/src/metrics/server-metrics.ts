@@ -14,6 +14,7 @@ import type { NodeId } from "@quorate/raft";
 import type { RpcHooks, RpcServer } from "@quorate/rpc";
 import type { Feature } from "../config/feature-gates.ts";
 import type { ConnectionLimiter } from "../http/connection-limiter.ts";
+import { type AuditView, watchAudit } from "./audit-metrics.ts";
 import { type BackupsView, watchBackups } from "./backup-metrics.ts";
 import { callMetrics } from "./call-metrics.ts";
 import { watchConsensus } from "./consensus-metrics.ts";
@@ -97,6 +98,11 @@ export class ServerMetrics {
   /** Registers the diagnosis metrics. Call it once. */
   watchDiagnosis(sources: DiagnosisSources): void {
     watchDiagnosis(this.#registry, sources);
+  }
+
+  /** Registers the audit log's metrics. Call it once, for a member with --audit-log. */
+  watchAudit(audit: AuditView): void {
+    watchAudit(this.#registry, audit);
   }
 
   /** Registers the backup metrics. Call it once, for a member with --backup-to. */

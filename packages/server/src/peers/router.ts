@@ -8,6 +8,7 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { headerOf, incompatibilityOf, type LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import { PEER_TEXTS } from "@quorate/member";
+import type { AuditFields, Outcome } from "@quorate/member/audit";
 import { idText } from "@quorate/membership";
 import { assert, type Log, type Timers } from "@quorate/platform";
 import { type HttpResponse, text } from "../http/responses.ts";
@@ -21,7 +22,20 @@ export interface PeerCall {
   readonly path: string;
   /** Sends a complete response. Does nothing if the response has already started or the connection is closed. */
   readonly respond: (answer: HttpResponse) => void;
+  /** Adds to the request's audit line, which is logged when the response begins. Undefined without an audit log. */
+  readonly audit?: ((note: AuditNote) => void) | undefined;
 }
+
+/** What a handler adds to its request's audit line. */
+export interface AuditNote {
+  /** Further fields, such as the name of what was changed. They must hold no secret. */
+  readonly fields?: AuditFields;
+  /** Default: the outcome follows from the HTTP status. */
+  readonly outcome?: Outcome;
+}
+
+/** Starts the audit line of a request, and returns the function that adds to it (audit/peer-request-audit.ts). */
+export type PeerAudit = (request: IncomingMessage, response: ServerResponse) => (note: AuditNote) => void;
 
 /** The handlers by route name. A route without a handler is treated like an unknown path. */
 export type RouteHandlers = { readonly [Name in RouteName]?: (call: PeerCall) => void };
@@ -32,6 +46,7 @@ export interface PeerPort {
   readonly local: LocalIdentity;
   readonly timers: Timers;
   readonly log: Log;
+  readonly audit?: PeerAudit | undefined;
   /** Called first for each request. If it returns false, the connection is closed without a response. */
   readonly accepts: (request: IncomingMessage, response: ServerResponse) => boolean;
   /** Called when a request to this route is rejected because of its credential, method or headers. */
@@ -56,6 +71,7 @@ export interface AnonymousPort {
   readonly handlers: Pick<RouteHandlers, "join" | "greet" | "summary">;
   readonly timers: Timers;
   readonly provesJoinSecret: (request: IncomingMessage) => boolean;
+  readonly audit?: PeerAudit | undefined;
 }
 
 /**
@@ -70,7 +86,7 @@ const METHOD_NOT_ALLOWED: HttpResponse = text(405, "Method Not Allowed\n");
 export function peerRouter(port: PeerPort): RequestListener {
   return (request, response) => {
     if (!port.accepts(request, response)) return void response.destroy();
-    const call = callOf(request, response, port.timers);
+    const call = callOf(request, response, port);
     const fenced = port.fence?.(call) ?? null;
     if (fenced !== null) return call.respond(fenced);
     // Browsers send Origin with every request that could change state. Without this check, a web page could use DNS
@@ -90,9 +106,10 @@ export function peerRouter(port: PeerPort): RequestListener {
  * Creates the router for callers without a certificate. Every rejection is an empty 403, so that it reveals nothing.
  * Each connection serves one request.
  */
-export function anonymousRouter({ handlers, timers, provesJoinSecret }: AnonymousPort): RequestListener {
+export function anonymousRouter(port: AnonymousPort): RequestListener {
+  const { handlers, provesJoinSecret } = port;
   return (request, response) => {
-    const call = callOf(request, response, timers);
+    const call = callOf(request, response, port);
     const { method = "", headers } = request;
     response.setHeader("connection", "close");
     const name = routeNameOf(method, call.path);
@@ -145,7 +162,11 @@ function mismatchOf(match: Match, { headers }: IncomingMessage, { local, log }: 
   return isExcused || clusterId === idText(local.clusterId) ? null : PEER_TEXTS.clusterMismatch;
 }
 
-function callOf(request: IncomingMessage, response: ServerResponse, timers: Timers): PeerCall {
+function callOf(
+  request: IncomingMessage,
+  response: ServerResponse,
+  { timers, audit }: PeerPort | AnonymousPort,
+): PeerCall {
   response.on("error", ignoreReset);
   request.on("error", ignoreReset);
   const respond = ({ status, headers, body }: HttpResponse): void => {
@@ -159,7 +180,13 @@ function callOf(request: IncomingMessage, response: ServerResponse, timers: Time
       if (!request.complete) request.destroy();
     });
   };
-  return { request, response, path: (request.url ?? "").replace(/\?.*$/s, ""), respond };
+  return {
+    request,
+    response,
+    path: (request.url ?? "").replace(/\?.*$/s, ""),
+    respond,
+    audit: audit?.(request, response),
+  };
 }
 
 /** Ignores connection errors: a broken connection also emits "close", which the handlers listen for. */

@@ -12,7 +12,8 @@ import {
   selfReportOf,
 } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
-import { RpcServer } from "@quorate/rpc";
+import { type HttpHandler, type Method, RpcServer } from "@quorate/rpc";
+import type { AuditLog } from "../audit/audit-log.ts";
 import type { BackupController } from "../backups/backup-controller.ts";
 import type { Config } from "../config/config.ts";
 import { collectClusterReport, sharedReports } from "../diagnosis/cluster-report.ts";
@@ -45,6 +46,7 @@ export interface ServiceDeps {
   readonly backups: BackupController | null;
   readonly guard: QuorumGuard | null;
   readonly tracing: Tracing | null;
+  readonly audit: AuditLog | null;
   readonly hooks: ServerHooks;
   readonly unmerged: UnmergedWritesFile;
   readonly ofProcess: () => ProcessReport;
@@ -52,8 +54,10 @@ export interface ServiceDeps {
 
 export interface Services {
   readonly rpc: RpcServer;
-  readonly endpoints: Endpoints;
-  readonly web: HttpRouter;
+  /** Handles a non-gRPC request on a client port. */
+  readonly http: HttpHandler;
+  /** Handles a request on a metrics port. */
+  readonly monitoring: HttpHandler;
   readonly findingLog: FindingLog;
 }
 
@@ -71,7 +75,11 @@ export function servicesOf(deps: ServiceDeps): Services {
     debugRoutesOf(member, config, platform),
     rollout,
   );
-  const callHooks = combineHooks(combineHooks(metrics.hooks, tracing?.calls), hooks.calls);
+  const observingHooks = combineHooks(combineHooks(metrics.hooks, tracing?.calls), hooks.calls);
+  const audit = deps.audit?.clientsOf(member, observingHooks);
+  const callHooks = audit?.hooks ?? observingHooks;
+  const guarded = (all: [string, Method][]): [string, Method][] => audit?.guard(all) ?? all;
+  const audited = (handler: HttpHandler): HttpHandler => audit?.http(handler) ?? handler;
   const maxMessageBytes = config.maxRequestBytes + MESSAGE_EXTRA_BYTES;
   const reports = {
     member,
@@ -79,14 +87,16 @@ export function servicesOf(deps: ServiceDeps): Services {
     askReport: (other: ClusterMember, limitMs: number) => client.report(other, clusterId, limitMs),
   };
   const clusterReport = sharedReports(reports, clock);
-  const methods = allMethods(member, {
-    ...counting,
-    leaderLink,
-    dismissUnmerged: deps.unmerged.dismiss,
-    listBackups: backups?.list,
-    ofProcess,
-    collectClusterReport: (done) => void clusterReport().then(done),
-  });
+  const methods = guarded(
+    allMethods(member, {
+      ...counting,
+      leaderLink,
+      dismissUnmerged: deps.unmerged.dismiss,
+      listBackups: backups?.list,
+      ofProcess,
+      collectClusterReport: (done) => void clusterReport().then(done),
+    }),
+  );
   const collectReport = async () => {
     if (member.upstream !== null) return reports.selfReport();
     const report = await collectClusterReport(reports, REPORT_LIMIT_MS, clock);
@@ -101,10 +111,11 @@ export function servicesOf(deps: ServiceDeps): Services {
     names: new BrowserHostCheck(config.pageHosts),
     origins: new Origins(config.keyOrigins),
     isAuthEnabled: () => member.state.auth.isEnabled,
+    denying: audit?.deny,
     log: log.for("http"),
     loadFrontEnds: config.servesGateway
       ? () => {
-          const innerMethods = gatewayMethods(member, counting);
+          const innerMethods = guarded(gatewayMethods(member, counting));
           return loadFrontEnds(config, {
             methods,
             innerMethods,
@@ -116,6 +127,10 @@ export function servicesOf(deps: ServiceDeps): Services {
         }
       : null,
   });
+  const http = audited((exchange) => web.handle(exchange));
+  const monitoring = audited((exchange) =>
+    endpoints.handle(exchange.request, true, ({ status, headers, body }) => exchange.respond(status, headers, body)),
+  );
   const rpc = new RpcServer({
     methods: new Map(methods),
     limits: {
@@ -129,9 +144,9 @@ export function servicesOf(deps: ServiceDeps): Services {
     timers: platform.timers,
     log: log.for("rpc"),
     hooks: callHooks,
-    plainHandler: (exchange) => web.handle(exchange),
+    plainHandler: http,
   });
-  return { rpc, endpoints, web, findingLog };
+  return { rpc, http, monitoring, findingLog };
 }
 
 /** Converts a duration flag in which 0 means "never", as in etcd. */

@@ -10,10 +10,10 @@ import type { TLSSocket } from "node:tls";
 import { isTls, parseUrl, type ServiceUrl } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import type { AcceptedSocket, ConnectionUse, HttpHandler, RpcServer } from "@quorate/rpc";
+import type { AuditLog } from "../audit/audit-log.ts";
 import type { Config } from "../config/config.ts";
 import type { ConnectionLimiter, ConnectionLimiters } from "../http/connection-limiter.ts";
 import { type ClientHandlers, DECIDE_MS, Listener, type ListenerHandlers } from "../http/listener.ts";
-import type { Endpoints } from "../http/monitoring-endpoints.ts";
 import { text } from "../http/responses.ts";
 import { answerProbe } from "../http/startup-probes.ts";
 import { ROUTES } from "../peers/routes.ts";
@@ -21,7 +21,6 @@ import { TlsAcceptor, type TlsAcceptorOptions } from "../tls/acceptor.ts";
 import { commonNameOf, NO_CERTIFICATE } from "../tls/certificate-verification.ts";
 import type { PortCredentials } from "../tls/credentials.ts";
 import { RejectedClients } from "../tls/rejected-clients.ts";
-import type { HttpRouter } from "../web/http-router.ts";
 
 /**
  * The purpose of a listen address. The values correspond to the flags --listen-client-urls, --listen-client-http-urls,
@@ -34,6 +33,8 @@ export type TrafficHandlers = Readonly<Record<Traffic, ListenerHandlers>>;
 interface ListenersDeps {
   readonly clock: Clock;
   readonly timers: Timers;
+  /** Gets a line for each rejected TLS handshake. Default: no audit log. */
+  readonly audit?: AuditLog | null;
 }
 
 interface Bound {
@@ -64,6 +65,15 @@ export class Listeners {
         clock: platform.clock,
         timers: platform.timers,
         log,
+        rejected: (secure, error) =>
+          platform.audit?.record(secure, {
+            via: "tls",
+            kind: "login",
+            method: "TLS/Handshake",
+            fields: { port: traffic },
+            outcome: "denied",
+            error,
+          }),
         ...this.#rejectionOptions(traffic, config, rejected),
       });
       return byAddress(urls[traffic], config.builtInCa !== null).map((group) => ({
@@ -224,8 +234,10 @@ function byAddress(urls: readonly ServiceUrl[], sharesLoopback: boolean): Servic
 
 interface RequestHandlers {
   readonly rpc: RpcServer;
-  readonly endpoints: Endpoints;
-  readonly web: HttpRouter;
+  /** Handles a non-gRPC request on a client port. */
+  readonly http: HttpHandler;
+  /** Handles a request on a metrics port. */
+  readonly monitoring: HttpHandler;
   /** Handles a request from another member. */
   readonly peers: (request: IncomingMessage, response: ServerResponse) => void;
   /** The connection limiter that the replication streams of observers (read replicas) count against. */
@@ -238,7 +250,7 @@ interface RequestHandlers {
  */
 export function trafficHandlers(
   { tls, listenClientHttpUrls }: Pick<Config, "tls" | "listenClientHttpUrls">,
-  { rpc, endpoints, web, peers, observersLimiter }: RequestHandlers,
+  { rpc, http, monitoring, peers, observersLimiter }: RequestHandlers,
   clusterId: string,
 ): TrafficHandlers {
   const accepted = (socket: Socket): AcceptedSocket => {
@@ -257,9 +269,6 @@ export function trafficHandlers(
     (socket, received, terms) => {
       rpc.acceptHttp1(socket, received, { ...accepted(socket), ...terms, handler });
     };
-  const http: HttpHandler = (exchange) => web.handle(exchange);
-  const metrics: HttpHandler = (exchange) =>
-    endpoints.handle(exchange.request, true, ({ status, headers, body }) => exchange.respond(status, headers, body));
   const rejectHttp: HttpHandler = (exchange) => {
     const { status, headers, body } = text(404, "404 page not found\n");
     exchange.respond(status, headers, body);
@@ -270,7 +279,7 @@ export function trafficHandlers(
       ? { grpc: http2("grpc"), http: http1(rejectHttp) }
       : { grpc: http2("grpc+http"), http: http1(http) },
     http: { grpc: http2("http"), http: http1(http) },
-    metrics: { http: http1(metrics) },
+    metrics: { http: http1(monitoring) },
     peer: {
       raw: peers,
       isMember: ({ headers }) => headers["x-etcd-cluster-id"] === clusterId,

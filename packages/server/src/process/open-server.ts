@@ -33,6 +33,7 @@ import {
 import { idText, type Member as ListedMember, type Membership, VERSIONS } from "@quorate/membership";
 import { assert, type Log } from "@quorate/platform";
 import type { RpcServer } from "@quorate/rpc";
+import type { AuditLog } from "../audit/audit-log.ts";
 import { tokensOf } from "../auth/configured-tokens.ts";
 import { type Passwords, passwordsOf } from "../auth/passwords.ts";
 import type { BackupController } from "../backups/backup-controller.ts";
@@ -86,6 +87,8 @@ export interface OpenedServer {
   readonly probeListeners: () => Listeners;
   readonly handlers: TrafficHandlers;
   readonly tracing: Tracing | null;
+  /** Null without --audit-log. Whoever opened the server closes it. */
+  readonly audit: AuditLog | null;
   readonly member: Member;
   /** True if the member's WAL had entries before this start. */
   readonly isInitialized: boolean;
@@ -137,6 +140,7 @@ export async function openServer(
   wanted: Config,
   log: ZapLog,
   hooks: ServerHooks,
+  audit: AuditLog | null,
   listener: OpenedServerListener,
 ): Promise<OpenedServer> {
   const { platform, limiters } = processResourcesOf(wanted, log);
@@ -154,7 +158,7 @@ export async function openServer(
     : null;
   const joinController = observes ? null : await joinControllerOf(wanted, platform, log.for("authority"));
   const tls = openTls(wanted, platform, log.for("tls"));
-  const listeners = new Listeners(wanted, tls, limiters, platform, log.for("http/listener"));
+  const listeners = new Listeners(wanted, tls, limiters, { ...platform, audit }, log.for("http/listener"));
   const followed = new RequestTracker(clock, log.for("rafthttp"), hooks.peers ?? null);
   const client = new PeerClient({
     tls: tls.peer,
@@ -222,6 +226,7 @@ export async function openServer(
       ...(unmerged.records.length === 0 ? {} : { unmerged: unmerged.records }),
       ...(unmerged.dismissed.length === 0 ? {} : { dismissedWrites: unmerged.dismissed }),
       security: securityReportOf(config, member),
+      ...(audit && { audit: audit.report() }),
       rescuedFrom: member.isStopping ? undefined : rescuePointOf(lineageOf(member.state)),
       ...(backups === null
         ? { predecessorBackups: member.isStopping ? undefined : lineageOf(member.state)?.backups }
@@ -303,6 +308,7 @@ export async function openServer(
       ? null
       : await backupSchedulerOf(config, member, client, log.for("backups"));
     if (backups !== null) metrics.watchBackups(backups);
+    if (audit !== null) metrics.watchAudit(audit);
 
     const guard = isObserver ? null : await guardOf(config, member, client, { ...platform, log: log.for("gathering") });
 
@@ -319,10 +325,11 @@ export async function openServer(
       backups,
       guard,
       tracing,
+      audit,
       hooks,
       ofProcess,
     };
-    const { rpc, endpoints, web, findingLog } = servicesOf({ ...serviceDeps, unmerged });
+    const { rpc, http, monitoring, findingLog } = servicesOf({ ...serviceDeps, unmerged });
     metrics.watch(member, { rpc, limiters: Object.values(limiters), features: config.features });
     const answerRecoveryLock = recoveryLockRoute(member, clock);
     const routerOf = (port: PeerPort): RequestListener =>
@@ -340,6 +347,7 @@ export async function openServer(
           identity: identityRoute((question) => (member.isStopping ? null : identityMonitor.answer(question))),
         },
         hasOwnKey: (request) => joinController?.hasOwnKey(request) === true,
+        audit: audit?.peers,
         fence: (call) => supersededResponse(member, unmerged, call),
         ...(joinController && { roleOf: (request) => joinController.roleOf(member, request) }),
       });
@@ -353,7 +361,7 @@ export async function openServer(
     };
     const handlers = trafficHandlers(
       config,
-      { rpc, endpoints, web, peers, observersLimiter: limiters.client },
+      { rpc, http, monitoring, peers, observersLimiter: limiters.client },
       idText(clusterId),
     );
 
@@ -366,6 +374,7 @@ export async function openServer(
       probeListeners: () => probeListenersOf(config, tls, limiters, platform, log),
       handlers,
       tracing,
+      audit,
       member,
       isInitialized,
       passwords,

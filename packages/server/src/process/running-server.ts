@@ -14,6 +14,7 @@ import { CHECK_EVERY_MS } from "@quorate/lifecycle/identity/split-brain-detector
 import { checkBeforeServing } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
 import { Intervals, sleep } from "@quorate/platform";
+import type { AuditLog } from "../audit/audit-log.ts";
 import type { Config } from "../config/config.ts";
 import { logInsecureSettings } from "../diagnosis/security-report.ts";
 
@@ -76,8 +77,13 @@ export class RunningServer {
   #failedStart: (error: Error) => void = () => {};
 
   /** Opens the server without starting the member. Rejects with the cause if that fails. */
-  static async open(wanted: Config, log: ZapLog, hooks: ServerHooks = {}): Promise<RunningServer> {
-    const opened = await openServer(wanted, log, hooks, {
+  static async open(
+    wanted: Config,
+    log: ZapLog,
+    hooks: ServerHooks = {},
+    audit: AuditLog | null = null,
+  ): Promise<RunningServer> {
+    const opened = await openServer(wanted, log, hooks, audit, {
       ready: () => server.#becameReady(),
       failed: (error) => server.#failed(error),
       corrupted: (why) => server.#obsolete("damaged", why),
@@ -245,8 +251,8 @@ export class RunningServer {
   }
 
   #openToJoiners(): void {
-    const { member, listeners, joinController, client, splits } = this.#opened;
-    const joinService = joinController?.createJoinListener(member, client, splits);
+    const { member, listeners, joinController, client, splits, audit } = this.#opened;
+    const joinService = joinController?.createJoinListener(member, client, splits, audit?.peers);
     if (joinService !== undefined) listeners.openToJoiners((socket) => joinService.accept(socket));
   }
 

@@ -6,6 +6,7 @@ import { rmSync } from "node:fs";
 import { type Action, type Admission, type Exit, type Host, type Outcome, Supervisor } from "@quorate/lifecycle";
 import { MemberHalted, type Platform } from "@quorate/member";
 import { assert, type Disk } from "@quorate/platform";
+import type { AuditLog } from "../audit/audit-log.ts";
 import type { Config } from "../config/config.ts";
 import { adoptStaged, buildFollower, stage, writeMarker } from "../data-directory/staging-and-quarantine.ts";
 import type { ZapLog } from "../log/zap-log.ts";
@@ -57,6 +58,8 @@ export class SupervisedServer implements Host {
   #server: RunningServer | null = null;
   /** Settles when the most recently opened server has stopped. Null until its shutdown begins. */
   #closed: Promise<void> | null = null;
+  /** Null without --audit-log, and until the first member is opened. */
+  #audit: AuditLog | null = null;
 
   constructor(config: Config, log: ZapLog, hooks: ServerHooks, listener: ServerListener) {
     this.#config = config;
@@ -111,7 +114,7 @@ export class SupervisedServer implements Host {
     this.#supervisor.stop();
     await this.#wait.end();
     await this.#server?.prepareStop(isUrgent);
-    return this.#close();
+    await this.#close().finally(() => this.#audit?.close());
   }
 
   async perform(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
@@ -170,7 +173,12 @@ export class SupervisedServer implements Host {
   }
 
   async #open(): Promise<void> {
-    this.#server = await RunningServer.open(this.#config, this.#log, this.#hooks);
+    const { audit, name } = this.#config;
+    if (audit !== null && this.#audit === null) {
+      const { AuditLog } = await import("../audit/audit-log.ts");
+      this.#audit = await AuditLog.open(audit, name, { ...this.#platform, log: this.#log.for("audit") });
+    }
+    this.#server = await RunningServer.open(this.#config, this.#log, this.#hooks, this.#audit);
     this.#config = this.#server.config;
     this.#closed = null;
     this.#listener.opened();

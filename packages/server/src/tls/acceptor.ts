@@ -40,6 +40,8 @@ export interface TlsAcceptorOptions {
    * client is then logged at debug level. Default: false.
    */
   readonly expectsJoiningMembers?: boolean;
+  /** Called for each rejection that is logged as a warning, before the connection is closed. Default: no callback. */
+  readonly rejected?: (secure: TLSSocket, error: string) => void;
 }
 
 /** What the listener knows of a client before the handshake. */
@@ -109,6 +111,7 @@ export class TlsAcceptor {
       if (isOver) return;
       isOver = true;
       this.#log(remote, secure, rejection, level);
+      if (level === "warn") this.#options.rejected?.(secure, rejection.error);
     };
     const fail = (error: NodeJS.ErrnoException): void => {
       const isCertificateMissing = error.code === "ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE";

@@ -59,9 +59,10 @@ export class ClusterReports {
  * Returns the caller information for an RPC that is made on behalf of an HTTP request. It carries the request's
  * credentials, so that the RPC runs as the same user, as in the JSON API.
  */
-function originOf({ connection, request }: HttpExchange): CallOrigin {
+function originOf({ audit, connection, request }: HttpExchange): CallOrigin {
   const metadata = (name: string): string | undefined => (name === "authorization" ? request.header(name) : undefined);
   return {
+    audit,
     connection,
     deadlineMs: Number.POSITIVE_INFINITY,
     peerCommonName: null,

@@ -28,6 +28,8 @@ export interface HttpRouterDeps {
   readonly names: BrowserHostCheck;
   readonly origins: Origins;
   isAuthEnabled(): boolean;
+  /** Called before a denial whose HTTP status does not mark it as one. Default: no callback. */
+  readonly denying?: ((exchange: HttpExchange) => void) | undefined;
   readonly log: Log;
   /** Loads the HTTP front ends (the JSON API, /kv/ and the web console). Null if they are disabled. */
   readonly loadFrontEnds: (() => Promise<FrontEnds>) | null;
@@ -120,6 +122,7 @@ export class HttpRouter {
     const isOwnPage = request.header("sec-fetch-site") === "same-origin";
     const isNamed = name === "json" && !isOwnPage && Boolean(exchange.connection.peerCommonName);
     if (isNamed && this.#deps.isAuthEnabled()) {
+      this.#deps.denying?.(exchange);
       exchange.respond(400, PLAIN, NAME_IGNORED);
       return false;
     }

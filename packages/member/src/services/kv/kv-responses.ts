@@ -14,6 +14,7 @@ import {
 import type { DeleteRangeResult, OpResult, RangeResult, RecordList, TxnResult } from "@quorate/mvcc";
 import type { Writer } from "@quorate/protobuf";
 import type { ServerCall } from "@quorate/rpc";
+import { auditOf } from "../../audit/request-audit.ts";
 import type { MemberView } from "../../member-view.ts";
 import { TURN_RECORDS, UNCHUNKED_BYTES_MAX, writeRecords } from "../../responses/chunked-response.ts";
 import { respondRecords } from "../../responses/large-response.ts";
@@ -33,6 +34,7 @@ export function respondRange(
 ): void {
   const { records, readRevision } = result;
   member.options.traffic?.charge(call, "scannedKeys", result.count);
+  auditOf(call)?.executed(result.revision);
   if (records.length <= TURN_RECORDS && records.framedBytes() <= UNCHUNKED_BYTES_MAX) {
     responseWriter.reset();
     writeRangeResponse(responseWriter, member, result);
@@ -67,6 +69,7 @@ const DELETE_PREV_KVS = 0x1a;
  */
 export function respondTxn(member: ServedMember, call: ServerCall, result: TxnResult, revision: number): void {
   chargeTxn(member, call, result);
+  auditOf(call)?.txnExecuted(result);
   respondRecords(member, call, recordsOf(result), revision, (writer) => {
     member.responseHeader.write(writer, result.revision, member.state.appliedTerm);
     writeSucceeded(writer, result.succeeded);
@@ -88,6 +91,7 @@ export function respondDeleted(
 ): void {
   const { deleted, prevKvs } = result;
   member.options.traffic?.charge(call, "changes", deleted);
+  auditOf(call)?.executed(revision, deleted);
   const lists = prevKvs === null ? [] : [prevKvs];
   respondRecords(member, call, lists, readableNow(member, revision - 1), (writer) => {
     member.responseHeader.write(writer, revision, member.state.appliedTerm);

@@ -34,6 +34,7 @@ import { checkTxn, isReadOnlyTxn, txnCost } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
 import { TooManyValues } from "@quorate/protobuf";
 import type { Method, ServerCall } from "@quorate/rpc";
+import { auditOf } from "../../audit/request-audit.ts";
 import { callerOf } from "../../interceptors/caller-identity.ts";
 import type { MemberView } from "../../member-view.ts";
 import type { PendingProposal, ProposalHandler } from "../../proposals/pending-proposals.ts";
@@ -237,6 +238,7 @@ export class KvWrites {
       failWith(call, outcome.error);
       return;
     }
+    auditOf(call)?.executed(outcome.revision);
     const writer = responseWriter;
     writer.reset();
     writePutResponse(writer, this.#member.responseHeader, outcome.revision, this.#member.state.appliedTerm);
@@ -264,6 +266,7 @@ export class KvWrites {
       failWith(call, outcome.error);
       return;
     }
+    auditOf(call)?.executed(outcome.revision);
     const { auth, store, appliedTerm } = this.#member.state;
     const key = pending.detail as Buffer;
     const mayRead = auth.authorize(callerOf(call), Access.Read, key, 0, key.length, 0, 0) === null;

@@ -14,6 +14,7 @@ import { type Lessor, Renewal, type RevokeWaiter } from "@quorate/lease";
 import { assert } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
 import type { CallOwner, ServerCall, StreamHandler } from "@quorate/rpc";
+import { auditOf } from "../../audit/request-audit.ts";
 import { callerOf, hasInvalidToken } from "../../interceptors/caller-identity.ts";
 import type { MemberView } from "../../member-view.ts";
 import {
@@ -144,6 +145,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
   failed(error: ErrorKind): void {
     this.#work = null;
     this.#waiting.clear();
+    auditOf(this.#call)?.renewalDecided(this.#id, "failed");
     failWith(this.#call, error);
   }
 
@@ -210,6 +212,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
 
   #respond(id: bigint, ttlSeconds: number, revision: number): void {
     if (!this.#call.isOpen) return;
+    auditOf(this.#call)?.renewalDecided(id, ttlSeconds > 0 ? "renewed" : "not found");
     const writer = responseWriter;
     writer.reset();
     writeLeaseKeepAliveResponse(

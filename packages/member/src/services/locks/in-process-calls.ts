@@ -23,6 +23,7 @@ import {
   type ServerPeer,
   StatusCode,
 } from "@quorate/rpc";
+import { auditOf } from "../../audit/request-audit.ts";
 import { REQUIRE_PERMISSIONS } from "../../interceptors/authenticator.ts";
 
 /** Describes a unary method: its gRPC path and its message types. */
@@ -122,7 +123,7 @@ export interface LocalFailure {
 /** The properties that an inner call inherits from the client's call. */
 type CallOrigin = Pick<
   ServerCall,
-  "assumedUser" | "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName"
+  "assumedUser" | "audit" | "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName"
 > &
   Partial<Pick<ServerCall, "sendHeader">>;
 
@@ -193,6 +194,7 @@ export class LocalCall implements ServerCall, ObservedCall {
   receivedBytes = 0;
   sentBytes = 0;
   trace: unknown = undefined;
+  readonly audit: unknown;
   /** Receives the caller's stream messages after {@link open} was called. */
   inbox: Inbox | null = null;
   readonly #hooks: RpcHooks | null;
@@ -225,6 +227,8 @@ export class LocalCall implements ServerCall, ObservedCall {
     this.#caller = caller;
     this.#hooks = observation?.hooks ?? null;
     this.openedMs = observation?.clock.monotonicMs() ?? 0;
+    this.audit = outer.audit;
+    auditOf(this)?.innerCallStarted(this);
     this.#hooks?.callStarted?.(this);
   }
 
@@ -391,7 +395,10 @@ export class LocalCall implements ServerCall, ObservedCall {
   #answered(): void {
     this.#isAnswered = true;
     this.inbox?.close();
-    this.#hooks?.callEnded?.(this, this.#failure?.code ?? StatusCode.Ok, this.#failure?.message ?? "");
+    const code = this.#failure?.code ?? StatusCode.Ok;
+    const message = this.#failure?.message ?? "";
+    this.#hooks?.callEnded?.(this, code, message);
+    auditOf(this)?.innerCallEnded(this, code, message);
   }
 
   #sent(bytes: number, message?: Buffer): void {

@@ -41,6 +41,7 @@ import {
 import { NO_BYTES, type WorkBudget } from "@quorate/platform";
 import { MESSAGE_SIZE_MAX } from "@quorate/protobuf";
 import type { CallOwner, Method, ServerCall, StreamHandler } from "@quorate/rpc";
+import { auditOf } from "../../audit/request-audit.ts";
 import { requiresPermissions, StreamCaller } from "../../interceptors/authenticator.ts";
 import type { RecheckedStream } from "../../interceptors/permission-recheck.ts";
 import type { MemberView } from "../../member-view.ts";
@@ -196,13 +197,13 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
    */
   #create(request: CreateRequest): void {
     if (request.startRevision < 0) {
-      this.#reject(watchCancelReasons.Compacted);
+      this.#reject(request, watchCancelReasons.Compacted);
       return;
     }
     const key = watchedKeyOf(request.key);
     const rejection = checkWatch(this.#member.state.auth, this.#call, key, request.rangeEnd);
     if (rejection !== null) {
-      this.#reject(reasonOf(rejection));
+      this.#reject(request, reasonOf(rejection));
       return;
     }
     try {
@@ -216,14 +217,15 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
       });
       watcher.sinkFlags = (request.progressNotify ? WANTS_PROGRESS : 0) | (request.fragment ? WANTS_FRAGMENTS : 0);
       this.#member.options.traffic?.setWatchedKeys(this.#call, watcher.group);
+      auditOf(this.#call)?.watchDecided(key, request.rangeEnd, "");
       this.#control(watcher.id, { created: true });
       this.#enableRecheck();
       if (request.progressNotify) this.#notifications ??= new ProgressNotifications(this.#member, this.#stream, this);
       this.#member.watchReplay.begin();
     } catch (error) {
-      if (error instanceof EmptyWatcherRangeError) this.#reject(watchCancelReasons.EmptyWatcherRange);
-      else if (error instanceof DuplicateWatchIdError) this.#reject(watchCancelReasons.DuplicateWatchId);
-      else if (error instanceof TooManyWatchersError) this.#reject(TOO_MANY_WATCHERS);
+      if (error instanceof EmptyWatcherRangeError) this.#reject(request, watchCancelReasons.EmptyWatcherRange);
+      else if (error instanceof DuplicateWatchIdError) this.#reject(request, watchCancelReasons.DuplicateWatchId);
+      else if (error instanceof TooManyWatchersError) this.#reject(request, TOO_MANY_WATCHERS);
       else throw error;
     }
   }
@@ -232,7 +234,8 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
    * Responds to a failed request to create a watcher as etcd does: with one message that has both `created` and
    * `canceled` set, and no watch ID.
    */
-  #reject(cancelReason: string): void {
+  #reject({ key, rangeEnd }: CreateRequest, cancelReason: string): void {
+    auditOf(this.#call)?.watchDecided(watchedKeyOf(key), rangeEnd, cancelReason);
     this.#control(NO_WATCH_ID, { created: true, canceled: true, cancelReason });
   }
 
@@ -307,7 +310,10 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
         failWith(this.#call, rejection);
         return true;
       }
-      if (rejection !== null) this.#cancel(next.value.id, reasonOf(rejection));
+      if (rejection !== null) {
+        auditOf(this.#call)?.watchDecided(group.key, rangeEndOf(group.rangeEnd), reasonOf(rejection));
+        this.#cancel(next.value.id, reasonOf(rejection));
+      }
       // Subtract this check's cost from the work allowed in this event-loop turn: one unit for the watcher, plus the
       // steps spent on combining the permissions of the user's roles.
       pace.left -= 1 + auth.takeSteps();

@@ -1,0 +1,243 @@
+/**
+ * Formats audit lines, and decides which of them are kept while the output lags:
+ *
+ *   backlog   0 ─────────── 4 MiB ─────────── 8 MiB ─────────── 16 MiB
+ *             all lines     reads and         a required log    all lines are dropped,
+ *             are kept      rejections are    refuses requests  unless the log is required
+ *                           dropped
+ *
+ * Every dropped line is counted, and a line in the log itself records the gap. The server writes the queue to a file.
+ */
+import type { Clock } from "@quorate/platform";
+import type { AuditKind } from "./audited-methods.ts";
+import { type AuditFields, fieldsText, quoted } from "./json-fields.ts";
+import type { LineQueue } from "./line-queue.ts";
+import type { Verdict } from "./outcomes.ts";
+import { type AuditedReads, ReadSelection } from "./read-selection.ts";
+import { RejectionLimiter } from "./rejection-limiter.ts";
+
+const MEBIBYTE = 1024 * 1024;
+const MINOR_BACKLOG_BYTES = 4 * MEBIBYTE;
+const REFUSING_BACKLOG_BYTES = 8 * MEBIBYTE;
+const BACKLOG_BYTES_MAX = 16 * MEBIBYTE;
+/** A required log keeps the lines of the requests that it has admitted. This covers the limit on pending proposals. */
+const REQUIRED_BACKLOG_BYTES_MAX = 256 * MEBIBYTE;
+const SUMMARY_MS = 1000;
+
+/** The remote end of a connection. */
+export interface Remote {
+  /** The IP address and port, or "@" for a Unix socket. */
+  readonly address: string;
+  /** The common name and the hexadecimal serial number of the certificate that it presented. */
+  readonly certificate: { readonly name: string; readonly serial: string } | null;
+}
+
+/** The front end or port at which a request arrived. */
+export type Via = "grpc" | "json" | "websocket" | "kv" | "console" | "http" | "peer" | "tls";
+
+/** How the user was identified. */
+export type AuthMethod = "token" | "password" | "certificate" | "anonymous-reader";
+
+/** Who asked for what. */
+export interface AuditSubject {
+  readonly remote: Remote;
+  readonly via: Via;
+  /** Default: no user was identified. */
+  readonly user?: string | null | undefined;
+  readonly auth?: AuthMethod | undefined;
+  readonly kind: AuditKind;
+  readonly method: string;
+}
+
+export interface AuditEvent extends AuditSubject, Verdict {
+  /** Further fields. They must hold no value, password or token. */
+  readonly fields?: AuditFields | undefined;
+  /** Further fields that are already formatted, each with a leading comma. */
+  readonly fieldsText?: string | undefined;
+  readonly revision?: number | undefined;
+  /** True if the request would have been refused, had a required log been failing. Default false. */
+  readonly needsLine?: boolean | undefined;
+}
+
+export interface AuditTrailOptions {
+  readonly memberName: string;
+  readonly reads: AuditedReads;
+  /** If true, requests that need a line are refused while the output fails or lags. */
+  readonly isRequired: boolean;
+  readonly clock: Pick<Clock, "wallMs" | "monotonicMs">;
+  readonly queue: LineQueue;
+  /** Returns true while the output fails or hangs. */
+  readonly isOutputFailing: () => boolean;
+}
+
+export class AuditTrail {
+  readonly reads: ReadSelection;
+  readonly isRequired: boolean;
+  /** The numbers of lines that were queued, dropped for lack of room, and suppressed by the limit on rejections. */
+  lineCount = 0;
+  droppedCount = 0;
+  suppressedCount = 0;
+  /** The number of requests that a required log has refused. */
+  refusedCount = 0;
+  /** The wall time of the last dropped line; 0 if there is none. */
+  lastDroppedMs = 0;
+  readonly #options: AuditTrailOptions;
+  readonly #queue: LineQueue;
+  readonly #clock: AuditTrailOptions["clock"];
+  readonly #backlogBytesMax: number;
+  readonly #memberText: string;
+  readonly #limiter: RejectionLimiter;
+  #summarizedMs: number;
+  /** The dropped lines that no line has reported yet. */
+  #gap: { readonly fromMs: number; lines: number; changes: number } | null = null;
+  /** The start of a line, for the millisecond `#timeMs`. */
+  #timeText = "";
+  #timeBytes: Uint8Array = new Uint8Array(0);
+  #timeMs = Number.NaN;
+
+  constructor(options: AuditTrailOptions) {
+    this.#options = options;
+    this.#queue = options.queue;
+    this.#clock = options.clock;
+    this.reads = new ReadSelection(options.reads);
+    this.isRequired = options.isRequired;
+    this.#backlogBytesMax = options.isRequired ? REQUIRED_BACKLOG_BYTES_MAX : BACKLOG_BYTES_MAX;
+    this.#memberText = fieldsText({ member: options.memberName });
+    this.#summarizedMs = options.clock.monotonicMs();
+    this.#limiter = new RejectionLimiter(this.#summarizedMs);
+  }
+
+  /** True if requests that need a line must be refused now. */
+  get isRefusing(): boolean {
+    return this.isRequired && (this.#queue.backlogBytes >= REFUSING_BACKLOG_BYTES || this.#options.isOutputFailing());
+  }
+
+  /** Logs an event. The caller has decided that it is to be logged. */
+  record(event: AuditEvent): void {
+    const { outcome, error, revision, kind } = event;
+    this.#updateTime();
+    const details = (event.fieldsText ?? "") + (event.fields === undefined ? "" : fieldsText(event.fields));
+    const result = `,"outcome":"${outcome}"${fieldsText({ error, revision })}`;
+    const line = `${this.#timeText}${subjectText(event)}${details}${result}}\n`;
+    const isRejection = outcome === "denied" || outcome === "failed";
+    const isChange = !isRejection && kind !== "read";
+    const isMajor = isChange || (this.isRequired && !isRejection && event.needsLine === true);
+    if (this.#queue.backlogBytes >= (isMajor ? this.#backlogBytesMax : MINOR_BACKLOG_BYTES)) this.#drop(isChange);
+    else if (isRejection && !this.#limiter.admits(hostOf(event.remote), line.length, this.#clock.monotonicMs())) {
+      this.suppressedCount++;
+    } else this.#add(line);
+  }
+
+  /**
+   * Logs a successful request for the single key `key[0, keyLength)`, as {@link record} would. `subject` holds the
+   * bytes of {@link subjectText}, followed by `,"key":"`. Returns false, and logs nothing, if the key needs escaping or
+   * the output lags.
+   *
+   * Hot path: bench/put.ts. It allocates nothing, except once per millisecond.
+   */
+  recordPlainKey(subject: Uint8Array, key: Uint8Array, keyLength: number, revision: number): boolean {
+    const queue = this.#queue;
+    if (queue.backlogBytes >= MINOR_BACKLOG_BYTES) return false;
+    this.#updateTime();
+    const time = this.#timeBytes;
+    queue.reserve(time.length + subject.length + keyLength + OK_TAIL.length + REVISION_BYTES_MAX);
+    const { bytes } = queue;
+    let at = queue.used;
+    bytes.set(time, at);
+    at += time.length;
+    bytes.set(subject, at);
+    at += subject.length;
+    for (let i = 0; i < keyLength; i++) {
+      const byte = key[i]!;
+      if (byte < 0x20 || byte > 0x7e || byte === 0x22 || byte === 0x5c) return false;
+      bytes[at++] = byte;
+    }
+    bytes.set(OK_TAIL, at);
+    at = writeDecimal(bytes, at + OK_TAIL.length, revision);
+    bytes[at] = 0x7d;
+    bytes[at + 1] = 0x0a;
+    queue.used = at + 2;
+    this.lineCount++;
+    return true;
+  }
+
+  /** Logs a line about the log itself. `moreText` holds formatted fields. Such a line is never dropped. */
+  note(method: string, fields: AuditFields = {}, moreText = ""): void {
+    this.#updateTime();
+    this.#add(`${this.#timeText}${fieldsText({ kind: "log", method, ...fields })}${moreText}}\n`);
+  }
+
+  /**
+   * Logs how many lines were dropped or suppressed, if there is room. Call it about once a second, and with `isFinal`
+   * before the log is closed.
+   */
+  summarize(isFinal = false): void {
+    if (!isFinal && this.#queue.backlogBytes >= MINOR_BACKLOG_BYTES) return;
+    if (this.#gap !== null) {
+      const { fromMs, lines, changes } = this.#gap;
+      this.#gap = null;
+      this.note("AuditLog/Gap", { lines, changes, from: isoTime(fromMs), until: isoTime(this.lastDroppedMs) });
+    }
+    const nowMs = this.#clock.monotonicMs();
+    if (!this.#limiter.isLimiting || (!isFinal && nowMs - this.#summarizedMs < SUMMARY_MS)) return;
+    this.#summarizedMs = nowMs;
+    const counts = this.#limiter.takeSuppressed();
+    if (counts.length === 0) return;
+    const lines = counts.reduce((sum, [, count]) => sum + count, 0);
+    const hosts = counts.map(([host, count]) => `${quoted(host)}:${count}`).join(",");
+    this.note("AuditLog/Suppressed", { lines }, `,"hosts":{${hosts}}`);
+  }
+
+  #add(line: string): void {
+    this.#queue.add(line);
+    this.lineCount++;
+  }
+
+  #drop(isChange: boolean): void {
+    this.#gap ??= { fromMs: this.#timeMs, lines: 0, changes: 0 };
+    this.#gap.lines++;
+    if (isChange) this.#gap.changes++;
+    this.droppedCount++;
+    this.lastDroppedMs = this.#timeMs;
+  }
+
+  #updateTime(): void {
+    const timeMs = Math.floor(this.#clock.wallMs());
+    if (timeMs === this.#timeMs) return;
+    this.#timeMs = timeMs;
+    this.#timeText = `{"time":"${isoTime(timeMs)}"${this.#memberText}`;
+    this.#timeBytes = Buffer.from(this.#timeText, "latin1");
+  }
+}
+
+/** Returns the JSON members that say who asked for what, each with a leading comma. */
+export function subjectText({ remote: { address, certificate }, via, user, auth, kind, method }: AuditSubject): string {
+  const who = `,"user":${typeof user === "string" ? quoted(user) : null}${auth === undefined ? "" : `,"auth":"${auth}"`}`;
+  const presented = certificate === null ? "" : `,"certificate":{${fieldsText(certificate).slice(1)}}`;
+  return `${who}${presented},"address":${quoted(address)},"via":"${via}","kind":"${kind}","method":${quoted(method)}`;
+}
+
+const OK_TAIL: Uint8Array = Buffer.from('","outcome":"ok","revision":');
+/** The digits of 2^53, the closing brace and the line feed. */
+const REVISION_BYTES_MAX = 18;
+
+function writeDecimal(bytes: Buffer, at: number, value: number): number {
+  if (value > 0x7fff_ffff) return at + bytes.write(String(value), at, "latin1");
+  let end = at + 1;
+  for (let bound = 10; bound <= value; bound *= 10) end++;
+  for (let i = end - 1, rest = value | 0; i >= at; i--) {
+    const tens = (rest / 10) | 0;
+    bytes[i] = 0x30 + rest - tens * 10;
+    rest = tens;
+  }
+  return end;
+}
+
+function hostOf({ address }: Remote): string {
+  return address.replace(/:\d+$/, "");
+}
+
+function isoTime(wallMs: number): string {
+  // biome-ignore lint/style/noRestrictedGlobals: this formats a given time, and reads no clock.
+  return new Date(wallMs).toISOString();
+}

@@ -1,0 +1,333 @@
+/**
+ * Collects the facts about one gRPC or JSON call, and logs its line:
+ *
+ *   unary             one line when the call ends
+ *   server stream     one line at its first message, so that a download is on record while it runs
+ *   Watch             one line for each request to create a watcher
+ *   LeaseKeepAlive    one line for each lease, at its first renewal on the stream
+ *
+ * A stream gets a further line if it is denied later. The records of single-range methods are reused, so that a put
+ * allocates nothing here.
+ */
+import { DEPTH_IN_ENTRY, decodeTxnRequest, ERRORS, StatusCode } from "@quorate/api";
+import type { TxnResult } from "@quorate/mvcc";
+import { NO_BYTES } from "@quorate/platform";
+import { MalformedMessage, Reader, TooManyValues } from "@quorate/protobuf";
+import type { ServerCall } from "@quorate/rpc";
+import { presentedToken } from "../interceptors/authenticator.ts";
+import { userOf } from "../interceptors/caller-identity.ts";
+import {
+  type AuditSubject,
+  type AuditTrail,
+  type AuthMethod,
+  type Remote,
+  subjectText,
+  type Via,
+} from "./audit-trail.ts";
+import { type AuditedMethod, type AuditKind, hex, type RequestSummary } from "./audited-methods.ts";
+import { type AuditFields, bytesField, FIELD_LENGTH_MAX, rangeFields } from "./json-fields.ts";
+import { OK, type Verdict, verdictOf } from "./outcomes.ts";
+import type { RequestAudit } from "./request-audit.ts";
+import { TxnSummary } from "./txn-summary.ts";
+
+/** What the audit log needs to know of the member. */
+export interface AuditedState {
+  revision(): number;
+  isAuthEnabled(): boolean;
+  hasUser(name: string): boolean;
+  /** The limit on the comparisons and operations of a transaction, including nested ones. */
+  readonly txnPartsMax: number;
+}
+
+/** One connection's remote end, and the formatted subject of its last line, which the next line usually shares. */
+export class AuditedConnection {
+  readonly remote: Remote;
+  #method: AuditedMethod | null = null;
+  #via: Via = "grpc";
+  #user: string | null = null;
+  #auth: AuthMethod | undefined = undefined;
+  #subject: Uint8Array = NO_BYTES;
+
+  constructor(remote: Remote) {
+    this.remote = remote;
+  }
+
+  /** Returns the `subject` for {@link AuditTrail.recordPlainKey}. */
+  subjectOf(method: AuditedMethod, via: Via, user: string | null, auth: AuthMethod | undefined): Uint8Array {
+    if (method === this.#method && via === this.#via && user === this.#user && auth === this.#auth)
+      return this.#subject;
+    this.#method = method;
+    this.#via = via;
+    this.#user = user;
+    this.#auth = auth;
+    const text = subjectText({ remote: this.remote, via, user, auth, kind: method.kind, method: method.name });
+    this.#subject = Buffer.from(`${text},"key":"`, "latin1");
+    return this.#subject;
+  }
+}
+
+/** The number of leases that a LeaseKeepAlive stream remembers. Beyond it, leases are logged again. */
+const LEASES_MAX = 10_000;
+const KEY_BYTES_FIRST = 64;
+const NO_FIELDS: AuditFields = {};
+const reader = new Reader();
+
+export class CallRecord implements RequestAudit {
+  method!: AuditedMethod;
+  needsLine = false;
+  readonly #trail: AuditTrail;
+  readonly #state: AuditedState;
+  #call: ServerCall | null = null;
+  #connection: AuditedConnection | null = null;
+  #via: Via = "grpc";
+  #kind: AuditKind = "read";
+  /** True if the call is logged even if it is not denied. */
+  #isSelected = false;
+  #hasRequest = false;
+  #hasLine = false;
+  /** The start of the key of a single-range method. `#keyLength` is its full length, or -1 for no key. */
+  #key: Uint8Array = NO_BYTES;
+  #keyLength = -1;
+  #fieldsText = "";
+  #fields: AuditFields = NO_FIELDS;
+  #loginName: string | null = null;
+  #txn: TxnSummary | null = null;
+  /** The revision at which the request was executed; 0 while that is not known. */
+  #revision = 0;
+  /** The in-process call that identifies the caller of a lock or election. */
+  #inner: ServerCall | null = null;
+  #leases: Set<bigint> | null = null;
+
+  constructor(trail: AuditTrail, state: AuditedState) {
+    this.#trail = trail;
+    this.#state = state;
+  }
+
+  /** Starts the record of a call. A record may be reused only if its method's request is "put" or "range". */
+  begin(call: ServerCall, method: AuditedMethod, connection: AuditedConnection, via: Via): void {
+    this.method = method;
+    this.#call = call;
+    this.#connection = connection;
+    this.#via = via;
+    this.#kind = method.kind;
+    this.needsLine = method.kind !== "read";
+    this.#isSelected = this.needsLine || this.#trail.reads.isAll;
+    this.#hasRequest = this.#hasLine = false;
+    this.#keyLength = -1;
+    this.#fieldsText = "";
+    this.#revision = 0;
+  }
+
+  /** Takes what the line needs from the request in `buffer[start, end)`, which is borrowed until return. */
+  received(buffer: Uint8Array, start: number, end: number): void {
+    const { request, row } = this.method;
+    if (this.#hasRequest || row.kind === "bidi") return;
+    this.#hasRequest = true;
+    try {
+      if (request === "put" || request === "range") this.#readRange(request === "put", buffer, start, end);
+      else if (request === "txn") this.#readTxn(buffer, start, end);
+      else if (request !== null) this.#summarize(request(buffer, start, end));
+    } catch (error) {
+      // The method rejects the same request, and the line reports that error.
+      if (!isUndecodable(error)) throw error;
+    }
+  }
+
+  /** True if this message of a bidirectional stream asks for keys whose reads are recorded. */
+  selects(buffer: Uint8Array, start: number, end: number): boolean {
+    const { request } = this.method;
+    if (typeof request !== "function") return false;
+    try {
+      const { key, rangeEnd = NO_BYTES } = request(buffer, start, end);
+      return key !== undefined && this.#trail.reads.includes(key, rangeEnd);
+    } catch (error) {
+      if (isUndecodable(error)) return false;
+      throw error;
+    }
+  }
+
+  /** Takes what the line needs from a response of `sizeBytes`. `buffer` is undefined for a streamed response. */
+  sent(buffer: Uint8Array | undefined, start: number, sizeBytes: number): void {
+    if (this.#hasLine || !this.#isSelected) return;
+    const { row, response } = this.method;
+    if (row.kind === "serverStream") this.#log(OK);
+    if (this.#revision > 0 || row.kind !== "unary" || buffer === undefined) return;
+    if (row.permission === "byParts") this.#revision = headerRevision(buffer, start, start + sizeBytes);
+    if (response !== null) this.#fields = { ...this.#fields, ...response(buffer, start, start + sizeBytes) };
+  }
+
+  /** Logs the call's line if one is due, and releases the call. */
+  ended(code: number, message: string): void {
+    if (code !== StatusCode.Ok) this.#failed(code, message);
+    else if (this.#isSelected && !this.#hasLine && this.method.row.kind !== "bidi") this.#log(OK);
+    this.#call = this.#connection = null;
+  }
+
+  executed(revision: number, deleted?: number): void {
+    if (this.#inner !== null) return;
+    this.#revision = revision;
+    if (deleted !== undefined) this.#fieldsText += `,"deleted":${deleted}`;
+  }
+
+  txnExecuted(result: TxnResult): void {
+    if (this.#txn === null || !this.#isSelected) return;
+    this.#revision = result.revision;
+    this.#fieldsText = this.#txn.text(result);
+    this.#txn = null;
+  }
+
+  watchDecided(key: Uint8Array, rangeEnd: Uint8Array, cancelReason: string): void {
+    if (this.#inner !== null || this.#call === null) return;
+    const verdict = cancelReason === "" ? OK : this.#verdictOf(StatusCode.InvalidArgument, cancelReason);
+    if (verdict.outcome !== "denied" && !this.#trail.reads.includes(key, rangeEnd)) return;
+    this.#fieldsText = rangeFields(key, rangeEnd);
+    this.#log(verdict);
+    this.#fieldsText = "";
+  }
+
+  renewalDecided(lease: bigint, outcome: "renewed" | "not found" | "failed"): void {
+    if (this.#inner !== null || this.#call === null) return;
+    if (outcome !== "failed" && (!this.#isSelected || (outcome === "renewed" && this.#leases?.has(lease)))) return;
+    this.#fields = { lease: hex(lease) };
+    if (outcome === "failed") return;
+    if (this.#leases === null || this.#leases.size >= LEASES_MAX) this.#leases = new Set();
+    this.#leases.add(lease);
+    this.#log(outcome === "renewed" ? OK : { outcome: "failed", error: ERRORS.LeaseNotFound.message });
+    this.#fields = NO_FIELDS;
+  }
+
+  innerCallStarted(call: ServerCall): void {
+    if (this.#inner === null || userOf(this.#inner) === null) this.#inner = call;
+  }
+
+  innerCallEnded(): void {}
+
+  /** Reads a request whose field 1 is its key. As in the method's own decoder, the last of repeated fields counts. */
+  #readRange(isPut: boolean, buffer: Uint8Array, start: number, end: number): void {
+    let keyStart = start;
+    let keyEnd = start;
+    let rangeEnd: Uint8Array = NO_BYTES;
+    let lease = 0n;
+    reader.reset(buffer, start, end);
+    while (reader.position < end) {
+      const tag = reader.tag();
+      if (tag === 0x0a || tag === 0x12) {
+        const length = reader.length();
+        const from = reader.position;
+        reader.position = from + length;
+        if (tag === 0x0a) {
+          keyStart = from;
+          keyEnd = from + length;
+        } else if (!isPut) rangeEnd = buffer.subarray(from, from + length);
+      } else if (tag === 0x18 && isPut) lease = reader.int64Big();
+      else reader.skip(tag);
+    }
+    const keptLength = Math.min(keyEnd - keyStart, FIELD_LENGTH_MAX);
+    if (keptLength > this.#key.length) this.#key = new Uint8Array(Math.max(KEY_BYTES_FIRST, keptLength));
+    const key = this.#key;
+    for (let i = 0; i < keptLength; i++) key[i] = buffer[keyStart + i]!;
+    this.#keyLength = keyEnd - keyStart;
+    if (rangeEnd.length > 0) this.#fieldsText = bytesField("range_end", rangeEnd, rangeEnd.length);
+    else if (lease !== 0n) this.#fieldsText = `,"lease":"${hex(lease)}"`;
+    const { reads } = this.#trail;
+    if (this.#kind !== "read" || reads.isNone) return;
+    this.needsLine = this.#isSelected = reads.isAll || reads.includes(buffer.subarray(keyStart, keyEnd), rangeEnd);
+  }
+
+  #readTxn(buffer: Uint8Array, start: number, end: number): void {
+    const { txn } = decodeTxnRequest(buffer, start, end, DEPTH_IN_ENTRY, this.#state.txnPartsMax);
+    this.#txn = new TxnSummary(txn, this.#trail.reads);
+    if (this.#txn.hasWrite) return;
+    this.#kind = "read";
+    this.needsLine = this.#txn.hasSelectedRead;
+    this.#isSelected = this.needsLine || this.#trail.reads.isAll;
+  }
+
+  #summarize({ kind = this.#kind, key, rangeEnd = NO_BYTES, loginName, fields = NO_FIELDS }: RequestSummary): void {
+    const { reads } = this.#trail;
+    this.#kind = kind;
+    this.#fields = fields;
+    this.#loginName = loginName ?? null;
+    if (key !== undefined) this.#fieldsText = rangeFields(key, rangeEnd);
+    this.needsLine = kind !== "read" || (key !== undefined && reads.includes(key, rangeEnd));
+    this.#isSelected = this.needsLine || reads.isAll;
+  }
+
+  #failed(code: number, message: string): void {
+    const verdict = this.#verdictOf(code, message);
+    // A write that was applied has succeeded, even if its response could not be sent.
+    if (this.#revision > 0 && this.#kind === "write") return this.#log({ ...verdict, outcome: "ok" });
+    const isIdleStream = this.method.row.kind === "bidi" && code === StatusCode.Canceled;
+    if (verdict.outcome === "denied" || (this.#isSelected && !this.#hasLine && !isIdleStream)) this.#log(verdict);
+  }
+
+  #verdictOf(code: number, message: string): Verdict {
+    const user = userOf(this.#inner ?? this.#call!);
+    const isAuthEnabled = this.#state.isAuthEnabled();
+    const isStranger = isAuthEnabled && (user === null || !this.#state.hasUser(user));
+    // While auth is on, a request whose caller was never identified has not been executed.
+    const isAdmitted = this.#hasRequest && !(isAuthEnabled && user === null);
+    const mayHaveEffect = isAdmitted && (this.#kind === "write" || this.#kind === "admin");
+    return verdictOf(code, message, { mayHaveEffect, isStranger });
+  }
+
+  #log(verdict: Verdict): void {
+    this.#hasLine = true;
+    const call = this.#call!;
+    const user = userOf(this.#inner ?? call);
+    const auth = user === null ? undefined : presentedToken(call) === null ? "certificate" : "token";
+    const keyLength = this.#keyLength;
+    // A call without a revision of its own is logged as its response is sent, so the store's revision is the header's.
+    const revision = this.#revision > 0 ? this.#revision : this.#state.revision();
+    if (verdict === OK && keyLength >= 0 && keyLength <= FIELD_LENGTH_MAX && this.#fieldsText === "") {
+      const subject = this.#connection!.subjectOf(this.method, this.#via, user, auth);
+      if (this.#trail.recordPlainKey(subject, this.#key, keyLength, revision)) return;
+    }
+    this.#logInFull(verdict, user, auth, revision);
+  }
+
+  #logInFull({ outcome, error }: Verdict, user: string | null, auth: AuditSubject["auth"], revision: number): void {
+    const key = this.#keyLength < 0 ? "" : bytesField("key", this.#key, this.#keyLength);
+    const name = this.#loginName;
+    const isLoggedIn = name !== null && outcome === "ok";
+    this.#trail.record({
+      remote: this.#connection!.remote,
+      via: this.#via,
+      user: isLoggedIn ? name : user,
+      auth: isLoggedIn ? "password" : auth,
+      kind: this.#kind,
+      method: this.method.name,
+      fieldsText: key + (this.#txn?.text(null) ?? this.#fieldsText),
+      fields: name === null || isLoggedIn ? this.#fields : claimedName(name, this.#state),
+      outcome,
+      error,
+      revision: outcome === "ok" ? revision : undefined,
+      needsLine: this.needsLine,
+    });
+  }
+}
+
+/**
+ * Returns the field `name` of a failed login. It is null unless such a user exists, because people sometimes type their
+ * password in place of their name.
+ */
+export function claimedName(name: string, state: Pick<AuditedState, "hasUser">): AuditFields {
+  return { name: state.hasUser(name) ? name : null };
+}
+
+function isUndecodable(error: unknown): boolean {
+  return error instanceof MalformedMessage || error instanceof TooManyValues;
+}
+
+/** Returns the revision in the header of an encoded response, or 0 if it has none. */
+function headerRevision(buffer: Uint8Array, start: number, end: number): number {
+  if (start === end || buffer[start] !== 0x0a) return 0;
+  reader.reset(buffer, start + 1, end);
+  reader.enter();
+  while (reader.position < reader.end) {
+    const tag = reader.tag();
+    if (tag === 0x18) return reader.bound();
+    reader.skip(tag);
+  }
+  return 0;
+}

@@ -1,0 +1,37 @@
+/** Reads who is at the other end of a socket, for audit lines. */
+import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import type { TLSSocket } from "node:tls";
+import { MalformedDer } from "@quorate/certificates/der";
+import type { Remote } from "@quorate/member/audit";
+import { remoteOf } from "../system/sockets.ts";
+import { commonNameOf } from "../tls/certificate-verification.ts";
+
+/** Returns the socket's remote address, and the certificate presented on it, whether or not that was accepted. */
+export function remoteEndOf(socket: Duplex): Remote {
+  return { address: addressOf(socket), certificate: certificateOf(socket) };
+}
+
+/**
+ * The kernel forgets the address of a connection that its client has reset. The listener has read the address of the
+ * TCP socket as it accepted it, so a TLS socket falls back to that one.
+ */
+function addressOf(socket: Duplex): string {
+  const { remoteAddress, localAddress, _parent: parent } = socket as Partial<Socket> & { _parent?: Socket | null };
+  if (remoteAddress !== undefined) return remoteOf({ socket });
+  if (parent) return addressOf(parent);
+  return localAddress === undefined ? remoteOf({ socket }) : "unknown";
+}
+
+function certificateOf(socket: Duplex): Remote["certificate"] {
+  const leaf = (socket as Partial<TLSSocket>).getPeerX509Certificate?.();
+  if (leaf === undefined) return null;
+  const serial = leaf.serialNumber.toLowerCase();
+  try {
+    return { name: commonNameOf(leaf.raw), serial };
+  } catch (error) {
+    // A rejected certificate may be one that OpenSSL parses and our stricter reader does not.
+    if (error instanceof MalformedDer) return { name: "", serial };
+    throw error;
+  }
+}
