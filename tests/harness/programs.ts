@@ -23,6 +23,7 @@ interface Search {
 const PYTHONS = ["python3", "/usr/bin/python3"] as const;
 
 export type ProgramName =
+  | "age"
   | "bash"
   | "chromium"
   | "chromium-headless-shell"

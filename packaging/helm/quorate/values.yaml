@@ -17,6 +17,7 @@ clients:
 existingSecret: ""
 
 # Additional member flags, as environment variables, such as ETCD_AUTO_COMPACTION_RETENTION: 1h
+# Encrypted backups: { ETCD_BACKUP_TO: s3://BUCKET/PREFIX, ETCD_BACKUP_ENCRYPT_TO: age1..., ETCD_BACKUP_S3_SSE: AES256 }
 env: {}
 # Environment variables from Secrets, such as the AWS_* for ETCD_BACKUP_TO: [{ secretRef: { name: s3-keys } }]
 envFrom: []
