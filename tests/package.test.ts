@@ -49,7 +49,7 @@ describe("the package", { timeout: 300_000 }, () => {
       .map(({ path }) => path)
       .filter(
         (path) =>
-          !/^(dist\/.*\.(c?js|d\.c?ts)|dist\/THIRD-PARTY-NOTICES|dist\/(client\/)?sbom\.cdx\.json|dist\/workers-\w+\.json\.gz|dist\/client\/(LICENSE|README\.md|package\.json)|dist\/console\/(app|icon|index)\.(css|html|js|svg)(\.gz)?|docs\/(?!internals\/)([a-z]+\/)*[\w-]+\.(md|svg)|(README|CHANGELOG)\.md|LICENSE|package\.json)$/.test(
+          !/^(dist\/.*\.(c?js|d\.c?ts)|dist\/THIRD-PARTY-NOTICES|dist\/(client\/)?sbom\.cdx\.json|dist\/workers-\w+\.json\.gz|dist\/client\/(LICENSE|README\.md|package\.json)|dist\/console\/(app|icon|index)\.(css|html|js|svg)(\.gz)?|docs\/(?!internals\/)([a-z]+\/)*[\w-]+\.(md|svg)|(README|CHANGELOG|SECURITY)\.md|LICENSE|package\.json)$/.test(
             path,
           ),
       );

@@ -32,7 +32,8 @@ const SECURE: Flags = {
   ...{ ...clientKeys, ...peerKeys, ...clientCa, ...peerCa },
 };
 const DISCOVERY: Flags = { "discovery-token": "token", "discovery-endpoints": "https://10.0.0.9:2379" };
-const S3: Flags = { "backup-to": "s3://bucket/prefix" };
+const ENCRYPTED: Flags = { "backup-encrypt-to": "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p" };
+const S3: Flags = { "backup-to": "s3://bucket/prefix", ...ENCRYPTED };
 
 function without(...groups: readonly Flags[]): Flags {
   return Object.fromEntries(groups.flatMap((group) => Object.keys(group).map((name) => [name, null])));
@@ -122,6 +123,7 @@ const CASES: readonly (readonly [id: string, cause: Setup, ...remedies: Setup[]]
     { flags: { ...DISCOVERY, "discovery-insecure-skip-tls-verify": "true" } },
     { flags: { "discovery-insecure-skip-tls-verify": null, "discovery-cacert": "/k/ca.pem" } },
   ],
+  ["backups-unencrypted", { flags: { "backup-to": "/backups" } }, { flags: ENCRYPTED }],
   [
     "backups-plaintext",
     { flags: S3, environment: { AWS_ENDPOINT_URL: ' "http://10.0.0.9:9000"\r' } },
@@ -189,7 +191,7 @@ test("an observer is not blamed for a peer port that it does not open, but for i
 test("a bcrypt cost that selects the default, a local S3 server and an unknown file mode are not reported", () => {
   assert.deepEqual(idsOf({ flags: { "bcrypt-cost": "1" }, modeOf: () => null }), []);
   const local = idsOf({ flags: S3, environment: { AWS_ENDPOINT_URL: "http://[::1]:9000" } });
-  assert.ok(!local.includes("backups-plaintext"));
+  assert.deepEqual(local, []);
 });
 
 test("secrets are found in the arguments in each of Go's flag syntaxes, and the remedy names their variables", () => {

@@ -238,9 +238,16 @@ function* discovery({ discovery }: Config): Iterable<InsecureSetting> {
   }
 }
 
-function* backups({ backups }: Config, { environment, hasPeerPort }: SecurityState): Iterable<InsecureSetting> {
-  // An observer outside the member list takes no backups.
-  if (backups === null || !hasPeerPort) return;
+function* backups({ backups }: Config, { environment, isObserver }: SecurityState): Iterable<InsecureSetting> {
+  // An observer takes no backups.
+  if (backups === null || isObserver) return;
+  if (backups.encryption === null) {
+    yield {
+      id: "backups-unencrypted",
+      risk: "Anyone who can read a backup gets all keys and password hashes.",
+      remedy: "Set --backup-encrypt-to to an age public key, and keep its private key away from the members.",
+    };
+  }
   if (!backups.destination.startsWith("s3://")) return;
   const variable = environment.AWS_ENDPOINT_URL_S3?.trim() ? "AWS_ENDPOINT_URL_S3" : "AWS_ENDPOINT_URL";
   if (isRemotePlaintext(environment[variable]?.replace(/["']/g, "").trim() ?? "")) {
