@@ -442,6 +442,21 @@ test("calls above the server's stream limit are queued", () => {
   atRest(pair);
 });
 
+test("an announced stream limit applies even if it equals the limit that the client assumes at first", () => {
+  const platform = new ManualPlatform();
+  const holding = new Holding();
+  const pair = joined(platform, testMethods(holding), { server: { maxConcurrentStreams: 100 } });
+  ask(pair, "/t.Test/Echo", Buffer.alloc(1));
+  platform.pass(1);
+  const asked = Array.from({ length: 101 }, () => ask(pair, "/t.Test/Hold", Buffer.alloc(1)));
+  platform.pass(50);
+  assert.equal(holding.calls.length, 100);
+  assert.equal(asked[100]!.error?.message, undefined, "the last call waits for a stream");
+  holding.calls[0]!.respond(Buffer.alloc(1), 0, 1);
+  platform.pass(1);
+  assert.equal(holding.calls.length, 101);
+});
+
 test("a call that fails before it has a stream is marked as unprocessed, and a call that had a stream is not", () => {
   const platform = new ManualPlatform();
   const pair = joined(platform, testMethods(new Holding()), { server: { maxConcurrentStreams: 1 } });

@@ -244,7 +244,8 @@ export class ClientConnection extends Connection {
   readonly #encoder: HpackEncoder = new HpackEncoder();
   readonly #heads: ResponseHeadReader;
   #nextStreamId = 1;
-  #maxStreams = INITIAL_MAX_STREAMS;
+  /** The stream limit that the server has announced, or null if it has announced none. */
+  #maxStreams: number | null = null;
 
   constructor(socket: Duplex, context: ClientContext, limits: RpcLimits) {
     super(socket, context, limits);
@@ -264,7 +265,9 @@ export class ClientConnection extends Connection {
 
   /** True if another stream can be opened. */
   get hasCapacity(): boolean {
-    return !this.isDraining && this.streams.size < this.#maxStreams;
+    // SETTINGS without a stream limit mean that streams are unlimited.
+    const limit = this.#maxStreams ?? (this.isEstablished ? Number.POSITIVE_INFINITY : INITIAL_MAX_STREAMS);
+    return !this.isDraining && this.streams.size < limit;
   }
 
   /** Opens a stream for `call`, whose deadline must not have passed at `nowMs`. */
@@ -336,11 +339,7 @@ export class ClientConnection extends Connection {
   }
 
   protected override settingsApplied(): void {
-    if (!this.isEstablished) {
-      this.isEstablished = true;
-      // SETTINGS without a stream limit mean that streams are unlimited.
-      if (this.#maxStreams === INITIAL_MAX_STREAMS) this.#maxStreams = Number.POSITIVE_INFINITY;
-    }
+    this.isEstablished = true;
     this.#context.capacityChanged(this);
   }
 
