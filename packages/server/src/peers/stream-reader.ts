@@ -273,7 +273,7 @@ export class StreamReader {
     this.#request = null;
     this.#noteClosed();
     this.#idleTimer?.cancel();
-    if (!this.#isStopped) this.#retryLater();
+    this.#retryLater();
     return true;
   }
 
@@ -287,6 +287,8 @@ export class StreamReader {
   }
 
   #retryAfter(waitMs: number): void {
+    // The handler of an event that this reader has just reported may have stopped it.
+    if (this.#isStopped) return;
     this.#retry?.cancel();
     this.#retry = this.#deps.timers.after(waitMs, () => this.#dial());
   }
