@@ -1,7 +1,16 @@
 /** The dependencies that the member provides to this package's HTTP handlers. */
 import type { Init, MessageType } from "@quorate/api/messages";
 import type { Clock, Random, Timers } from "@quorate/platform";
-import { type Method, ReadScheduler, type RpcHooks, type ServerCall } from "@quorate/rpc";
+import {
+  type CallFailure,
+  type Method,
+  ReadScheduler,
+  type RpcHooks,
+  type ServerCall,
+  type StreamReader,
+} from "@quorate/rpc";
+
+export type { CallFailure, StreamReader };
 
 export interface GatewayContext {
   /** All methods by gRPC path, wrapped in the same interceptors as for gRPC calls. */
@@ -28,12 +37,6 @@ export type CallOrigin = Pick<
 > &
   Partial<Pick<ServerCall, "sendHeader">>;
 
-/** The gRPC status of a failed call. */
-export interface CallFailure {
-  readonly code: number;
-  readonly message: string;
-}
-
 /** A handle to a call in progress. */
 export interface RunningCall {
   /** Cancels the call. No more callbacks are invoked. */
@@ -41,26 +44,6 @@ export interface RunningCall {
   /** Stops delivering messages, which applies backpressure to the service. */
   pause(): void;
   unpause(): void;
-}
-
-/** Receives the responses of a streaming call. */
-export interface StreamReader {
-  /** The service stops sending while this many bytes are queued. Default: the same as for a client connection. */
-  readonly highWaterBytes?: number;
-  /**
-   * If true, the stream fails when the member has had no leader for a while. Default: the stream stays open and may go
-   * silent.
-   */
-  readonly requiresLeader?: boolean;
-  /**
-   * If true, the stream fails when its client loses the permission to read the requested keys. Any failure is then
-   * delivered immediately, even while the call is paused, and undelivered messages are dropped. Default: false.
-   */
-  readonly requiresPermissions?: boolean;
-  /** Called with each complete message. The reader may keep the buffer. */
-  received(message: Buffer): void;
-  /** The last callback. `failure` is null if the stream completed successfully. */
-  ended(failure: CallFailure | null): void;
 }
 
 export interface UnaryMethod<Request extends object, Response extends object> {

@@ -33,3 +33,4 @@ export type {
   StreamHandler,
 } from "./server/method.ts";
 export { RpcServer, type RpcServerOptions } from "./server/server.ts";
+export type { CallFailure, StreamReader } from "./server/stream-reader.ts";

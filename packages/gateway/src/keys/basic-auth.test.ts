@@ -149,7 +149,7 @@ test("a stream is opened with a token that was just validated", () => {
   ask();
   script.last.answer({ token: "t.1" });
   const reader = { received: () => {}, ended: (failure: CallFailure | null) => told.push(failure?.message ?? "ended") };
-  logins.open(client("x"), "Watch", WatchRequest, [], reader);
+  logins.open(client("x"), "Watch", WatchRequest, [], { ...reader, requiresPermissions: false });
   assert.equal(script.last.method, "Txn");
   script.last.fail("InvalidAuthToken");
   script.last.answer({ token: "t.2" });

@@ -26,7 +26,7 @@ import { Traffic } from "./traffic-accounting.ts";
 const [PUT, RANGE] = ["/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"];
 const bytes = (text: string): Buffer => Buffer.from(text);
 const below = (prefix: string) => ({ key: bytes(prefix), rangeEnd: prefixEnd(bytes(prefix)) });
-const DEAF = { received: () => {}, ended: () => {} };
+const DEAF = { requiresPermissions: false, received: () => {}, ended: () => {} };
 
 /** The connection of a client, with the metadata of its calls. */
 function clientAt(address: string, program: string, token?: string): FakeCall {

@@ -56,8 +56,8 @@ class Client {
           this.streamedBytes += message.length;
           reader.received(message);
         };
-        const { highWaterBytes } = reader;
-        const counting = { received, ended: reader.ended.bind(reader) };
+        const { highWaterBytes, requiresPermissions } = reader;
+        const counting = { requiresPermissions, received, ended: reader.ended.bind(reader) };
         return services.open(origin, path, type, requests, {
           ...counting,
           ...(highWaterBytes === undefined ? {} : { highWaterBytes }),

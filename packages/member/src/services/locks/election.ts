@@ -22,10 +22,10 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import type { CallOwner, Method, ServerCall } from "@quorate/rpc";
+import type { CallFailure, CallOwner, Method, ServerCall } from "@quorate/rpc";
 import { respond, unary } from "../../interceptors/unary-method.ts";
 import { failStreamThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
-import { failOuter, type LocalCall, type LocalFailure, type LocalMethods } from "./in-process-calls.ts";
+import { failOuter, type LocalCall, type LocalMethods } from "./in-process-calls.ts";
 import { firstUnder, isCreatedAt, LockQueueWait, openSession, RANGE, rangeUnder, TXN } from "./lock-queue.ts";
 
 export function electionMethods(methods: LocalMethods): [string, Method][] {
@@ -105,7 +105,7 @@ function proclaim(
   createRevision: number,
   lease: bigint,
   value: Uint8Array,
-  done: (failure: LocalFailure | null, header?: ResponseHeader) => void,
+  done: (failure: CallFailure | null, header?: ResponseHeader) => void,
 ): void {
   const request = { compare: [isCreatedAt(key, createRevision)], success: [{ requestPut: { key, value, lease } }] };
   methods.unary(call, TXN, request, (failure, response) => {
@@ -190,6 +190,7 @@ class ElectionObserver implements CallOwner {
 
   #watch(createRequest: Init<WatchCreateRequest>, changed: (response: WatchResponse) => void): void {
     const inner = this.#methods.open(this.#call, "/etcdserverpb.Watch/Watch", WatchRequest, [{ createRequest }], {
+      requiresPermissions: false,
       received: (message) => {
         const response = WatchResponse.decode(message, 0, message.length);
         if (response.compactRevision > 0) {
@@ -213,7 +214,7 @@ class ElectionObserver implements CallOwner {
     this.#inner?.pause();
   }
 
-  #fail(failure: LocalFailure): void {
+  #fail(failure: CallFailure): void {
     this.#endInner();
     failOuter(this.#call, failure);
   }

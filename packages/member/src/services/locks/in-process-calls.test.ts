@@ -16,7 +16,7 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import type { BodySource, Method, RpcHooks, ServerCall } from "@quorate/rpc";
+import type { BodySource, Method, RpcHooks, ServerCall, StreamReader } from "@quorate/rpc";
 import { serverCallSuite } from "../../../../rpc/src/testing/server-call-suite.ts";
 import { FakeCall } from "../../testing/fake-call.ts";
 import { electionMethods } from "./election.ts";
@@ -194,6 +194,7 @@ test("a paused stream queues its messages, and its service is notified when they
   const received: number[] = [];
   let drained = 0;
   const call = methods.open(new FakeCall("/outer"), WATCH_PATH, WatchResponse, [], {
+    requiresPermissions: false,
     received: (message) => received.push(message.length),
     ended: () => {},
   });
@@ -212,10 +213,16 @@ test("a paused stream queues its messages, and its service is notified when they
 
 test("a caller can set the high-water mark of a stream's responses", () => {
   const { methods, calls } = new Scripted();
-  const caller = { highWaterBytes: 1, received: () => {}, ended: () => {} };
+  const caller = { requiresPermissions: false, highWaterBytes: 1, received: () => {}, ended: () => {} };
   methods.open(new FakeCall("/outer"), RANGE_STREAM_PATH, RangeRequest, [{ key: Buffer.from("a") }], caller);
   assert.equal(calls[0]!.path, RANGE_STREAM_PATH);
   assert.equal(calls[0]!.send(Buffer.alloc(10), 0, 10), false);
+});
+
+test("a reader must state whether its permissions are rechecked, so a misspelled property does not compile", () => {
+  const misspelled = { requiresRights: true, received: () => {}, ended: () => {} };
+  // @ts-expect-error: The type checker is the test.
+  misspelled satisfies StreamReader;
 });
 
 test("only cancellation and deadline errors keep their status code", () => {
@@ -294,6 +301,7 @@ serverCallSuite("a call between services", () => {
   const messages: string[] = [];
   let ending: string | null = null;
   const call = new LocalCall("/t.Test/Any", new FakeCall("/t.Test/Outer"), platform, {
+    requiresPermissions: false,
     received: (message) => messages.push(message.toString()),
     ended: (failure) => {
       ending = failure?.message ?? "";

@@ -13,6 +13,7 @@ import { corruptionIn } from "@quorate/health";
 import { assert, type Clock, type Timers } from "@quorate/platform";
 import {
   type BodySource,
+  type CallFailure,
   type CallOwner,
   DEFAULT_LIMITS,
   Inbox,
@@ -22,6 +23,7 @@ import {
   type ServerCall,
   type ServerPeer,
   StatusCode,
+  type StreamReader,
 } from "@quorate/rpc";
 import { auditOf } from "../../audit/request-audit.ts";
 import { REQUIRE_PERMISSIONS } from "../../interceptors/authenticator.ts";
@@ -56,12 +58,13 @@ export class LocalMethods {
     outer: CallOrigin,
     { path, request: requestType, response: responseType }: LocalMethod<Request, Response>,
     request: Init<Request>,
-    done: (failure: LocalFailure | null, response: Response | null) => void,
+    done: (failure: CallFailure | null, response: Response | null) => void,
   ): LocalCall {
     const method = this.#methods.get(path);
     assert(method !== undefined && method.kind === "unary", "services call unary methods that exist");
     let answer: Response | null = null;
-    const caller: LocalCaller = {
+    const caller: StreamReader = {
+      requiresPermissions: false,
       received: (message) => {
         answer = responseType.decode(message, 0, message.length);
       },
@@ -83,7 +86,7 @@ export class LocalMethods {
     path: string,
     requestType: MessageType<Request>,
     requests: readonly Init<Request>[],
-    caller: LocalCaller,
+    caller: StreamReader,
   ): LocalCall {
     const method = this.#methods.get(path);
     assert(method !== undefined && method.kind !== "unary", "services open streams that exist");
@@ -105,7 +108,7 @@ export class LocalMethods {
  * but drops the status code, unless the client cancelled the call or its deadline passed. Database corruption, for
  * which etcd has no error, also keeps its code.
  */
-export function failOuter(outer: ServerCall, { code, message }: LocalFailure): void {
+export function failOuter(outer: ServerCall, { code, message }: CallFailure): void {
   if (code === StatusCode.DataLoss && corruptionIn(message) !== undefined) return outer.fail(code, message);
   for (const kind of KEPT) if (message === ERRORS[kind].message) return outer.fail(ERRORS[kind].code, message);
   outer.fail(ERRORS.ElectionNoLeader.code, message);
@@ -114,39 +117,12 @@ export function failOuter(outer: ServerCall, { code, message }: LocalFailure): v
 /** The errors of an in-process call whose gRPC status code is passed on to the client. */
 const KEPT: readonly ErrorKind[] = ["ContextCanceled", "ContextDeadlineExceeded"];
 
-/** The gRPC status with which an inner call failed. */
-export interface LocalFailure {
-  readonly code: number;
-  readonly message: string;
-}
-
 /** The properties that an inner call inherits from the client's call. */
 type CallOrigin = Pick<
   ServerCall,
   "assumedUser" | "audit" | "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName"
 > &
   Partial<Pick<ServerCall, "sendHeader">>;
-
-/** Receives the responses of an in-process call. */
-interface LocalCaller {
-  /** `send` returns false while this many bytes are queued. Defaults to the high-water mark of a network stream. */
-  readonly highWaterBytes?: number;
-  /**
-   * If true, the call fails when the member has had no leader for a while. By default it stays open and may receive
-   * nothing.
-   */
-  readonly requiresLeader?: boolean;
-  /**
-   * If true, the call fails when the client loses permission to read the requested keys. Any failure is then delivered
-   * immediately, even while the call is paused, and undelivered messages are dropped. By default, the called service
-   * decides what happens when permissions change.
-   */
-  readonly requiresPermissions?: boolean;
-  /** Called with each complete response message. The receiver may retain the buffer. */
-  received(message: Buffer): void;
-  /** Called last, with null if the call succeeded. */
-  ended(failure: LocalFailure | null): void;
-}
 
 /** The hooks that count and trace client calls, for reporting in-process calls as well. */
 interface CallTracing {
@@ -168,7 +144,7 @@ const REQUIRE_LEADER = "hasleader";
  * of the client's call, so that decisions based on them (the caller's identity, what a learner serves) are the same for
  * both calls.
  *
- *   respond, send, fail ─▶ messages are queued here ── next turn ─▶ LocalCaller.received, ended
+ *   respond, send, fail ─▶ messages are queued here ── next turn ─▶ StreamReader.received, ended
  *
  * Messages are delivered in a later event-loop turn, never synchronously: services respond while an entry is being
  * applied, when no new request may start.
@@ -200,10 +176,10 @@ export class LocalCall implements ServerCall, ObservedCall {
   readonly #hooks: RpcHooks | null;
   readonly #outer: CallOrigin;
   readonly #timers: Timers;
-  readonly #caller: LocalCaller;
+  readonly #caller: StreamReader;
   #messages: Buffer[] = [];
   #queuedBytes = 0;
-  #failure: LocalFailure | null = null;
+  #failure: CallFailure | null = null;
   #isAnswered = false;
   #isOver = false;
   #isAbandoned = false;
@@ -216,7 +192,7 @@ export class LocalCall implements ServerCall, ObservedCall {
     path: string,
     outer: CallOrigin,
     timers: Timers,
-    caller: LocalCaller,
+    caller: StreamReader,
     observation: CallTracing | null = null,
   ) {
     this.path = path;
@@ -285,7 +261,7 @@ export class LocalCall implements ServerCall, ObservedCall {
 
   metadata(name: string): string | undefined {
     if (name === REQUIRE_LEADER) return this.#caller.requiresLeader === true ? "true" : undefined;
-    if (name === REQUIRE_PERMISSIONS) return this.#caller.requiresPermissions === true ? "true" : undefined;
+    if (name === REQUIRE_PERMISSIONS) return this.#caller.requiresPermissions ? "true" : undefined;
     return this.#outer.metadata(name);
   }
 
@@ -377,7 +353,7 @@ export class LocalCall implements ServerCall, ObservedCall {
   fail(code: number, message: string): void {
     if (!this.isOpen) return;
     this.#failure = { code, message };
-    if (this.#caller.requiresPermissions === true) {
+    if (this.#caller.requiresPermissions) {
       this.#messages = [];
       this.#queuedBytes = 0;
       this.#isPaused = false;

@@ -46,14 +46,8 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import type { CallOwner, ServerCall } from "@quorate/rpc";
-import {
-  failOuter,
-  type LocalCall,
-  type LocalFailure,
-  type LocalMethod,
-  type LocalMethods,
-} from "./in-process-calls.ts";
+import type { CallFailure, CallOwner, ServerCall } from "@quorate/rpc";
+import { failOuter, type LocalCall, type LocalMethod, type LocalMethods } from "./in-process-calls.ts";
 
 /** A session's key in the lock queue. */
 interface QueuePosition {
@@ -83,7 +77,7 @@ interface LockQueueListener {
    * Called if the session's key was already in the queue. The listener must call `resume` exactly once. The wait in the
    * queue is paused until then.
    */
-  alreadyQueued?(position: QueuePosition, kv: KeyValue, resume: (failure: LocalFailure | null) => void): void;
+  alreadyQueued?(position: QueuePosition, kv: KeyValue, resume: (failure: CallFailure | null) => void): void;
 }
 
 export class LockQueueWait implements CallOwner {
@@ -161,7 +155,7 @@ export class LockQueueWait implements CallOwner {
     // The transaction reads the oldest key under the name after it has put the session's key, so the result is never
     // empty.
     const isFirst = response.responses[1]!.responseRange!.kvs[0]?.createRevision === createRevision;
-    const resume = (failure: LocalFailure | null): void => {
+    const resume = (failure: CallFailure | null): void => {
       if (this.#isOver) return;
       if (failure !== null) this.#fail(failure);
       else if (isFirst) this.#acquired(header);
@@ -207,6 +201,7 @@ export class LockQueueWait implements CallOwner {
       createRequest: { key, startRevision, filters: [FilterType.NOPUT] },
     }));
     this.#inner = this.#methods.open(this.#call, "/etcdserverpb.Watch/Watch", WatchRequest, requests, {
+      requiresPermissions: false,
       received: (message) => this.#watched(WatchResponse.decode(message, 0, message.length)),
       ended: (failure) => this.#fail(failure ?? ERRORS.WatchCanceled),
     });
@@ -235,7 +230,7 @@ export class LockQueueWait implements CallOwner {
     this.#owner.acquired(this.#position!, header);
   }
 
-  #fail(failure: LocalFailure): void {
+  #fail(failure: CallFailure): void {
     this.#inner?.abandon();
     this.#inner = null;
     failOuter(this.#call, failure);
@@ -278,7 +273,7 @@ export function openSession(
   methods: LocalMethods,
   call: ServerCall,
   lease: bigint,
-  done: (failure: LocalFailure | null, lease: bigint) => void,
+  done: (failure: CallFailure | null, lease: bigint) => void,
 ): LocalCall | null {
   if (lease !== 0n) {
     done(null, lease);
