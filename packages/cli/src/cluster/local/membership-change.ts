@@ -113,15 +113,27 @@ export function localDirectoryOf(values: OptionValues): string | null {
  * Rejects with {@link CommandFailure} if --data-dir names neither a local cluster nor a member's data directory.
  */
 export async function isLocalRemoval(values: OptionValues, word: string): Promise<boolean> {
-  if (["endpoints", "client-file"].some((flag) => textOf(values, flag) !== undefined)) return false;
+  if (textOf(values, "data-dir") !== undefined) return isLocalClusterNamed(values);
   const directory = directoryOf(values);
-  const isNamed = textOf(values, "data-dir") !== undefined;
-  if (!existsSync(join(directory, "cluster.json"))) {
-    if (!isNamed || existsSync(join(directory, "member"))) return false;
-    throw new CommandFailure(`there is no cluster in ${directory}, and no member's data that this user can read`);
-  }
-  if (isNamed || (await connectToSupervisor(directory)) !== null) return true;
+  if (hasEndpointFlags(values) || !existsSync(join(directory, "cluster.json"))) return false;
+  if ((await connectToSupervisor(directory)) !== null) return true;
   return slotsOf(requireClusterConfig(directory)).some(({ name }) => name === word);
+}
+
+/**
+ * True if --data-dir names a local cluster, and no flag names other endpoints. Throws {@link CommandFailure} if it names
+ * neither a local cluster nor a member's data directory: the default endpoints could belong to any cluster.
+ */
+export function isLocalClusterNamed(values: OptionValues): boolean {
+  if (textOf(values, "data-dir") === undefined || hasEndpointFlags(values)) return false;
+  const directory = directoryOf(values);
+  if (existsSync(join(directory, "cluster.json"))) return true;
+  if (existsSync(join(directory, "member"))) return false;
+  throw new CommandFailure(`there is no cluster in ${directory}, and no member's data that this user can read`);
+}
+
+function hasEndpointFlags(values: OptionValues): boolean {
+  return ["endpoints", "client-file"].some((flag) => textOf(values, flag) !== undefined);
 }
 
 /**

@@ -18,12 +18,18 @@ import {
 import { idText, parseUrl } from "@quorate/membership";
 import { invite, isBuiltInCaFile } from "@quorate/server/local-ca";
 import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation-prompt.ts";
-import { CONNECTION_OPTIONS, resolveConnection, trustedCaOf } from "../connection/connection-options.ts";
+import {
+  CONNECTION_OPTIONS,
+  givenDirectory,
+  resolveConnection,
+  trustedCaOf,
+} from "../connection/connection-options.ts";
 import { HOST_MEMBER_OPTIONS, signingDirectory } from "../connection/member-on-this-host.ts";
 import { connectToSupervisor } from "../local/control-api.ts";
 import { localRemoveChange, localReplaceChange, localResizeChange } from "../local/member-arguments.ts";
 import {
   changeLocalMembership,
+  isLocalClusterNamed,
   isLocalRemoval,
   type LocalChange,
   type LocalView,
@@ -156,20 +162,20 @@ export async function removeCommand(args: readonly string[]): Promise<number> {
     await changeLocalMembership(values, locally);
     return 0;
   }
-  const directory = textOf(values, "data-dir");
-  const cached =
-    directory === undefined ? null : (await import("@quorate/server/recovery")).readCachedMemberList(directory);
-  return run(values, locally, (report) => {
-    // Check that the data directory belongs to the cluster that responded. --data-dir does not select the endpoints, so
-    // the response may come from another cluster that has a member of the same name.
-    if (cached !== null && idText(cached.clusterId) !== report.clusterId) {
-      throw new CommandFailure(
-        `the member in ${directory} belongs to cluster ${idText(cached.clusterId)}, but cluster ${report.clusterId} responded; ` +
-          "nothing was removed. Name the endpoints of that member's cluster with --endpoints",
-      );
-    }
-    return removeChange(memberStatesIn(report), name);
-  });
+  return run(values, locally, (report) => removeChange(memberStatesIn(report), name));
+}
+
+/**
+ * Rejects with {@link CommandFailure} if the member in `directory` belongs to another cluster than the one that has
+ * responded. A data directory does not select the endpoints, and another cluster may have members of the same names.
+ */
+async function requireSameCluster(directory: string, report: StatusReport): Promise<void> {
+  const cached = (await import("@quorate/server/recovery")).readCachedMemberList(directory);
+  if (cached === null || idText(cached.clusterId) === report.clusterId) return;
+  throw new CommandFailure(
+    `the member in ${directory} belongs to cluster ${idText(cached.clusterId)}, but cluster ${report.clusterId} responded; ` +
+      "nothing was changed. Name the endpoints of that member's cluster with --endpoints",
+  );
 }
 
 function help(text: string): number {
@@ -185,17 +191,24 @@ async function run(
   const local = localDirectoryOf(values);
   // Use the development cluster of `cluster up` only if it is running or named by --data-dir. Otherwise its directory
   // may be a leftover of an experiment, and the user may mean a production member on the same machine.
-  if (local !== null && (textOf(values, "data-dir") !== undefined || (await connectToSupervisor(local)) !== null)) {
+  const isLocal =
+    isLocalClusterNamed(values) ||
+    (local !== null && (textOf(values, "data-dir") !== undefined || (await connectToSupervisor(local)) !== null));
+  if (isLocal) {
     await changeLocalMembership({ wait: "1h", ...values }, localChangeOf);
     return 0;
   }
   const waitMs = lifetimeOf(values, "wait");
-  const executor = new ChangeExecutor(await resolveConnection(values));
+  const connection = await resolveConnection(values);
+  const executor = new ChangeExecutor(connection);
   const report = await executor.fetchStatus().catch((error: CommandFailure) => {
     throw local === null
       ? error
       : new CommandFailure(`${error.message} And ${notRunning(local).message}`, { cause: error });
   });
+  // $ETCD_DATA_DIR may be set for the whole shell, so it does not count against endpoints that the user has named.
+  const directory = connection.areGiven ? textOf(values, "data-dir") : givenDirectory(values);
+  if (directory !== undefined) await requireSameCluster(directory, report);
   requireMajority(report);
   const change = changeOf(report);
   // Look for a member that advertises a different peer URL than the member list has. Such a member would make the
