@@ -14,7 +14,7 @@
 import type { WalIdentity } from "@quorate/member";
 import type { Member } from "@quorate/membership";
 import { assert } from "@quorate/platform";
-import type { CaFiles } from "../pki/recovered-ca.ts";
+import { type CaFiles, isOwnCa } from "../pki/recovered-ca.ts";
 import { codeIn, decodeJoinToken, peerOf } from "./join-token.ts";
 
 export interface StartFacts {
@@ -67,8 +67,8 @@ function choose({ hasWal, ca, token, hasSecret }: StartFacts): StartPlan {
   if (hasWal) {
     if (!ca.exists) return { kind: "rejectOtherFlags" };
     // Operators restart a member with the same command line, so a join token from the member's own cluster is accepted.
-    // Only a token with another CA is an error.
-    const isForeign = token !== null && !decodeJoinToken(token).authority.equals(ca.fingerprint);
+    // Only a token with a CA that this cluster never had is an error.
+    const isForeign = token !== null && !isOwnCa(ca, decodeJoinToken(token).authority);
     return { kind: isForeign ? "rejectForeignToken" : "resume" };
   }
   const stored = ca.invitation;

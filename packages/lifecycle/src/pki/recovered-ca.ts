@@ -14,6 +14,13 @@ export interface CaFiles {
    * the key.
    */
   readonly fingerprint: Buffer;
+  /** The fingerprints of this CA and of those that CA rotation has replaced or is introducing. Default: only this CA's. */
+  readonly allFingerprints?: readonly Buffer[];
+}
+
+/** True if `fingerprint` is that of a current or former CA of the cluster to which the files belong. */
+export function isOwnCa(files: CaFiles, fingerprint: Buffer): boolean {
+  return (files.allFingerprints ?? [files.fingerprint]).some((each) => each.equals(fingerprint));
 }
 
 export type CaSource<Files> =
@@ -38,7 +45,7 @@ export function caSourceFor<Files extends CaFiles>(
   copies: readonly Files[],
   isVoterAlong: boolean,
 ): CaSource<Files> {
-  const from = copies.find((each) => each.hasKey && (!own.exists || own.fingerprint.equals(each.fingerprint)));
+  const from = copies.find((each) => each.hasKey && (!own.exists || isOwnCa(each, own.fingerprint)));
   if (from !== undefined) return { kind: "copy", from };
   return { kind: isVoterAlong ? "voter" : "create" };
 }

@@ -26,7 +26,12 @@ export interface Validity {
   readonly notAfterMs: number;
 }
 
-export type RenewalReason = "missing" | "new address or name" | "issued by an earlier release" | "half of its lifetime";
+export type RenewalReason =
+  | "missing"
+  | "new address or name"
+  | "CA rotation"
+  | "issued by an earlier release"
+  | "half of its lifetime";
 
 /**
  * Returns true if an earlier Quorate release issued this CA or leaf certificate. Those releases made a certificate
@@ -42,11 +47,12 @@ export function isOfEarlierRelease({ notBeforeMs }: Pick<Validity, "notBeforeMs"
  * has one.
  */
 export function renewalReason(
-  current: (Validity & { readonly namesAllHosts: boolean }) | null,
+  current: (Validity & { readonly namesAllHosts: boolean; readonly isOfOldCa?: boolean }) | null,
   nowMs: number,
 ): RenewalReason | null {
   if (current === null) return "missing";
   if (!current.namesAllHosts) return "new address or name";
+  if (current.isOfOldCa === true) return "CA rotation";
   if (isOfEarlierRelease(current)) return "issued by an earlier release";
   return current.notAfterMs - nowMs > LIFETIME_MS / 2 ? null : "half of its lifetime";
 }

@@ -4,9 +4,10 @@
  * with a join token the first time, and with its current certificate for renewals, which are due after half of the
  * lifetime.
  */
-import { createPublicKey, X509Certificate } from "node:crypto";
+import { createPublicKey } from "node:crypto";
 import type { JoinClientDeps } from "@quorate/lifecycle/join/join-client";
 import { codeIn, decodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
+import { isOwnCa } from "@quorate/lifecycle/pki/recovered-ca";
 import { Backoff, throwIfBroken } from "@quorate/platform";
 import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import { BuiltInCa, isObserverCertificate } from "../pki/built-in-ca.ts";
@@ -37,7 +38,7 @@ export class ObserverCertificate {
 
   /**
    * Whether the stored certificate was issued to a member or to an observer (a read replica). Null if it is missing,
-   * unreadable, or not signed by the stored CA.
+   * unreadable, or not signed by a stored CA.
    */
   get holder(): "observer" | "member" | null {
     if (this.#files.hasKey) return "member";
@@ -47,7 +48,7 @@ export class ObserverCertificate {
       if (!isObserverCertificate(own)) return "member";
       // A renewal or a join writes the CA certificate first, and then the observer's own certificate. After a crash in
       // between, the two may not match, so verify the signature.
-      const isSigned = own.verify(new X509Certificate(this.#files.certificatePem).publicKey);
+      const isSigned = this.#files.signerOf(own) !== null;
       return isSigned && own.checkPrivateKey(this.#files.memberKey()) ? "observer" : null;
     } catch (error) {
       throwIfBroken(error);
@@ -55,9 +56,9 @@ export class ObserverCertificate {
     }
   }
 
-  /** True if the join token is from the same CA as this observer's certificate. */
+  /** True if the join token is from a current or former CA of this observer's cluster. */
   isBy(token: string): boolean {
-    return this.holder === "observer" && decodeJoinToken(token).authority.equals(this.#files.fingerprint);
+    return this.holder === "observer" && isOwnCa(this.#files, decodeJoinToken(token).authority);
   }
 
   /**
@@ -106,6 +107,6 @@ export class ObserverCertificate {
     const caller = joinClientOf({ authority: files.fingerprint, peers: peerUrls.map(peerOf) }, this.#deps);
     const proof = { certificate: files.ownCertificate!.toString(), signature: signatureOf(hosts, files.memberKey()) };
     const { certificate, authority: ca } = await caller.ask({ wants: "observer", hosts, proof }, 0);
-    files.accept(certificate, ca, null);
+    files.acceptRenewal(certificate, ca);
   }
 }

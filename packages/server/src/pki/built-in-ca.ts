@@ -1,9 +1,8 @@
 /**
- * The cluster's built-in CA and this member's certificate, stored in files that only the member's user can read:
+ * The cluster's built-in CA, which issues certificates and join tokens, and this member's own certificate. Beside the
+ * CA's files (ca-files.ts) there are:
  *
- *   <data-dir>/authority/authority.pem   the CA certificate, which never expires
- *                        authority.key   the CA key; every voter has it, so that each can renew certificates and issue join tokens
- *                        member.pem      this member's certificate, followed by the CA certificate
+ *   <data-dir>/authority/member.pem      this member's certificate, followed by the CA certificate or the cross-certificates
  *                        member.key
  *                        invitation      the join token of a member that is not a voter yet
  *                        has-run         marks that a member has run here, so a start without its data does not bootstrap a new cluster
@@ -19,14 +18,12 @@ import {
   createHmac,
   createPrivateKey,
   createPublicKey,
-  generateKeyPairSync,
   type KeyObject,
   randomBytes,
   X509Certificate,
 } from "node:crypto";
-import { existsSync, readFileSync, rmSync } from "node:fs";
 import { isIP } from "node:net";
-import { encodeJoinToken, FOR_OBSERVERS, fingerprintOf, peerOf } from "@quorate/lifecycle/join/join-token";
+import { encodeJoinToken, FOR_OBSERVERS, peerOf } from "@quorate/lifecycle/join/join-token";
 import {
   isOfEarlierRelease,
   NEVER_MS,
@@ -38,53 +35,22 @@ import {
 } from "@quorate/lifecycle/pki/renewal";
 import type { Clock } from "@quorate/platform";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
-import { writePrivateFile } from "../system/private-file.ts";
-import { issue, KeyUsage, type Name, Purpose } from "../tls/certificate-issuer.ts";
+import { type Issuer, issue, KeyUsage, Purpose } from "../tls/certificate-issuer.ts";
 import { commonNameOf } from "../tls/certificate-verification.ts";
+import { nameIn, newCa, newKeys, ORGANIZATION, pemOf, selfSigned } from "./ca-certificates.ts";
+import { CA_FILES, CaFiles } from "./ca-files.ts";
 
-const ORGANIZATION = "quorate";
 const OWN_CA_NAME = /^O=quorate\nCN=quorate [0-9a-f]{8}$/;
 const SECRET_PURPOSE = "quorate invitations";
 
-/** The CA files in one directory. Nothing is cached, because another component may rewrite the files at any time. */
-export class BuiltInCa {
-  readonly directory: string;
-
-  /** The directory must exist, and be accessible only to its owner. */
-  constructor(directory: string) {
-    this.directory = directory;
-  }
-
-  get exists(): boolean {
-    return existsSync(this.#path("authority.pem"));
-  }
-
-  /** True if this member has the CA key, and so can sign certificates. */
-  get hasKey(): boolean {
-    return existsSync(this.#path("authority.key"));
-  }
-
+export class BuiltInCa extends CaFiles {
   get hasMemberCertificate(): boolean {
-    return existsSync(this.#path("member.pem"));
+    return this.has("member.pem");
   }
 
   /** This machine's certificate; null if it has none yet. */
   get ownCertificate(): X509Certificate | null {
-    return this.hasMemberCertificate ? new X509Certificate(this.#read("member.pem")) : null;
-  }
-
-  get certificatePem(): string {
-    return this.#read("authority.pem");
-  }
-
-  /** The CA's private key, which only voters may receive. */
-  get keyPem(): string {
-    return this.#read("authority.key");
-  }
-
-  /** The fingerprint of the CA's public key, as embedded in join tokens (join-token.ts). */
-  get fingerprint(): Buffer {
-    return fingerprintOf(new X509Certificate(this.certificatePem).publicKey);
+    return this.hasMemberCertificate ? new X509Certificate(this.read("member.pem")) : null;
   }
 
   /** The HMAC key that authenticates join tokens. It is derived from the CA key, so all voters share it. */
@@ -95,7 +61,7 @@ export class BuiltInCa {
 
   /** The stored join token with which this member is joining, or null once the member is a voter. */
   get invitation(): string | null {
-    return existsSync(this.#path("invitation")) ? this.#read("invitation") : null;
+    return this.has("invitation") ? this.read("invitation") : null;
   }
 
   /**
@@ -115,46 +81,42 @@ export class BuiltInCa {
 
   /** Stores the join token with which this machine will join, using its existing certificate. */
   saveJoinToken(joinToken: string): void {
-    this.#write("invitation", joinToken);
-  }
-
-  /** Deletes the CA key, because a removed member must not sign certificates for the cluster. */
-  deleteKey(): void {
-    rmSync(this.#path("authority.key"), { force: true });
+    this.write("invitation", joinToken);
   }
 
   get hasRun(): boolean {
-    return existsSync(this.#path("has-run"));
+    return this.has("has-run");
   }
 
   markAsRun(): void {
-    if (!this.hasRun) this.#write("has-run", "");
+    if (!this.hasRun) this.write("has-run", "");
   }
 
   /** Creates a new CA. It replaces any stored CA whose key is missing. */
   create(clock: Clock): void {
-    const { publicKey, privateKey } = newKeys();
-    const name: Name = {
-      organization: ORGANIZATION,
-      commonName: `${ORGANIZATION} ${fingerprintOf(publicKey).toString("hex", 0, 4)}`,
-    };
-    this.#become(caCertificate(name, privateKey, clock), pemOf(privateKey));
+    const { certificate, keyPem } = newCa(clock);
+    this.#become(
+      new Map([
+        ["authority.pem", certificate],
+        ["authority.key", keyPem],
+      ]),
+    );
   }
 
-  /** Copies the CA certificate and key from `other`, which must have the key. */
+  /** Copies the CA's files from `other`, which must have the key. */
   adopt(other: BuiltInCa): void {
-    this.#become(other.certificatePem, other.keyPem);
+    this.#become(new Map(CA_FILES.filter((name) => other.has(name)).map((name) => [name, other.read(name)])));
   }
 
   /**
-   * Stores a CA certificate and its key. The key file is written last, so that its presence implies that the other
-   * files belong to the same CA.
+   * Stores the files of a CA, given by their names in {@link CA_FILES}. The key file is written last, so that its
+   * presence implies that the other files belong to the same CA.
    */
-  #become(certificatePem: string, keyPem: string): void {
-    const isAnother = !this.exists || !this.#isSameAs(certificatePem);
-    for (const name of isAnother ? ["invitation", "member.pem"] : []) rmSync(this.#path(name), { force: true });
-    this.#write("authority.pem", certificatePem);
-    this.#write("authority.key", keyPem);
+  #become(files: ReadonlyMap<string, string>): void {
+    const isAnother = !this.exists || !this.#isSameAs(files.get("authority.pem")!);
+    if (isAnother) this.forgetRotations();
+    for (const name of isAnother ? ["authority.key", "invitation", "member.pem"] : []) this.remove(name);
+    for (const name of CA_FILES) if (files.has(name)) this.write(name, files.get(name)!);
   }
 
   /**
@@ -180,8 +142,8 @@ export class BuiltInCa {
     const stored = new X509Certificate(pem);
     if (!isOfEarlierRelease(validityOf(stored))) return pem;
     const key = createPrivateKey(this.keyPem);
-    if (!stored.checkPrivateKey(key)) throw new Error(`${this.#path("authority.key")} is not the key of the CA`);
-    return caCertificate(nameIn(stored), key, clock);
+    if (!stored.checkPrivateKey(key)) throw new Error(`${this.path("authority.key")} is not the key of the CA`);
+    return selfSigned({ name: nameIn(stored), key }, clock);
   }
 
   /**
@@ -235,8 +197,18 @@ export class BuiltInCa {
       purposes: hosts.length === 0 ? [Purpose.Client] : [Purpose.Server, Purpose.Client],
       hosts,
     };
-    const name = nameIn(new X509Certificate(this.certificatePem));
-    return issue(contents, { name, key: createPrivateKey(this.keyPem) }) + this.#currentCertificatePem(clock);
+    const issuer = this.issuer();
+    // A client gets no cross-certificate, so that it trusts no earlier CA.
+    const chain = (hosts.length === 0 ? null : this.crossChainPem) ?? this.#currentCertificatePem(clock);
+    const issued = issue(contents, issuer);
+    if (!new X509Certificate(issued).verify(new X509Certificate(chain).publicKey))
+      throw new Error(`${this.path("authority.key")} is not the key of the CA; if the CA is being rotated, try again`);
+    return issued + chain;
+  }
+
+  /** Returns the name and key of the issuing CA. */
+  issuer(): Issuer {
+    return { name: nameIn(new X509Certificate(this.certificatePem)), key: createPrivateKey(this.keyPem) };
   }
 
   /**
@@ -254,10 +226,10 @@ export class BuiltInCa {
     const plan = planRenewal({ ca, isRequested: isDue, reason: () => this.renewalReason(hosts, clock) });
     if (plan === "none") return "still valid";
     if (plan === "noKey") return "no key";
-    if (plan === "caAndLeaf") this.#write("authority.pem", this.#currentCertificatePem(clock));
+    if (plan === "caAndLeaf") this.setIssuer(this.#currentCertificatePem(clock));
     const notAfterMs = nextExpiryMs(this.#ownValidity(), clock.wallMs());
     const publicKey = createPublicKey(this.memberKey());
-    this.#write("member.pem", this.#sign(publicKey, MEMBER_NAME, withLocalHosts(hosts), notAfterMs, clock));
+    this.write("member.pem", this.#sign(publicKey, MEMBER_NAME, withLocalHosts(hosts), notAfterMs, clock));
     return "renewed";
   }
 
@@ -267,7 +239,7 @@ export class BuiltInCa {
    */
   #ownValidity(): Validity | null {
     try {
-      return validityOf(new X509Certificate(this.#read("member.pem")));
+      return validityOf(new X509Certificate(this.read("member.pem")));
     } catch {
       return null;
     }
@@ -276,14 +248,24 @@ export class BuiltInCa {
   /** Returns why this machine needs a new certificate for `hosts`, or null if it does not. */
   renewalReason(hosts: readonly string[], clock: Clock): RenewalReason | null {
     const own = this.ownCertificate;
-    const current = own && { ...validityOf(own), namesAllHosts: hosts.every((each) => isValidForHost(own, each)) };
-    return renewalReason(current, clock.wallMs());
+    if (own === null) return renewalReason(null, clock.wallMs());
+    const namesAllHosts = hosts.every((each) => isValidForHost(own, each));
+    return renewalReason({ ...validityOf(own), namesAllHosts, isOfOldCa: this.#isOfOldCa(own) }, clock.wallMs());
+  }
+
+  /** True if an earlier CA has signed `own`, or if a voter does not present the current cross-certificates with it. */
+  #isOfOldCa(own: X509Certificate): boolean {
+    const chain = this.crossChainPem;
+    if (chain === null) return false;
+    return (
+      !own.verify(new X509Certificate(chain).publicKey) || (this.hasKey && !this.read("member.pem").endsWith(chain))
+    );
   }
 
   /** Returns this member's private key, which is generated on first use and never leaves the machine. */
   memberKey(): KeyObject {
-    if (!existsSync(this.#path("member.key"))) this.#write("member.key", pemOf(newKeys().privateKey));
-    return createPrivateKey(this.#read("member.key"));
+    if (!this.has("member.key")) this.write("member.key", pemOf(newKeys().privateKey));
+    return createPrivateKey(this.read("member.key"));
   }
 
   /**
@@ -292,10 +274,17 @@ export class BuiltInCa {
    * An observer stores no token.
    */
   accept(certificatePem: string, caPem: string, joinToken: string | null): void {
-    for (const name of ["invitation", "authority.key"]) rmSync(this.#path(name), { force: true });
-    this.#write("authority.pem", caPem);
-    this.#write("member.pem", certificatePem);
+    for (const name of ["invitation", "authority.key"]) this.remove(name);
+    this.forgetRotations();
+    this.write("authority.pem", caPem);
+    this.write("member.pem", certificatePem);
     if (joinToken !== null) this.saveJoinToken(joinToken);
+  }
+
+  /** Like {@link accept}, for the renewed certificate of an observer, which keeps trusting the earlier CAs. */
+  acceptRenewal(certificatePem: string, caPem: string): void {
+    this.setIssuer(caPem);
+    this.write("member.pem", certificatePem);
   }
 
   /**
@@ -306,20 +295,8 @@ export class BuiltInCa {
     if (!new X509Certificate(this.certificatePem).checkPrivateKey(createPrivateKey(keyPem))) {
       throw new Error("the key that another member sent is not the CA key");
     }
-    this.#write("authority.key", keyPem);
-    rmSync(this.#path("invitation"), { force: true });
-  }
-
-  #path(name: string): string {
-    return `${this.directory}/${name}`;
-  }
-
-  #read(name: string): string {
-    return readFileSync(this.#path(name), "latin1");
-  }
-
-  #write(name: string, text: string): void {
-    writePrivateFile(this.#path(name), text);
+    this.write("authority.key", keyPem);
+    this.remove("invitation");
   }
 }
 
@@ -347,21 +324,6 @@ export function validityOf({ validFrom, validTo }: X509Certificate): Validity {
   return { notBeforeMs: Date.parse(validFrom), notAfterMs: Date.parse(validTo) };
 }
 
-/** Creates a self-signed CA certificate that never expires, as PEM. `key` is the CA's private key. */
-function caCertificate(name: Name, key: KeyObject, clock: Clock): string {
-  const contents = {
-    subject: name,
-    publicKey: createPublicKey(key),
-    issuedAtMs: clock.wallMs(),
-    notAfterMs: NEVER_MS,
-    isCa: true,
-    keyUsage: KeyUsage.CertSign | KeyUsage.CrlSign,
-    purposes: [],
-    hosts: [],
-  };
-  return issue(contents, { name, key });
-}
-
 function withLocalHosts(hosts: readonly string[]): string[] {
   return [...new Set([...hosts, "127.0.0.1", "::1", "localhost"])];
 }
@@ -369,18 +331,4 @@ function withLocalHosts(hosts: readonly string[]): string[] {
 /** Returns a random, nonzero member or cluster ID. */
 export function randomId(): bigint {
   return randomBytes(8).readBigUInt64BE(0) | 1n;
-}
-
-function newKeys(): { readonly publicKey: KeyObject; readonly privateKey: KeyObject } {
-  return generateKeyPairSync("ec", { namedCurve: "P-256" });
-}
-
-function pemOf(key: KeyObject): string {
-  return key.export({ type: "pkcs8", format: "pem" }) as string;
-}
-
-/** Parses the name of a built-in CA from its certificate's subject, such as "O=quorate\nCN=quorate 1a2b3c4d". */
-function nameIn({ subject }: X509Certificate): Name {
-  const [, organization, commonName] = /^O=(.*)\nCN=(.*)$/.exec(subject)!;
-  return { organization: organization!, commonName: commonName! };
 }

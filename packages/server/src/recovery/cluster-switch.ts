@@ -10,6 +10,7 @@
  * With the built-in CA, step 3 also replaces the CA, but only after the files are in quarantine. If the member crashes
  * in between, the next start finds a former member without data, and asks for a join token.
  */
+
 import { chownSync, cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { markerPath } from "@quorate/lifecycle";
@@ -24,6 +25,7 @@ import {
   unmergedOfLeft,
 } from "@quorate/lifecycle/join/cluster-switch";
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
+import { isOwnCa } from "@quorate/lifecycle/pki/recovered-ca";
 import { BootstrapError, fanOut, type Platform } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
 import { shellQuote, silentLog, throwIfBroken } from "@quorate/platform";
@@ -172,7 +174,7 @@ async function admissionByToken(
   platform: Platform,
 ): Promise<Leave> {
   const ca = new BuiltInCa(config.builtInCa!.directory);
-  if (decodeJoinToken(token).authority.equals(ca.fingerprint)) {
+  if (isOwnCa(ca, decodeJoinToken(token).authority)) {
     throw new BootstrapError("the join token is one of its own cluster");
   }
   const answer = await new JoiningMember(token, config.advertisePeerUrls[0]!, platform).certificateFor(ca);

@@ -1,0 +1,112 @@
+/** Creates and verifies the keys and certificates of built-in CAs themselves, and the signatures of a CA rotation. */
+import {
+  createPrivateKey,
+  createPublicKey,
+  generateKeyPairSync,
+  type KeyObject,
+  sign,
+  verify,
+  X509Certificate,
+} from "node:crypto";
+import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
+import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
+import type { Ca } from "@quorate/lifecycle/pki/rotation";
+import type { RotationVerifier } from "@quorate/lifecycle/pki/rotation-admission";
+import type { Clock } from "@quorate/platform";
+import { type Issuer, issue, KeyUsage, type Name } from "../tls/certificate-issuer.ts";
+
+export const ORGANIZATION = "quorate";
+
+/** Creates a CA with a new key, which is returned as PEM. */
+export function newCa(clock: Clock): Ca & { readonly keyPem: string } {
+  const { publicKey, privateKey } = newKeys();
+  const fingerprint = fingerprintOf(publicKey).toString("hex");
+  const name: Name = { organization: ORGANIZATION, commonName: `${ORGANIZATION} ${fingerprint.slice(0, 8)}` };
+  return { fingerprint, certificate: selfSigned({ name, key: privateKey }, clock), keyPem: pemOf(privateKey) };
+}
+
+/** Creates a self-signed CA certificate that never expires, as PEM. */
+export function selfSigned(ca: Issuer, clock: Clock): string {
+  return caCertificate(ca.name, createPublicKey(ca.key), ca, clock);
+}
+
+/**
+ * Creates a cross-certificate, as PEM: the name and key of `ca`, signed by `signer`. With it, whoever trusts only
+ * `signer` can verify the certificates that `ca` issues.
+ */
+export function crossSigned(ca: Ca, signer: Issuer, clock: Clock): string {
+  const certificate = new X509Certificate(ca.certificate);
+  return caCertificate(nameIn(certificate), certificate.publicKey, signer, clock);
+}
+
+function caCertificate(subject: Name, publicKey: KeyObject, signer: Issuer, clock: Clock): string {
+  const contents = {
+    subject,
+    publicKey,
+    issuedAtMs: clock.wallMs(),
+    notAfterMs: NEVER_MS,
+    isCa: true,
+    keyUsage: KeyUsage.CertSign | KeyUsage.CrlSign,
+    purposes: [],
+    hosts: [],
+  };
+  return issue(contents, signer);
+}
+
+/** Returns the signature that {@link ROTATION_VERIFIER} accepts. */
+export function signText(text: string, keyPem: string): string {
+  return sign("sha256", Buffer.from(text), createPrivateKey(keyPem)).toString("base64");
+}
+
+export const ROTATION_VERIFIER: RotationVerifier = {
+  isCa: ({ fingerprint, certificate }) =>
+    holds(() => {
+      const parsed = onlyCertificateIn(certificate);
+      return parsed.ca && keyFingerprintOf(parsed) === fingerprint && parsed.verify(parsed.publicKey);
+    }),
+  hasSigned: (ca, text, signature) =>
+    holds(() => verify("sha256", Buffer.from(text), keyOf(ca), Buffer.from(signature, "base64"))),
+  hasCrossSigned: (signer, ca, crossCertificate) =>
+    holds(() => {
+      const parsed = onlyCertificateIn(crossCertificate);
+      return parsed.ca && parsed.publicKey.equals(keyOf(ca)) && parsed.verify(keyOf(signer));
+    }),
+};
+
+/** Throws if `pem` has any further text, which would otherwise be copied into the trusted CAs without a check. */
+function onlyCertificateIn(pem: string): X509Certificate {
+  const parsed = new X509Certificate(pem);
+  if (parsed.toString().trim() !== pem.trim()) throw new Error("not exactly one certificate");
+  return parsed;
+}
+
+function holds(claim: () => boolean): boolean {
+  try {
+    return claim();
+  } catch {
+    return false;
+  }
+}
+
+function keyOf({ certificate }: Ca): KeyObject {
+  return new X509Certificate(certificate).publicKey;
+}
+
+/** Returns the fingerprint of a certificate's public key, in hexadecimal. */
+export function keyFingerprintOf({ publicKey }: X509Certificate): string {
+  return fingerprintOf(publicKey).toString("hex");
+}
+
+export function newKeys(): { readonly publicKey: KeyObject; readonly privateKey: KeyObject } {
+  return generateKeyPairSync("ec", { namedCurve: "P-256" });
+}
+
+export function pemOf(key: KeyObject): string {
+  return key.export({ type: "pkcs8", format: "pem" }) as string;
+}
+
+/** Parses the name of a built-in CA from its certificate's subject, such as "O=quorate\nCN=quorate 1a2b3c4d". */
+export function nameIn({ subject }: X509Certificate): Name {
+  const [, organization, commonName] = /^O=(.*)\nCN=(.*)$/.exec(subject)!;
+  return { organization: organization!, commonName: commonName! };
+}
