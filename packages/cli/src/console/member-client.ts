@@ -92,7 +92,10 @@ export class MemberClient {
       const request = startRequest({ agent, method, path: target, headers: { ...headers, ...own, ...length }, signal });
       request.on("error", (error) => {
         const mayBeExecuted = request.socket !== null && this.#established.has(request.socket);
-        reject(new RequestFailure(clauseOf(error), mayBeExecuted, { cause: error }));
+        // A TLS port closes a plaintext connection without a response.
+        const mayNeedTls = !this.#address.isTls && mayBeExecuted && agent !== this.#pool && !signal.aborted;
+        const hint = mayNeedTls ? "; if the port requires TLS, use https://" : "";
+        reject(new RequestFailure(`${clauseOf(error)}${hint}`, mayBeExecuted, { cause: error }));
       });
       request.on("response", (response) => {
         if (!isCertificateRejection(response)) resolve(response);

@@ -194,6 +194,13 @@ test("a rejected certificate is explained in one line without escapes, until it 
   assert.deepEqual(reports, ["link used", sentence, `connected to ${first.endpoint}`]);
 });
 
+test("an endpoint that closes plaintext connections, or has no console, is explained", async (context) => {
+  const { first, second, post } = await scene(context);
+  first.override = (response) => response.destroy();
+  second.override = (response) => response.writeHead(404).end();
+  assert.match((await post("/v3/kv/range")).body, /requires TLS, use https:\/\/; \S+ it serves no console: it is etcd/);
+});
+
 test("a path can name one of the endpoints, and no other address", async (context) => {
   const { second, post } = await scene(context);
   const at = (endpoint: string) => post(`/at/${encodeURIComponent(endpoint)}/v3/kv/range`);
