@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, describe, type TestContext, test } from "node:test";
-import { GetObjectRetentionCommand } from "@aws-sdk/client-s3";
+import { GetObjectRetentionCommand, HeadObjectCommand } from "@aws-sdk/client-s3";
 import { bytes, connect } from "@quorate/client";
 import { BackupWorkers } from "../packages/server/src/backups/worker-process.ts";
 import { FakeS3, listen } from "../packages/server/src/testing/fake-s3.ts";
@@ -185,10 +185,13 @@ test("older versions of Node use S3 without a warning", { skip: withoutBuild || 
   }
 });
 
-test("MinIO locks a multipart backup uploaded with an STS role and a virtual-hosted bucket name", {
+test("MinIO locks and encrypts a multipart backup uploaded with an STS role and a virtual-hosted bucket name", {
   skip: without("minio"),
 }, async (t) => {
-  const minio = await startMinio(root, { MINIO_DOMAIN: "localhost" });
+  const minio = await startMinio(root, {
+    MINIO_DOMAIN: "localhost",
+    MINIO_KMS_SECRET_KEY: `backups:${randomBytes(32).toString("base64")}`,
+  });
   t.after(() => minio.process.stop());
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = MINIO_KEYS;
   // Not every resolver knows the names below localhost.
@@ -203,7 +206,12 @@ test("MinIO locks a multipart backup uploaded with an STS role and a virtual-hos
       `[keys]\r\naws_access_key_id = ${id}\r\naws_secret_access_key = "${secret}"\r\n`,
     ),
   };
-  const flags = ["--backup-to=s3://vault/a", "--backup-every=1s", "--unsafe-no-fsync"];
+  const flags = [
+    "--backup-to=s3://vault/a",
+    "--backup-every=1s",
+    "--backup-s3-sse-kms-key-id=backups",
+    "--unsafe-no-fsync",
+  ];
   const member = await ServerProcess.quorate({ flags, environment });
   t.after(() => member.dispose());
   await using store = connect(member.endpoint, { timeout: "1m" });
@@ -215,6 +223,8 @@ test("MinIO locks a multipart backup uploaded with an STS role and a virtual-hos
   });
   const { Retention } = await minio.client.send(new GetObjectRetentionCommand({ Bucket: "vault", Key: `a/${name}` }));
   assert.equal(Retention?.Mode, "COMPLIANCE");
+  const stored = await minio.client.send(new HeadObjectCommand({ Bucket: "vault", Key: `a/${name}` }));
+  assert.deepEqual([stored.ServerSideEncryption, stored.SSEKMSKeyId], ["aws:kms", "arn:aws:kms:backups"]);
 
   await store.delete("k8");
   const restoring = ["cluster", "restore", String(name), "--yes", `--data-dir=${member.directory}/data`];
