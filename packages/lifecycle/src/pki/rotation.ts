@@ -66,6 +66,8 @@ export interface CaRotation {
   readonly phase: number;
   /** Values of {@link Progress}, by member ID. */
   readonly progress: Readonly<Record<string, number>>;
+  /** True once a command has shown the outcome. Until then, running the command again resumes this rotation. */
+  readonly isReported?: boolean;
 }
 
 /** A current or former voter that has, or may have, a CA's key. */
@@ -174,6 +176,12 @@ export function rotationsOf(state: Rotation | null, ca: string): NewCa[] {
   }));
   const origin = all.find(({ fingerprint }) => fingerprint === ca)?.plan.origin.fingerprint ?? ca;
   return all.filter(({ plan }) => plan.origin.fingerprint === origin).sort(compareCas);
+}
+
+/** Returns the fingerprints of all CAs that the state names, dropped or not. Empty before the first rotation. */
+export function casOf(state: Rotation | null): string[] {
+  const rotations = Object.entries(state?.rotations ?? {});
+  return [...new Set(rotations.flatMap(([fingerprint, { plan }]) => [plan.origin.fingerprint, fingerprint]))];
 }
 
 /** Orders the CAs of rotations from the oldest to the newest. */

@@ -3,9 +3,9 @@
  *
  *   <data-dir>/authority/authority.pem           the certificate of the issuing CA, then those of other trusted CAs
  *                        authority.key           the issuing CA's key, which every voter has
- *                        next-authority.key      the key of a new CA that does not issue yet
- *                        cross-certificates.pem  the chain from the issuing CA to the earlier ones
- *                        former-authorities.pem  the certificates of dropped CAs, by which old join tokens are recognized
+ *                        authority-next.key      the key of a new CA that does not issue yet
+ *                        authority-chain.pem     the chain from the issuing CA to the earlier ones
+ *                        authority-former.pem    the certificates of dropped CAs, by which old join tokens are recognized
  *
  * Until the first CA rotation there are only the first two, and authority.pem has one certificate. Nothing is cached,
  * because another process may rewrite the files at any time.
@@ -23,9 +23,9 @@ import { keyFingerprintOf } from "./ca-certificates.ts";
 
 const TRUSTED = "authority.pem";
 const KEY = "authority.key";
-const NEXT_KEY = "next-authority.key";
-const CHAIN = "cross-certificates.pem";
-const FORMER = "former-authorities.pem";
+const NEXT_KEY = "authority-next.key";
+const CHAIN = "authority-chain.pem";
+const FORMER = "authority-former.pem";
 
 /** The names of all files of the CA, in the order in which a copy must write them. */
 export const CA_FILES: readonly string[] = [FORMER, CHAIN, NEXT_KEY, TRUSTED, KEY];
