@@ -125,7 +125,7 @@ describe("auth in one cluster with etcd", { skip: without("etcd 3.6", "etcdctl")
     const root = await logIn(2, "root");
     const hashes = new Set<number>();
     for (const member of [0, 1, 2]) {
-      const { header } = await ask(0, "KV/Range", RangeRequest, RangeResponse, { key: key("a") }, root);
+      const { header } = await ask(member, "KV/Range", RangeRequest, RangeResponse, { key: key("a") }, root);
       const request = { revision: header!.revision };
       hashes.add((await ask(member, "Maintenance/HashKV", HashKVRequest, HashKVResponse, request, root)).hash);
     }

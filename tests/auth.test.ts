@@ -22,7 +22,7 @@ import {
   RangeResponse,
 } from "@quorate/api/messages";
 import { RpcError } from "@quorate/rpc";
-import { type ClusterMember, withCluster } from "./harness/cluster.ts";
+import { type ClusterMember, STABLE_LEADER, withCluster } from "./harness/cluster.ts";
 import { ServerProcess, sleep, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
@@ -317,7 +317,7 @@ describe("auth in a cluster", { timeout: 300_000, skip: isEtcd || without("etcdc
 
   // covers: AU-02, AU-03
   it("a token from one member is immediately valid on all members, until its user's password changes", () =>
-    withCluster({ size: 3 }, async (cluster) => {
+    withCluster({ size: 3, flags: [STABLE_LEADER] }, async (cluster) => {
       const leader = await cluster.leader();
       const followers = cluster.members.filter((member) => member !== leader);
       await (await addUsers(followers[0]!)).ok(["auth", "enable"]);
@@ -343,7 +343,7 @@ describe("auth in a cluster", { timeout: 300_000, skip: isEtcd || without("etcdc
 
   // covers: MB-14, SN-13
   it("a follower forwards a promotion with the user's token, and a member that joined by snapshot knows the users", () =>
-    withCluster({ size: 2, flags: ["--strict-reconfig-check=false"] }, async (cluster) => {
+    withCluster({ size: 2, flags: [STABLE_LEADER, "--strict-reconfig-check=false"] }, async (cluster) => {
       const leader = await cluster.leader();
       const follower = cluster.members.find((member) => member !== leader)!;
       const ctl = await addUsers(leader);

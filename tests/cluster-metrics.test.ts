@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type ClusterMember, withCluster } from "./harness/cluster.ts";
+import { type ClusterMember, STABLE_LEADER, withCluster } from "./harness/cluster.ts";
 import { until } from "./harness/processes.ts";
 
 /** The samples by name and labels, as the text has them. */
@@ -17,7 +17,7 @@ async function scrape(member: ClusterMember): Promise<ReadonlyMap<string, number
 }
 
 test("a member counts its traffic to and from each peer, and reports when a peer is gone", async () => {
-  await withCluster({ size: 3 }, async (cluster) => {
+  await withCluster({ size: 3, flags: [STABLE_LEADER] }, async (cluster) => {
     const leader = await cluster.leader();
     const [one, other] = cluster.members.filter((member) => member !== leader) as [ClusterMember, ClusterMember];
     const idOf = async (member: ClusterMember): Promise<string> => (await member.id()).toString(16);
@@ -29,7 +29,9 @@ test("a member counts its traffic to and from each peer, and reports when a peer
     await until("the writes are counted as sent", async () => {
       return (await scrape(leader)).get(sent)! - before.get(sent)! > 100_000;
     });
-    assert.ok((await scrape(one)).get(`etcd_network_peer_received_bytes_total{From="${local}"}`)! > 100_000);
+    await until("the writes are counted as received", async () => {
+      return (await scrape(one)).get(`etcd_network_peer_received_bytes_total{From="${local}"}`)! > 100_000;
+    });
     const after = await scrape(leader);
     for (const id of [oneId, otherId]) {
       assert.equal(after.get(`etcd_network_active_peers{Local="${local}",Remote="${id}"}`), 1);

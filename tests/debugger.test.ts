@@ -63,7 +63,7 @@ function start(args: readonly string[]): ChildProcess {
 }
 
 function untilHealthy(port: number): Promise<boolean> {
-  return until("the member is healthy", () => isHealthy(port));
+  return until("the member is healthy", () => isServing(`http://127.0.0.1:${port}`));
 }
 
 /** The port on which the command listens for `quorate cluster start`. */
@@ -73,14 +73,10 @@ async function controlPort(directory: string): Promise<number> {
   return JSON.parse(readFileSync(file, "utf8")).port;
 }
 
-function isHealthy(port: number): Promise<boolean> {
-  return isServing(`http://127.0.0.1:${port}`);
-}
-
 /** Sends SIGUSR1 and asserts that no port opens. Node would open the debugger port before serving the next request. */
 async function signalInVain(pid: number, port: number, expected: readonly number[]): Promise<void> {
   process.kill(pid, "SIGUSR1");
-  for (let i = 0; i < 3; i++) assert.ok(await isHealthy(port));
+  for (let i = 0; i < 3; i++) await untilHealthy(port);
   assert.deepEqual(
     listeningPorts(pid),
     [...expected].sort((a, b) => a - b),

@@ -350,7 +350,7 @@ describe("a member that migrates between etcd and Quorate", { skip: without("etc
       };
       const writers = places.slice(0, 2).map(({ calls }, i) => writer(`writer${i}`, calls));
       const agree = async (): Promise<void> => {
-        const revision = await moving.calls.put("agreed", String(acknowledged.length));
+        const revision = await untilAnswered(() => moving.calls.put("agreed", String(acknowledged.length)));
         const request = { revision };
         const hashes = await Promise.all(
           places.map(({ calls }) => {
@@ -554,7 +554,7 @@ describe("data that cannot be migrated", { skip: without("etcd") }, () => {
     const parent = newDirectory();
     const target = join(parent, "ours");
     let killed = 0;
-    for (let delayMs = 100; !existsSync(target); delayMs *= 1.5) {
+    for (let delayMs = 45; !existsSync(target); delayMs *= 1.5) {
       const child = spawn(NODE, [MAIN, "utl", "import-etcd", source, `--data-dir=${target}`]);
       const ended = new Promise((resolve) => child.once("exit", resolve));
       await Promise.race([ended, sleep(delayMs)]);

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { CertificateMaker } from "../packages/server/src/testing/certificates.ts";
-import { withCluster } from "./harness/cluster.ts";
+import { STABLE_LEADER, withCluster } from "./harness/cluster.ts";
 import { freePorts, ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { enableUsers } from "./harness/rpc.ts";
@@ -73,7 +73,7 @@ describe("python3-etcd3gw", { skip: without("python3-etcd3gw"), timeout: 300_000
   });
 
   it("all client features work as an authenticated user on a follower of a three-member cluster", () =>
-    withCluster({ size: 3 }, async (cluster) => {
+    withCluster({ size: 3, flags: [STABLE_LEADER] }, async (cluster) => {
       const { clientUrl } = await cluster.follower();
       const login = await enableUsers(clientUrl);
       const { stdout, stderr } = await startPython(PYTHON, program, [clientUrl, ...login]).end();

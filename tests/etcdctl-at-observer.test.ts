@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { Cluster, type ClusterMember } from "./harness/cluster.ts";
+import { Cluster, type ClusterMember, STABLE_LEADER } from "./harness/cluster.ts";
 import { runQuorate, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Etcdctl } from "./harness/third-party-clients.ts";
@@ -15,7 +15,7 @@ describe("etcdctl at an observer", { skip: without("etcdctl 3.6") }, () => {
   let atVoter: Etcdctl;
 
   before(async () => {
-    cluster = await Cluster.make({ size: 2 });
+    cluster = await Cluster.make({ size: 2, flags: [STABLE_LEADER] });
     for (const member of cluster.members) await member.start();
     await cluster.untilHealthy();
     observer = await cluster.observe();

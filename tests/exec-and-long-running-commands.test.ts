@@ -154,11 +154,12 @@ describe("commands that hold a lock", () => {
   });
 
   test("make-mirror copies existing keys, then follows transactions and binary data", async () => {
-    await store.put("from/old", "1");
+    const { revision } = await store.put("from/old", "1");
     const mirror = start("ctl", "make-mirror", "--prefix=from/", "--dest-prefix=to/", server.endpoint);
-    const copies = store.watch("to/", { codec: bytes }).batches()[Symbol.asyncIterator]() as AsyncIterator<
-      readonly Event<Uint8Array>[]
-    >;
+    const copies = store
+      .watch("to/", { codec: bytes, from: revision + 1 })
+      .batches()
+      [Symbol.asyncIterator]() as AsyncIterator<readonly Event<Uint8Array>[]>;
     const next = async (): Promise<string[]> => {
       const events: readonly Event<Uint8Array>[] = (await copies.next()).value;
       return events.map(({ type, key, bytes: value }) => `${type} ${key} ${Buffer.from(value).toString("hex")}`);

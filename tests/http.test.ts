@@ -16,7 +16,7 @@ import { after, before, describe, it } from "node:test";
 import { PutRequest, RangeRequest, RangeResponse } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { StatusCode } from "@quorate/rpc";
-import { runQuorate, ServerProcess, until, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
+import { freePorts, runQuorate, ServerProcess, until, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
 import { Etcdctl } from "./harness/third-party-clients.ts";
@@ -355,11 +355,10 @@ describe("TLS", { skip: without("openssl") }, () => {
 
   before(async () => {
     makeCertificate(certificate, key);
-    const half = await ServerProcess.quorate({ waitUntilReady: false });
-    await half.dispose();
-    const { client } = half.ports;
+    const ports = await freePorts();
+    const { client } = ports;
     server = await ServerProcess.quorate({
-      ports: half.ports,
+      ports,
       flags: [
         `--listen-client-urls=http://127.0.0.1:${client},https://127.0.0.1:${client}`,
         `--advertise-client-urls=https://127.0.0.1:${client}`,

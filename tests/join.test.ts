@@ -12,7 +12,7 @@ import { after, describe, it } from "node:test";
 import { promisify } from "node:util";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { BuiltInCa } from "../packages/server/src/pki/built-in-ca.ts";
-import { MAIN, NODE, until } from "./harness/processes.ts";
+import { MAIN, NODE, until, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
 
 /** The first three octets of all addresses in this test. They differ between runs. */
 const NETWORK = `127.${50 + (process.pid % 200)}.${Math.floor(process.pid / 200) % 250}`;
@@ -71,7 +71,9 @@ describe("a cluster that grows by join tokens", { skip, timeout: 300_000 }, () =
     const used = await invitation(2);
     await untilVotes(serve(3, "--join", used));
     await first.end("SIGKILL");
-    assert.equal(await quorate(3, "get", "greeting"), "greeting\nhello\n");
+    // The election may take longer than the default timeout.
+    const patient = `--command-timeout=${WAIT_TIMEOUT_MS}ms`;
+    assert.equal(await quorate(3, "get", "greeting", patient), "greeting\nhello\n");
     assert.match(await quorate(3, "member", "list"), /^(\w+, started, .*, false\n){3}$/);
 
     // Create a client file for a remote application. These members are reached without TLS, but the file is still

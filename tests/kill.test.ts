@@ -181,15 +181,20 @@ describe(`kill -9, seed ${SEED}`, () => {
     calls.close();
     server = await start(place);
     calls = new Calls(place.ports.client);
-    const { leases } = await calls.unary("etcdserverpb.Lease/LeaseLeases", LeaseLeasesRequest, LeaseLeasesResponse, {});
-    const alive = new Set(leases.map((lease) => lease.ID));
-    for (let id = 1n; id <= LEASES; id++) {
-      const { count } = await range(calls, `l/${id}/`, `l/${id}0`);
-      assert.equal(
-        count,
-        alive.has(id) ? KEYS : 0,
-        `keys of lease ${id}, which is ${alive.has(id) ? "alive" : "gone"}`,
+    // Leases go on expiring, so the keys are compared with a list of leases that was the same before and after the read.
+    const listLeases = async (): Promise<bigint[]> =>
+      (await calls.unary("etcdserverpb.Lease/LeaseLeases", LeaseLeasesRequest, LeaseLeasesResponse, {})).leases.map(
+        ({ ID }) => ID,
       );
+    const { alive, kvs } = await until("no lease expires during a read", async () => {
+      const alive = await listLeases();
+      const { kvs } = await range(calls, "l/", "l0");
+      return (await listLeases()).length === alive.length && { alive, kvs };
+    });
+    for (let id = 1n; id <= LEASES; id++) {
+      const count = kvs.filter(({ key }) => Buffer.from(key).toString().startsWith(`l/${id}/`)).length;
+      const isAlive = alive.includes(id);
+      assert.equal(count, isAlive ? KEYS : 0, `keys of lease ${id}, which is ${isAlive ? "alive" : "gone"}`);
     }
     await until("leases that outlived the kill expire", async () => (await range(calls, "l/", "l0")).count === 1);
     calls.close();

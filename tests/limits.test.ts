@@ -172,7 +172,8 @@ function subject(name: string, start: () => Promise<ServerProcess>, skip: string
       const { client } = session();
       await openWatch(client);
       for (let i = 0; i < 6; i++) {
-        await ping(client);
+        // The pause begins at the answer, so that a stalled server does not read several pings at once.
+        await new Promise((resolve) => client.ping(resolve));
         await sleep(230);
       }
       assert.equal(client.destroyed, false);

@@ -36,7 +36,7 @@ import {
   UnlockResponse,
 } from "@quorate/api/messages";
 import type { CallOptions, RpcError } from "@quorate/rpc";
-import { ServerProcess, sleep, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
+import { ServerProcess, sleep, until, WAIT_TIMEOUT_MS } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls, machineClock, send } from "./harness/rpc.ts";
 import { Etcdctl } from "./harness/third-party-clients.ts";
@@ -162,8 +162,18 @@ class Scene {
     };
   }
 
-  /** Notes that a call is still waiting. */
-  async waits(call: Promise<string>): Promise<void> {
+  /** Waits until the store has reached this revision. A waiter creates and deletes its key without a response. */
+  async untilRevision(revision: number): Promise<void> {
+    await until(`the revision is ${revision}`, async () => {
+      const request = { key: Buffer.from("any") };
+      const { header } = await this.#calls.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, request);
+      return header!.revision >= revision;
+    });
+  }
+
+  /** Notes that a call is still waiting after the store has reached `revision`. */
+  async waits(call: Promise<string>, revision: number): Promise<void> {
+    await this.untilRevision(revision);
     const isWaiting = await Promise.race([call.then(() => false), sleep(WAITS_MS).then(() => true)]);
     this.transcript.push(isWaiting ? "waits" : "has answered");
   }
@@ -177,8 +187,9 @@ class Scene {
   }
 }
 
+/** Returns a deadline that leaves a busy member the time to create the waiter's key. */
 function soon(): CallOptions {
-  return { deadlineMs: machineClock.monotonicMs() + 300 };
+  return { deadlineMs: machineClock.monotonicMs() + 1500 };
 }
 
 function told({ kv, header }: LeaderResponse): string {
@@ -200,14 +211,14 @@ const SCRIPTS: readonly Script[] = [
       await scene.grant(1n, 2n, -3n);
       await scene.hears(scene.lock("l", 1n));
       const second = scene.lock("l", 2n);
-      await scene.waits(second);
+      await scene.waits(second, 3);
       const third = scene.lock("l", -3n);
-      await scene.waits(third);
+      await scene.waits(third, 4);
       await scene.keys("l/", 3);
       await scene.hears(scene.lock("l", 1n));
       await scene.hears(scene.unlock("l/1"));
       await scene.hears(second);
-      await scene.waits(third);
+      await scene.waits(third, 5);
       await scene.revoke(2n);
       await scene.hears(third);
       await scene.hears(scene.unlock("l/none"));
@@ -231,11 +242,11 @@ const SCRIPTS: readonly Script[] = [
       await scene.grant(1n, 2n);
       await scene.hears(scene.lock("l", 1n));
       await scene.hears(scene.lock("l", 2n, soon()));
-      await sleep(200);
+      await scene.untilRevision(4);
       await scene.keys("l/", 1);
       await scene.hears(scene.campaign("e", 1n, "a"));
       await scene.hears(scene.campaign("e", 2n, "b", soon()));
-      await sleep(200);
+      await scene.untilRevision(7);
       await scene.keys("e/", 1);
     },
     expected: [
@@ -254,7 +265,7 @@ const SCRIPTS: readonly Script[] = [
       await scene.grant(1n, 2n);
       await scene.hears(scene.lock("l", 1n));
       const second = scene.lock("l", 2n);
-      await scene.waits(second);
+      await scene.waits(second, 3);
       await scene.removeBoth("l/1", "l/2");
       await scene.hears(second);
     },
@@ -291,7 +302,7 @@ const SCRIPTS: readonly Script[] = [
       await scene.hears(scene.campaign("e", 10n, "a"));
       await observer.news(1);
       const second = scene.campaign("e", 11n, "b");
-      await scene.waits(second);
+      await scene.waits(second, 4);
       await scene.hears(scene.leader("e"));
       const leader = { name: Buffer.from("e"), key: Buffer.from("e/a"), rev: 3, lease: 10n };
       await scene.hears(scene.proclaim(leader, "c"));

@@ -85,13 +85,8 @@ class Group {
   }
 
   /** Transfers leadership to the member at this index, even if some member is unhealthy. */
-  async lead(at: number): Promise<void> {
-    const leads = async (): Promise<boolean> => (await this.#cluster.leader()) === this.member(at);
-    if (await leads()) return;
-    const { calls } = await this.#cluster.leader();
-    const request = { targetID: await this.member(at).id() };
-    await calls.unary("etcdserverpb.Maintenance/MoveLeader", MoveLeaderRequest, MoveLeaderResponse, request);
-    await until("the member leads", leads);
+  lead(at: number): Promise<void> {
+    return this.#cluster.moveLeader(this.member(at));
   }
 
   put(at: number, key: string, value: string): Promise<number> {

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { describe, it } from "node:test";
 import { promisify } from "node:util";
 import { connect } from "@quorate/client";
-import { Cluster, type ClusterMember, withCluster } from "./harness/cluster.ts";
+import { Cluster, type ClusterMember, STABLE_LEADER, withCluster } from "./harness/cluster.ts";
 import { MAIN, NODE, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 
@@ -181,7 +181,7 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
     }));
 
   it("forwards through a Quorate member to an etcd leader", { skip: without("etcd") }, async () => {
-    const cluster = await Cluster.make({ size: 2 });
+    const cluster = await Cluster.make({ size: 2, flags: [STABLE_LEADER] });
     try {
       const etcd = cluster.members[0]!;
       etcd.program = [pathOf("etcd")];

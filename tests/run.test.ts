@@ -5,6 +5,8 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 
+/** Blocks its thread for ever, as an endless loop does, but without using CPU time. */
+const BLOCKING = "Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);";
 const GOOD = 'import { test } from "node:test"; test("good", () => {});';
 
 test("a failing test is reported with its file, as is a file that exits its process or leaves something running", (context) => {
@@ -54,8 +56,8 @@ test("hanging files are killed with their child processes, and named", (context)
   const { status, stdout } = runTests(
     context,
     {
-      "packages/one/src/busy.test.ts": "for (;;);",
-      "tests/busy.test.ts": "for (;;);",
+      "packages/one/src/busy.test.ts": BLOCKING,
+      "tests/busy.test.ts": BLOCKING,
       // This file's child process keeps the runner's pipe open.
       "tests/waiting.test.ts":
         'import { execFileSync } from "node:child_process"; execFileSync("sleep", ["1000"], { stdio: "inherit" });',

@@ -135,6 +135,8 @@ function sharedProcess(name: string, files: readonly string[]): string {
   const path = join(directory, `${name}.test.mjs`);
   const together = pathToFileURL(join(import.meta.dirname, "harness/shared-process-runner.ts"));
   const call = `runTogether(${JSON.stringify(files)}, ${JSON.stringify(progressFileOf(path))});`;
+  // A process of low priority may hang or time out before it has recorded its first file.
+  writeFileSync(progressFileOf(path), files[0]!);
   writeFileSync(path, `import { runTogether } from "${together}";\n${call}\n`);
   return path;
 }
@@ -154,7 +156,7 @@ function watch(child: ChildProcess): void {
     const path = progressFileOf(child.spawnargs.at(-1)!);
     if (!existsSync(path)) return;
     running = readFileSync(path, "utf8");
-    sinceMs = statSync(path).mtimeMs;
+    sinceMs = Math.max(startMs, statSync(path).mtimeMs);
   };
   const check = (): void => {
     look();

@@ -387,6 +387,9 @@ describe("a Quorate snapshot", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
   });
 
   it("leaves no file behind when its client goes away in the middle", async () => {
+    const endedCount = (): number =>
+      ours.log.split(/client cancelled a database snapshot|successfully sent database snapshot/).length - 1;
+    const before = endedCount();
     await withCalls(ours, async (calls) => {
       let count = 0;
       const call = calls.stream(
@@ -402,8 +405,8 @@ describe("a Quorate snapshot", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
       while (count === 0) await sleep(5);
       call.cancel();
     });
-    assert.deepEqual(readdirSync(join(ours.directory, "data/member/snap")), []);
-    assert.match(ours.log, /client cancelled a database snapshot|successfully sent database snapshot/);
+    await until("this snapshot has ended too", () => endedCount() > before);
+    await until("no file is left", () => readdirSync(join(ours.directory, "data/member/snap")).length === 0);
   });
 });
 

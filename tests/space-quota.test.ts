@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Cluster } from "./harness/cluster.ts";
+import { Cluster, STABLE_LEADER } from "./harness/cluster.ts";
 import { type CommandResult, runQuorate, ServerProcess, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
@@ -58,7 +58,7 @@ test("the commands name what fills the quota and the history, and free it", asyn
 test("on an etcd endpoint, it finds a member that can report usage, and defragments the etcd member", {
   skip: without("etcd 3.6"),
 }, async (t) => {
-  const cluster = await Cluster.make({ size: 2, flags: [QUOTA] });
+  const cluster = await Cluster.make({ size: 2, flags: [QUOTA, STABLE_LEADER] });
   t.after(() => cluster.dispose());
   const etcd = cluster.members[0]!;
   etcd.program = [pathOf("etcd")];

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { NotifySocket } from "./harness/notify-socket.ts";
-import { freePorts, ServerProcess } from "./harness/processes.ts";
+import { freePorts, ServerProcess, until } from "./harness/processes.ts";
 
 describe("a service manager", { skip: process.platform !== "linux" }, () => {
   const root = mkdtempSync(join(tmpdir(), "quorate-notify-"));
@@ -94,6 +94,7 @@ describe("a service manager", { skip: process.platform !== "linux" }, () => {
     };
     await withMember(environment, async (server) => {
       await server.untilReady();
+      await until("the warning is logged", () => server.log.includes("cannot tell systemd"));
       assert.equal(server.log.match(/cannot tell systemd when the member is ready.*set Type=exec/g)?.length, 1);
     });
   });

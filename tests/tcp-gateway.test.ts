@@ -31,7 +31,7 @@ for (const { name, command, skip } of GATEWAYS) {
       const servers = [..."ab"].map((word) => createServer((socket) => socket.on("error", () => {}).end(word)));
       for (const server of servers) {
         t.after(() => server.close());
-        await once(server.listen(0, "127.0.0.1"), "listening");
+        await once(server.listen(await freePort(), "127.0.0.1"), "listening");
       }
       const [a, b] = servers.map((server) => (server.address() as AddressInfo).port);
       const flags = ["--endpoints", `http://127.0.0.1:${a}`, `--endpoints=127.0.0.1:${b}`, "--retry-delay=50ms"];

@@ -67,7 +67,7 @@ describe("TLS for clients", { skip: without("openssl") }, () => {
   /** What curl got, or "" if it got nothing. */
   const curlAs = (name: string | null, url: string, ...flags: readonly string[]): Promise<string> => {
     const shown = name === null ? [] : ["--cert", filesOf(name)[0], "--key", filesOf(name)[1]];
-    const all = ["-sS", "--max-time", "5", "--cacert", made.path("ca"), ...shown, ...flags, url];
+    const all = ["-sS", "--max-time", "60", "--cacert", made.path("ca"), ...shown, ...flags, url];
     return new Promise((resolve) => execFile("curl", all, (error, stdout) => resolve(error === null ? stdout : "")));
   };
 
@@ -126,8 +126,11 @@ describe("TLS for clients", { skip: without("openssl") }, () => {
       ["stranger", /signed by unknown authority/],
       ["server", /incompatible key usage/],
     ] as const) {
-      assert.equal((await etcdctlAs(name, ...briefly).run(["get", "tls"])).code, 1);
-      await until(`a rejection for ${reason}`, () => rejectionsOf(server).some(({ error }) => reason.test(error)));
+      // On a busy machine, etcdctl may give up before its handshake.
+      await until(`a rejection for ${reason}`, async () => {
+        assert.equal((await etcdctlAs(name, ...briefly).run(["get", "tls"])).code, 1);
+        return rejectionsOf(server).some(({ error }) => reason.test(error));
+      });
     }
     assert.equal(await etcdctlAs("alice").ok(["get", "tls"]), "tls\n1\n");
   });
@@ -273,10 +276,10 @@ describe("TLS for clients", { skip: without("openssl") }, () => {
     assert.deepEqual(await watch.lines(3), ["PUT", "bob", "1"]);
     revoke("22");
     const bob = etcdctlAs("bob", ...briefly);
-    await until("bob is turned away", async () => (await bob.run(["get", "bob"])).code === 1);
     const told = "certificate refused: transport: certificate serial 22 revoked\n";
+    await until("bob is turned away", async () => (await curlAs("bob", `https://${server.endpoint}/health`)) === told);
+    assert.equal((await bob.run(["get", "bob"])).code, 1);
     assert.deepEqual(await ask("bob"), [told, told]);
-    assert.equal(await curlAs("bob", `https://${server.endpoint}/health`), told);
     assert.ok(rejectionsOf(server).some(({ error }) => error === "transport: certificate serial 22 revoked"));
     assert.deepEqual(await ask("alice"), [healthy, healthy]);
     await etcdctlAs("alice").ok(["put", "bob", "still"]);

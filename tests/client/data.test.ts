@@ -215,7 +215,7 @@ onBothStores({ size: 1 }, (clusters) => {
       key.update((current) => current),
       NotFoundError,
     );
-    await key.put("a");
+    await key.put("theirs");
     await assert.rejects(
       key.update(() => Promise.reject(new Error("mine"))),
       /mine/,

@@ -85,9 +85,12 @@ onBothStores({ size: 3 }, (clusters) => {
       await member.calls.unary("etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, LeaseRevokeResponse, request, {});
       tunnel.dispose();
       await own.store.count("");
-      await assert.rejects(
-        foreign.store.count("", { timeout: "1s" }),
-        /could not be verified to belong to the same cluster/,
+      // A call may time out before the client has asked the discovered members, but none may succeed.
+      await until("the client says why it uses no discovered member", () =>
+        foreign.store.count("", { timeout: "1s" }).then(
+          () => assert.fail("a member has served the client"),
+          ({ message }: Error) => message.includes("could not be verified to belong to the same cluster"),
+        ),
       );
       await Promise.all([own.store.close(), foreign.store.close()]);
     }));

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CompactionRequest, CompactionResponse } from "@quorate/api/messages";
-import { CompactedError, connect, put, type Store } from "@quorate/client";
+import { CompactedError, compare, connect, put, type Store, UnknownOutcomeError } from "@quorate/client";
 import type { Cluster } from "../harness/cluster.ts";
-import { sleep } from "../harness/processes.ts";
+import { sleep, until } from "../harness/processes.ts";
 import { endpointsOf, onBothStores } from "./test-clusters.ts";
 
 async function compact(cluster: Cluster, revision: number): Promise<void> {
@@ -71,7 +71,18 @@ onBothStores({ size: 3 }, (clusters) => {
       paused.resume();
       isStopped = true;
       await writing;
-      await writer.txn().then(put("pairs/a", "end"), put("pairs/b", "end")).commit();
+      await cluster.untilHealthy();
+      // The condition makes it safe to repeat the write if an election hides its outcome.
+      const end = writer
+        .txn()
+        .if(compare("pairs/a", "value", "!=", "end"))
+        .then(put("pairs/a", "end"), put("pairs/b", "end"));
+      await until("the last pair is written", () =>
+        end.commit().catch((error: unknown) => {
+          if (!(error instanceof UnknownOutcomeError)) throw error;
+          return null;
+        }),
+      );
       const { revision, version } = await reader.get("pairs/a");
       const all = Array.from({ length: version }, (_, i) => revision - version + 1 + i);
       for (const revisions of await Promise.all(following)) assert.deepEqual(revisions, all);
@@ -97,7 +108,10 @@ onBothStores({ size: 3 }, (clusters) => {
   test("closed watches leave no watchers on the members, however they are closed", () =>
     clusters.with(async (cluster) => {
       const watchers = "etcd_debugging_mvcc_watcher_total";
-      const before = await metric(cluster, watchers);
+      const untilWatchers = (count: number): Promise<boolean> =>
+        until(`the members have ${count} watchers`, async () => (await metric(cluster, watchers)) === count);
+      // The members may not have noticed yet that the client of the previous test is gone.
+      await untilWatchers(0);
       const store = connect(endpointsOf(cluster));
       const controller = new AbortController();
       const left = store.watch("ends/");
@@ -106,13 +120,13 @@ onBothStores({ size: 3 }, (clusters) => {
       const forgotten = store.watch("ends/");
       await Promise.all([left, closed, aborted, forgotten].map((watch) => watch.started()));
       await store.put("ends/a", "1");
-      assert.equal(await metric(cluster, watchers), before + 4);
+      assert.equal(await metric(cluster, watchers), 4);
       for await (const _event of left) break;
       closed.close();
       controller.abort();
-      while ((await metric(cluster, watchers)) !== before + 1) await sleep(20);
+      await untilWatchers(1);
       await store.close();
-      while ((await metric(cluster, watchers)) !== before) await sleep(20);
+      await untilWatchers(0);
       await forgotten.next();
       await assert.rejects(forgotten.next());
     }));

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { statfsSync } from "node:fs";
 import { describe, it } from "node:test";
-import { type ClusterMember, THIS_PROGRAM, withCluster, withoutMounts } from "../harness/cluster.ts";
+import { type ClusterMember, STABLE_LEADER, THIS_PROGRAM, withCluster, withoutMounts } from "../harness/cluster.ts";
 import { runQuorate, until } from "../harness/processes.ts";
 import { release, withoutReleases } from "../upgrades/release-builder.ts";
 import { Load } from "./load.ts";
@@ -69,7 +69,7 @@ async function followAdvice(full: ClusterMember, values: readonly string[][]): P
 
 describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {
   it("on one follower raises the alarm under fast writers, and the suggested command frees space", () =>
-    withCluster({ size: 3 }, async (cluster) => {
+    withCluster({ size: 3, flags: [STABLE_LEADER] }, async (cluster) => {
       const member = await cluster.follower();
       await onSmallDisk(member);
       const { error, values } = await fillWithHistory(await cluster.leader());

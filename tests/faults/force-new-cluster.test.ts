@@ -72,12 +72,14 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
       await load.untilAnswered(200);
       await until("the forced member has yielded", () => forced.hasExited);
       assert.match(forced.log, /the cluster goes on at http:.*, with a leader and another history/);
+      await until("another member says why it stays", () =>
+        others.some(({ log }) => log.includes("this member keeps running until most other voters agree")),
+      );
       await sleep(WOULD_HAVE_ENDED_MS);
       assert.deepEqual(
         others.map(({ hasExited: hasEnded }) => hasEnded),
         [false, false],
       );
-      assert.ok(others.some(({ log }) => log.includes("this member keeps running until most other voters agree")));
       await verify(cluster, load);
     }));
 });

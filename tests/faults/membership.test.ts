@@ -8,7 +8,8 @@ import { Load } from "./load.ts";
 import { verify } from "./verify.ts";
 
 describe("membership under load", { timeout: 600_000 }, () => {
-  const shared = new SharedCluster(() => ({ size: 3 }));
+  // The strict check would delay each change until all peers have been connected for five seconds.
+  const shared = new SharedCluster(() => ({ size: 3, flags: ["--strict-reconfig-check=false"] }));
   after(() => shared.dispose());
 
   //

@@ -142,6 +142,5 @@ describe("graceful shutdown", { timeout: 600_000 }, () => {
 const TERMINATED = "SIGTERM";
 
 async function put(cluster: Cluster, value: string): Promise<void> {
-  const { calls } = await cluster.leader();
-  await calls.put("a", value, { deadlineMs: performance.now() + 5000 });
+  await (await cluster.leader()).calls.put("a", value);
 }

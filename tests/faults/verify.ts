@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { HashKVRequest, HashKVResponse, RangeRequest, RangeResponse } from "@quorate/api/messages";
 import { checkAgainstEvents, checkKv, checkRevisions, checkWatchers, type WatchEvent } from "@quorate/sim";
 import type { Cluster, ClusterMember } from "../harness/cluster.ts";
+import { throughElections } from "../harness/rpc.ts";
 import { eventsOf, type KeySpace, type Load } from "./load.ts";
 
 /** The minimum number of successful operations for a meaningful check. */
@@ -52,15 +53,16 @@ export async function sameHash(cluster: Cluster, through?: number): Promise<void
   for (const other of others) assert.deepEqual(await hashOf(other, revision), hash, `hash of ${other.name}`);
 }
 
-/** Returns a deadline that a healthy cluster meets. */
-function soon(): { readonly deadlineMs: number } {
-  return { deadlineMs: performance.now() + 10_000 };
+/** Waits until the member has applied every write that was acknowledged before this call. */
+async function catchUp({ name, calls }: ClusterMember): Promise<void> {
+  await throughElections(`${name} serves a linearizable read`, (options) => calls.get("x", options));
 }
 
 /** Writes a final key that marks the end for watchers, and returns its revision. */
-async function putLast(cluster: Cluster, space: KeySpace): Promise<number> {
-  const { calls } = await cluster.leader();
-  return calls.put(`${space.start}last`, "last", soon());
+function putLast(cluster: Cluster, space: KeySpace): Promise<number> {
+  return throughElections("the last key is written", async (options) =>
+    (await cluster.leader()).calls.put(`${space.start}last`, "last", options),
+  );
 }
 
 /** Learners answer neither reads nor watches. */
@@ -87,9 +89,9 @@ function stateAfter(events: readonly WatchEvent[]): Kept[] {
 /** What this member holds, read locally once it has applied everything the cluster has. */
 async function stateOf(member: ClusterMember, space: KeySpace, revision: number): Promise<Kept[]> {
   const range = { key: Buffer.from(space.start), rangeEnd: Buffer.from(space.end) };
-  await member.calls.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, range, soon());
+  await catchUp(member);
   const request = { ...range, revision, serializable: true };
-  const { kvs } = await member.calls.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, request, soon());
+  const { kvs } = await member.calls.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, request);
   return kvs.map(({ key, value, modRevision }) => ({
     key: Buffer.from(key).toString(),
     value: Buffer.from(value).toString(),
@@ -99,13 +101,12 @@ async function stateOf(member: ClusterMember, space: KeySpace, revision: number)
 
 async function hashOf(member: ClusterMember, revision: number) {
   // A linearizable read waits until the member has applied everything the cluster has.
-  await member.calls.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, { key: Buffer.from("x") }, soon());
+  await catchUp(member);
   const { hash, compactRevision, hashRevision } = await member.calls.unary(
     "etcdserverpb.Maintenance/HashKV",
     HashKVRequest,
     HashKVResponse,
     { revision },
-    soon(),
   );
   return { hash, compactRevision, hashRevision };
 }

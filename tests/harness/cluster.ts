@@ -27,7 +27,7 @@ import { isServing } from "@quorate/local-cluster/member-probes";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { type CallOptions, RpcError } from "@quorate/rpc";
 import { type Host, LoopbackNetwork, type Network } from "./network.ts";
-import { CHEAP_PASSWORDS, MAIN, NODE, until } from "./processes.ts";
+import { CHEAP_PASSWORDS, MAIN, NODE, until, WAIT_TIMEOUT_MS } from "./processes.ts";
 import { pathOf, unless } from "./programs.ts";
 import { Calls } from "./rpc.ts";
 
@@ -56,6 +56,15 @@ const FLAGS: readonly string[] = [
  * never applies them one by one, so it cannot respond to them. The value is etcd's default.
  */
 export const LONG_RAFT_LOG = "--snapshot-catchup-entries=5000";
+
+/**
+ * The flag for tests that expect the leader to stay, and seldom wait for an election. With the short election timeout,
+ * a leader that a busy machine stalls for half a second is replaced, and the writes in flight fail.
+ */
+export const STABLE_LEADER = "--election-timeout=3000";
+
+/** The timeout of a status request that is repeated anyway, and may go to a paused member. */
+const POLL_TIMEOUT_MS = 2000;
 
 /** How much of each member's log the message of a failure shows. */
 const LOG_CHARACTERS_SHOWN = 4000;
@@ -196,7 +205,9 @@ export class Cluster {
     await until("all running members are healthy", async () => {
       const healthy = await Promise.all(this.running.map((member) => member.isHealthy()));
       if (healthy.includes(false)) return false;
-      const statuses = await Promise.all(this.running.map((member) => member.status().catch(() => null)));
+      const statuses = await Promise.all(
+        this.running.map((member) => member.status(POLL_TIMEOUT_MS).catch(() => null)),
+      );
       return statuses.every(
         (status) => status !== null && status.leader === statuses[0]!.leader && status.leader !== 0n,
       );
@@ -210,7 +221,7 @@ export class Cluster {
       let term = -1;
       for (const member of this.running) {
         if (member === except) continue;
-        const status = await member.status().catch(() => null);
+        const status = await member.status(POLL_TIMEOUT_MS).catch(() => null);
         if (status === null || status.leader !== status.header!.memberId || status.raftTerm < term) continue;
         term = status.raftTerm;
         leader = member;
@@ -220,16 +231,25 @@ export class Cluster {
     return leader!;
   }
 
-  /** Transfers leadership to `member`. */
+  /** Transfers leadership to `member`, and waits until the cluster is healthy. */
   async lead(member: ClusterMember): Promise<void> {
-    const leader = await this.leader();
-    if (leader === member) return;
+    await this.moveLeader(member);
+    await this.untilHealthy();
+  }
+
+  /** Transfers leadership to `member`. The request is repeated if an election overtakes it. */
+  async moveLeader(member: ClusterMember): Promise<void> {
     const method = "etcdserverpb.Maintenance/MoveLeader";
     const request = { targetID: await member.id() };
-    await leader.calls.unary(method, MoveLeaderRequest, MoveLeaderResponse, request, {
-      deadlineMs: performance.now() + 10_000,
+    await until(`${member.name} leads`, async () => {
+      const leader = await this.leader();
+      if (leader === member) return true;
+      const options = { deadlineMs: performance.now() + 10_000 };
+      await leader.calls.unary(method, MoveLeaderRequest, MoveLeaderResponse, request, options).catch((error) => {
+        if (!(error instanceof RpcError)) throw error;
+      });
+      return false;
     });
-    await this.untilHealthy();
   }
 
   /** A running member that does not lead. */
@@ -444,14 +464,14 @@ export class ClusterMember extends MemberProcess {
     await until(`${this.name} is healthy`, () => this.isHealthy());
   }
 
-  /** Rejects with RpcError, after two seconds at most. */
-  status(): Promise<StatusResponse> {
+  /** Rejects with RpcError, after `timeoutMs` at most. */
+  status(timeoutMs: number = WAIT_TIMEOUT_MS): Promise<StatusResponse> {
     return this.calls.unary(
       "etcdserverpb.Maintenance/Status",
       StatusRequest,
       StatusResponse,
       {},
-      { deadlineMs: performance.now() + 2000 },
+      { deadlineMs: performance.now() + timeoutMs },
     );
   }
 
@@ -459,7 +479,7 @@ export class ClusterMember extends MemberProcess {
   async id(): Promise<bigint> {
     if (this.#id === null) {
       await until(`${this.name} tells its id`, async () => {
-        const status = await this.status().catch(() => null);
+        const status = await this.status(POLL_TIMEOUT_MS).catch(() => null);
         this.#id = status === null ? null : status.header!.memberId;
         return this.#id !== null;
       });

@@ -159,9 +159,8 @@ export class ServerProcess extends MemberProcess {
   async untilReady(): Promise<void> {
     // Ignore the NOSPACE alarm, which tests check themselves.
     const isReady = (): Promise<boolean> => isServing(`http://${this.endpoint}`, "?exclude=NOSPACE");
-    await until("the server is ready", async () => this.hasExited || isReady()).catch(() => {});
-    if (this.hasExited || !(await isReady()))
-      throw new Error(`the server did not become ready; it wrote:\n${this.log}`);
+    const isInTime = await until("the server is ready", async () => this.hasExited || isReady()).catch(() => false);
+    if (this.hasExited || !isInTime) throw new Error(`the server did not become ready; it wrote:\n${this.log}`);
   }
 
   /** Sends the signal and waits for the server to exit. Keeps the directory. */
@@ -299,7 +298,7 @@ export async function runQuorate(
 
 /**
  * Polls `find` until it returns a result, and throws with `claim` on timeout. The polling interval grows, because each
- * poll costs the member and the test CPU time.
+ * poll costs the member and the test CPU time. It grows further if a poll takes long, as one that runs a command does.
  */
 export async function until<Found>(
   claim: string,
@@ -308,11 +307,13 @@ export async function until<Found>(
 ): Promise<Found> {
   const startMs = performance.now();
   for (;;) {
+    const pollStartMs = performance.now();
     const found = await find();
     if (found !== false && found !== undefined && found !== null) return found;
     const waitedMs = performance.now() - startMs;
+    const pauseMsMax = Math.min(Math.max(3 * (performance.now() - pollStartMs), 100), 1000);
     if (waitedMs > withinMs) throw new Error(`waited ${withinMs} ms in vain until ${claim}`);
-    await sleep(Math.min(Math.max(waitedMs / 10, 20), 100));
+    await sleep(Math.min(Math.max(waitedMs / 10, 20), pauseMsMax));
   }
 }
 

@@ -13,7 +13,8 @@ import {
   RangeResponse,
 } from "@quorate/api/messages";
 import type { Clock, Timers } from "@quorate/platform";
-import { type CallOptions, type ClientCall, RpcClient, type RpcError, type RpcLimits } from "@quorate/rpc";
+import { type CallOptions, type ClientCall, RpcClient, RpcError, type RpcLimits, StatusCode } from "@quorate/rpc";
+import { until } from "./processes.ts";
 
 export const machineClock: Clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 
@@ -123,3 +124,30 @@ export async function enableUsers(clientUrl: string): Promise<[name: string, pas
   }
   return [name, password];
 }
+
+/**
+ * Repeats a call that may safely be carried out twice, for as long as it fails as calls do during an election: with
+ * UNAVAILABLE or DEADLINE_EXCEEDED. Any other error is thrown at once. `call` gets the deadline of its attempt.
+ */
+export async function throughElections<Result>(
+  claim: string,
+  call: (options: CallOptions) => Promise<Result>,
+): Promise<Result> {
+  let cause: RpcError | undefined;
+  const attempt = async (): Promise<{ readonly result: Result } | null> => {
+    try {
+      return { result: await call({ deadlineMs: performance.now() + ATTEMPT_MS }) };
+    } catch (error) {
+      if (!(error instanceof RpcError) || !TRANSIENT.includes(error.code)) throw error;
+      cause = error;
+      return null;
+    }
+  };
+  const { result } = await until(claim, attempt).catch((error: Error) => {
+    throw cause === undefined ? error : new Error(`${error.message}; an earlier attempt: ${cause.message}`, { cause });
+  });
+  return result;
+}
+
+const ATTEMPT_MS = 10_000;
+const TRANSIENT: readonly number[] = [StatusCode.Unavailable, StatusCode.DeadlineExceeded];

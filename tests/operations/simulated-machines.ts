@@ -10,7 +10,7 @@ import type { TestContext } from "node:test";
 import { type ConnectOptions, connect, type Store } from "@quorate/client";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { type Host, NamespacedNetwork } from "../harness/network.ts";
-import { MAIN, NODE, RunningCommand, sleep, until } from "../harness/processes.ts";
+import { MAIN, NODE, RunningCommand, sleep, until, WAIT_TIMEOUT_MS } from "../harness/processes.ts";
 
 /**
  * fsync is unnecessary because only processes are killed. The election timeout is long because tests count elections,
@@ -90,9 +90,14 @@ export class Machine {
     return command;
   }
 
-  /** Resolves with the command's output. Throws unless it exits with `code`. */
+  /**
+   * Resolves with the command's output. Throws unless it exits with `code`. An etcdctl command that must succeed gets a
+   * long timeout, because an election here can take longer than the default of five seconds.
+   */
   async run(words: string, code = 0): Promise<string> {
-    return expectExit(this.type(...words.split(" ")), code);
+    const isPatient = code === 0 && /^(ctl|put|get|del|snapshot) /.test(words);
+    const timeout = isPatient ? [`--command-timeout=${WAIT_TIMEOUT_MS}ms`] : [];
+    return expectExit(this.type(...words.split(" "), ...timeout), code);
   }
 
   async kill(): Promise<void> {
@@ -148,6 +153,13 @@ export class Machines {
   }
 }
 
+/** The timeout of the calls that a {@link Writer} repeats anyway. */
+const ATTEMPT_TIMEOUT = "2s";
+/** The pause between writes. Each write costs every member CPU time, and a writer runs for minutes. */
+const PAUSE_MS = 40;
+/** The pause between writes while a test waits for them. */
+const AWAITED_PAUSE_MS = 5;
+
 /** A client that writes continuously and stays connected through all scenarios. */
 export class Writer {
   readonly store: Store;
@@ -155,6 +167,8 @@ export class Writer {
   #acknowledged: string[] = [];
   readonly #revisions = new Map<string, number>();
   #longestPauseMs = 0;
+  /** The number of acknowledged writes that a test is waiting for. */
+  #goal = 0;
   #isStopped = false;
   #isPaused = false;
   #writing: Promise<unknown> = Promise.resolve();
@@ -162,7 +176,7 @@ export class Writer {
   /** `prefix` is the prefix of the keys to write. */
   constructor(urls: readonly string[], options: ConnectOptions = {}, prefix = "load/") {
     this.#prefix = prefix;
-    this.store = connect(urls.join(), { timeout: "2s", ...options });
+    this.store = connect(urls.join(), { timeout: WAIT_TIMEOUT_MS, ...options });
     void this.#write();
   }
 
@@ -171,7 +185,7 @@ export class Writer {
       const key = `${this.#prefix}${count}`;
       if (this.#isPaused) lastMs = performance.now();
       else {
-        this.#writing = this.store.put(key, "").then(
+        this.#writing = this.store.put(key, "", { timeout: ATTEMPT_TIMEOUT }).then(
           ({ revision }) => {
             this.#acknowledged.push(key);
             this.#revisions.set(key, revision);
@@ -182,7 +196,7 @@ export class Writer {
         );
         await this.#writing;
       }
-      await sleep(10);
+      await sleep(this.#acknowledged.length < this.#goal ? AWAITED_PAUSE_MS : PAUSE_MS);
     }
   }
 
@@ -192,7 +206,9 @@ export class Writer {
 
   async untilWritten(count = 20): Promise<void> {
     const goal = this.#acknowledged.length + count;
+    this.#goal = goal;
     await until("writes are acknowledged", () => this.#acknowledged.length >= goal);
+    this.#goal = 0;
   }
 
   /** Runs `work` with writes paused. Afterwards, only the keys then in the store are expected. */
@@ -242,7 +258,8 @@ export class Writer {
 
   async #stored(store: Store = this.store): Promise<string[]> {
     const keys: string[] = [];
-    for await (const { key } of store.entries(this.#prefix, { keysOnly: true })) keys.push(key);
+    for await (const { key } of store.entries(this.#prefix, { keysOnly: true, timeout: ATTEMPT_TIMEOUT }))
+      keys.push(key);
     return keys;
   }
 

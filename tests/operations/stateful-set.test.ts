@@ -74,7 +74,7 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
     pods.replicas = 1;
     await pods.end("SIGKILL", 4);
     await assertMembers(0, 1, 2, 3);
-    const [, id] = /^(\w+), started, db-2,/m.exec((await pods.run(0, "ctl", "member", "list"))!)!;
+    const [, id] = /^(\w+), started, db-2,/m.exec(await until("a list", () => pods.run(0, "ctl", "member", "list")))!;
     await until("one that is about to leave leads", async () => {
       for (const ordinal of [0, 1, 2, 3])
         if ((await pods.run(ordinal, "ctl", "move-leader", id!)) !== null) return true;
