@@ -72,5 +72,8 @@ test("a client built from the .proto files can call every method of Quorate's ow
     place: "",
     problem: "",
   });
+  // This member has no built-in CA. tests/revoke-command.test.ts calls one that has.
+  for (const name of ["CertificateList", "CertificateRevoke"])
+    await assert.rejects(call("quorate.Certificates", name), /FAILED_PRECONDITION: .*--client-crl-file/);
   assert.deepEqual([...uncalled].map(String), []);
 });

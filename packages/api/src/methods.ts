@@ -180,6 +180,8 @@ export const METHODS: readonly MethodRow[] = [
  */
 export const EXTENSION_METHODS: readonly MethodRow[] = [
   row("quorate.Backups", "BackupList", ["/v3/quorate/backups/list"], "root", { learner: "served" }),
+  row("quorate.Certificates", "CertificateList", ["/v3/quorate/certificates/list"], "root", { learner: "served" }),
+  row("quorate.Certificates", "CertificateRevoke", ["/v3/quorate/certificates/revoke"], "root", { learner: "served" }),
   row("quorate.Diagnosis", "Report", ["/v3/quorate/diagnosis/report"], "identity", { learner: "served" }),
   row("quorate.Diagnosis", "DismissUnmerged", ["/v3/quorate/diagnosis/dismiss-unmerged"], "root", {
     learner: "served",

@@ -64,6 +64,11 @@ export { advanceMembershipChange, type MembershipChangeOutcome } from "./service
 export { peerRequestsOf } from "./services/cluster/peer-request-handlers.ts";
 export { LocalMethods } from "./services/locks/in-process-calls.ts";
 export type { BackupListing } from "./services/maintenance/backup-list.ts";
+export type {
+  CertificateListing,
+  CertificateOperations,
+  RevocationOutcome,
+} from "./services/maintenance/certificates.ts";
 export { type ProcessReport, selfReportOf } from "./services/maintenance/health-report.ts";
 export {
   type MemberStatus,

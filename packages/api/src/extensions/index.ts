@@ -1,5 +1,6 @@
 /** The messages of Quorate's extensions to etcd's API (EXTENSION_METHODS in ../methods.ts). */
 export * from "./backups.ts";
+export * from "./certificates.ts";
 export * from "./diagnosis.ts";
 export * from "./history.ts";
 export * from "./space.ts";

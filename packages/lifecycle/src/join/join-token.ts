@@ -87,6 +87,16 @@ export function codeIn(text: string): string {
   return characters.slice(Math.max(0, characters.indexOf(PREFIX)));
 }
 
+/** True if the text holds something that begins like a join token, and is longer than any client's name. */
+export function isJoinTokenText(text: string): boolean {
+  return /(?<![\w-])q1-(?:\s*[\w-]){61}/.test(text);
+}
+
+/** Like {@link codeIn}, but also ignores what follows the token, such as further flags or the lines of a unit file. */
+export function joinTokenIn(text: string): string {
+  return codeIn(/(?<![\w-])q1-[\w-]*(?:\s*\n\s*(?!--[a-z])[\w-]+(?=["']?(?:\s*$|\s+--)))*/m.exec(text)?.[0] ?? text);
+}
+
 /** Decodes a join token from any text that {@link codeIn} accepts. Throws {@link BadJoinToken}. */
 export function decodeJoinToken(text: string): JoinToken {
   const code = codeIn(text);

@@ -111,6 +111,8 @@ const CASES: readonly [string, string, object, Expected][] = [
   ["Auth/RoleGrantPermission", "AuthRoleGrantPermissionRequest", { name: "r", perm: { key: key("x") } }, ROOT_ONLY],
   ["Auth/RoleRevokePermission", "AuthRoleRevokePermissionRequest", { role: "r", key: key("a") }, ROOT_ONLY],
   ["/quorate.Backups/BackupList", "BackupListRequest", {}, ROOT_ONLY],
+  ["/quorate.Certificates/CertificateList", "CertificateListRequest", {}, ROOT_ONLY],
+  ["/quorate.Certificates/CertificateRevoke", "CertificateRevokeRequest", { name: "app" }, ROOT_ONLY],
   ["/quorate.Diagnosis/DismissUnmerged", "DismissUnmergedRequest", {}, ROOT_ONLY],
   ["/quorate.Diagnosis/Report", "ReportRequest", {}, ANY_USER],
   ["/quorate.History/Stamps", "StampsRequest", {}, ANY_USER],

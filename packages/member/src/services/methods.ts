@@ -18,6 +18,7 @@ import { electionMethods } from "./locks/election.ts";
 import { LocalMethods } from "./locks/in-process-calls.ts";
 import { lockMethods } from "./locks/lock.ts";
 import { backupListMethod, type ListBackups } from "./maintenance/backup-list.ts";
+import { type CertificateOperations, certificateMethods } from "./maintenance/certificates.ts";
 import { type DismissUnmerged, dismissUnmergedMethod } from "./maintenance/dismiss-unmerged-writes.ts";
 import { Health, healthMethods } from "./maintenance/grpc-health.ts";
 import { type CollectClusterReport, type ProcessReport, reportMethod } from "./maintenance/health-report.ts";
@@ -30,6 +31,8 @@ import { watchMethods } from "./watch/watch.ts";
 export interface ServiceOptions extends AdmissionOptions {
   /** Lists the backups at the backup destination. Absent if the member makes no backups. */
   readonly listBackups?: ListBackups | undefined;
+  /** Lists and revokes credentials. Absent unless the cluster has the built-in CA. */
+  readonly certificates?: CertificateOperations | undefined;
   /**
    * Stops the health warning about writes that an earlier cluster accepted and that this cluster lacks. Absent if the
    * member does not track such writes.
@@ -55,6 +58,7 @@ export function allMethods(member: MemberView, options: ServiceOptions): [string
     ...clusterMethods(member, options.leaderLink),
     ...maintenanceMethods(member, health),
     backupListMethod(member, options.listBackups),
+    ...certificateMethods(member, options.certificates),
     ...authMethods(member),
     ...healthMethods(health),
     reportMethod(member, options.ofProcess, options.collectClusterReport),
