@@ -49,7 +49,7 @@ test("only pages of the member and those that --cors names can store and read", 
     for (const [name, url, asked, seen, isStored] of [
       ["own", `${base}/version`, base, "201 with its ETag, x", true],
       ["tunnelled", `${tunnelled}/version`, tunnelled, "201 with its ETag, x", true],
-      ["rebound", `${rebound}/version`, rebound, "421, This member listens on this machine alone", false],
+      ["rebound", `${rebound}/version`, rebound, "421, This port serves this machine alone, and ", false],
       ["named", `http://127.0.0.1:${port}/`, base, "201 with its ETag, x", true],
       // The same server by a name that makes it another origin.
       ["foreign", `http://localhost:${port}/`, base, "no answer, no answer", false],
