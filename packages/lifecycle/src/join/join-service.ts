@@ -129,7 +129,26 @@ export function hostOf(member: RunningMember): JoinHost {
   };
 }
 
+/** The certificate registry, as the join service uses it. Each check returns the reason for a rejection, or null. */
+export interface JoinRegistry {
+  /** Says why this member does not know all revocations yet; null once it does. */
+  unsyncedReason(): string | null;
+  /** Checks a genuine join token. */
+  checkToken(token: string): string | null;
+  /** Checks a certificate that one of the cluster's CAs has signed, given as PEM. */
+  checkCertificate(certificate: string): string | null;
+  /**
+   * Checks a certificate that was just signed, whose key may be revoked, and records it if it passes. `token` is the join
+   * token with which it was requested, or null for a renewal.
+   */
+  admitIssued(certificate: string, token: string | null): string | null;
+  /** Returns the IDs of the revocations that a new certificate for an observer at this address is issued after. */
+  revocationIdsOf(address: string): readonly string[];
+}
+
 export interface JoinServiceOptions {
+  /** Default: nothing is revoked or recorded. */
+  readonly registry?: JoinRegistry;
   /** The cluster's CA. */
   readonly authority: {
     /** True if this member has the CA's private key. Without the key, the other fields are unused. */
@@ -171,9 +190,11 @@ export class JoinService {
   }
 
   async answer(asked: JoinRequest | ObserverRequest): Promise<JoinAnswer> {
-    const { host, authority, clock, log } = this.#options;
+    const { host, authority, registry, clock, log } = this.#options;
     if (this.#options.isServing?.() === false) return { kind: "later", why: "the member that was asked is starting" };
     if (!authority.hasKey) return this.#elsewhere((member) => !member.isLearner);
+    const unsynced = registry?.unsyncedReason() ?? null;
+    if (unsynced !== null) return { kind: "later", why: `the member that was asked admits nobody: ${unsynced}` };
     if (asked.wants === "observer") return this.#options.admitObserver(asked);
     if (!isGenuine(asked.code, authority.joinTokenSecret)) return refused(NOT_GENUINE);
     const { memberId, replaces, untilMs } = decodeJoinToken(asked.code);
@@ -189,6 +210,9 @@ export class JoinService {
         isRemoved: true,
       };
     const known = host.members().find(({ id }) => id === memberId);
+    // A machine that has become a voter with the token only asks again because it has missed the response.
+    const revoked = known?.isLearner === false ? null : (registry?.checkToken(asked.code) ?? null);
+    if (revoked !== null) return refused(revoked);
     if (known === undefined && clock.wallMs() > untilMs) return refused(expiredText(untilMs));
     if (known !== undefined && !known.peerUrls.includes(asked.peerUrl)) return usedBy(known);
     const there = host.members().find(({ id, peerUrls }) => id !== memberId && peerUrls.includes(asked.peerUrl));
@@ -216,7 +240,7 @@ export class JoinService {
     }
   }
 
-  #certify({ peerUrl, publicKey = "", nowMs }: JoinRequest, known: Member | undefined): JoinAnswer {
+  #certify({ code, peerUrl, publicKey = "", nowMs }: JoinRequest, known: Member | undefined): JoinAnswer {
     const { authority, host, clock } = this.#options;
     if (known !== undefined && known.clientUrls.length > 0) {
       return refused(`the member of this join token has run and lost its data: ${JOIN_TOKEN_ADVICE}`);
@@ -229,6 +253,8 @@ export class JoinService {
     const taken = host.members().flatMap(({ peerUrls }) => peerUrls.map((url) => parseUrl(url).host));
     const names = this.#options.names?.filter((name) => !taken.includes(name));
     const certificate = authority.certify(createPublicKey(publicKey), parseUrl(peerUrl).host, clock, names);
+    const revoked = this.#options.registry?.admitIssued(certificate, code) ?? null;
+    if (revoked !== null) return refused(`${revoked}: delete the data directory, so that the member gets a new key`);
     const hasMemberThere = host.members().some(({ peerUrls }) => peerUrls.includes(peerUrl));
     return {
       kind: "certificate",

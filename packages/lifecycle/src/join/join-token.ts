@@ -21,6 +21,7 @@
  * instead of adding a member with ID 0.
  */
 import { createHash, createHmac, type KeyObject, timingSafeEqual } from "node:crypto";
+import type { Presented } from "../pki/verdict.ts";
 import { timeText } from "../time-text.ts";
 
 export interface JoinToken {
@@ -138,6 +139,14 @@ export function isGenuine(code: string, secret: Buffer): boolean {
 export function tokenIdOf(text: string): string {
   const proof = Buffer.from(codeIn(text).slice(PREFIX.length), "base64url").subarray(PROOF_AT, PEERS_AT);
   return createHash("sha256").update(proof).digest("hex").slice(0, 16);
+}
+
+/** Describes a join token for the certificate registry. Throws {@link BadJoinToken}. */
+export function presentedToken(text: string): Presented {
+  const { memberId, authority, untilMs: expiresAtMs } = decodeJoinToken(text);
+  const kind = memberId === FOR_OBSERVERS ? "observerToken" : "joinToken";
+  const ca = authority.toString("hex");
+  return { kind, serial: tokenIdOf(text), key: "", name: "", hosts: [], ca, expiresAtMs, issuedAfter: [] };
 }
 
 export const NOT_GENUINE = "the join token is not by a member of this cluster, or was altered";

@@ -6,14 +6,14 @@
  * - With its current certificate, which this CA must have issued but which may have expired. The observer also signs
  *   the hostnames that it requests, with the certificate's private key.
  *
- * The current certificate is verified here, because the TLS handshake would reject an expired one. So renewal works
+ * Neither may be revoked. The current certificate is verified here, because the TLS handshake would reject an expired one. So renewal works
  * even after the observer's machine was switched off for a year. Replaying a renewal request gains nothing: the new
  * certificate is useless without the observer's private key.
  */
 import { createPublicKey, type KeyObject } from "node:crypto";
 import { type Clock, type Log, throwIfBroken } from "@quorate/platform";
 import type { Validity } from "../pki/renewal.ts";
-import type { ObserverAnswer, ObserverRequest } from "./join-service.ts";
+import type { JoinRegistry, ObserverAnswer, ObserverRequest } from "./join-service.ts";
 import { clockProblem, decodeJoinToken, expiredText, isGenuine, NOT_GENUINE } from "./join-token.ts";
 
 /** An observer's public key, and the validity period of its current certificate (null if it has none). */
@@ -28,7 +28,13 @@ export interface ObserverAdmission {
     readonly joinTokenSecret: Buffer;
     readonly certificatePem: string;
     /** Returns an observer's certificate, followed by the CA's, as PEM. */
-    certifyObserver(publicKey: KeyObject, hosts: readonly string[], clock: Clock, previous: Validity | null): string;
+    certifyObserver(
+      publicKey: KeyObject,
+      hosts: readonly string[],
+      clock: Clock,
+      previous: Validity | null,
+      issuedAfter: readonly string[],
+    ): string;
   };
   /**
    * Verifies an observer's renewal request. Returns null unless this CA has issued the certificate to an observer, and
@@ -39,6 +45,8 @@ export interface ObserverAdmission {
     hosts: readonly string[],
     caPem: string,
   ) => Subject | null;
+  /** Default: nothing is revoked or recorded. */
+  readonly registry?: JoinRegistry;
   readonly host: { isRemoved(id: bigint): boolean; members(): readonly { readonly id: bigint }[] };
   readonly clock: Clock;
   readonly log: Log;
@@ -48,7 +56,7 @@ const HOSTS_MAX = 100;
 const NOT_AN_OBSERVER = "the certificate is not that of an observer of this cluster, or the key is another";
 
 export function admitObserver(asked: ObserverRequest, admission: ObserverAdmission): ObserverAnswer {
-  const { authority, clock, log } = admission;
+  const { authority, registry, clock, log } = admission;
   const { hosts, proof, nowMs } = asked;
   if (hosts.length > HOSTS_MAX)
     return { kind: "refused", why: `an observer's certificate has at most ${HOSTS_MAX} names` };
@@ -58,7 +66,12 @@ export function admitObserver(asked: ObserverRequest, admission: ObserverAdmissi
         ? subjectByToken(proof, nowMs, admission)
         : (admission.verifyRenewal(proof, hosts, authority.certificatePem) ?? NOT_AN_OBSERVER);
     if (typeof subject === "string") return { kind: "refused", why: subject };
-    const certificate = authority.certifyObserver(subject.key, hosts, clock, subject.previous);
+    const revoked = "code" in proof ? registry?.checkToken(proof.code) : registry?.checkCertificate(proof.certificate);
+    if (typeof revoked === "string") return { kind: "refused", why: revoked };
+    const issuedAfter = registry?.revocationIdsOf(hosts[0] ?? "") ?? [];
+    const certificate = authority.certifyObserver(subject.key, hosts, clock, subject.previous, issuedAfter);
+    const revokedKey = registry?.admitIssued(certificate, "code" in proof ? proof.code : null);
+    if (typeof revokedKey === "string") return { kind: "refused", why: revokedKey };
     log.info("code" in proof ? "admitted an observer" : "renewed an observer's certificate", { hosts });
     return { kind: "observer", certificate, authority: authority.certificatePem };
   } catch (error) {

@@ -78,7 +78,10 @@ export interface Revocation extends RevocationTarget {
   readonly revokedAtMs: number;
   /** Who revoked it, for display only. */
   readonly by: string;
-  /** The CAs that may have issued a covered credential. The revocation is shed when all of them are dropped. */
+  /**
+   * The CAs that may have issued a covered credential. The revocation is shed when all of them are dropped, unless it
+   * names a key, which a rotation may have pinned.
+   */
   readonly cas: readonly string[];
   /** The IDs of earlier revocations of the same name or address, which cover nothing that this one does not. */
   readonly supersedes?: readonly string[];
@@ -130,9 +133,9 @@ export class Registry implements RegistryParts {
   merge(other: RegistryParts): Registry {
     const rotation = mergeRotations(this.rotation, other.rotation);
     const shedUntilMs = Math.max(this.shedUntilMs, other.shedUntilMs);
-    const isNeeded = ({ expiresAtMs, cas }: Revocation): boolean =>
+    const isNeeded = ({ kind, expiresAtMs, cas }: Revocation): boolean =>
       (expiresAtMs === undefined || expiresAtMs > shedUntilMs) &&
-      (cas.length === 0 || !cas.every((ca) => isCaDropped(rotation, ca)));
+      (kind === "key" || cas.length === 0 || !cas.every((ca) => isCaDropped(rotation, ca)));
     const issued = mergeIssued(this.issued, other.issued);
     const revocations = mergeRevocations(this.revocations.filter(isNeeded), other.revocations.filter(isNeeded));
     const unknown = mergeUnknown(this.unknown, other.unknown);

@@ -65,7 +65,7 @@ function withinLimit(registry: Registry, nowMs: number): Registry {
   const shedUntilMs = expiries[excess - 1];
   if (shedUntilMs === undefined || shedUntilMs >= nowMs) {
     throw new RegistryRefusal(
-      `the list of revocations is full (${REVOCATIONS_MAX} entries): "quorate cluster certificates --rotate-ca --drop-old-clients" empties it`,
+      `the list of revocations is full (${REVOCATIONS_MAX} entries): "quorate cluster certificates --rotate-ca --drop-old-clients" sheds those of clients`,
     );
   }
   const shed = registry.with({ shedUntilMs });

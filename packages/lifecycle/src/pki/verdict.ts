@@ -16,20 +16,15 @@ export interface Presented {
   readonly name: string;
   /** The IP addresses and DNS names of a member or observer. The first is the machine's address. */
   readonly hosts: readonly string[];
-  /** The fingerprint of the public key of the CA that signed it. */
+  /** The fingerprint of the CA's public key: the trust anchor of the verified chain, or the CA in the join token. */
   readonly ca: string;
   readonly expiresAtMs: number;
   /** The IDs of the revocations of its name or address that its issuer knew. */
   readonly issuedAfter: readonly string[];
 }
 
-export interface VerdictContext {
-  /** The IDs of the current members, in hexadecimal. Null while this machine has not loaded its member list. */
-  readonly memberIds: readonly string[] | null;
-}
-
 /** Returns one sentence that says why the credential is rejected, or null if it is admitted. */
-export function verdictOf(registry: Registry, presented: Presented, _context?: VerdictContext): string | null {
+export function verdictOf(registry: Registry, presented: Presented): string | null {
   if (revocationOf(registry, presented) !== null) return `${subjectOf(presented)} has been revoked`;
   // Observers renew expired certificates, and members are revoked only by key, so shedding concerns neither.
   const isSheddable = presented.kind !== "observer" && presented.kind !== "member";

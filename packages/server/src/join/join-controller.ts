@@ -38,7 +38,9 @@ import type { PeerAudit } from "../peers/router.ts";
 import { NOT_FOUND, type RouteHandlers } from "../peers/router.ts";
 import { BuiltInCa, isObserverCertificate, isValidForHost, randomId } from "../pki/built-in-ca.ts";
 import { hasOwnKey } from "../pki/own-key-routes.ts";
+import type { RegistryController } from "../pki/registry-controller.ts";
 import { JoinListener } from "./join-listener.ts";
+import { joinRegistryOf } from "./join-registry.ts";
 import { JoiningMember } from "./joining-member.ts";
 
 /**
@@ -48,6 +50,7 @@ import { JoiningMember } from "./joining-member.ts";
 const RENEW_EVERY_MS = 5_000;
 const KEY_TIMEOUT_MS = 5_000;
 const RETRY_MS = 200;
+const SYNC_POLL_MS = 20;
 /**
  * A starting member usually learns of a leader within this time. If the member does not, it asks its peers whether it
  * was removed from the cluster.
@@ -182,11 +185,18 @@ export class JoinController {
    * Creates the listener through which new members join the cluster. It admits them only once this member is serving.
    * Until then, it only tells machines that probe with --join-secret that a cluster exists.
    */
-  createJoinListener(member: Member, client: PeerClient, splits: SplitDetector, audit?: PeerAudit): JoinListener {
+  createJoinListener(
+    member: Member,
+    client: PeerClient,
+    splits: SplitDetector,
+    registry: RegistryController,
+    audit?: PeerAudit,
+  ): JoinListener {
     const { clock, timers, log } = this.#deps;
     return new JoinListener({
       timers,
       authority: this.#ca,
+      registry: joinRegistryOf(registry, this.#ca),
       host: hostOf(member),
       client,
       clock,
@@ -235,11 +245,12 @@ export class JoinController {
 
   /**
    * Call when the member starts serving. Starts the periodic certificate renewal, and the promotion to voter if needed.
+   * `knowsRevocations` returns true once the certificate registry is synced.
    */
-  serve(member: Member, client: PeerClient, intervals: Intervals): void {
+  serve(member: Member, client: PeerClient, intervals: Intervals, knowsRevocations: () => boolean): void {
     this.#isServing = true;
     intervals.every(RENEW_EVERY_MS, () => this.#renew());
-    if (!this.#ca.hasKey || this.#ca.invitation !== null) void this.#becomeVoter(member, client);
+    if (!this.#ca.hasKey || this.#ca.invitation !== null) void this.#becomeVoter(member, client, knowsRevocations);
   }
 
   /** Call when the member applies its own removal from the Raft log. Deletes the CA key. */
@@ -298,9 +309,12 @@ export class JoinController {
     }
   }
 
-  async #becomeVoter(member: Member, client: PeerClient): Promise<void> {
+  async #becomeVoter(member: Member, client: PeerClient, knowsRevocations: () => boolean): Promise<void> {
     const { timers, log } = this.#deps;
     const { invitation: joinToken } = this.#ca;
+    // Other machines trust a quorum of voters to know every revocation.
+    while (!knowsRevocations() && !member.isStopping) await sleep(timers, SYNC_POLL_MS);
+    if (member.isStopping) return;
     try {
       // Wait for promotion only if this member joined with the stored token, that is, if the token names its member ID.
       // A disaster recovery (`cluster rescue` or `cluster restore`) gives the member a new ID and makes it a voter, so

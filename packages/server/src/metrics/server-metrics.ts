@@ -23,6 +23,7 @@ import { MetricsRegistry } from "./exposition.ts";
 import { watchObservers } from "./observer-metrics.ts";
 import { PeerMetrics } from "./peer-metrics.ts";
 import { RUNTIME, watchCollections, watchConnectionLimiters, watchProcess, watchRuntime } from "./process-metrics.ts";
+import { type RegistryView, watchRegistry } from "./registry-metrics.ts";
 import { watchDatabase, watchStore } from "./store-metrics.ts";
 
 /** The server components, other than the member, that have metrics. */
@@ -98,6 +99,11 @@ export class ServerMetrics {
   /** Registers the diagnosis metrics. Call it once. */
   watchDiagnosis(sources: DiagnosisSources): void {
     watchDiagnosis(this.#registry, sources);
+  }
+
+  /** Registers the certificate registry's metrics. Call it once, if the built-in CA is enabled. */
+  watchRegistry(registry: RegistryView): void {
+    watchRegistry(this.#registry, registry);
   }
 
   /** Registers the audit log's metrics. Call it once, for a member with --audit-log. */

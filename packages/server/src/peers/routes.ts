@@ -46,7 +46,7 @@ export interface Route {
 export type RouteName =
   | ("message" | "stream" | "probe" | "snapshot" | "filesFormat" | "filesSnapshot")
   | ("version" | "members" | "promote" | "hashKv" | "leaseKeepAlive" | "leaseTimeToLive" | "downgradeEnabled")
-  | ("certificates" | "revoke")
+  | ("registry" | "certificates" | "revoke")
   | ("report" | "database" | "checkpoint" | "observe" | "stopState" | "lineage")
   | ("identity" | "leave" | "diverged" | "recoveryLock" | "renew" | "caKey" | "join" | "greet" | "summary");
 
@@ -76,6 +76,7 @@ export const ROUTES: Readonly<Record<RouteName, Route>> = {
   database: route("GET POST", "/members/database", "peer certificate", RAFT),
   checkpoint: route("GET HEAD", "/members/key-index", "peer certificate", RAFT),
   observe: route("POST", "/members/observe", "peer certificate", RAFT),
+  registry: route("GET", "/members/registry", "peer certificate", "cluster ID"),
   stopState: route("GET", "/members/stop-state", "peer certificate"),
   // Members call this route to ask whether a disaster recovery has replaced their cluster. It needs no handler, because
   // PeerPort.fence responds to every request from a replaced cluster.

@@ -25,6 +25,7 @@ import type { ZapLog } from "../log/zap-log.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import { leaderLinkOf } from "../peers/leader-client.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
+import type { RegistryController } from "../pki/registry-controller.ts";
 import type { UnmergedWritesFile } from "../recovery/unmerged-writes-file.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import { loadFrontEnds } from "../web/front-ends.ts";
@@ -44,6 +45,7 @@ export interface ServiceDeps {
   readonly client: PeerClient;
   readonly metrics: ServerMetrics;
   readonly backups: BackupController | null;
+  readonly registry: RegistryController | null;
   readonly guard: QuorumGuard | null;
   readonly tracing: Tracing | null;
   readonly audit: AuditLog | null;

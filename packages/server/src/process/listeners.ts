@@ -7,6 +7,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { isTls, parseUrl, type ServiceUrl } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import type { AcceptedSocket, ConnectionUse, HttpHandler, RpcServer } from "@quorate/rpc";
@@ -62,6 +63,7 @@ export class Listeners {
         endpoint,
         protocols: traffic === "client" || traffic === "http" ? ["h2", "http/1.1"] : ["http/1.1"],
         handshakeMs: DECIDE_MS,
+        gateWait: traffic === "peer" ? "all but members" : traffic === "metrics" ? "none" : "all",
         clock: platform.clock,
         timers: platform.timers,
         log,
@@ -150,7 +152,7 @@ export class Listeners {
   /**
    * Returns the options for handling a rejected client certificate. Clients get an explanation over HTTP. Peers get no
    * response, because they would treat it as coming from this member, and a 403 would tell them that they were removed
-   * from the cluster.
+   * from the cluster. The exception is a revoked observer, which must learn that it is revoked.
    */
   #rejectionOptions(
     traffic: Traffic,
@@ -161,8 +163,9 @@ export class Listeners {
     if (builtInCa === null) return {};
     return {
       expectsJoiningMembers: true,
-      explainRejection: (secure, error) => {
+      explainRejection: (secure, error, { isObserver }) => {
         if (error === NO_CERTIFICATE && this.#acceptJoiner !== null) this.#acceptJoiner(secure);
+        else if (isObserver === true) rejected.rejectCertificate(secure, error);
         else secure.destroy();
       },
     };
@@ -283,10 +286,15 @@ export function trafficHandlers(
     peer: {
       raw: peers,
       isMember: ({ headers }) => headers["x-etcd-cluster-id"] === clusterId,
-      otherLimiter: ({ method, url }) =>
-        method === "POST" && url?.startsWith(ROUTES.observe.path) ? observersLimiter : null,
+      otherLimiter: (request) => (isHeldByObserver(request) ? observersLimiter : null),
     },
   };
+}
+
+/** True for an observer's long-lived requests: its replication stream, and its wait for the certificate registry. */
+function isHeldByObserver({ method, url = "", headers }: IncomingMessage): boolean {
+  if (method === "POST") return url.startsWith(ROUTES.observe.path);
+  return url === `${ROUTES.registry.path}?wait` && headers["user-agent"] === OBSERVER_MARK;
 }
 
 /**

@@ -61,6 +61,7 @@ import { RequestTracker } from "../peers/request-hooks.ts";
 import { type PeerPort, peerRouter } from "../peers/router.ts";
 import { exchangeSummary, handleSummary } from "../peers/split-brain-probe.ts";
 import { PeerTransport } from "../peers/transport.ts";
+import type { RegistryController } from "../pki/registry-controller.ts";
 import { recordCorruption, restoreCorruptionState } from "../recovery/corruption-marker.ts";
 import { handleDiverged } from "../recovery/diverged-member-route.ts";
 import { supersededResponse } from "../recovery/old-member-fencing.ts";
@@ -108,6 +109,8 @@ export interface OpenedServer {
    * which case it has no `joinController`.
    */
   readonly observerController: ObserverController | null;
+  /** Keeps and enforces the certificate registry. Null without the built-in CA. */
+  readonly registry: RegistryController | null;
   readonly client: PeerClient;
   readonly splits: SplitDetector;
   readonly identity: MemberIdentity;
@@ -157,7 +160,8 @@ export async function openServer(
     ? await observerControllerOf(wanted, platform, log.for("observing"), hooks)
     : null;
   const joinController = observes ? null : await joinControllerOf(wanted, platform, log.for("authority"));
-  const tls = openTls(wanted, platform, log.for("tls"));
+  const registry = await registryOf(wanted, platform, log.for("authority"));
+  const tls = openTls(wanted, platform, log.for("tls"), registry?.gate);
   const listeners = new Listeners(wanted, tls, limiters, { ...platform, audit }, log.for("http/listener"));
   const followed = new RequestTracker(clock, log.for("rafthttp"), hooks.peers ?? null);
   const client = new PeerClient({
@@ -309,6 +313,7 @@ export async function openServer(
       : await backupSchedulerOf(config, member, client, log.for("backups"));
     if (backups !== null) metrics.watchBackups(backups);
     if (audit !== null) metrics.watchAudit(audit);
+    if (registry !== null) metrics.watchRegistry(registry);
 
     const guard = isObserver ? null : await guardOf(config, member, client, { ...platform, log: log.for("gathering") });
 
@@ -328,6 +333,7 @@ export async function openServer(
       audit,
       hooks,
       ofProcess,
+      registry,
     };
     const { rpc, http, monitoring, findingLog } = servicesOf({ ...serviceDeps, unmerged });
     metrics.watch(member, { rpc, limiters: Object.values(limiters), features: config.features });
@@ -338,6 +344,7 @@ export async function openServer(
         handlers: {
           ...port.handlers,
           ...joinController?.handlers(),
+          ...registry?.handlers(port.handlers),
           ...(guard && {
             stopState: ({ respond }) => guard.report((state) => respond(text(200, `${idText(member.id)} ${state}`))),
           }),
@@ -386,6 +393,7 @@ export async function openServer(
       guard,
       joinController,
       observerController,
+      registry,
       client,
       splits,
       identity,
@@ -427,6 +435,13 @@ async function joinControllerOf(config: Config, platform: Platform, log: Log): P
     ...platform,
     log,
   });
+}
+
+/** Loads the certificate registry. Returns null, without loading its code, unless the built-in CA is enabled. */
+async function registryOf({ builtInCa }: Config, platform: Platform, log: Log): Promise<RegistryController | null> {
+  if (builtInCa === null) return null;
+  const { RegistryController } = await import("../pki/registry-controller.ts");
+  return new RegistryController(builtInCa.directory, { ...platform, log });
 }
 
 async function observerControllerOf(

@@ -14,6 +14,7 @@ import type { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk, openingWith } from "../system/disk.ts";
 import { descriptorLimit } from "../system/process-stats.ts";
 import { MachineRandom } from "../system/random.ts";
+import type { CertificateGate } from "../tls/certificate-gate.ts";
 import { Credentials, type PortCredentials } from "../tls/credentials.ts";
 import { ensureSelfSigned } from "../tls/self-signed.ts";
 import { Listeners } from "./listeners.ts";
@@ -51,11 +52,16 @@ export function processResourcesOf(
 }
 
 /** Loads the TLS certificates, generating them first for --auto-tls. Throws if a file is invalid. */
-export function openTls(config: Config, platform: Platform, log: Log): PortCredentials {
+export function openTls(
+  config: Config,
+  platform: Platform,
+  log: Log,
+  gate: CertificateGate | null = null,
+): PortCredentials {
   const { clock } = platform;
   const open = (tls: TlsConfig): Credentials => {
     ensureSelfSigned(tls, { makePrivate: (directory) => makePrivate(directory, platform), clock, log });
-    return new Credentials(tls, clock, log);
+    return new Credentials(tls, clock, log, gate);
   };
   return { client: open(config.tls), peer: open(config.peerTls) };
 }

@@ -83,8 +83,11 @@ export class RunningServer {
     hooks: ServerHooks = {},
     audit: AuditLog | null = null,
   ): Promise<RunningServer> {
-    const opened = await openServer(wanted, log, hooks, audit, {
-      ready: () => server.#becameReady(),
+    const opened: OpenedServer = await openServer(wanted, log, hooks, audit, {
+      ready: () => {
+        opened.registry?.service.caughtUp();
+        server.#becameReady();
+      },
       failed: (error) => server.#failed(error),
       corrupted: (why) => server.#obsolete("damaged", why),
       removed: () => void server.#removed(),
@@ -155,6 +158,7 @@ export class RunningServer {
       // Startup failed while {@link stop} is in progress. Keep the directory locks: `stop` needs them until the files
       // are consistent, and then releases them.
       if (this.#isStopping) return false;
+      await this.#opened.registry?.stop();
       releaseResources(this.#opened.listeners, this.#opened.locks);
       throw error;
     }
@@ -174,7 +178,7 @@ export class RunningServer {
       client,
     } = this.#opened;
     const isMember = member.upstream === null;
-    const { identityMonitor } = this.#opened;
+    const { identityMonitor, registry } = this.#opened;
     watchDescriptors(this.#intervals, log.for("main"));
     const move = await this.#fenceOldAddress();
     if (this.#isStopping) return false;
@@ -185,6 +189,7 @@ export class RunningServer {
     member.start();
     this.#hasStarted = true;
     if (this.#isStopping) return false;
+    registry?.start(member, client, (error) => this.#failed(error));
     // Open the peer port first, because the member needs its peers to become ready. The client ports open afterwards.
     listeners.openToPeers(handlers);
     joinController?.start(member, client, this.#intervals, () => void this.#removed());
@@ -203,7 +208,7 @@ export class RunningServer {
     if (isMember) this.#recovery.saveMemberList();
     listeners.openToClients(handlers);
     if (!config.builtInCa?.autoBootstrap) this.#openToJoiners();
-    joinController?.serve(member, client, this.#intervals);
+    joinController?.serve(member, client, this.#intervals, () => registry!.service.isSynced);
     this.#opened.backups?.start();
     this.#opened.findingLog.start(isMember && !this.#opened.isInitialized && this.otherMembers.length > 0);
     logInsecureSettings(config, member, log.for("diagnosis"));
@@ -252,7 +257,13 @@ export class RunningServer {
 
   #openToJoiners(): void {
     const { member, listeners, joinController, client, splits, audit } = this.#opened;
-    const joinService = joinController?.createJoinListener(member, client, splits, audit?.peers);
+    const joinService = joinController?.createJoinListener(
+      member,
+      client,
+      splits,
+      this.#opened.registry!,
+      audit?.peers,
+    );
     if (joinService !== undefined) listeners.openToJoiners((socket) => joinService.accept(socket));
   }
 
@@ -414,6 +425,7 @@ export class RunningServer {
     ]);
     listeners.abandon();
     passwords.stop();
+    await this.#opened.registry?.stop();
     await tracing?.stop();
     await new Promise<void>((resolve, reject) => {
       member.stop((error) => (error === null ? resolve() : reject(error)));

@@ -12,6 +12,7 @@ import { addressText } from "@quorate/certificates";
 import { peerCertificates } from "@quorate/certificates/machine";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import { remoteOf } from "../system/sockets.ts";
+import type { GateWait } from "./certificate-gate.ts";
 import { checkAccepted, NO_CERTIFICATE, type Rejection, type Resolver } from "./certificate-verification.ts";
 import type { Credentials, LoadedFiles } from "./credentials.ts";
 import { causeOf } from "./pem-files.ts";
@@ -34,7 +35,9 @@ export interface TlsAcceptorOptions {
    * Sends a rejected HTTP/1.1 client the reason, and closes the connection. Default: the connection is just closed,
    * with a TLS alert if the client sent no certificate.
    */
-  readonly explainRejection?: (secure: TLSSocket, error: string) => void;
+  readonly explainRejection?: (secure: TLSSocket, error: string, rejection: Rejection) => void;
+  /** Whose connections wait until the certificate registry is synced. Default: "all". */
+  readonly gateWait?: GateWait;
   /**
    * True if clients without a certificate are expected, because joining members have none. The rejection of such a
    * client is then logged at debug level. Default: false.
@@ -87,8 +90,8 @@ export class TlsAcceptor {
     explainRejection: TlsAcceptorOptions["explainRejection"],
   ): void {
     const { TLSSocket } = process.getBuiltinModule("node:tls");
-    const { protocols, handshakeMs, clock } = this.#options;
-    const { config } = this.#credentials;
+    const { protocols, handshakeMs, clock, gateWait = "all" } = this.#options;
+    const { config, gate } = this.#credentials;
     const files = this.#credentials.current();
     // Read the remote address now, because it is unavailable once the socket is closed.
     const remote = remoteOf({ socket });
@@ -126,13 +129,13 @@ export class TlsAcceptor {
     secure.once("close", () => reject({ error: "EOF", names: null }, "debug"));
     secure.once("secure", () => {
       const resolver = this.#options.resolver ?? process.getBuiltinModule("node:dns/promises");
-      const about = { config, files, wallMs: clock.wallMs(), resolver };
+      const about = { config, files, wallMs: clock.wallMs(), resolver, gate, gateWait };
       checkAccepted(secure, peerCertificates(secure), about, (rejection) => {
         if (rejection !== null) {
           const isJoiningMember = this.#options.expectsJoiningMembers === true && rejection.error === NO_CERTIFICATE;
           reject(rejection, isJoiningMember ? "debug" : "warn");
           if (explainRejection === undefined || secure.destroyed) secure.destroy();
-          else explainRejection(secure, rejection.error);
+          else explainRejection(secure, rejection.error, rejection);
           return;
         }
         if (isOver) return;

@@ -3,6 +3,7 @@
  * so that no listener can miss a rule: in etcd, one listener ignored the revocation list.
  *
  *   all        trusted by Go's rules (packages/certificates); not revoked; an allowed common name, or valid for an allowed host
+ *              with the built-in CA: admitted by the certificate registry (certificate-gate.ts)
  *   incoming   also: a certificate is present; it matches the remote address, if that check is configured
  *   outgoing   also: valid for the dialed host
  */
@@ -21,6 +22,7 @@ import {
 import { type Element, elementAt, elementsOf, MalformedDer, objectId, Tag } from "@quorate/certificates/der";
 import { plainAddress } from "@quorate/platform";
 import type { TlsConfig } from "../config/tls.ts";
+import type { CertificateGate, GateWait } from "./certificate-gate.ts";
 import type { Credentials, LoadedFiles } from "./credentials.ts";
 
 /** Does forward and reverse DNS lookups, like node:dns/promises. */
@@ -34,8 +36,9 @@ export interface Resolver {
  * to accept it. `presented` is the server's certificate chain, leaf first.
  */
 export function verifyDialedServer(
-  { config, clock }: Credentials,
+  { config, clock, gate }: Credentials,
   files: LoadedFiles,
+  secure: TLSSocket,
   host: string,
   presented: readonly X509Certificate[],
 ): Refusal | null {
@@ -44,7 +47,11 @@ export function verifyDialedServer(
   const options: VerifyOptions = { authorities: files.dialCas(), purpose: "server", wallMs: clock.wallMs() };
   const verdict = verifyPeer(presented, options, host);
   if ("refusal" in verdict) return verdict.refusal;
-  const text = isAllowed(config, presented[0]!) ? revocationOf(files, presented, verdict.chain) : NOT_ALLOWED;
+  const leaf = presented[0]!;
+  const issuer = gate?.issuerIn(verdict.chain) ?? null;
+  const text =
+    (isAllowed(config, leaf) ? revocationOf(files, presented, verdict.chain) : NOT_ALLOWED) ??
+    (issuer === null ? null : gate!.checkDialed(secure, leaf, issuer));
   return text === null ? null : { text, code: "CERT_REJECTED" };
 }
 
@@ -58,6 +65,10 @@ export interface Rejection {
    * are then meaningless.
    */
   readonly names: AlternativeNames | null;
+  /** True if the certificate is trusted, but the certificate registry does not admit it. Default: false. */
+  readonly isByRegistry?: boolean;
+  /** True if that is the registry's verdict on an observer's certificate. Default: false. */
+  readonly isObserver?: boolean;
 }
 
 interface Accepted {
@@ -65,6 +76,8 @@ interface Accepted {
   readonly files: LoadedFiles;
   readonly wallMs: number;
   readonly resolver: Resolver;
+  readonly gate: CertificateGate | null;
+  readonly gateWait: GateWait;
 }
 
 /**
@@ -74,37 +87,40 @@ interface Accepted {
 export function checkAccepted(
   secure: TLSSocket,
   presented: readonly X509Certificate[],
-  { config, files, wallMs, resolver }: Accepted,
+  { config, files, wallMs, resolver, gate, gateWait }: Accepted,
   done: (rejection: Rejection | null) => void,
 ): void {
   // The handshake did not request a client certificate.
   if (!config.requireClientCertificate) return done(null);
   const leaf = presented[0];
   if (leaf === undefined) return done({ error: NO_CERTIFICATE, names: null });
-  const chain = chainOfClient(secure, presented, files, wallMs);
+  // A resumed session has no chain to verify, so the result of its full handshake applies.
+  const resumed = secure.isSessionReused() ? files.verified.get(leaf, wallMs) : null;
+  const chain = resumed === null ? chainOfClient(presented, files, wallMs) : [];
   if (typeof chain === "string") return done({ error: chain, names: null });
   const { names } = readCertificate(leaf);
-  const finish = (error: string | null): void => done(error === null ? null : { error, names });
+  const issuer = resumed === null ? (gate?.issuerIn(chain) ?? null) : resumed.issuer;
+  const finish = (error: string | null): void => {
+    if (error !== null) return done({ error, names });
+    if (issuer === null) return done(null);
+    gate!.checkAccepted(secure, leaf, issuer, gateWait, (why) => done(why && { ...why, names, isByRegistry: true }));
+  };
   const isAllowedName = isAllowed(config, leaf) || commonNameOf(leaf.raw) === config.callersCommonName;
   const rejection = isAllowedName ? revocationOf(files, presented, chain) : NOT_ALLOWED;
   if (rejection !== null) return finish(rejection);
-  if (chain.length > 0) files.verified.add(leaf, Math.min(...chain.map((each) => each.notAfterMs)));
+  if (resumed === null)
+    files.verified.add(leaf, { untilMs: Math.min(...chain.map((each) => each.notAfterMs)), issuer });
   const remote = secure.remoteAddress;
-  if (names === null || !config.checksRemoteAddress || remote === undefined) return done(null);
+  if (names === null || !config.checksRemoteAddress || remote === undefined) return finish(null);
   checkRemoteAddress(names, remote, resolver, finish);
 }
 
-/**
- * Returns the client's verified chain, or the reason why verification failed. The chain is empty for a resumed session,
- * which was verified in its full handshake.
- */
+/** Returns the client's verified chain, or the reason why verification failed. */
 function chainOfClient(
-  secure: TLSSocket,
   presented: readonly X509Certificate[],
   files: LoadedFiles,
   wallMs: number,
 ): string | readonly Certificate[] {
-  if (secure.isSessionReused() && files.verified.has(presented[0]!, wallMs)) return [];
   const verdict = verifyPeer(presented, { authorities: files.acceptCas(), purpose: "client", wallMs }, null);
   return "refusal" in verdict ? verdict.refusal.text : verdict.chain;
 }

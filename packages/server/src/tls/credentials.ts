@@ -28,6 +28,7 @@ import { isTls, type ServiceUrl } from "@quorate/membership";
 import type { Clock, Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import type { KeyPairFiles, TlsConfig, TlsPort } from "../config/tls.ts";
+import type { CertificateGate } from "./certificate-gate.ts";
 import { type KeyPair, readPair, readRevoked, readTrusted, type TrustedCas } from "./pem-files.ts";
 
 /** The minimum interval between checks for changed files. */
@@ -62,6 +63,8 @@ export interface LoadedFiles {
 export class Credentials {
   readonly config: TlsConfig;
   readonly clock: Clock;
+  /** Null without the built-in CA. */
+  readonly gate: CertificateGate | null;
   readonly #log: Log;
   readonly #presented: WatchedFiles<KeyPair | null>;
   /** The certificate for outgoing connections. It is the same as `#presented`, unless a separate one is configured. */
@@ -73,10 +76,11 @@ export class Credentials {
   #checkedMs: number;
 
   /** Reads the files. Throws {@link UnusableTlsFile}. */
-  constructor(config: TlsConfig, clock: Clock, log: Log) {
+  constructor(config: TlsConfig, clock: Clock, log: Log, gate: CertificateGate | null = null) {
     const { keyPair, dialKeyPair, trustedCaFile, crlFile } = config;
     this.config = config;
     this.clock = clock;
+    this.gate = gate;
     this.#log = log;
     this.#checkedMs = clock.monotonicMs();
     this.#presented = watchedPair(keyPair);
@@ -240,18 +244,27 @@ const LEAVES_MAX = 65_536;
  * cache is replaced whenever the TLS files change.
  */
 class VerifiedLeaves {
-  /** Maps a certificate's fingerprint to the earliest expiry in its chain, in milliseconds since 1970. */
-  readonly #untilMs = new Map<string, number>();
+  readonly #byFingerprint = new Map<string, VerifiedLeaf>();
 
-  add({ fingerprint256 }: X509Certificate, untilMs: number): void {
-    this.#untilMs.delete(fingerprint256);
-    this.#untilMs.set(fingerprint256, untilMs);
-    if (this.#untilMs.size > LEAVES_MAX) this.#untilMs.delete(this.#untilMs.keys().next().value!);
+  add({ fingerprint256 }: X509Certificate, verified: VerifiedLeaf): void {
+    const all = this.#byFingerprint;
+    all.delete(fingerprint256);
+    all.set(fingerprint256, verified);
+    if (all.size > LEAVES_MAX) all.delete(all.keys().next().value!);
   }
 
-  has({ fingerprint256 }: X509Certificate, nowMs: number): boolean {
-    return nowMs <= (this.#untilMs.get(fingerprint256) ?? Number.NEGATIVE_INFINITY);
+  /** Returns null if the certificate is unknown, or its chain has expired. */
+  get({ fingerprint256 }: X509Certificate, nowMs: number): VerifiedLeaf | null {
+    const verified = this.#byFingerprint.get(fingerprint256);
+    return verified !== undefined && nowMs <= verified.untilMs ? verified : null;
   }
+}
+
+interface VerifiedLeaf {
+  /** The earliest expiry in the certificate's chain, in milliseconds since 1970. */
+  readonly untilMs: number;
+  /** The result of {@link CertificateGate.issuerIn} for the chain. */
+  readonly issuer: string | null;
 }
 
 /** Logs at startup, with etcd's messages, which TLS files are used and which TLS settings are ignored. */

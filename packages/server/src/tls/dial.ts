@@ -18,9 +18,11 @@ export function dialMember(
 ): TLSSocket {
   const files = credentials.current();
   const name = credentials.config.serverName ?? host;
-  return connectVerified({ socket: raw, context: files.dialContext(), host: name, protocols }, (presented) =>
-    verifyDialedServer(credentials, files, name, presented),
+  const secure: TLSSocket = connectVerified(
+    { socket: raw, context: files.dialContext(), host: name, protocols },
+    (presented) => verifyDialedServer(credentials, files, secure, name, presented),
   );
+  return secure;
 }
 
 /** Verifies the certificate chain that a server presents, leaf first. Returns null to accept it. */

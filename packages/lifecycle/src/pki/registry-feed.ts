@@ -1,0 +1,100 @@
+/**
+ * Serves a member's stored certificate registry to the members and observers that pull it (registry-puller.ts), and
+ * tracks what each observer has confirmed. Observers get no records of issued credentials.
+ */
+import type { Timer, Timers } from "@quorate/platform";
+import type { Registry } from "./registry.ts";
+import { HOLD_MS, type RegistryRequest, type RegistryResponse } from "./registry-deps.ts";
+import type { RegistryReplica } from "./registry-replica.ts";
+
+export interface RegistryCaller {
+  /** The member ID or observer ID that the caller claims. */
+  readonly id: string;
+  readonly isObserver: boolean;
+}
+
+interface HeldRequest {
+  readonly caller: RegistryCaller;
+  readonly digest: string;
+  readonly respond: (response: RegistryResponse) => void;
+  readonly timer: Timer;
+}
+
+/** The maximum number of observers whose confirmation is remembered. It is several times what a member accepts. */
+const OBSERVERS_MAX = 4096;
+
+export class RegistryFeed {
+  readonly #replica: RegistryReplica;
+  readonly #timers: Timers;
+  readonly #held = new Set<HeldRequest>();
+  /** What each observer has confirmed, by its ID; null if nothing yet. The most recent caller is last. */
+  readonly #confirmed = new Map<string, Registry | null>();
+
+  constructor(replica: RegistryReplica, timers: Timers) {
+    this.#replica = replica;
+    this.#timers = timers;
+  }
+
+  /** Calls `respond` at most once, possibly before it returns. Call the result if the caller goes away. */
+  answer(caller: RegistryCaller, { digest, waits }: RegistryRequest, respond: HeldRequest["respond"]): () => void {
+    const isCurrent = digest === this.#replica.digest(caller.isObserver);
+    if (caller.isObserver) this.#recordObserver(caller.id, isCurrent);
+    if (!waits || !isCurrent) {
+      respond(this.#responseTo(caller, digest));
+      return () => {};
+    }
+    const held: HeldRequest = {
+      caller,
+      digest,
+      respond,
+      timer: this.#timers.after(HOLD_MS, () => this.#release(held)),
+    };
+    this.#held.add(held);
+    return () => {
+      held.timer.cancel();
+      this.#held.delete(held);
+    };
+  }
+
+  /** Responds to the held requests whose callers lack something that is stored. */
+  publish(): void {
+    for (const held of this.#held) {
+      if (held.digest !== this.#replica.digest(held.caller.isObserver)) this.#release(held);
+    }
+  }
+
+  /** True if this observer has ever pulled, which one of an earlier release never does. */
+  hasPulled(observerId: string): boolean {
+    return this.#confirmed.has(observerId);
+  }
+
+  /** Returns a registry whose revocations and rotation state the observer has stored, or null if none is known. */
+  confirmedBy(observerId: string): Registry | null {
+    return this.#confirmed.get(observerId) ?? null;
+  }
+
+  /** Forgets the held requests, whose connections the caller closes. */
+  stop(): void {
+    for (const { timer } of this.#held) timer.cancel();
+    this.#held.clear();
+  }
+
+  #recordObserver(id: string, isCurrent: boolean): void {
+    const confirmed = isCurrent ? this.#replica.stored : this.confirmedBy(id);
+    this.#confirmed.delete(id);
+    this.#confirmed.set(id, confirmed);
+    if (this.#confirmed.size > OBSERVERS_MAX) this.#confirmed.delete(this.#confirmed.keys().next().value!);
+  }
+
+  #release(held: HeldRequest): void {
+    held.timer.cancel();
+    this.#held.delete(held);
+    held.respond(this.#responseTo(held.caller, held.digest));
+  }
+
+  #responseTo({ isObserver }: RegistryCaller, digest: string): RegistryResponse {
+    const replica = this.#replica;
+    const encoded = digest === replica.digest(isObserver) ? null : replica.encoded(isObserver);
+    return { kind: "registry", encoded, isLost: replica.loss !== null };
+  }
+}

@@ -1,0 +1,32 @@
+/** Gives the join service (lifecycle/src/join) its view of the certificate registry. */
+import { X509Certificate } from "node:crypto";
+import { addressBytes, addressText } from "@quorate/certificates";
+import type { JoinRegistry } from "@quorate/lifecycle/join/join-service";
+import { presentedToken, tokenIdOf } from "@quorate/lifecycle/join/join-token";
+import type { Presented } from "@quorate/lifecycle/pki/verdict";
+import type { BuiltInCa } from "../pki/built-in-ca.ts";
+import { presentedOf } from "../pki/certificate-facts.ts";
+import type { RegistryController } from "../pki/registry-controller.ts";
+
+export function joinRegistryOf(registry: RegistryController, ca: BuiltInCa): JoinRegistry {
+  const presentedIn = (pem: string): Presented => {
+    const certificate = new X509Certificate(pem);
+    return presentedOf(certificate, ca.signerOf(certificate) ?? "");
+  };
+  return {
+    unsyncedReason: () => registry.unsynced()?.why ?? null,
+    checkToken: (token) => registry.verdict(presentedToken(token)),
+    checkCertificate: (pem) => registry.verdict(presentedIn(pem)),
+    admitIssued: (pem, token) => {
+      const presented = presentedIn(pem);
+      const reason = registry.verdict(presented);
+      if (reason === null) registry.recordIssued(presented, token === null ? {} : { token: tokenIdOf(token) });
+      return reason;
+    },
+    revocationIdsOf: (host) => {
+      // An IPv6 address has several spellings, and the verdict sees the canonical one.
+      const bytes = addressBytes(host);
+      return registry.service.current.liveRevocationIds("address", bytes === null ? host : addressText(bytes));
+    },
+  };
+}

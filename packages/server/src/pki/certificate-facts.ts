@@ -1,0 +1,59 @@
+/** Reads from certificates and join tokens what the certificate registry decides by (lifecycle/src/pki/verdict.ts). */
+import type { X509Certificate } from "node:crypto";
+import { decodeJoinToken, FOR_OBSERVERS, fingerprintOf, presentedToken } from "@quorate/lifecycle/join/join-token";
+import { recordFor } from "@quorate/lifecycle/pki/issuance-records";
+import { type Issued, Registry } from "@quorate/lifecycle/pki/registry";
+import type { Presented } from "@quorate/lifecycle/pki/verdict";
+import { idText } from "@quorate/membership";
+import { throwIfBroken } from "@quorate/platform";
+import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
+import { hostsOf, issuedAfterOf } from "../tls/certificate-extensions.ts";
+import { commonNameOf } from "../tls/certificate-verification.ts";
+import { spool } from "./registry-file.ts";
+
+/** Returns the fingerprint of the certificate's public key, in hexadecimal. */
+export function keyOf({ publicKey }: X509Certificate): string {
+  return fingerprintOf(publicKey).toString("hex");
+}
+
+/** Describes a certificate of the built-in CA whose key has the fingerprint `ca`. The signature is not verified. */
+export function presentedOf(certificate: X509Certificate, ca: string): Presented {
+  const { raw, serialNumber, validTo } = certificate;
+  const commonName = commonNameOf(raw);
+  const kind = commonName === MEMBER_NAME ? "member" : commonName === OBSERVER_NAME ? "observer" : "client";
+  return {
+    kind,
+    serial: serialNumber.toLowerCase(),
+    key: keyOf(certificate),
+    name: kind === "client" ? commonName : "",
+    hosts: kind === "client" ? [] : hostsOf(raw),
+    ca,
+    expiresAtMs: Date.parse(validTo),
+    issuedAfter: issuedAfterOf(raw),
+  };
+}
+
+/** Returns the record of a certificate that was issued at `nowMs`. */
+export function issuedOf(certificate: X509Certificate, ca: string, nowMs: number): Issued {
+  return recordFor(Registry.EMPTY, presentedOf(certificate, ca), {}, nowMs)!;
+}
+
+/** Returns the record of a join token that was issued at `nowMs`. */
+export function issuedTokenOf(token: string, nowMs: number): Issued {
+  const { kind, serial: id, ca, expiresAtMs } = presentedToken(token);
+  const { memberId } = decodeJoinToken(token);
+  const holder = memberId === FOR_OBSERVERS ? {} : { memberId: idText(memberId) };
+  return { kind, id, name: "", ca, expiresAtMs, recordedAtMs: nowMs, ...holder };
+}
+
+/**
+ * Leaves the record of a credential in the `authority` directory's spool. A full or read-only disk does not prevent
+ * issuing: a certificate is then recorded when it is first used, and a join token can be revoked by its text.
+ */
+export function spoolIssued(directory: string, issued: Issued): void {
+  try {
+    spool(directory, Registry.EMPTY.with({ issued: [issued] }));
+  } catch (error) {
+    throwIfBroken(error);
+  }
+}

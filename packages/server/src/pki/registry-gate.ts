@@ -1,0 +1,121 @@
+/**
+ * Enforces the certificate registry on TLS connections. certificate-verification.ts asks it about every verified
+ * certificate of the built-in CA, on every port and in both directions. It keeps the admitted connections, and closes
+ * those that a later registry rejects.
+ *
+ * Invariant: a connection is checked and tracked in one step, so no change of the registry can fall in between.
+ */
+import type { X509Certificate } from "node:crypto";
+import type { Socket } from "node:net";
+import type { TLSSocket } from "node:tls";
+import type { Certificate } from "@quorate/certificates";
+import type { Presented } from "@quorate/lifecycle/pki/verdict";
+import type { Log, Timer, Timers } from "@quorate/platform";
+import type { CertificateGate, GateRejection, GateWait } from "../tls/certificate-gate.ts";
+import { keyOf, presentedOf } from "./certificate-facts.ts";
+
+export interface RegistryGateDeps {
+  /** Returns the reason why the registry rejects the certificate, or null. */
+  verdict(presented: Presented): string | null;
+  /** Returns null once the registry is synced. Until then, says why not, and whether waiting can help. */
+  unsynced(): { readonly why: string; readonly isLasting: boolean } | null;
+  /** Called for each admitted incoming connection. */
+  admitted(presented: Presented, remoteAddress: string): void;
+  readonly timers: Timers;
+  readonly log: Log;
+}
+
+/** How long a connection waits for the registry to be synced. */
+const WAIT_MS = 10_000;
+const BUILT_IN_CA = /^O=quorate\nCN=quorate [0-9a-f]{8}$/;
+
+export class RegistryGate implements CertificateGate {
+  /** The number of connections that were rejected or closed because of their certificate's verdict. */
+  rejectedCount = 0;
+  readonly #deps: RegistryGateDeps;
+  readonly #open = new Map<Socket, Presented>();
+  /** The decisions that wait for the registry to be synced, with their timeouts. */
+  readonly #waiting = new Map<() => void, Timer>();
+  /** The fingerprints of the trusted CAs, each of which is parsed once for many connections. */
+  readonly #fingerprints = new WeakMap<Certificate, string>();
+
+  constructor(deps: RegistryGateDeps) {
+    this.#deps = deps;
+  }
+
+  issuerIn(chain: readonly Certificate[]): string | null {
+    // With --cert-file or --trusted-ca-file, the client port trusts CAs that the registry knows nothing about.
+    const issuer = chain.at(-1)!;
+    if (!BUILT_IN_CA.test(issuer.x509.subject)) return null;
+    if (!this.#fingerprints.has(issuer)) this.#fingerprints.set(issuer, keyOf(issuer.x509));
+    return this.#fingerprints.get(issuer)!;
+  }
+
+  checkDialed(secure: TLSSocket, leaf: X509Certificate, issuer: string): string | null {
+    return this.#admit(secure, presentedOf(leaf, issuer));
+  }
+
+  checkAccepted(
+    secure: TLSSocket,
+    leaf: X509Certificate,
+    issuer: string,
+    wait: GateWait,
+    done: (rejection: GateRejection | null) => void,
+  ): void {
+    const presented = presentedOf(leaf, issuer);
+    const isObserver = presented.kind === "observer";
+    const mustWait = wait === "all" || (wait === "all but members" && presented.kind !== "member");
+    const decide = (): void => {
+      this.#waiting.get(decide)?.cancel();
+      this.#waiting.delete(decide);
+      const unsynced = mustWait && this.#deps.verdict(presented) === null ? this.#deps.unsynced() : null;
+      if (unsynced !== null) return done({ error: `${CANNOT_CHECK}: ${unsynced.why}`, isObserver: false });
+      const error = this.#admit(secure, presented);
+      if (error === null) this.#deps.admitted(presented, secure.remoteAddress ?? "");
+      done(error === null ? null : { error, isObserver });
+    };
+    if (!mustWait || this.#deps.unsynced()?.isLasting !== false) return decide();
+    this.#waiting.set(decide, this.#deps.timers.after(WAIT_MS, decide));
+    secure.once("close", () => {
+      this.#waiting.get(decide)?.cancel();
+      this.#waiting.delete(decide);
+    });
+  }
+
+  /** Returns the certificate of an open connection, or undefined if it has none of the built-in CA. */
+  presentedOn(socket: Socket): Presented | undefined {
+    return this.#open.get(socket);
+  }
+
+  /** The certificates of all open connections. */
+  get connections(): ReadonlyMap<Socket, Presented> {
+    return this.#open;
+  }
+
+  /** Closes the open connections that the registry rejects, and decides on the waiting ones if it is synced. */
+  recheck(): void {
+    const closed = new Map<string, number>();
+    for (const [socket, presented] of this.#open) {
+      const reason = this.#deps.verdict(presented);
+      if (reason === null) continue;
+      closed.set(reason, (closed.get(reason) ?? 0) + 1);
+      this.rejectedCount++;
+      this.#open.delete(socket);
+      socket.destroy();
+    }
+    for (const [reason, count] of closed) this.#deps.log.info("closed connections", { reason, count });
+    if (this.#deps.unsynced() === null) for (const decide of this.#waiting.keys()) decide();
+  }
+
+  #admit(secure: TLSSocket, presented: Presented): string | null {
+    const reason = this.#deps.verdict(presented);
+    if (reason !== null) this.rejectedCount++;
+    else if (!secure.destroyed) {
+      this.#open.set(secure, presented);
+      secure.once("close", () => this.#open.delete(secure));
+    }
+    return reason;
+  }
+}
+
+const CANNOT_CHECK = "this member cannot check certificates for revocation";

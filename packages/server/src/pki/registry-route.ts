@@ -1,0 +1,88 @@
+/**
+ * Both ends of the peer route by which members and observers pull the certificate registry:
+ *
+ *   GET /members/registry[?wait]   If-None-Match: the digest that the caller has stored
+ *   200   the registry (lifecycle/src/pki/registry-codec.ts)
+ *   304   it has that digest; with ?wait, only after a minute without a change
+ *   403   the caller is an observer whose certificate is rejected, and the body says why
+ *   404   the member runs a release without a registry
+ */
+import type { Socket } from "node:net";
+import { headerOf } from "@quorate/lifecycle/identity/compatibility";
+import { REGISTRY_BYTES_MAX } from "@quorate/lifecycle/pki/registry-codec";
+import { type FetchOutcome, HOLD_MS, type RegistryRequest } from "@quorate/lifecycle/pki/registry-deps";
+import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
+import { throwIfBroken } from "@quorate/platform";
+import { urlsOf } from "../peers/dialer.ts";
+import { type BufferedResponse, type HttpClient, readResponse, textOf } from "../peers/http-client.ts";
+import type { PeerCall } from "../peers/router.ts";
+import { ROUTES } from "../peers/routes.ts";
+
+const LOST_HEADER = "x-quorate-registry-lost";
+const MEMBER_HEADER = "x-server-from";
+/** The start of the body with which a member rejects a certificate (tls/acceptor.ts). */
+const REFUSED = "certificate refused: ";
+
+export interface RegistryFetch extends RegistryRequest {
+  /** The cluster ID and the caller's own ID, in hexadecimal. */
+  readonly clusterId: string;
+  readonly selfId: string;
+  /** The timeout for each phase of a request that does not wait. */
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+  /** Called with the connection when the member has responded, also if it runs an earlier release. */
+  readonly responded?: (socket: Socket) => void;
+}
+
+/** Requests the registry of the member with this hexadecimal ID, at each of its URLs in turn. Never rejects. */
+export async function fetchRegistry(
+  http: HttpClient,
+  { id, peerUrls }: { readonly id: string; readonly peerUrls: readonly string[] },
+  { clusterId, selfId, digest, waits, timeoutMs, signal, responded }: RegistryFetch,
+): Promise<FetchOutcome> {
+  const spec = {
+    method: "GET",
+    path: `${ROUTES.registry.path}${waits ? "?wait" : ""}`,
+    headers: { "X-Etcd-Cluster-ID": clusterId, [MEMBER_HEADER]: selfId, "If-None-Match": `"${digest}"` },
+    timeoutMs: timeoutMs + (waits ? HOLD_MS : 0),
+    signal,
+  } as const;
+  for (const url of urlsOf(peerUrls) ?? []) {
+    try {
+      const response = await http.download(url, spec, (head) => {
+        if (head.statusCode === 404 || headerOf(head.headers, MEMBER_HEADER) === id) responded?.(head.socket);
+        return readResponse(head, REGISTRY_BYTES_MAX);
+      });
+      const outcome = outcomeOf(response, id);
+      if (outcome !== null) return outcome;
+    } catch (error) {
+      throwIfBroken(error);
+    }
+  }
+  return { kind: "unreachable" };
+}
+
+function outcomeOf({ status, headers, body }: BufferedResponse, memberId: string): FetchOutcome | null {
+  if (status === 404) return { kind: "unsupported" };
+  if (status === 403 && textOf(body).startsWith(REFUSED)) {
+    return { kind: "rejected", why: textOf(body).slice(REFUSED.length) };
+  }
+  // Another member may have taken over the address, and must not count twice toward a quorum.
+  if ((status !== 200 && status !== 304) || headerOf(headers, MEMBER_HEADER) !== memberId) return null;
+  return { kind: "registry", encoded: status === 304 ? null : body.toString("utf8"), isLost: LOST_HEADER in headers };
+}
+
+/** Handles a request to the route. `selfId` is this member's ID, in hexadecimal. */
+export function serveRegistry(service: RegistryService, selfId: string, isObserver: boolean, call: PeerCall): void {
+  const { request, response, respond } = call;
+  const caller = { id: headerOf(request.headers, MEMBER_HEADER).slice(0, 16), isObserver };
+  const digest = headerOf(request.headers, "if-none-match").replaceAll('"', "");
+  const cancel = service.answer(caller, { digest, waits: request.url!.endsWith("?wait") }, ({ encoded, isLost }) =>
+    respond({
+      status: encoded === null ? 304 : 200,
+      headers: { [MEMBER_HEADER]: selfId, ...(isLost ? { [LOST_HEADER]: "true" } : {}) },
+      body: encoded ?? "",
+    }),
+  );
+  response.once("close", cancel);
+}

@@ -1,0 +1,38 @@
+/**
+ * The last step of certificate verification in a cluster with the built-in CA, which asks the certificate registry. It is
+ * an interface so that other clusters load none of that code; pki/registry-gate.ts implements it.
+ */
+import type { X509Certificate } from "node:crypto";
+import type { TLSSocket } from "node:tls";
+import type { Certificate } from "@quorate/certificates";
+
+/**
+ * Whose connections to a port wait until the registry is synced. Members must not wait on the peer port, because syncing
+ * needs them. The metrics port must respond while there is no quorum.
+ */
+export type GateWait = "all" | "all but members" | "none";
+
+export interface GateRejection {
+  /** One sentence for the caller. */
+  readonly error: string;
+  /** True if it is the verdict on an observer's certificate. */
+  readonly isObserver: boolean;
+}
+
+export interface CertificateGate {
+  /**
+   * Returns the fingerprint of the key of a verified chain's trust anchor. Returns null if that is not a built-in CA, in
+   * which case the gate does not apply.
+   */
+  issuerIn(chain: readonly Certificate[]): string | null;
+  /** Returns why a dialed server is rejected, or null. An admitted connection is closed if it is rejected later. */
+  checkDialed(secure: TLSSocket, leaf: X509Certificate, issuer: string): string | null;
+  /** Like `checkDialed`, for an incoming connection. `done` is not called if the connection closes while it waits. */
+  checkAccepted(
+    secure: TLSSocket,
+    leaf: X509Certificate,
+    issuer: string,
+    wait: GateWait,
+    done: (rejection: GateRejection | null) => void,
+  ): void;
+}
