@@ -24,6 +24,8 @@ import {
 } from "node:crypto";
 import { isIP } from "node:net";
 import { encodeJoinToken, FOR_OBSERVERS, peerOf } from "@quorate/lifecycle/join/join-token";
+import { Registry } from "@quorate/lifecycle/pki/registry";
+import { encodeRegistry } from "@quorate/lifecycle/pki/registry-codec";
 import {
   isOfEarlierRelease,
   NEVER_MS,
@@ -37,8 +39,11 @@ import type { Clock } from "@quorate/platform";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
 import { type Issuer, issue, KeyUsage, Purpose } from "../tls/certificate-issuer.ts";
 import { commonNameOf } from "../tls/certificate-verification.ts";
-import { nameIn, newCa, newKeys, ORGANIZATION, pemOf, selfSigned } from "./ca-certificates.ts";
+import { keyFingerprintOf, nameIn, newCa, newKeys, ORGANIZATION, pemOf, selfSigned } from "./ca-certificates.ts";
 import { CA_FILES, CaFiles } from "./ca-files.ts";
+import { type CaState, type ImportOutcome, isSameLineage, parseCaState, planImport } from "./ca-state.ts";
+import { issuedOf, spoolIssued } from "./certificate-facts.ts";
+import { discardRegistry, REGISTRY_FILE, RegistryFile, readRegistry, spool } from "./registry-file.ts";
 
 const OWN_CA_NAME = /^O=quorate\nCN=quorate [0-9a-f]{8}$/;
 const SECRET_PURPOSE = "quorate invitations";
@@ -95,6 +100,7 @@ export class BuiltInCa extends CaFiles {
   /** Creates a new CA. It replaces any stored CA whose key is missing. */
   create(clock: Clock): void {
     const { certificate, keyPem } = newCa(clock);
+    discardRegistry(this.directory);
     this.#become(
       new Map([
         ["authority.pem", certificate],
@@ -106,6 +112,47 @@ export class BuiltInCa extends CaFiles {
   /** Copies the CA's files from `other`, which must have the key. */
   adopt(other: BuiltInCa): void {
     this.#become(new Map(CA_FILES.filter((name) => other.has(name)).map((name) => [name, other.read(name)])));
+  }
+
+  /**
+   * Returns the CA's files and the certificate registry, by file name, for an encrypted backup. Requires the CA key.
+   * Throws system errors, or a user-facing Error if the registry is lost.
+   */
+  exportState(): Record<string, string> {
+    const registry = encodeRegistry(readRegistry(this.directory));
+    const files = CA_FILES.filter((name) => this.has(name)).map((name) => [name, this.read(name)]);
+    return { ...Object.fromEntries(files), [REGISTRY_FILE]: registry };
+  }
+
+  /**
+   * Imports what {@link exportState} returned. No revocation is forgotten, and no rotation moves backwards. After
+   * "installed", call {@link renew}. Throws a user-facing Error, before anything is written, if the state is malformed.
+   */
+  importState(state: Readonly<Record<string, string>>): ImportOutcome {
+    const imported = parseCaState(state);
+    const outcome = planImport(this.#lineage(), this.hasKey, imported);
+    if (outcome === "other CA") return outcome;
+    this.#leaveUnless(imported);
+    // The registry comes first, so that a crash cannot leave a CA without its revocations.
+    spool(this.directory, imported.registry);
+    if (outcome === "installed") this.#become(imported.files);
+    return outcome;
+  }
+
+  /** Discards the certificate registry if it is known to belong to another cluster than `next`. */
+  #leaveUnless(next: Omit<CaState, "files">): void {
+    const own = this.#lineage();
+    if (own.cas.length > 0 && !isSameLineage(own, next)) discardRegistry(this.directory);
+  }
+
+  /** Returns the stored registry and CAs. There are no CAs if their file is missing or corrupt. */
+  #lineage(): Omit<CaState, "files"> {
+    const { registry, spooled } = new RegistryFile(this.directory).load();
+    try {
+      return { cas: this.certificates.map(keyFingerprintOf), registry: registry.merge(spooled) };
+    } catch {
+      return { cas: [], registry: registry.merge(spooled) };
+    }
   }
 
   /**
@@ -162,31 +209,44 @@ export class BuiltInCa extends CaFiles {
 
   /**
    * Like {@link certify}, but issues the certificate of an observer (a read replica) with these hosts. `previous` is
-   * the validity period of the certificate being replaced.
+   * the validity period of the certificate being replaced, and `issuedAfter` are the revocations of its address.
    */
   certifyObserver(
     publicKey: KeyObject,
     hosts: readonly string[],
     clock: Clock,
     previous: Validity | null = null,
+    issuedAfter: readonly string[] = [],
   ): string {
-    return this.#sign(publicKey, OBSERVER_NAME, withLocalHosts(hosts), nextExpiryMs(previous, clock.wallMs()), clock);
+    const notAfterMs = nextExpiryMs(previous, clock.wallMs());
+    return this.#sign(publicKey, OBSERVER_NAME, withLocalHosts(hosts), notAfterMs, clock, issuedAfter);
   }
 
   /**
    * Creates a client key and certificate, and returns them as PEM, followed by the CA certificate. With authentication
    * enabled, the client acts as the user `name`. Throws for the member and observer names, which would grant access to
-   * the peer port.
+   * the peer port, and if the certificate registry is lost. The certificate is recorded in the registry's spool, and
+   * the revocations of `name` that this machine knows do not cover it.
    */
   identify(name: string, validMs: number, clock: Clock): string {
     if (name === MEMBER_NAME) throw new Error(`${MEMBER_NAME} is the name of all members`);
     if (name === OBSERVER_NAME) throw new Error(`${OBSERVER_NAME} is the name of all observers`);
     const { publicKey, privateKey } = newKeys();
-    return pemOf(privateKey) + this.#sign(publicKey, name, [], Math.min(clock.wallMs() + validMs, NEVER_MS), clock);
+    const issuedAfter = readRegistry(this.directory).liveRevocationIds("name", name);
+    const pem = this.#sign(publicKey, name, [], Math.min(clock.wallMs() + validMs, NEVER_MS), clock, issuedAfter);
+    spoolIssued(this.directory, issuedOf(new X509Certificate(pem), this.fingerprint.toString("hex"), clock.wallMs()));
+    return pemOf(privateKey) + pem;
   }
 
   /** Signs a certificate. With empty `hosts`, it is valid for client authentication only. */
-  #sign(publicKey: KeyObject, commonName: string, hosts: readonly string[], notAfterMs: number, clock: Clock): string {
+  #sign(
+    publicKey: KeyObject,
+    commonName: string,
+    hosts: readonly string[],
+    notAfterMs: number,
+    clock: Clock,
+    issuedAfter: readonly string[] = [],
+  ): string {
     const contents = {
       subject: { organization: ORGANIZATION, commonName },
       publicKey,
@@ -196,6 +256,7 @@ export class BuiltInCa extends CaFiles {
       keyUsage: KeyUsage.DigitalSignature,
       purposes: hosts.length === 0 ? [Purpose.Client] : [Purpose.Server, Purpose.Client],
       hosts,
+      issuedAfter,
     };
     const issuer = this.issuer();
     // A client gets no cross-certificate, so that it trusts no earlier CA.
@@ -274,6 +335,7 @@ export class BuiltInCa extends CaFiles {
    * An observer stores no token.
    */
   accept(certificatePem: string, caPem: string, joinToken: string | null): void {
+    this.#leaveUnless({ cas: [keyFingerprintOf(new X509Certificate(caPem))], registry: Registry.EMPTY });
     for (const name of ["invitation", "authority.key"]) this.remove(name);
     this.forgetRotations();
     this.write("authority.pem", caPem);

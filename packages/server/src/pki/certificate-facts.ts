@@ -1,6 +1,6 @@
 /** Reads from certificates and join tokens what the certificate registry decides by (lifecycle/src/pki/verdict.ts). */
 import type { X509Certificate } from "node:crypto";
-import { decodeJoinToken, FOR_OBSERVERS, fingerprintOf, presentedToken } from "@quorate/lifecycle/join/join-token";
+import { decodeJoinToken, FOR_OBSERVERS, presentedToken } from "@quorate/lifecycle/join/join-token";
 import { recordFor } from "@quorate/lifecycle/pki/issuance-records";
 import { type Issued, Registry } from "@quorate/lifecycle/pki/registry";
 import type { Presented } from "@quorate/lifecycle/pki/verdict";
@@ -9,12 +9,8 @@ import { throwIfBroken } from "@quorate/platform";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
 import { hostsOf, issuedAfterOf } from "../tls/certificate-extensions.ts";
 import { commonNameOf } from "../tls/certificate-verification.ts";
+import { keyFingerprintOf } from "./ca-certificates.ts";
 import { spool } from "./registry-file.ts";
-
-/** Returns the fingerprint of the certificate's public key, in hexadecimal. */
-export function keyOf({ publicKey }: X509Certificate): string {
-  return fingerprintOf(publicKey).toString("hex");
-}
 
 /** Describes a certificate of the built-in CA whose key has the fingerprint `ca`. The signature is not verified. */
 export function presentedOf(certificate: X509Certificate, ca: string): Presented {
@@ -24,7 +20,7 @@ export function presentedOf(certificate: X509Certificate, ca: string): Presented
   return {
     kind,
     serial: serialNumber.toLowerCase(),
-    key: keyOf(certificate),
+    key: keyFingerprintOf(certificate),
     name: kind === "client" ? commonName : "",
     hosts: kind === "client" ? [] : hostsOf(raw),
     ca,

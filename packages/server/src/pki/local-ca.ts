@@ -11,6 +11,7 @@ import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import { MachineClock } from "../system/clock.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
 import { BuiltInCa, isBuiltInCa, isIssuedByBuiltInCa } from "./built-in-ca.ts";
+import { issuedTokenOf, spoolIssued } from "./certificate-facts.ts";
 
 export { isOfEarlierRelease } from "@quorate/lifecycle/pki/renewal";
 export { issuedAtMsOf } from "../tls/certificate-issuer.ts";
@@ -180,12 +181,18 @@ export function signingCertificate(dataDirectory: string): X509Certificate {
  * or user cannot sign certificates.
  */
 export function invite(dataDirectory: string, peerUrls: readonly string[], untilMs: number, replaces = 0n): string {
-  return signingCa(dataDirectory).invite(peerUrls, untilMs, replaces);
+  return recorded(dataDirectory, signingCa(dataDirectory).invite(peerUrls, untilMs, replaces));
 }
 
 /** Like {@link invite}, for `quorate serve --join TOKEN --observer` on any number of machines. */
 export function inviteObservers(dataDirectory: string, peerUrls: readonly string[], untilMs: number): string {
-  return signingCa(dataDirectory).inviteObservers(peerUrls, untilMs);
+  return recorded(dataDirectory, signingCa(dataDirectory).inviteObservers(peerUrls, untilMs));
+}
+
+/** Records a join token in the certificate registry, and returns it. */
+function recorded(dataDirectory: string, token: string): string {
+  spoolIssued(`${dataDirectory}/authority`, issuedTokenOf(token, new MachineClock().wallMs()));
+  return token;
 }
 
 /**

@@ -12,7 +12,8 @@ import type { Certificate } from "@quorate/certificates";
 import type { Presented } from "@quorate/lifecycle/pki/verdict";
 import type { Log, Timer, Timers } from "@quorate/platform";
 import type { CertificateGate, GateRejection, GateWait } from "../tls/certificate-gate.ts";
-import { keyOf, presentedOf } from "./certificate-facts.ts";
+import { keyFingerprintOf } from "./ca-certificates.ts";
+import { presentedOf } from "./certificate-facts.ts";
 
 export interface RegistryGateDeps {
   /** Returns the reason why the registry rejects the certificate, or null. */
@@ -47,7 +48,7 @@ export class RegistryGate implements CertificateGate {
     // With --cert-file or --trusted-ca-file, the client port trusts CAs that the registry knows nothing about.
     const issuer = chain.at(-1)!;
     if (!BUILT_IN_CA.test(issuer.x509.subject)) return null;
-    if (!this.#fingerprints.has(issuer)) this.#fingerprints.set(issuer, keyOf(issuer.x509));
+    if (!this.#fingerprints.has(issuer)) this.#fingerprints.set(issuer, keyFingerprintOf(issuer.x509));
     return this.#fingerprints.get(issuer)!;
   }
 

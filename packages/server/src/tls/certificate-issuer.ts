@@ -13,6 +13,7 @@ import type { KeyObject, X509Certificate } from "node:crypto";
 import { addressBytes } from "@quorate/certificates";
 import { element, objectId, Tag } from "@quorate/certificates/der";
 import { ALWAYS_MS } from "@quorate/lifecycle/pki/renewal";
+import { DIRECTORY_ATTRIBUTES, issuedAfterAttribute } from "./certificate-extensions.ts";
 
 /** Bits of the extension "key usage". */
 export const KeyUsage = { DigitalSignature: 0x80, KeyEncipherment: 0x20, CertSign: 0x04, CrlSign: 0x02 } as const;
@@ -42,6 +43,8 @@ export interface CertificateContents {
   readonly purposes: readonly string[];
   /** The DNS names and IP addresses that the certificate is valid for. */
   readonly hosts: readonly string[];
+  /** The IDs of the revocations that do not cover the certificate (certificate-extensions.ts). Default: none. */
+  readonly issuedAfter?: readonly string[];
 }
 
 /** The name and key that sign a certificate. For a self-signed certificate they are the subject's own. */
@@ -101,7 +104,7 @@ function nameOf({ organization, commonName }: Name): Buffer {
 }
 
 function extensionsOf(contents: CertificateContents, issuerKey: KeyObject): Buffer[] {
-  const { publicKey, isCa, keyUsage, purposes, hosts } = contents;
+  const { publicKey, isCa, keyUsage, purposes, hosts, issuedAfter = [] } = contents;
   const isTrue = element(Tag.Boolean, Buffer.from([0xff]));
   const extension = (id: string, critical: boolean, value: Buffer): Buffer =>
     element(Tag.Sequence, objectId(id), ...(critical ? [isTrue] : []), element(Tag.OctetString, value));
@@ -118,6 +121,7 @@ function extensionsOf(contents: CertificateContents, issuerKey: KeyObject): Buff
     ...(hosts.length === 0
       ? []
       : [extension("2.5.29.17", false, element(Tag.Sequence, ...hosts.map(alternativeName)))]),
+    ...(issuedAfter.length === 0 ? [] : [extension(DIRECTORY_ATTRIBUTES, false, issuedAfterAttribute(issuedAfter))]),
   ];
 }
 
