@@ -25,7 +25,8 @@ function componentsIn(path: string): readonly Component[] {
 /** Returns NAME@VERSION of the npm packages whose code the entry points need, lazily imported ones included. */
 async function packagesNeededBy(entryPoints: readonly string[]): Promise<string[]> {
   const { metafile } = await build({
-    entryPoints: [...entryPoints],
+    // One module imports all entry points, so that the code that they share is bundled only once.
+    stdin: { contents: entryPoints.map((path) => `import("./${path}");`).join(""), resolveDir: ROOT },
     absWorkingDir: ROOT,
     outdir: "unwritten",
     write: false,
