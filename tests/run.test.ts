@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { getPriority, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 
@@ -52,6 +52,27 @@ test("all results are reported even if the runner is not reading when their proc
   assert.match(stdout, /✖ last .*\n {2}Error: planted/);
 });
 
+test("only the simulator and its like run at low priority, and only the rest without the warm-up", (context) => {
+  const reporting = (name: string): string => `
+    import { getPriority } from "node:os";
+    import { test } from "node:test";
+    const isLow = getPriority() >= 10;
+    test("${name}: low " + isLow + ", warm-up " + (process.env.QUORATE_WARM_UP !== "0"), () => {});`;
+  const { stdout } = runTests(context, {
+    "packages/sim/src/a.test.ts": reporting("sim"),
+    "packages/server/src/a.test.ts": reporting("server"),
+    "tests/kill.test.ts": reporting("main"),
+    "tests/other.test.ts": reporting("rest"),
+  });
+  const isLow = getPriority() >= 10;
+  assert.deepEqual(stdout.match(/\w+: low \w+, warm-up \w+/g)?.sort(), [
+    `main: low ${isLow}, warm-up true`,
+    `rest: low ${isLow}, warm-up false`,
+    `server: low ${isLow}, warm-up true`,
+    "sim: low true, warm-up true",
+  ]);
+});
+
 test("hanging files are killed with their child processes, and named", (context) => {
   const { status, stdout } = runTests(
     context,
@@ -86,7 +107,7 @@ function runTests(
     mkdirSync(dirname(join(directory, path)), { recursive: true });
     writeFileSync(join(directory, path), text);
   }
-  const { NODE_TEST_CONTEXT: _, ...env } = process.env;
+  const { NODE_TEST_CONTEXT: _context, QUORATE_WARM_UP: _warmUp, ...env } = process.env;
   const program = join(import.meta.dirname, "run.ts");
   return spawnSync(process.execPath, [program, "--all"], {
     cwd: directory,

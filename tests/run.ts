@@ -10,7 +10,9 @@
  *
  * Test files that start or measure processes each get their own process. The others share one process per package
  * (harness/shared-process-runner.ts), because starting Node and loading the package takes longer than most of them.
- * They are CPU-bound, so they run at low priority while the former wait.
+ *
+ * Long tests that only compute, such as the simulator's, run in the background: at low priority, on the CPU time that
+ * the others leave while they wait. A test with a real timer must not run there, because it may get little CPU time.
  *
  * A file that runs too long is killed with all its child processes and fails by name, while the other processes
  * continue. Node's own timeout stops a hanging test earlier, but not a file that hangs outside its tests or blocks its
@@ -26,13 +28,20 @@ import { run } from "node:test";
 import { spec, type TestEvent } from "node:test/reporters";
 import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
-import { testFiles, UNIT_TESTS } from "./selection.ts";
+import { MAIN_FEATURE_FILES, testFiles, UNIT_TESTS } from "./selection.ts";
 
 /** Matches test files that start processes or threads, or measure their own process. */
 const NEEDS_OWN_PROCESS = /"node:(child_process|worker_threads)"|\/harness\/|process\.(memoryUsage|cpuUsage)/;
 /** Test files that are small but slow, and so must start first. */
 const LONG =
-  "{tests/{differential,etcdctl-parity,examples,kill,manual,stored-data,operations/*,faults/*,kubernetes/{rollout,scaling},upgrades/*},packages/sim/mutants/commands}.test.ts";
+  "tests/{differential,etcdctl-parity,examples,kill,manual,stored-data,operations/*,faults/*,kubernetes/{rollout,scaling},upgrades/*}.test.ts";
+
+/** The packages whose tests take long and depend on no real clock, and so run in the background. */
+const COMPUTING: readonly string[] = ["sim", "member", "mvcc", "wal", "raft"];
+/** A test file that runs in the background although it starts processes. */
+const COMPUTING_APART = "packages/sim/mutants/commands.test.ts";
+/** How many times longer the time limits are in the background. */
+const BACKGROUND_SLOWDOWN = 3;
 
 /**
  * The number of test files to run in parallel beyond one per core, since tests also wait for processes, timers and the
@@ -51,6 +60,14 @@ const FILE_MINUTES_MAX = Number(process.env.QUORATE_TEST_FILE_MINUTES ?? 10);
 const WAIT_FOR_THE_RUNNER = "process.stdout._handle?.setBlocking?.(true)";
 const LOWER_PRIORITY =
   'process.getBuiltinModule("os").setPriority(Math.max(10, process.getBuiltinModule("os").getPriority()))';
+/**
+ * A preload script that turns off the members' JIT warm-up, which is half of the CPU time of a start. It leaves the
+ * warm-up on for the unit tests and the main features, so that they run as in `npm test`.
+ */
+const SKIP_WARM_UP = `
+  const isOfTheRest = (path) => path.startsWith("tests/") && !${JSON.stringify(MAIN_FEATURE_FILES)}.includes(path);
+  const file = process.getBuiltinModule("path").relative(".", process.argv[1] ?? ".");
+  if (isOfTheRest(file)) process.env.QUORATE_WARM_UP ??= "0";`;
 
 const FLAG = { type: "boolean", default: false } as const;
 const { values: flags, positionals: named } = parseArgs({
@@ -63,18 +80,36 @@ const sharing = paths.filter(mayShare);
 const apart = flags.quick ? [] : paths.filter((path) => !mayShare(path)).sort((a, b) => lengthOf(b) - lengthOf(a));
 const directory = mkdtempSync(join(tmpdir(), "quorate-tests-"));
 process.once("exit", () => rmSync(directory, { recursive: true, force: true }));
-const packages = [...Map.groupBy(sharing, (path) => path.split("/")[1]!)]
-  // The longest begin first. The simulator's tests are few, and take as long as those of a large package.
-  .sort(([one, a], [other, b]) => Number(other === "sim") - Number(one === "sim") || b.length - a.length)
-  .map(([name, files]) => sharedProcess(name, files));
+const packages = Map.groupBy(sharing, (path) => path.split("/")[1]!);
+// In both lists, the longest begin first.
+const foreground = [
+  ...[...packages.keys()]
+    .filter((name) => !COMPUTING.includes(name))
+    .sort((a, b) => packages.get(b)!.length - packages.get(a)!.length)
+    .map(sharedProcess),
+  ...apart.filter((path) => path !== COMPUTING_APART),
+];
+const background = [
+  ...COMPUTING.filter((name) => packages.has(name)).map(sharedProcess),
+  ...apart.filter((path) => path === COMPUTING_APART),
+];
 
 subscribe("child_process", (message) => watch((message as { process: ChildProcess }).process));
 const cores = availableParallelism();
-const runs = [start(apart, cores + WAITING_FILES, []), start(packages, cores, [LOWER_PRIORITY])];
+const runs = [
+  start(foreground, cores + WAITING_FILES, TEST_MINUTES_MAX, []),
+  start(background, cores, TEST_MINUTES_MAX * BACKGROUND_SLOWDOWN, [LOWER_PRIORITY]),
+];
 Readable.from(asOneRun(runs)).compose(spec).pipe(process.stdout);
 
 /** `first`: scripts that run first in each process. */
-function start(files: readonly string[], concurrency: number, first: readonly string[]): AsyncIterable<TestEvent> {
+function start(
+  files: readonly string[],
+  concurrency: number,
+  testMinutesMax: number,
+  first: readonly string[],
+): AsyncIterable<TestEvent> {
+  const scripts = [WAIT_FOR_THE_RUNNER, ...(flags.rest || flags.all ? [SKIP_WARM_UP] : []), ...first];
   return run({
     files,
     concurrency,
@@ -83,15 +118,15 @@ function start(files: readonly string[], concurrency: number, first: readonly st
       "--no-concurrent-sparkplug",
       "--no-maglev-build-code-on-background",
       "--test-force-exit",
-      ...[WAIT_FOR_THE_RUNNER, ...first].map((script) => `--import=data:text/javascript,${encodeURIComponent(script)}`),
-      `--test-timeout=${TEST_MINUTES_MAX * 60_000}`,
+      ...scripts.map((script) => `--import=data:text/javascript,${encodeURIComponent(script)}`),
+      `--test-timeout=${testMinutesMax * 60_000}`,
     ],
     env: {
       // The compiled build starts in a third of the CPU time.
       QUORATE_TEST_NODE: process.execPath,
       NODE_COMPILE_CACHE: join(process.cwd(), "node_modules/.cache/quorate"),
-      // The JIT warm-up is half of the CPU time of a member's start. The main selection runs with it.
-      QUORATE_WARM_UP: flags.rest || flags.all ? "0" : "1",
+      // etcd, Helm and Kubernetes collect garbage less often, which costs memory and saves CPU time.
+      GOGC: "400",
       ...process.env,
     },
   });
@@ -130,12 +165,13 @@ function lengthOf(path: string): number {
   return matchesGlob(path, LONG) ? Number.MAX_SAFE_INTEGER : statSync(path).size;
 }
 
-/** Writes a test file that runs all of `files` in one process, and returns its path. */
-function sharedProcess(name: string, files: readonly string[]): string {
+/** Writes a test file that runs a package's test files in one process, and returns its path. */
+function sharedProcess(name: string): string {
+  const files = packages.get(name)!;
   const path = join(directory, `${name}.test.mjs`);
   const together = pathToFileURL(join(import.meta.dirname, "harness/shared-process-runner.ts"));
   const call = `runTogether(${JSON.stringify(files)}, ${JSON.stringify(progressFileOf(path))});`;
-  // A process of low priority may hang or time out before it has recorded its first file.
+  // On a busy machine, the process may time out before it has recorded its first file.
   writeFileSync(progressFileOf(path), files[0]!);
   writeFileSync(path, `import { runTogether } from "${together}";\n${call}\n`);
   return path;
@@ -160,13 +196,15 @@ function watch(child: ChildProcess): void {
   };
   const check = (): void => {
     look();
-    const leftMs = sinceMs + FILE_MINUTES_MAX * 60_000 - Date.now();
+    const isInBackground = background.some((path) => child.spawnargs.at(-1)!.endsWith(path));
+    const minutesMax = FILE_MINUTES_MAX * (isInBackground ? BACKGROUND_SLOWDOWN : 1);
+    const leftMs = sinceMs + minutesMax * 60_000 - Date.now();
     if (leftMs > 0) {
       timer = setTimeout(check, leftMs);
       return;
     }
     for (const pid of [...descendantsOf(child.pid!), child.pid!]) end(pid);
-    child.emit("error", new Error(`${running || "the file"} did not end within ${FILE_MINUTES_MAX} minutes`));
+    child.emit("error", new Error(`${running || "the file"} did not end within ${minutesMax} minutes`));
   };
   let timer = setTimeout(check, FILE_MINUTES_MAX * 60_000);
   child.prependOnceListener("exit", (code, signal) => {

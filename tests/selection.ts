@@ -32,14 +32,20 @@ export const MAIN_FEATURES: Readonly<Record<string, readonly string[]>> = {
   "this list": ["selection"],
 };
 
+/** The paths of the files in {@link MAIN_FEATURES}, from the repository's root. */
+export const MAIN_FEATURE_FILES: readonly string[] = Object.values(MAIN_FEATURES).flatMap((names) =>
+  names.map((name) => `tests/${name}.test.ts`),
+);
+
 /** "main": what `npm test` runs. "rest": what it leaves out. */
 export type Selection = "main" | "rest" | "all";
 
 /** Paths from the working directory, which is the repository's root. */
 export function testFiles(selection: Selection): string[] {
-  const listed = Object.values(MAIN_FEATURES).flatMap((names) => names.map((name) => `tests/${name}.test.ts`));
   const long = globSync(LONG_UNIT_TESTS);
-  const main = globSync([UNIT_TESTS, OF_TOOLS_AND_EXAMPLES, ...listed]).filter((path) => !long.includes(path));
-  const rest = [...globSync(WITH_REAL_PROCESSES).filter((path) => !listed.includes(path)), ...long];
+  const main = globSync([UNIT_TESTS, OF_TOOLS_AND_EXAMPLES, ...MAIN_FEATURE_FILES]).filter(
+    (path) => !long.includes(path),
+  );
+  const rest = [...globSync(WITH_REAL_PROCESSES).filter((path) => !MAIN_FEATURE_FILES.includes(path)), ...long];
   return { main, rest, all: [...main, ...rest] }[selection];
 }

@@ -60,7 +60,8 @@ export class Kubernetes {
         else command ${line(pathOf("kubectl"))} "$@"; fi
       }`;
     // Use a clean environment, so that the user's own settings cannot select another cluster.
-    const env = { PATH: process.env.PATH, HOME: this.directory, KUBECONFIG: this.plane.kubeconfig };
+    const { PATH, GOGC } = process.env;
+    const env = { PATH, GOGC, HOME: this.directory, KUBECONFIG: this.plane.kubeconfig };
     const shell = new RunningCommand("sh", ["-ec", `${programs}\n${command}`], { cwd: this.directory, env });
     assert.equal((await shell.end()).code, code, `${command}\n${shell.output}`);
     return shell.output;
