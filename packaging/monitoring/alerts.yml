@@ -204,6 +204,19 @@ groups:
         annotations:
           summary: "The {{ $labels.volume }} volume of {{ $labels.instance }} has only its reserve left, which raises NOSPACE."
           description: quorate cluster status; quorate space
+      - alert: QuorateAuditLogFailing
+        expr: quorate_audit_failing > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its audit log."
+          description: quorate cluster status
+      - alert: QuorateAuditLinesLost
+        expr: increase(quorate_audit_dropped_lines_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has lost lines of its audit log within the last hour."
+          description: quorate cluster status
       - alert: QuorateBackupOverdue
         expr: >-
           time() - max by (cluster, namespace, job) (quorate_backup_last_success_timestamp_seconds)

@@ -147,6 +147,13 @@ const CASES: readonly Case[] = [
     labels: { volume: "data" },
   },
   limit("QuorateVolumeFull", ROOM, [-1, 0], { labels: { volume: "data" } }),
+  limit("QuorateAuditLogFailing", "quorate_audit_failing", [1, 0], { labels: {} }),
+  {
+    alert: "QuorateAuditLinesLost",
+    fires: { quorate_audit_dropped_lines_total: "0+0x30 1+0x30" },
+    quiet: [{ quorate_audit_dropped_lines_total: 1 }],
+    labels: {},
+  },
   limit("QuorateBackupOverdue", "quorate_backup_last_success_timestamp_seconds", [0, 2400], { labels: null }),
   {
     alert: "QuorateBackupFailed",

@@ -62,6 +62,8 @@ export const HEALTHY: Samples = {
   quorate_disk_bytes: 100,
   'quorate_volume_size_bytes{volume="data"}': 1000,
   'quorate_volume_room_bytes{volume="data"}': 500,
+  quorate_audit_failing: 0,
+  quorate_audit_dropped_lines_total: 0,
   quorate_backup_last_success_timestamp_seconds: rising(0, 60),
   quorate_backup_interval_seconds: 600,
   quorate_backup_failures_total: 0,
