@@ -42,6 +42,7 @@ export type ProgramName =
   | "kube-apiserver"
   | "kube-controller-manager"
   | "kubectl"
+  | "logrotate"
   | "lua-cjson"
   | "minio"
   | "nghttp"

@@ -133,7 +133,7 @@ export class AuditTrail {
    * bytes of {@link subjectText}, followed by `,"key":"`. Returns false, and logs nothing, if the key needs escaping or
    * the output lags.
    *
-   * Hot path: bench/put.ts. It allocates nothing, except once per millisecond.
+   * Hot path: bench/audit-log.ts. It allocates nothing, except once per millisecond.
    */
   recordPlainKey(subject: Uint8Array, key: Uint8Array, keyLength: number, revision: number): boolean {
     const queue = this.#queue;

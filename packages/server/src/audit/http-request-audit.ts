@@ -223,11 +223,13 @@ export class AuditedExchange implements HttpExchange, ExchangeOwner, RequestAudi
   }
 
   respond(status: number, headers: HeaderFields, body: string | Uint8Array): void {
+    this.#revision ||= Number(headers["store-revision"] ?? 0);
     this.#log(status);
     this.#exchange.respond(status, headers, body);
   }
 
   begin(status: number, headers: HeaderFields): void {
+    this.#revision ||= Number(headers["store-revision"] ?? 0);
     this.#log(status);
     this.#exchange.begin(status, headers);
   }

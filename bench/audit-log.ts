@@ -1,0 +1,69 @@
+/**
+ * Measures what --audit-log costs the put benchmark, by throughput and by CPU time per put. Two members run side by
+ * side, one with the audit log on its data disk, and take turns under load. The result is the median ratio of
+ * neighboring turns, so that a machine's drift cancels out. Each round starts new members.
+ *
+ *   node build/build.js && node bench/audit-log.ts      BENCH_ROUNDS (default 3) rounds of 10 pairs of turns
+ */
+import { mkdtempSync, rmSync, truncateSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { closedLoop } from "./load/closed-loop.ts";
+import { figure, median } from "./load/compare.ts";
+import { randomPut as next } from "./load/requests.ts";
+import { type MeasuredServer, withServer } from "./load/servers.ts";
+
+const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3);
+const PAIRS = 10;
+const TURN_MS = Number(process.env.BENCH_MEASURE_MS ?? 1500);
+
+type Turn = Awaited<ReturnType<typeof closedLoop>>;
+
+function turnOf(server: MeasuredServer, warmupMs: number): Promise<Turn> {
+  return closedLoop({
+    port: server.port,
+    connections: 10,
+    inFlight: 100,
+    isTls: false,
+    warmupMs,
+    measureMs: TURN_MS,
+    server,
+    next,
+  });
+}
+
+const directory = mkdtempSync(join(process.env.BENCH_DIR ?? tmpdir(), "quorate-bench-audit-"));
+const path = join(directory, "audit.log");
+const pairs: { readonly off: Turn; readonly on: Turn }[] = [];
+
+async function measure(off: MeasuredServer, on: MeasuredServer): Promise<void> {
+  for (const server of [off, on]) await turnOf(server, 1500);
+  for (let i = 0; i < PAIRS; i++) {
+    const [first, second] = i % 2 === 0 ? [off, on] : [on, off];
+    const turns = [await turnOf(first, 300), await turnOf(second, 300)] as const;
+    pairs.push(first === off ? { off: turns[0], on: turns[1] } : { off: turns[1], on: turns[0] });
+  }
+  truncateSync(path);
+}
+
+try {
+  for (let round = 0; round < ROUNDS; round++) {
+    await withServer("quorate", (off) =>
+      withServer("quorate", (on) => measure(off, on), { flags: [`--audit-log=${path}`] }),
+    );
+  }
+} finally {
+  rmSync(directory, { recursive: true });
+}
+
+for (const [name, field] of [
+  ["puts/s", "perSecond"],
+  ["CPU µs/put", "cpuMicrosPerCall"],
+] as const) {
+  const of = (side: "off" | "on"): string => figure(median(pairs.map((pair) => pair[side][field]!)));
+  const changes = pairs.map(({ off, on }) => 100 * (on[field]! / off[field]! - 1)).sort((a, b) => a - b);
+  const [low, high] = [0.25, 0.75].map((rank) => changes[Math.floor(rank * changes.length)]!.toFixed(1));
+  console.log(
+    `${name}: off ${of("off")}, on ${of("on")}; change ${median(changes).toFixed(1)} % (quartiles ${low} to ${high})`,
+  );
+}

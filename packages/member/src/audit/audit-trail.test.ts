@@ -1,0 +1,229 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { ERRORS, StatusCode } from "@quorate/api";
+import { PutRequest, RangeRequest, TxnRequest } from "@quorate/api/messages";
+import type { TxnResult } from "@quorate/mvcc";
+import type { ServerCall } from "@quorate/rpc";
+import { type AuditEvent, AuditTrail } from "./audit-trail.ts";
+import { AUDITED_METHODS } from "./audited-methods.ts";
+import { AuditedConnection, CallRecord } from "./call-record.ts";
+import { LineQueue } from "./line-queue.ts";
+import { type AuditedReads, ReadSelection } from "./read-selection.ts";
+import { OPS_MAX } from "./txn-summary.ts";
+
+type Line = Record<string, unknown>;
+
+const bytes = (text: string): Buffer => Buffer.from(text, "latin1");
+const remoteOf = (host: string) => ({ address: `${host}:4000`, certificate: null });
+const WRITE: AuditEvent = { remote: remoteOf("10.0.0.1"), via: "grpc", kind: "write", method: "KV/Put", outcome: "ok" };
+const DENIAL: AuditEvent = { ...WRITE, outcome: "denied" };
+const STATE = { revision: () => 7, isAuthEnabled: () => false, hasUser: () => true, txnPartsMax: 100_000 };
+
+class Fixture {
+  nowMs = 0;
+  readonly queue = new LineQueue(() => {});
+  readonly trail: AuditTrail;
+
+  constructor(reads: AuditedReads = "none", isRequired = false) {
+    const clock = { wallMs: () => this.nowMs, monotonicMs: () => this.nowMs };
+    this.trail = new AuditTrail({
+      memberName: "m",
+      reads,
+      isRequired,
+      clock,
+      queue: this.queue,
+      isOutputFailing: () => false,
+    });
+  }
+
+  /** Removes the queued lines, as the writer does, and checks that they are printable ASCII. */
+  lines(): Line[] {
+    return this.queue.take().flatMap((batch) => {
+      const text = batch.bytes.toString("latin1", 0, batch.length);
+      this.queue.release(batch);
+      assert.doesNotMatch(text, /[^ -~\n]/);
+      return text
+        .trimEnd()
+        .split("\n")
+        .map((line) => JSON.parse(line) as Line);
+    });
+  }
+
+  /** Runs one call of the KV service, and returns its lines. */
+  call(
+    name: string,
+    request: Uint8Array,
+    status = { code: 0, message: "" },
+    run?: (record: CallRecord) => void,
+  ): Line[] {
+    const record = new CallRecord(this.trail, STATE);
+    const method = AUDITED_METHODS.get(`/etcdserverpb.KV/${name}`)!;
+    record.begin({} as ServerCall, method, new AuditedConnection(WRITE.remote), "grpc");
+    record.received(request, 0, request.length);
+    run?.(record);
+    record.ended(status.code, status.message);
+    return this.lines();
+  }
+}
+
+test("any key is read back from its line, and no line holds the value", () => {
+  const fixture = new Fixture();
+  const pieces = [
+    "a",
+    '"',
+    "\\",
+    "\n",
+    "\0",
+    "\x1b",
+    "\x7f",
+    "\xff",
+    "\xc2\x9b",
+    "\xe2\x80\xa8",
+    "\xef\xbf\xbd",
+    "\xef\xbb\xbf",
+    "\xed\xa0\x80",
+  ];
+  for (const key of pieces.flatMap((a) => pieces.flatMap((b) => [a + b, `k${a}${b}k`]))) {
+    const [line, ...others] = fixture.call("Put", PutRequest.encode({ key: bytes(key), value: bytes("secret") }));
+    const found =
+      line!.key === undefined ? Buffer.from(line!.key_base64 as string, "base64") : Buffer.from(line!.key as string);
+    assert.deepEqual([found, others], [bytes(key), []]);
+    assert.doesNotMatch(JSON.stringify(line), /secret/);
+  }
+});
+
+test("the fast path writes the same line as the general one", () => {
+  const fixture = new Fixture();
+  for (const revision of [1, 9, 10, 999_999_999, 1e9, 2 ** 31 - 1, 2 ** 31, 2 ** 53 - 1]) {
+    const fast = fixture.call("Put", PutRequest.encode({ key: bytes("k") }), undefined, (record) =>
+      record.executed(revision),
+    );
+    fixture.trail.record({ ...WRITE, fields: { key: "k" }, revision });
+    assert.equal(JSON.stringify(fast), JSON.stringify(fixture.lines()));
+  }
+});
+
+test("a long key is truncated at a character, with its length", () => {
+  const [line] = new Fixture().call("Put", PutRequest.encode({ key: Buffer.from(`a${"é".repeat(1000)}`) }));
+  assert.deepEqual([line!.key, line!.key_length], [`a${"é".repeat(511)}`, 2001]);
+});
+
+test("of two key fields, the line has the one that is written", () => {
+  const request = Buffer.concat(["decoy", "real"].map((key) => PutRequest.encode({ key: bytes(key) })));
+  assert.equal(new Fixture().call("Put", request)[0]!.key, "real");
+});
+
+test("a request that is cut anywhere still gets one line", () => {
+  const put = { key: bytes("k"), value: bytes("v"), lease: 5n };
+  const malformed = { code: StatusCode.Internal, message: "grpc: error unmarshalling request: secret" };
+  const requests = { Put: PutRequest.encode(put), Txn: TxnRequest.encode({ success: [{ requestPut: put }] }) };
+  for (const [name, request] of Object.entries(requests)) {
+    for (let end = 1; end < request.length; end++) {
+      const lines = new Fixture().call(name, request.subarray(0, end), malformed);
+      assert.deepEqual(
+        lines.map(({ outcome, error }) => [outcome, error]),
+        [["failed", "Internal"]],
+      );
+    }
+  }
+});
+
+test("a write that timed out or was canceled has an unknown outcome, unless it was applied", () => {
+  const put = PutRequest.encode({ key: bytes("k") });
+  const canceled = { code: StatusCode.Canceled, message: "" };
+  const outcomeOf = (status: typeof canceled | (typeof ERRORS)["Timeout"], run?: (record: CallRecord) => void) =>
+    new Fixture().call("Put", put, status, run)[0]!.outcome;
+  for (const status of [canceled, ERRORS.Timeout, ERRORS.ContextDeadlineExceeded, ERRORS.Stopped])
+    assert.equal(outcomeOf(status), "unknown");
+  assert.equal(outcomeOf(ERRORS.NoSpace), "failed");
+  assert.equal(outcomeOf(ERRORS.TooManyRequests), "denied");
+  assert.equal(
+    outcomeOf(canceled, (record) => record.executed(3)),
+    "ok",
+  );
+});
+
+test("a read is logged if it is denied, or if its range overlaps a prefix", () => {
+  const range = RangeRequest.encode({ key: bytes("s/a") });
+  assert.deepEqual(new Fixture().call("Range", range), []);
+  assert.equal(new Fixture().call("Range", range, ERRORS.PermissionDenied)[0]!.key, "s/a");
+  assert.equal(new Fixture([bytes("s/")]).call("Range", range).length, 1);
+  const txn = TxnRequest.encode({ failure: [{ requestTxn: { compare: [{ key: bytes("s/a") }] } }] });
+  assert.equal(new Fixture([bytes("s/")]).call("Txn", txn)[0]!.kind, "read");
+  assert.deepEqual(new Fixture([bytes("t/")]).call("Txn", txn), []);
+  const reads = new ReadSelection([bytes("s/"), bytes("\xff")]);
+  const overlapping = [
+    ["s/", ""],
+    ["\0", "\0"],
+    ["a", "s/\0"],
+    ["a", "z"],
+    ["s/z", "t"],
+    ["\xff\xff", ""],
+    ["t", "\0"],
+  ];
+  const apart = [
+    ["s", ""],
+    ["s0", ""],
+    ["a", "s/"],
+    ["s0", "z"],
+  ];
+  for (const [key, end] of overlapping) assert.ok(reads.includes(bytes(key!), bytes(end!)), `${key} ${end}`);
+  for (const [key, end] of apart) assert.ok(!reads.includes(bytes(key!), bytes(end!)), `${key} ${end}`);
+});
+
+test("a transaction lists the branches that ran, and reads do not push out its writes", () => {
+  const put = (key: string) => ({ requestPut: { key: bytes(key) } });
+  const compare = Array.from({ length: OPS_MAX }, () => ({ key: bytes("c") }));
+  const nested = { requestTxn: { success: [put("no")], failure: [put("inner")] } };
+  const request = TxnRequest.encode({ compare, success: [put("outer"), nested], failure: [put("no")] });
+  const result = {
+    revision: 9,
+    succeeded: true,
+    responses: [{}, { responseTxn: { succeeded: false, responses: [{}] } }],
+  };
+  const [line] = new Fixture().call("Txn", request, undefined, (record) =>
+    record.txnExecuted(result as unknown as TxnResult),
+  );
+  const ops = line!.ops as Line[];
+  assert.deepEqual(
+    ops.slice(0, 3).map(({ key }) => key),
+    ["outer", "inner", "c"],
+  );
+  assert.deepEqual([ops.length, line!.ops_omitted, line!.succeeded, line!.revision], [OPS_MAX, 2, true, 9]);
+});
+
+test("a flood of denials is counted, and hides neither writes nor another host's denials", () => {
+  const fixture = new Fixture();
+  for (let i = 0; i < 30_000; i++) fixture.trail.record(DENIAL);
+  assert.ok(fixture.queue.backlogBytes < 3 * 1024 * 1024);
+  fixture.trail.record(WRITE);
+  fixture.trail.record({ ...DENIAL, remote: remoteOf("10.0.0.2") });
+  fixture.nowMs += 1000;
+  fixture.trail.summarize();
+  const lines = fixture.lines();
+  const [write, denial, summary] = lines.splice(-3);
+  assert.deepEqual([write!.outcome, denial!.address], ["ok", "10.0.0.2:4000"]);
+  assert.deepEqual(summary!.hosts, { "10.0.0.1": 30_000 - lines.length });
+});
+
+test("a lagging output drops reads before writes, and the gap is recorded", () => {
+  const { trail, queue } = new Fixture("all");
+  const large = { fieldsText: `,"key":"${"k".repeat(100_000)}"` };
+  for (let i = 0; i < 100; i++) trail.record({ ...WRITE, ...large, kind: "read" });
+  const droppedReads = trail.droppedCount;
+  for (let i = 0; i < 100; i++) trail.record({ ...WRITE, ...large });
+  assert.equal(trail.droppedCount, droppedReads);
+  for (let i = 0; i < 100; i++) trail.record({ ...WRITE, ...large });
+  assert.ok(queue.backlogBytes < 17 * 1024 * 1024);
+  for (const batch of queue.take()) queue.release(batch);
+  trail.summarize();
+  const { lines, changes } = JSON.parse(queue.bytes.toString("latin1", 0, queue.used));
+  assert.deepEqual([lines, changes], [trail.droppedCount, trail.droppedCount - droppedReads]);
+});
+
+test("a required log refuses requests instead of dropping the lines of those in progress", () => {
+  const { trail } = new Fixture("none", true);
+  assert.ok(!trail.isRefusing);
+  for (let i = 0; i < 200; i++) trail.record({ ...WRITE, fieldsText: `,"key":"${"k".repeat(100_000)}"` });
+  assert.deepEqual([trail.isRefusing, trail.droppedCount], [true, 0]);
+});
