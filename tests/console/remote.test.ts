@@ -39,6 +39,8 @@ describe("a remote cluster's console", { skip: without("chromium") }, () => {
       assert.ok(!member.hasExited, member.log);
       return (await fetch(`http://${plain}/health`).catch(() => null))?.ok;
     });
+    // The member loads the console at the first request, which could outlast the command's timeout on a busy machine.
+    await (await fetch(`http://${plain}/ui/`)).text();
     const environment = { ETCDCTL_ENDPOINTS: `http://${plain}` };
     const issued = await runQuorate(["cluster", "client", "app", dataDirectory], { cwd: directory, environment });
     assert.equal(issued.code, 0, issued.stderr);
@@ -111,7 +113,12 @@ describe("a remote cluster's console", { skip: without("chromium") }, () => {
 
       await call("auth/user/add", { name: "root", password: "secret" });
       await call("auth/user/grant", { user: "root", role: "root" });
+      await call("auth/user/add", { name: "app", options: { no_password: true } });
+      await call("auth/user/grant", { user: "app", role: "root" });
       await call("auth/enable", {});
+      // The certificate's user may list keys, but a watch needs a login.
+      await page.click("Keys", "link");
+      await page.untilText(/You must log in to see this[\s\S]*written-meanwhile/);
       await page.click("Users and roles", "link");
       await page.click("Log in", "button");
       await page.type("User", "root");

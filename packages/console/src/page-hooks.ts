@@ -214,7 +214,8 @@ async function untilChanged(
   } catch (error) {
     if (!watch.signal.aborted) throw error;
   }
-  if (refusal !== null) throw new CallError(200, 2, refusal);
+  // As in etcd, the reason wraps the error's message in Go's text for a gRPC status.
+  if (refusal !== null) throw new CallError(200, 2, `${refusal}`.replace(/^rpc error: code = \w+ desc = /, ""));
 }
 
 /** Sleeps for `durationMs`, resolving early if `signal` aborts. */
