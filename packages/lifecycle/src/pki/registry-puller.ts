@@ -12,10 +12,8 @@ import { Backoff } from "@quorate/platform";
 import type { Registry } from "./registry.ts";
 import { CorruptRegistry, decodeRegistry, digestIn } from "./registry-codec.ts";
 import type { FetchOutcome, RegistryDeps, RegistryMember } from "./registry-deps.ts";
+import type { PullState } from "./registry-quorum.ts";
 import type { RegistryReplica } from "./registry-replica.ts";
-
-/** What the last request to a member showed. "lost" means that the member has lost its stored registry. */
-export type PullState = "intact" | "lost" | "unsupported" | "rejected" | "unreachable";
 
 /** The backoff while Raft or replication reaches the member, and a revocation could therefore come from it. */
 const WHILE_CONNECTED = new Backoff({ minMs: 200, maxMs: 1000 });

@@ -1,5 +1,7 @@
 /** Decides when a machine has heard from enough voters to know every acknowledged revocation. */
-import type { PullState } from "./registry-puller.ts";
+
+/** What a request for a member's registry showed. "lost" means that the member has lost its stored registry. */
+export type PullState = "intact" | "lost" | "unsupported" | "rejected" | "unreachable";
 
 export function majorityOf(voterCount: number): number {
   return Math.floor(voterCount / 2) + 1;

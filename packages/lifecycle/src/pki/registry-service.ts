@@ -14,8 +14,8 @@ import { Intervals } from "@quorate/platform";
 import type { Registry, Revocation, RevocationTarget } from "./registry.ts";
 import type { RegistryDeps, RegistryMember, RegistryRequest, RegistryResponse } from "./registry-deps.ts";
 import { type RegistryCaller, RegistryFeed } from "./registry-feed.ts";
-import { type PullState, RegistryPuller } from "./registry-puller.ts";
-import { knowsAllRevocations, majorityOf } from "./registry-quorum.ts";
+import { RegistryPuller } from "./registry-puller.ts";
+import { knowsAllRevocations, majorityOf, type PullState } from "./registry-quorum.ts";
 import { RegistryReplica } from "./registry-replica.ts";
 import { planRevocation, RegistryRefusal } from "./revocation.ts";
 

@@ -130,7 +130,7 @@ export class BuiltInCa extends CaFiles {
    */
   importState(state: Readonly<Record<string, string>>): ImportOutcome {
     const imported = parseCaState(state);
-    const outcome = planImport(this.#lineage(), this.hasKey, imported);
+    const outcome = planImport(this.lineage(), this.hasKey, imported);
     if (outcome === "other CA") return outcome;
     this.#leaveUnless(imported);
     // The registry comes first, so that a crash cannot leave a CA without its revocations.
@@ -141,12 +141,12 @@ export class BuiltInCa extends CaFiles {
 
   /** Discards the certificate registry if it is known to belong to another cluster than `next`. */
   #leaveUnless(next: Omit<CaState, "files">): void {
-    const own = this.#lineage();
+    const own = this.lineage();
     if (own.cas.length > 0 && !isSameLineage(own, next)) discardRegistry(this.directory);
   }
 
   /** Returns the stored registry and CAs. There are no CAs if their file is missing or corrupt. */
-  #lineage(): Omit<CaState, "files"> {
+  lineage(): Omit<CaState, "files"> {
     const { registry, spooled } = new RegistryFile(this.directory).load();
     try {
       return { cas: this.certificates.map(keyFingerprintOf), registry: registry.merge(spooled) };

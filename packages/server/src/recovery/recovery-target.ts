@@ -69,6 +69,7 @@ import { writePrivateFile } from "../system/private-file.ts";
 import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { chownedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyParents } from "./file-ownership.ts";
 import { clientOf } from "./member-rejoin.ts";
+import { type CollectedRegistry, collectRegistry, keepRegistry } from "./registry-recovery.ts";
 
 export { requestSwitch, switchOutcomeIn, withdrawSwitch } from "./cluster-switch.ts";
 export type { CachedMemberList, Copy, Loss, RunningPeer, SalvagedCopy };
@@ -322,6 +323,20 @@ export class RecoveryTarget {
   }
 
   /**
+   * Resolves with true if the new cluster keeps the CA, but too few of the old voters can be read to rule out that it
+   * lacks a revocation.
+   */
+  async mayMissRevocations(plan: NewClusterPlan): Promise<boolean> {
+    return (await this.#collectRegistry(plan))?.isComplete === false;
+  }
+
+  async #collectRegistry(plan: NewClusterPlan): Promise<CollectedRegistry | null> {
+    if (this.createsCa(plan)) return null;
+    const sources = { dataDirectory: this.config.dataDirectory, copies: [plan.copy, ...plan.others], old: plan.old };
+    return collectRegistry(sources, this.#client.http);
+  }
+
+  /**
    * True if the local member has detected that its Raft log was rolled back: it lacks entries that it had acknowledged,
    * and refuses to start.
    */
@@ -368,6 +383,7 @@ export class RecoveryTarget {
     makeDurably(`${directory}/wal`, platform);
     await buildMember(directory, `${directory}/wal`, contents, bootstrap, { ...platform, storage: storageMachine() });
     platform.disk.syncDirectory(directory);
+    const registry = await this.#collectRegistry(plan);
 
     return async (isRunning) => {
       const { dataDirectory } = this.config;
@@ -385,6 +401,7 @@ export class RecoveryTarget {
         requireSpaceToAdopt(this.config, directory);
         makeDurably(dataDirectory, platform);
         this.#provideCa(plan);
+        if (registry !== null) keepRegistry(dataDirectory, registry);
         const kind = by === "rescue" ? "rescued" : "restored";
         if (this.#isNew) chownedTo(this.#owner, this.#owner.directory);
         stage(chownedTo(this.#owner, directory), dataDirectory, kind, platform);

@@ -121,6 +121,12 @@ export async function recreateCluster(
       'create a new CA: programs need new files from "cluster client", and this member is started without --join',
     );
   printLine(stepsText(steps));
+  if (await recoveryTarget.mayMissRevocations(recreation)) {
+    printLine(
+      "Warning: most of the old voters cannot be read, so a revocation that only they had stored would be lost. " +
+        `Afterwards, check the list of "${ownCommand()} cluster certificates", and revoke again what it lacks.`,
+    );
+  }
   const askedMs = Date.now();
   if (isClockBehind([copy, ...recreation.others], askedMs)) {
     printLine(
