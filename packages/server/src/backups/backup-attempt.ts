@@ -14,7 +14,7 @@ import type { BackupSeries } from "@quorate/health";
 import { type Log, throwIfBroken } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
-import type { CaState } from "../offline-tools/encrypted-snapshot.ts";
+import type { ExportedCa } from "../offline-tools/encrypted-snapshot.ts";
 import type { ClusterPosition } from "./retention.ts";
 import type { Capture } from "./snapshot-capture.ts";
 import type { CallWorker } from "./worker-process.ts";
@@ -38,7 +38,7 @@ export interface AttemptDeps {
   /** Takes a snapshot into `path`. For an encrypted backup, takes it into the file that the worker inherited instead. */
   capture(path: string): Promise<Capture>;
   /** Returns the current state of the built-in CA, or null if this member has no CA key. */
-  caState(): CaState | null;
+  caState(): ExportedCa | null;
 }
 
 export interface AttemptResult {

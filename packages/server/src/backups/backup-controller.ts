@@ -28,6 +28,7 @@ import { NO_NODE } from "@quorate/raft";
 import { type Backup, isEncryptedName } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
+import { BuiltInCa } from "../pki/built-in-ca.ts";
 import { freeMemory } from "../system/free-memory.ts";
 import { openUnlinked } from "../system/unlinked-file.ts";
 import { type AttemptResult, attemptBackup, SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
@@ -78,6 +79,7 @@ const CAUSE_LENGTH_MAX = 400;
 export class BackupController {
   readonly #options: BackupControllerOptions;
   readonly #scratch: string;
+  readonly #ca: BuiltInCa;
   readonly #workers: BackupWorkers;
   readonly #ledger: Ledger;
   readonly #memory: MemoryGuard;
@@ -126,6 +128,7 @@ export class BackupController {
     const { timers } = options.member.options;
     this.#options = options;
     this.#scratch = resolve(options.dataDirectory, "backing-up");
+    this.#ca = new BuiltInCa(resolve(options.dataDirectory, "authority"));
     this.#workers = new BackupWorkers(timers);
     this.#memory = new MemoryGuard(timers, freeMemory);
     const { dataDirectory, isForked } = options;
@@ -367,10 +370,16 @@ export class BackupController {
           expired: (listed) => this.#review(listed).expired,
           record: (snapshot, listed) => this.#ledger.add(snapshot, config, listed, this.#hasAllReports),
           capture: (path) => capture(member, plaintext ?? path, config.settings, signal),
-          caState: () => null,
+          caState: () => this.#caState(),
         }),
       plaintext?.descriptor,
     );
+  }
+
+  #caState(): Record<string, string> | null {
+    if (this.#ca.hasKey) return this.#ca.exportState();
+    if (this.#ca.exists) this.#options.log.warn("this backup lacks the CA, because this member does not have its key");
+    return null;
   }
 
   #withWorker<Result>(

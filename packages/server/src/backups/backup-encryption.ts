@@ -11,7 +11,7 @@ import { createHash } from "node:crypto";
 import { dirname } from "node:path";
 import { CompactedError, readDatabase, writeTrailerSection } from "@quorate/mvcc";
 import { type DiskFile, silentLog } from "@quorate/platform";
-import { type CaState, encryptCa, encryptFile } from "../offline-tools/encrypted-snapshot.ts";
+import { type ExportedCa, encryptCa, encryptFile } from "../offline-tools/encrypted-snapshot.ts";
 import { keysHashOf } from "../offline-tools/snapshot-file.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { checkFreeSpace } from "./directory-destination.ts";
@@ -22,7 +22,7 @@ export interface EncryptionRequest {
   readonly to: string;
   readonly recipients: readonly string[];
   /** The built-in CA for the backup to carry, or null for none. */
-  readonly ca: CaState | null;
+  readonly ca: ExportedCa | null;
   readonly expected: ExpectedHash;
 }
 

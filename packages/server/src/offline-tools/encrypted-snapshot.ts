@@ -15,8 +15,8 @@ import { withFile, withSystemErrors } from "./errors.ts";
 import { headOf, isAge } from "./file-type-detection.ts";
 import { availableBytesIn } from "./gzipped-snapshot.ts";
 
-/** The files of the built-in CA that a restore needs, as text by file name. */
-export type CaState = Readonly<Record<string, string>>;
+/** The result of `BuiltInCa.exportState`: the CA's files and the certificate registry, as text by file name. */
+export type ExportedCa = Readonly<Record<string, string>>;
 
 const READ_BYTES = 256 * 1024;
 /** The limit on a file's header, which the library reads into memory. Sixteen post-quantum recipients need 25 KiB. */
@@ -78,15 +78,15 @@ export async function decryptToUnlinked(
 }
 
 /** Returns the payload of the trailer section "ca". */
-export async function encryptCa(state: CaState, recipients: readonly string[]): Promise<Uint8Array> {
+export async function encryptCa(state: ExportedCa, recipients: readonly string[]): Promise<Uint8Array> {
   return (await encrypterFor(recipients)).encrypt(JSON.stringify(state));
 }
 
 /** Decodes the trailer section "ca" of the snapshot `path`. Rejects with RefusedError. */
-export async function decryptCa(path: string, payload: Uint8Array, identities: readonly string[]): Promise<CaState> {
+export async function decryptCa(path: string, payload: Uint8Array, identities: readonly string[]): Promise<ExportedCa> {
   const decrypter = await decrypterFor(identities);
   try {
-    const state: CaState = JSON.parse(await decrypter.decrypt(payload, "text"));
+    const state: ExportedCa = JSON.parse(await decrypter.decrypt(payload, "text"));
     if (Object.values(state).every((text) => typeof text === "string")) return state;
   } catch (error) {
     throw explained(`the CA in ${path}`, error as Error);

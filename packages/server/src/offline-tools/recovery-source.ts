@@ -20,7 +20,7 @@ import { type Config, memberOptionsOf } from "../config/config.ts";
 import { hasDatabase } from "../data-directory/database-directories.ts";
 import { type OpenedMember, openDataDirectory } from "../data-directory/open-data-directory.ts";
 import { formatAdvice } from "../data-directory/salvage-advice.ts";
-import { type CaState, decryptCa } from "./encrypted-snapshot.ts";
+import { decryptCa, type ExportedCa } from "./encrypted-snapshot.ts";
 import { withFile } from "./errors.ts";
 import { gunzipTo, isGzipped } from "./gzipped-snapshot.ts";
 import { importEtcd } from "./import-etcd.ts";
@@ -33,7 +33,7 @@ export interface Copy extends CopyContents {
   /** The modification time of the files, in milliseconds since 1970. A plain `cp` does not preserve it. */
   readonly writtenMs: number;
   /** The built-in CA that an encrypted backup carries. Absent if there is none, or no identity was given. */
-  readonly ca?: CaState;
+  readonly ca?: ExportedCa;
 }
 
 interface CopyLocation {

@@ -67,6 +67,7 @@ import { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { pathOfDescriptor } from "../system/unlinked-file.ts";
+import { BackupCa } from "./backup-ca.ts";
 import { chownedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyParents } from "./file-ownership.ts";
 import { clientOf } from "./member-rejoin.ts";
 import { type CollectedRegistry, collectRegistry, keepRegistry } from "./registry-recovery.ts";
@@ -337,6 +338,22 @@ export class RecoveryTarget {
   }
 
   /**
+   * Returns the step of the plan that says what becomes of the CA in an encrypted backup, or null if no copy carries a
+   * CA. Throws RefusedError if that CA is incomplete.
+   */
+  backupCaStep(plan: NewClusterPlan): string | null {
+    const [first] = backupCasOf(plan);
+    if (first === undefined) return null;
+    const ca = this.#builtInCa();
+    if (ca === null) return first.stepText("unused");
+    const source = ca.hasKey ? null : this.#caSource(ca, plan);
+    const kept = source?.kind === "copy" ? source.from : ca;
+    if (kept instanceof BackupCa) return kept.stepText("taken");
+    const position = kept.exists ? kept.allFingerprints.findIndex((each) => each.equals(first.fingerprint)) : -1;
+    return first.stepText(position === 0 ? "merged" : position > 0 ? "rotated" : "other");
+  }
+
+  /**
    * True if the local member has detected that its Raft log was rolled back: it lacks entries that it had acknowledged,
    * and refuses to start.
    */
@@ -402,6 +419,7 @@ export class RecoveryTarget {
         makeDurably(dataDirectory, platform);
         this.#provideCa(plan);
         if (registry !== null) keepRegistry(dataDirectory, registry);
+        this.#mergeRevocations(plan);
         const kind = by === "rescue" ? "rescued" : "restored";
         if (this.#isNew) chownedTo(this.#owner, this.#owner.directory);
         stage(chownedTo(this.#owner, directory), dataDirectory, kind, platform);
@@ -462,31 +480,52 @@ export class RecoveryTarget {
    * or has the key.
    */
   #keylessCa(): BuiltInCa | null {
+    const ca = this.#builtInCa();
+    return ca?.hasKey === false ? ca : null;
+  }
+
+  /** Returns the built-in CA's files, which may not exist yet, or null if the local member does not use that CA. */
+  #builtInCa(): BuiltInCa | null {
     const ca = new BuiltInCa(`${this.config.dataDirectory}/authority`);
-    return (this.config.builtInCa !== null || ca.exists) && !ca.hasKey ? ca : null;
+    return this.config.builtInCa !== null || ca.exists ? ca : null;
+  }
+
+  /** Adds the revocations in encrypted backups to those of this machine. A backup of another CA adds nothing. */
+  #mergeRevocations(plan: NewClusterPlan): void {
+    const ca = this.#builtInCa();
+    if (ca?.exists !== true) return;
+    const matching = backupCasOf(plan).filter(({ fingerprint }) => fingerprint.equals(ca.fingerprint));
+    for (const { state } of matching) ca.importState(state);
+    if (matching.length > 0) chownedTo(this.#owner, ca.directory);
   }
 
   /**
    * Sets up the built-in CA if this machine has no CA key, as on a new machine or a former learner. If one of the data
-   * directories that were read has the key, the CA is copied from there, so that client certificates stay valid. A new
-   * CA is created only if no voter that stays in the cluster can supply the key either.
+   * directories or encrypted backups that were read has the key, the CA is copied from there, so that client
+   * certificates stay valid. A new CA is created only if no voter that stays in the cluster can supply the key either.
    */
   #provideCa(plan: NewClusterPlan): void {
     const ca = this.#keylessCa();
     if (ca === null) return;
     makeDurably(ca.directory, this.#platform);
     const source = this.#caSource(ca, plan);
-    if (source.kind === "copy") ca.adopt(source.from);
-    else if (source.kind === "create") ca.create(this.#platform.clock);
+    if (source.kind === "create") ca.create(this.#platform.clock);
+    else if (source.kind === "copy" && source.from instanceof BuiltInCa) ca.adopt(source.from);
+    else if (source.kind === "copy") ca.importState((source.from as BackupCa).state);
     ca.renew(parseUrl(plan.own.peerUrls[0]!).host, this.#platform.clock);
     chownedTo(this.#owner, ca.directory);
   }
 
-  #caSource(own: BuiltInCa, { copy, others, old, along }: NewClusterPlan): CaSource<BuiltInCa> {
+  #caSource(own: BuiltInCa, plan: NewClusterPlan): CaSource<BuiltInCa | BackupCa> {
+    const { copy, others, old, along } = plan;
     const copies = [copy, ...others].map(({ path }) => new BuiltInCa(`${path}/authority`));
     const isVoterAlong = old?.members.some(({ id, isLearner }) => !isLearner && along.some((each) => each.id === id));
-    return caSourceFor(own, copies, isVoterAlong === true);
+    return caSourceFor(own, [...copies, ...backupCasOf(plan)], isVoterAlong === true);
   }
+}
+
+function backupCasOf({ copy, others }: NewClusterPlan): BackupCa[] {
+  return [copy, ...others].flatMap(({ path, ca }) => (ca === undefined ? [] : new BackupCa(path, ca)));
 }
 
 /**

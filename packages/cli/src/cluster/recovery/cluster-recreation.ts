@@ -116,6 +116,8 @@ export async function recreateCluster(
     steps.push(
       `take users and leases from the backup, in which authentication is ${copy.isAuthEnabled ? "on" : "off"}`,
     );
+  const caStep = recoveryTarget.backupCaStep(recreation);
+  if (caStep !== null) steps.push(caStep);
   if (recoveryTarget.createsCa(recreation))
     steps.push(
       'create a new CA: programs need new files from "cluster client", and this member is started without --join',

@@ -39,7 +39,7 @@ import {
 } from "../option-parser.ts";
 import { collectStatus } from "../status/status-collector.ts";
 import type { MemberStatus, StatusReport } from "../status/status-report.ts";
-import { openRecoveryContext, type RecoveryContext } from "./recovery-context.ts";
+import { IDENTITY_OPTIONS, openRecoveryContext, type RecoveryContext } from "./recovery-context.ts";
 
 export const MERGE_OPTIONS: OptionTable = {
   overwrite: { type: "boolean", help: "Use the copy's value in conflicts, and also put keys that have a lease." },
@@ -60,6 +60,7 @@ export const MERGE_OPTIONS: OptionTable = {
     help: "The data directory of the member on this machine. Default: $ETCD_DATA_DIR, or the one that is found.",
   },
   "wal-dir": { type: "string", value: "DIR", help: "Where its WAL is, if it was started with --wal-dir." },
+  ...IDENTITY_OPTIONS,
   ...CONNECTION_OPTIONS,
   help: { type: "boolean", short: "h" },
 };

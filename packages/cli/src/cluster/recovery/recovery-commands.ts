@@ -3,7 +3,7 @@ import { CONFIRMATION_OPTIONS, CommandFailure, throwAsFailure } from "../confirm
 import { type OptionTable, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
 import { restore } from "./backup-restore.ts";
 import { rescue } from "./quorum-loss-recovery.ts";
-import { openRecoveryContext, type RecoveryContext } from "./recovery-context.ts";
+import { IDENTITY_OPTIONS, openRecoveryContext, type RecoveryContext } from "./recovery-context.ts";
 
 export const RECOVERY_OPTIONS: OptionTable = {
   ...CONFIRMATION_OPTIONS,
@@ -19,12 +19,7 @@ export const RECOVERY_OPTIONS: OptionTable = {
     value: "URL",
     help: "On a machine without a member, instead: where other members will find it.",
   },
-  identity: {
-    type: "string",
-    multiple: true,
-    value: "FILE",
-    help: "A file with the age private key that decrypts an encrypted backup. May be repeated.",
-  },
+  ...IDENTITY_OPTIONS,
   cacert: {
     type: "string",
     value: "FILE",

@@ -11,8 +11,17 @@ import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import { peerUrl as peerUrlOf, readClusterConfig } from "../local/cluster-config.ts";
 import { type ControlClient, connectToSupervisor } from "../local/control-api.ts";
-import { type OptionValues, textOf, UsageError } from "../option-parser.ts";
+import { type OptionTable, type OptionValues, textOf, UsageError } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT } from "../suggested-commands.ts";
+
+export const IDENTITY_OPTIONS: OptionTable = {
+  identity: {
+    type: "string",
+    multiple: true,
+    value: "FILE",
+    help: "A file with the age private key that decrypts an encrypted backup. May be repeated.",
+  },
+};
 
 /** The member on this machine that a recovery command operates on. */
 export interface RecoveryContext {
