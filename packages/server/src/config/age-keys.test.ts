@@ -22,9 +22,10 @@ test("recipients may be written as people paste them", () => {
     `"${A}" '${B}'`,
     `["${A}", "${B}"]`,
     `\ufeff# one, two\r\n${A} # ops, EU\r\n\r\n${B}\r\n`,
-    `${A} # ops,${B}`,
+    `${A} # ops\n,${B}`,
   ];
   for (const text of texts) assert.deepEqual(parseRecipients(text), [A, B], text);
+  assert.deepEqual(parseRecipients(`${A}\n# retired: ${A},${B}`), [A]);
 });
 
 test("a repeated flag adds recipients, and the printed flags give the same settings", () => {

@@ -32,8 +32,8 @@ export function parseRecipients(text: string): string[] {
     );
   }
   const words = text
-    .replace(/(^|[\s,])#.*?(?=,age1|$)/gm, "$1")
-    .split(/[\s,"'\[\]\u200b\u2018\u2019\u201c\u201d]+/)
+    .replace(/#.*/g, "")
+    .split(/[\s,"'[\]\u200b\u2018\u2019\u201c\u201d]+/)
     .filter((word) => word !== "");
   if (words.length === 0) {
     throw new ConfigError(

@@ -130,9 +130,10 @@ export function parseArguments(args: readonly string[]): Settings {
           : `invalid value ${JSON.stringify(value)} for flag -${name}: ${problem}`,
       );
     }
-    // A dropped recipient would be noticed only when its key fails to decrypt a backup.
+    // A dropped recipient would be noticed only when its key fails to decrypt a backup. The line break ends any
+    // comment in the earlier value.
     const earlier = name === "backup-encrypt-to" ? settings.get(name) : undefined;
-    settings.set(name, earlier === undefined ? value : `${earlier},${value}`);
+    settings.set(name, earlier === undefined ? value : `${earlier}\n,${value}`);
   }
   return settings;
 }
