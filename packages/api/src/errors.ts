@@ -156,6 +156,9 @@ export class ApiError extends RequestRejection {
   }
 }
 
+/** Begins the message with which a member rejects a client certificate, such as a revoked one. The reason follows. */
+export const CERTIFICATE_REFUSED = "certificate refused: ";
+
 type RejectedWatch = "PermissionDenied" | "InvalidAuthToken" | "AuthOldRevision" | "UserEmpty";
 
 /**

@@ -99,7 +99,7 @@ export class NotFoundError extends StoreError {}
 /** The lease has expired or was revoked, and its keys are gone. */
 export class LeaseLostError extends StoreError {}
 
-/** The user name or password is wrong, or the user lacks permission. */
+/** The user name or password is wrong, the user lacks permission, or the client certificate is revoked. */
 export class AccessError extends StoreError {}
 
 /**

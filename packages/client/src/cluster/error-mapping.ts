@@ -2,7 +2,7 @@
  * Maps RPC and connection failures to this package's errors, and decides whether to retry the call and whether to fail
  * over. Connection errors include advice on how to fix them.
  */
-import { BEHIND, ERRORS, type ErrorKind } from "@quorate/api";
+import { BEHIND, CERTIFICATE_REFUSED, ERRORS, type ErrorKind } from "@quorate/api";
 import type { MessageType } from "@quorate/api/messages";
 import { InexactInteger, MalformedMessage } from "@quorate/protobuf";
 import { RpcError, StatusCode } from "@quorate/rpc";
@@ -235,6 +235,7 @@ export function connectionProblem(endpoint: Endpoint, socketError: Error | null,
   }
   if (error.code === StatusCode.DeadlineExceeded) return new ConnectionProblem("does not answer", error, false);
   if (error.code !== StatusCode.Unavailable || kindOf(error) !== undefined) return error;
+  if (error.message.startsWith(CERTIFICATE_REFUSED)) return error;
   // Members that run on Node close the connection without a TLS alert when they reject a client certificate.
   const advice = endpoint.isSecure
     ? "; if it checks clients' certificates, it does not accept the one in tls.cert"

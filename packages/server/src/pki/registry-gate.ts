@@ -70,7 +70,8 @@ export class RegistryGate implements CertificateGate {
       this.#waiting.get(decide)?.cancel();
       this.#waiting.delete(decide);
       const unsynced = mustWait && this.#deps.verdict(presented) === null ? this.#deps.unsynced() : null;
-      if (unsynced !== null) return done({ error: `${CANNOT_CHECK}: ${unsynced.why}`, isObserver: false });
+      if (unsynced !== null)
+        return done({ error: `${CANNOT_CHECK}: ${unsynced.why}`, isObserver: false, isTransient: true });
       const error = this.#admit(secure, presented);
       if (error === null) this.#deps.admitted(presented, secure.remoteAddress ?? "");
       done(error === null ? null : { error, isObserver });

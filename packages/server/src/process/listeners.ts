@@ -159,7 +159,8 @@ export class Listeners {
     { builtInCa }: Config,
     rejected: RejectedClients,
   ): Pick<TlsAcceptorOptions, "explainRejection" | "expectsJoiningMembers"> {
-    if (traffic !== "peer") return { explainRejection: (secure, error) => rejected.rejectCertificate(secure, error) };
+    if (traffic !== "peer")
+      return { explainRejection: (secure, error, why) => rejected.rejectCertificate(secure, error, why) };
     if (builtInCa === null) return {};
     return {
       expectsJoiningMembers: true,

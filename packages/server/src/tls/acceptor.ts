@@ -32,8 +32,9 @@ export interface TlsAcceptorOptions {
   /** The DNS resolver. Default: the system's. */
   readonly resolver?: Resolver;
   /**
-   * Sends a rejected HTTP/1.1 client the reason, and closes the connection. Default: the connection is just closed,
-   * with a TLS alert if the client sent no certificate.
+   * Sends a rejected client the reason, and closes the connection. It is called for clients that may speak HTTP/1.1, and
+   * for all that the certificate registry rejects. Otherwise the connection is just closed, with a TLS alert if the
+   * client sent no certificate.
    */
   readonly explainRejection?: (secure: TLSSocket, error: string, rejection: Rejection) => void;
   /** Whose connections wait until the certificate registry is synced. Default: "all". */
@@ -77,20 +78,16 @@ export class TlsAcceptor {
     const begin = (): void => {
       if (socket.destroyed) return;
       client.begins?.();
-      this.#begin(socket, accepted, client.maySpeakHttp1 === true ? this.#options.explainRejection : undefined);
+      this.#begin(socket, accepted, client.maySpeakHttp1 === true);
     };
     // Peer handshakes skip the queue: there are few peers, and no client can be served until they are connected.
     if (this.#options.endpoint === "peer") begin();
     else this.#queue.add(begin);
   }
 
-  #begin(
-    socket: Socket,
-    accepted: (secure: TLSSocket) => void,
-    explainRejection: TlsAcceptorOptions["explainRejection"],
-  ): void {
+  #begin(socket: Socket, accepted: (secure: TLSSocket) => void, maySpeakHttp1: boolean): void {
     const { TLSSocket } = process.getBuiltinModule("node:tls");
-    const { protocols, handshakeMs, clock, gateWait = "all" } = this.#options;
+    const { protocols, handshakeMs, clock, explainRejection, gateWait = "all" } = this.#options;
     const { config, gate } = this.#credentials;
     const files = this.#credentials.current();
     // Read the remote address now, because it is unavailable once the socket is closed.
@@ -102,7 +99,7 @@ export class TlsAcceptor {
       requestCert: config.requireClientCertificate,
       // Let OpenSSL reject clients without a certificate, unless we will accept the handshake to send them the reason
       // over HTTP. If a client does present a certificate, certificate-verification.ts verifies it instead of OpenSSL.
-      rejectUnauthorized: config.requireClientCertificate && explainRejection === undefined,
+      rejectUnauthorized: config.requireClientCertificate && (explainRejection === undefined || !maySpeakHttp1),
       ALPNProtocols: [...protocols],
       handshakeTimeout: handshakeMs,
     };
@@ -134,7 +131,8 @@ export class TlsAcceptor {
         if (rejection !== null) {
           const isJoiningMember = this.#options.expectsJoiningMembers === true && rejection.error === NO_CERTIFICATE;
           reject(rejection, isJoiningMember ? "debug" : "warn");
-          if (explainRejection === undefined || secure.destroyed) secure.destroy();
+          const isExplained = maySpeakHttp1 || rejection.isByRegistry === true;
+          if (explainRejection === undefined || !isExplained || secure.destroyed) secure.destroy();
           else explainRejection(secure, rejection.error, rejection);
           return;
         }

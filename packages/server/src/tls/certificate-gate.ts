@@ -17,6 +17,8 @@ export interface GateRejection {
   readonly error: string;
   /** True if it is the verdict on an observer's certificate. */
   readonly isObserver: boolean;
+  /** True if this member cannot decide yet, so that another may admit the certificate. Default: false. */
+  readonly isTransient?: boolean;
 }
 
 export interface CertificateGate {

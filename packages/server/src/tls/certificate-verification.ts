@@ -69,6 +69,8 @@ export interface Rejection {
   readonly isByRegistry?: boolean;
   /** True if that is the registry's verdict on an observer's certificate. Default: false. */
   readonly isObserver?: boolean;
+  /** True if the registry cannot decide yet, so that another member may admit the certificate. Default: false. */
+  readonly isTransient?: boolean;
 }
 
 interface Accepted {

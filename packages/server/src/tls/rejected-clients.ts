@@ -6,14 +6,18 @@
  * server sees its certificate. Closing a connection with an unread request resets it, and many clients then report the
  * reset instead of the alert. Node also sends an alert only if there is no certificate at all.
  *
- * The member is not reachable through such a connection: a server without any RPC methods handles it.
+ * A gRPC client that the certificate registry rejects gets the reason as a status. After a mere disconnect it would
+ * reconnect until its deadline, and report a timeout.
+ *
+ * The member is not reachable through such a connection: a separate server, without any service, handles it.
  */
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { CERTIFICATE_REFUSED, METHODS_BY_PATH, StatusCode } from "@quorate/api";
 import type { Clock, Timers } from "@quorate/platform";
-import { type HttpExchange, type HttpHandler, RpcServer } from "@quorate/rpc";
+import { type HttpExchange, type HttpHandler, type Method, RpcServer } from "@quorate/rpc";
 import type { Config } from "../config/config.ts";
-import { NO_CERTIFICATE } from "./certificate-verification.ts";
+import { NO_CERTIFICATE, type Rejection } from "./certificate-verification.ts";
 
 /** The settings that determine how a browser can reach the console. */
 export interface ConsoleAccess extends Pick<Config, "servesConsole"> {
@@ -48,13 +52,16 @@ export class RejectedClients {
     this.#deps = deps;
   }
 
-  /** Takes over a connection whose client certificate was rejected, and responds with status 403 and `error`. */
-  rejectCertificate(secure: TLSSocket, error: string): void {
+  /** Takes over a connection whose client certificate was rejected, and responds with `error`. HTTP clients get status 403. */
+  rejectCertificate(secure: TLSSocket, error: string, { isByRegistry, isTransient }: Partial<Rejection> = {}): void {
     const isMissing = error === NO_CERTIFICATE;
-    this.#respondOnce(secure, NOTHING_RECEIVED, (exchange) => {
+    // Clients fail over after Unavailable, and give up after Unauthenticated.
+    const code = isTransient === true ? StatusCode.Unavailable : StatusCode.Unauthenticated;
+    const status = isByRegistry === true ? { code, message: `${CERTIFICATE_REFUSED}${error}` } : null;
+    this.#respondOnce(secure, NOTHING_RECEIVED, status, (exchange) => {
       const title = isMissing ? "This server requires a client certificate" : `Certificate refused: ${error}`;
       if (isBrowser(exchange)) exchange.respond(403, PAGE, pageOf(title, this.#adviceHtml()));
-      else exchange.respond(403, TEXT, isMissing ? CERTIFICATE_REQUIRED : `certificate refused: ${error}\n`);
+      else exchange.respond(403, TEXT, isMissing ? CERTIFICATE_REQUIRED : `${CERTIFICATE_REFUSED}${error}\n`);
     });
   }
 
@@ -63,15 +70,17 @@ export class RejectedClients {
    * with status 400. A program could mistake any response for a sign that the port serves plaintext.
    */
   rejectPlaintext(socket: Socket, received: Buffer): void {
-    this.#respondOnce(socket, received, (exchange) => {
+    this.#respondOnce(socket, received, null, (exchange) => {
       if (isBrowser(exchange)) exchange.respond(400, PAGE, pageOf("This server requires TLS", this.#adviceHtml()));
       else socket.destroy();
     });
   }
 
+  /** `status` is the response to every gRPC call. If it is null, the connection serves no gRPC. */
   #respondOnce(
     socket: Socket & Partial<Pick<TLSSocket, "alpnProtocol">>,
     received: Buffer,
+    status: { readonly code: StatusCode; readonly message: string } | null,
     respond: HttpHandler,
   ): void {
     const { clock, timers } = this.#deps;
@@ -79,11 +88,21 @@ export class RejectedClients {
       server.drain(REJECTION_TIMEOUT_MS, () => {});
       respond(exchange);
     };
-    const server = new RpcServer({ methods: new Map(), clock, timers, plainHandler: handler });
+    // A streaming method is opened before its first message, so it can reject calls of every kind.
+    const refusal: Method = {
+      kind: "stream",
+      open: (call) => {
+        call.fail(status!.code, status!.message);
+        return { message: () => {}, halfClosed: () => {} };
+      },
+    };
+    const methods = new Map(status === null ? [] : [...METHODS_BY_PATH.keys()].map((path) => [path, refusal]));
+    const server = new RpcServer({ methods, clock, timers, plainHandler: handler });
     const timer = timers.after(REJECTION_TIMEOUT_MS, () => socket.destroy());
     socket.once("close", () => timer.cancel());
     const isTls = "encrypted" in socket;
-    if (socket.alpnProtocol === "h2") server.accept(socket, received, { isTls, traffic: "http" });
+    if (socket.alpnProtocol === "h2")
+      server.accept(socket, received, { isTls, traffic: status === null ? "http" : "grpc+http" });
     else server.acceptHttp1(socket, received, { isTls, headMs: REJECTION_TIMEOUT_MS, handler });
   }
 
