@@ -60,6 +60,11 @@ const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
     does: "Show when the certificates of members and clients expire, or renew them.",
     load: async () => (await import("./certificates/certificates-command.ts")).certificatesCommand,
   },
+  revoke: {
+    operands: " NAME [flags]",
+    does: "Revoke a client's or an observer's certificate, or a join token, on all members and observers.",
+    load: async () => (await import("./certificates/revoke-command.ts")).revokeCommand,
+  },
   replace: {
     operands: " MEMBER [--with ADDRESS] [flags]",
     does: "Replace a member whose machine or disk is gone.",

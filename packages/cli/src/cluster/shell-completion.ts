@@ -6,6 +6,7 @@ import { completeServeFlags } from "../completion/serve-flags.ts";
 import { COMPLETION_REQUEST } from "../subcommands.ts";
 import { CERTIFICATES_OPTIONS } from "./certificates/certificates-command.ts";
 import { CLIENT_OPTIONS } from "./certificates/client-credentials-command.ts";
+import { REVOKE_OPTIONS } from "./certificates/revoke-command.ts";
 import { ADD_OPTIONS, START_OPTIONS, STOP_OPTIONS } from "./local/member-commands.ts";
 import { RESERVED_FLAGS, UP_OPTIONS } from "./local/up-command.ts";
 import { INVITE_OPTIONS } from "./membership/join-token-command.ts";
@@ -27,6 +28,7 @@ export type ClusterCommand =
   | "invite"
   | "client"
   | "certificates"
+  | "revoke"
   | "replace"
   | "resize"
   | "rescue"
@@ -45,6 +47,7 @@ const OPTIONS: Readonly<Record<ClusterCommand, OptionTable>> = {
   invite: INVITE_OPTIONS,
   client: CLIENT_OPTIONS,
   certificates: CERTIFICATES_OPTIONS,
+  revoke: REVOKE_OPTIONS,
   replace: REPLACE_OPTIONS,
   resize: RESIZE_OPTIONS,
   rescue: RECOVERY_OPTIONS,

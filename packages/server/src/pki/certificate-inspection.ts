@@ -11,6 +11,7 @@ import { causeOf } from "../tls/pem-files.ts";
 import { peerClientOf } from "./own-key-requests.ts";
 
 export { readCachedMemberList } from "../data-directory/member-list-cache.ts";
+export { pemText };
 
 /**
  * Fetches the certificate chain that the server at `to` presents, leaf first, without verifying it. Rejects with a

@@ -132,6 +132,11 @@ function isOfThisMachine(directory: string): boolean {
   }
 }
 
+/** True if a member or observer has run on this directory. */
+export function hasMember(directory: string): boolean {
+  return existsSync(`${directory}/member`);
+}
+
 function hasCa(directory: string): boolean {
   return existsSync(`${directory}/authority/authority.pem`);
 }

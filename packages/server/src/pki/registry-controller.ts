@@ -15,12 +15,13 @@ import type {
 } from "@quorate/lifecycle/pki/registry-deps";
 import { RegistryService } from "@quorate/lifecycle/pki/registry-service";
 import { type Presented, verdictOf } from "@quorate/lifecycle/pki/verdict";
-import type { Member } from "@quorate/member";
+import type { CertificateOperations, Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { type Clock, Intervals, type Log, type Timers } from "@quorate/platform";
 import type { PeerClient } from "../peers/peer-client.ts";
 import type { RouteHandlers } from "../peers/router.ts";
 import { BuiltInCa } from "./built-in-ca.ts";
+import { certificateOperationsOf, certificateRoutes } from "./certificate-operations.ts";
 import { lossAdvice, RegistryFile } from "./registry-file.ts";
 import { RegistryGate } from "./registry-gate.ts";
 import { fetchRegistry, serveRegistry } from "./registry-route.ts";
@@ -97,6 +98,11 @@ export class RegistryController {
     if (record !== null) this.service.record(Registry.EMPTY.with({ issued: [record] }));
   }
 
+  /** Returns the operations with which operators list and revoke credentials. */
+  operationsOn(member: Member): CertificateOperations {
+    return certificateOperationsOf(member, this.service, this.#ca.directory, this.#deps.clock);
+  }
+
   /** Calls `listener` for each incoming connection that is admitted with a certificate of the built-in CA. */
   onSeen(listener: (presented: Presented, remoteAddress: string) => void): void {
     this.#seenListeners.push(listener);
@@ -139,7 +145,9 @@ export class RegistryController {
 
   /** Returns the handler of the registry's route, and wraps that of replication streams to learn who observes. */
   handlers({ observe }: RouteHandlers): RouteHandlers {
+    const { member } = this.#running!;
     return {
+      ...certificateRoutes(this.operationsOn(member), member),
       registry: (call) => {
         const isMember = this.gate.presentedOn(call.request.socket)?.kind === "member";
         serveRegistry(this.service, idText(this.#running!.member.id), !isMember, call);

@@ -94,6 +94,7 @@ export function servicesOf(deps: ServiceDeps): Services {
       ...counting,
       leaderLink,
       dismissUnmerged: deps.unmerged.dismiss,
+      certificates: deps.registry?.operationsOn(member),
       listBackups: backups?.list,
       ofProcess,
       collectClusterReport: (done) => void clusterReport().then(done),

@@ -8,6 +8,7 @@ import type { ClientFileSource } from "@quorate/client/client-file";
 import { expiresSoon } from "@quorate/health";
 import { requestRenewal } from "@quorate/server/certificate-inspection";
 import { signingCertificate } from "@quorate/server/local-ca";
+import { storedListing } from "@quorate/server/registry-view";
 import { CommandFailure, confirmPlan, printLine, sleep, stepsText, throwAsFailure } from "../confirmation-prompt.ts";
 import { STATUS_TIMEOUTS } from "../connection/connection-options.ts";
 import { signingDirectory, voterEndpoints } from "../connection/member-on-this-host.ts";
@@ -24,6 +25,7 @@ import {
   UPGRADE_ADVICE,
   untilMsOf,
 } from "./expiry-report.ts";
+import { revokedFileText } from "./issuance-report.ts";
 
 /**
  * The timeout for a member's certificate renewal. It allows for a member whose certificate has already expired. Such a
@@ -138,6 +140,7 @@ export async function renewFiles(
     const instead = `"${ownCommand()} cluster client NAME" writes a file for this one`;
     throw new CommandFailure(`${foreign.path} is of another cluster than the member in ${directory}: ${instead}`);
   }
+  refuseRevoked(sources, directory);
   const endpoints = await voterEndpoints(directory, values).catch(throwAsFailure);
   const requests = sources.map(({ path, file }) => {
     const before = clientFileRequestOf(file);
@@ -150,7 +153,7 @@ export async function renewFiles(
         : `, and the addresses ${endpoints.join()} instead of ${were.join()}`;
     return `reissue ${path}: a key and a certificate for ${name}, valid for ${days} days${change}`;
   });
-  printLine(`${stepsText(steps)}\nCopies of the old files stay valid until they expire.`);
+  printLine(`${stepsText(steps)}\nCopies of the old files stay valid until they expire or are revoked.`);
   if (!(await confirmPlan(values))) return false;
   for (const request of requests) {
     try {
@@ -161,6 +164,23 @@ export async function renewFiles(
     printLine(`... ${request.path} is renewed`);
   }
   return true;
+}
+
+/** Throws {@link CommandFailure} if a file is revoked, because renewing it would let its holder back in. */
+function refuseRevoked(sources: readonly ClientFileSource[], directory: string): void {
+  try {
+    const { lookedUp } = storedListing(
+      directory,
+      sources.map(({ file }) => file.certificate.toString()),
+    );
+    const at = lookedUp.findIndex(({ state }) => state === "revoked");
+    if (at >= 0)
+      throw new CommandFailure(
+        `nothing is renewed: ${revokedFileText(sources[at]!.path!, lookedUp[at]!, ownCommand())}`,
+      );
+  } catch (error) {
+    throwAsFailure(error as Error);
+  }
 }
 
 function localSigner(values: OptionValues): { readonly directory: string; readonly ca: X509Certificate } {

@@ -36,6 +36,7 @@ export const CERTIFICATES_OPTIONS: OptionTable = {
     value: "DAYS",
     help: "How long renewed client files are valid. Default: the original validity period of each.",
   },
+  "write-out": { type: "string", short: "w", value: "table", help: "table or json.", choices: ["table", "json"] },
   ...CONFIRMATION_OPTIONS,
   "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
   ...CONNECTION_OPTIONS,
@@ -48,6 +49,8 @@ const HELP = `Usage:
     Show when certificates expire: those of all members, Quorate's or etcd's, of their certificate authority (CA), and of the FILEs, which
     are client files or certificates. It also works when they have expired, and prints what to do. Each FILE is verified against the
     cluster's CA. The cluster is that of --endpoints or --client-file, else that of the member on this machine, else the first FILE's.
+    With the built-in CA it also lists what was issued, to whom, until when, and what is revoked. If authentication is enabled, that
+    list is for root, and for whoever can read a voter's data directory.
 
   quorate cluster certificates --renew [FILE...] [flags]
     On the machine of a voter that was started with --address or --join: make all members renew their certificates now, or reissue the
@@ -56,7 +59,7 @@ const HELP = `Usage:
 Flags:
 ${optionsText(CERTIFICATES_OPTIONS)}
 Exit codes: 0 all are valid for 30 more days, or were renewed; 1 some expire sooner, have expired, are not yet valid, are of another
-cluster, were not seen or were not renewed; 2 invalid arguments, or a FILE that is unreadable or has the wrong key.
+cluster or revoked, were not seen or were not renewed; 2 invalid arguments, or a FILE that is unreadable or has the wrong key.
 `;
 
 /** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandFailure}. */
@@ -69,11 +72,16 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
   const days = wholeNumber(flags, "days", 1, DAYS_MAX);
   if (days !== undefined && (flags.renew !== true || names.length === 0))
     throw new UsageError("--days goes with --renew FILE");
+  const format = flags["write-out"] ?? "table";
+  if (format !== "table" && format !== "json")
+    throw new UsageError(`--write-out must be table or json, not ${JSON.stringify(format)}`);
+  if (format === "json" && flags.renew === true) throw new UsageError("--write-out json does not go with --renew");
   // Imported lazily: these modules load much of the server, and shell completion imports this file.
   const { certificatesInFile, checkKeyInFile } = await import("@quorate/server/certificate-inspection");
   const { scanCertificates } = await import("./certificate-scan.ts");
   const { renewFiles, renewMembers } = await import("./certificate-renewal.ts");
   const { isOfAnotherCluster, trustOf } = await import("./trust-check.ts");
+  const { issuanceJson, issuanceReportOf, issuanceText } = await import("./issuance-report.ts");
   const readWithKey = (contents: Uint8Array): X509Certificate[] => {
     const certificates = certificatesInFile(contents);
     checkKeyInFile(contents, certificates);
@@ -117,12 +125,14 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
   ];
   const trusted = trustedCa === null ? [] : trustedIn(trustedCa, certificatesInFile);
   const seen = { ...presentations, files: allFiles, trusted };
-  const { text, isHealthy } = reportOn(
-    { ...seen, trust: trustOf(seen, local, ownCommand()) },
+  const issuance = await issuanceReportOf(seen, local, connection, ownCommand());
+  const { text, isHealthy, json } = reportOn(
+    { ...seen, trust: trustOf(seen, local, ownCommand()), revokedFiles: issuance.revokedFiles },
     Date.now(),
     ownCommand(),
+    issuanceText(issuance),
   );
-  printLine(text);
+  printLine(format === "json" ? JSON.stringify({ ...json, ...issuanceJson(issuance) }, null, 2) : text);
   return isHealthy ? 0 : 1;
 }
 

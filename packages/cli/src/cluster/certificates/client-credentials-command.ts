@@ -2,9 +2,10 @@
  * `quorate cluster client`: issues a client file (endpoints, CA certificate, client certificate and key, like a
  * kubeconfig) for the cluster of the member on this machine.
  */
-import { existsSync, fchmodSync, fstatSync, readFileSync, writeFileSync } from "node:fs";
+import { closeSync, existsSync, fchmodSync, fstatSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { CLIENT_FILE_VARIABLE, ClientFileSource, pemsOf } from "@quorate/client/client-file";
 import { timeText } from "@quorate/health";
+import { signingCertificate } from "@quorate/server/local-ca";
 import { printLine } from "../confirmation-prompt.ts";
 import { HOST_MEMBER_OPTIONS, signingDirectory, voterEndpoints } from "../connection/member-on-this-host.ts";
 import {
@@ -91,7 +92,9 @@ async function write(name: string, values: OptionValues): Promise<void> {
   const days = wholeNumber(values, "days", 1, DAYS_MAX) ?? 365;
   const path = textOf(values, "out") ?? `${name}.pem`;
   const directory = signingDirectory(values);
-  const text = newClientFile(directory, { name, days, endpoints: await voterEndpoints(directory, values) });
+  // This throws if the user cannot issue certificates, which matters more than any problem with the file.
+  signingCertificate(directory);
+  const request = { name, days, endpoints: await voterEndpoints(directory, values) };
   if (Date.now() < CLOCK_MS_MIN) {
     const until = timeText(Date.now() + days * DAY_MS);
     process.stderr.write(
@@ -103,22 +106,36 @@ async function write(name: string, values: OptionValues): Promise<void> {
     // contains a private key.
     const output = fstatSync(1);
     if (output.isFile() && output.uid === process.getuid?.()) fchmodSync(1, 0o600);
-    process.stdout.write(text);
+    process.stdout.write(newClientFile(directory, request));
     return;
   }
+  // Create the file first, so that the registry records no certificate that was never handed out.
+  const file = createFile(path);
   try {
-    writeFileSync(path, text, { mode: 0o600, flag: "wx" });
+    writeFileSync(file, newClientFile(directory, request));
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
-    const renewal = `"${ownCommand()} cluster certificates --renew ${shellQuote(path)}" renews it`;
-    const why = code === "EEXIST" ? `${path} already exists: ${renewal}, or remove it for a new one` : message;
-    throw new Error(`${why}; --out names another file, and --out - prints it`, { cause: error });
+    rmSync(path);
+    throw error;
+  } finally {
+    closeSync(file);
   }
   printLine(`Wrote ${path}, valid for ${days} ${days === 1 ? "day" : "days"}. Anyone who has it can use the cluster, so keep it secret.
 
   commands:                  export ${CLIENT_FILE_VARIABLE}=${shellQuote(path)}
   a program:                 connect({ file: ${JSON.stringify(path)} })
   etcdctl, other languages:  ${ownCommand()} cluster client --split ${shellQuote(path)}`);
+}
+
+/** Creates a file that only its owner can read, and returns its descriptor. Throws a user-facing Error. */
+function createFile(path: string): number {
+  try {
+    return openSync(path, "wx", 0o600);
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    const renewal = `"${ownCommand()} cluster certificates --renew ${shellQuote(path)}" renews it`;
+    const why = code === "EEXIST" ? `${path} already exists: ${renewal}, or remove it for a new one` : message;
+    throw new Error(`${why}; --out names another file, and --out - prints it`, { cause: error });
+  }
 }
 
 /**

@@ -48,6 +48,8 @@ export interface CertificateInventory extends CertificateScan {
    */
   readonly trusted: readonly X509Certificate[];
   readonly trust: Trust;
+  /** One sentence for each revoked file, by the file's name. Default: none is revoked. */
+  readonly revokedFiles?: ReadonlyMap<string, string>;
 }
 
 /** The result of checking that the files and the members share a CA (trust-check.ts). */
@@ -105,13 +107,15 @@ export function renewerOf({ chain }: Pick<PresentedCertificates, "chain">): Rene
 
 /**
  * Returns the report's text. `program` is what the user types to run `quorate`. `isHealthy` is true if all certificates
- * were retrieved, share a CA and are valid, and none expires soon.
+ * were retrieved, share a CA and are valid, and none expires soon. `paragraph` goes between the table and the verdict.
+ * `json` holds the table and the verdict for `--write-out json`.
  */
 export function reportOn(
   seen: CertificateInventory,
   nowMs: number,
   program: string,
-): { readonly text: string; readonly isHealthy: boolean } {
+  paragraph = "",
+): { readonly text: string; readonly isHealthy: boolean; readonly json: object } {
   const rows = rowsOf(seen, nowMs);
   const dated = rows.filter((row): row is Row & { untilMs: number } => row.untilMs !== null);
   const expiring = dated.filter(({ untilMs }) => expiresSoon(untilMs, nowMs));
@@ -120,6 +124,7 @@ export function reportOn(
     count === 0 ? [] : [count === 1 ? `1 certificate ${one}.` : `${count} certificates ${several}.`];
   const problems = [
     ...seen.trust.problems,
+    ...(seen.revokedFiles?.values() ?? []),
     ...aboutNotYetValid(rows, nowMs, program),
     ...counted(expiredCount, "has expired", "have expired"),
     ...counted(expiring.length - expiredCount, "expires soon", "expire soon"),
@@ -138,7 +143,13 @@ export function reportOn(
       ? "This cluster has no certificates."
       : `All are valid; the first expires ${remainingText(firstMs, nowMs)}.`;
   const lines = [...(problems.length === 0 ? [healthyText] : problems), ...seen.trust.notes];
-  return { text: `${tableOf(rows, nowMs)}\n\n${lines.join("\n")}`, isHealthy: problems.length === 0 };
+  const text = [tableOf(rows, nowMs), paragraph, lines.join("\n")].filter((each) => each !== "").join("\n\n");
+  const isHealthy = problems.length === 0;
+  return { text, isHealthy, json: { isHealthy, problems, notes: seen.trust.notes, certificates: rows.map(jsonOf) } };
+}
+
+function jsonOf({ name, presentedTo, untilMs, remark = "" }: Row): object {
+  return { name, shownTo: presentedTo, expiresAt: untilMs === null ? null : new Date(untilMs).toISOString(), remark };
 }
 
 function aboutNotYetValid(rows: readonly Row[], nowMs: number, program: string): string[] {
@@ -195,7 +206,7 @@ export function adviceFor(renewer: Renewer, names: readonly string[], program: s
   }
 }
 
-function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, nowMs: number): Row[] {
+function rowsOf({ presentations, files, trusted, trust, revokedFiles }: CertificateInventory, nowMs: number): Row[] {
   const datesOf = (own: X509Certificate, ...cas: readonly X509Certificate[]): Pick<Row, "fromMs" | "untilMs"> => {
     const fromMs = Math.max(...[own, ...cas].map(fromMsOf));
     return { untilMs: untilMsOf(own), fromMs: fromMs > nowMs ? fromMs : undefined };
@@ -215,6 +226,7 @@ function rowsOf({ presentations, files, trusted, trust }: CertificateInventory, 
   const ofFiles = files.map(({ name, isClientFile, chain }): Row => {
     if (trust.foreign.includes(name))
       return { name, presentedTo: "", untilMs: null, renewer: "nobody", remark: "another cluster's" };
+    if (revokedFiles?.has(name)) return { name, presentedTo: "", untilMs: null, renewer: "nobody", remark: "revoked" };
     if (isBuiltInCa(chain[0]!.toString())) return { name, presentedTo: "", renewer: "nobody", ...datesOf(chain[0]!) };
     const renewer = chain[0]!.ca
       ? "authority"
@@ -292,7 +304,11 @@ function tableOf(rows: readonly Row[], nowMs: number): string {
       RENEWERS[renewer],
     ];
   });
-  const lines = [["CERTIFICATE OF", "SHOWN TO", "UNTIL", "DAYS LEFT", "RENEWED BY"], ...cells];
+  return alignedText([["CERTIFICATE OF", "SHOWN TO", "UNTIL", "DAYS LEFT", "RENEWED BY"], ...cells]);
+}
+
+/** Formats rows of equally many cells as left-aligned columns. */
+export function alignedText(lines: readonly (readonly string[])[]): string {
   const widths = lines[0]!.map((_, i) => Math.max(...lines.map((line) => line[i]!.length)));
   return lines
     .map((line) =>

@@ -37,6 +37,10 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
     new RegExp(CLIENT_PORT_CLOSED),
     "Open its client port to this machine: check the firewall, and its --listen-client-urls and --advertise-client-urls",
   ],
+  [
+    /certificate refused: .*revoked/,
+    'On the machine of a voter, "quorate cluster client NAME" issues a new client file',
+  ],
   [/user name is empty/, "The cluster requires authentication: give --user NAME:PASSWORD"],
   [/authentication failed|permission denied|invalid auth token/, "This user, or its password, is not known there"],
   [

@@ -1,0 +1,66 @@
+/**
+ * Formats what the built-in CA has issued, for `quorate cluster certificates` and `quorate cluster revoke`. Observers
+ * choose their own names and addresses, so every cell is escaped.
+ */
+import type { Credential, Revocation } from "@quorate/api/messages";
+import { timeText } from "@quorate/health";
+import { ID_DIGITS_SHOWN } from "@quorate/lifecycle/pki/revocation-targets";
+import { quoted } from "@quorate/platform";
+import { alignedText } from "./expiry-report.ts";
+import type { Listing } from "./registry-client.ts";
+
+const NAME_LENGTH_SHOWN = 64;
+
+/** Returns text from the cluster as one harmless word: unchanged if it is plain, and otherwise quoted and escaped. */
+export function shownName(text: string): string {
+  const short = text.length > NAME_LENGTH_SHOWN ? `${text.slice(0, NAME_LENGTH_SHOWN)}...` : text;
+  return /^[\w.@:-]*$/.test(short) ? short : quoted(short);
+}
+
+/** Escapes text from the cluster that may hold blanks. */
+export function shownText(text: string): string {
+  return quoted(text).slice(1, -1);
+}
+
+export function shownId(id: string): string {
+  return shownName(id.slice(0, ID_DIGITS_SHOWN));
+}
+
+export function credentialTable(credentials: readonly Credential[], moreRows: readonly string[][] = []): string {
+  const rows = credentials.map((each) => [
+    shownText(each.kind),
+    shownName(each.name),
+    shownName(each.address),
+    shownId(each.id),
+    timeText(each.expiresAtMs),
+    each.state === "revoked" ? revokedText(each) : shownText(each.state),
+  ]);
+  return alignedText([["ISSUED", "TO", "ADDRESS", "ID", "UNTIL", "STATE"], ...rows, ...moreRows]);
+}
+
+/**
+ * Returns the table of what was issued and revoked, or "" if there is nothing to list. It leaves out the current
+ * members, which the expiry report shows, and join tokens that have expired.
+ */
+export function listingText({ credentials, revocations }: Listing): string {
+  const shown = credentials.filter(({ kind, state }) =>
+    kind === "member" ? state === "unlisted" || state === "revoked" : !(kind.endsWith("token") && state === "expired"),
+  );
+  const ids = new Set(shown.map(({ id }) => id));
+  const others = revocations.filter(({ value }) => !ids.has(value)).map(revocationRow);
+  return shown.length + others.length === 0 ? "" : credentialTable(shown, others);
+}
+
+/** Returns the row of a revoked name or address, or of a revoked credential that is not on record. */
+function revocationRow(revocation: Revocation): string[] {
+  const { kind, value, label } = revocation;
+  const state = revokedText(revocation);
+  if (kind === "name") return ["client", shownName(value), "", "all earlier", "", state];
+  if (kind === "address") return ["observer", "", shownName(value), "all earlier", "", state];
+  const [, holderKind = "", holder = ""] = /^(\w+(?: token)?) ?(.*)$/s.exec(label) ?? [];
+  return [holderKind, shownName(holder), "", shownId(value), "", state];
+}
+
+export function revokedText({ revokedAtMs, revokedBy }: Pick<Revocation, "revokedAtMs" | "revokedBy">): string {
+  return `revoked ${timeText(revokedAtMs)} by ${shownText(revokedBy)}`;
+}

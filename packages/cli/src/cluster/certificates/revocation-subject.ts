@@ -1,0 +1,84 @@
+/** Interprets the argument of `quorate cluster revoke`, which is a name, a join token, or a file that holds a credential. */
+import { readFileSync, statSync } from "node:fs";
+import { homedir } from "node:os";
+import { basename } from "node:path";
+import type { CertificateRevokeRequest } from "@quorate/api/messages";
+import { isJoinTokenText, joinTokenIn } from "@quorate/lifecycle/join/join-token";
+import { quoted } from "@quorate/platform";
+import { certificatesInFile, pemText } from "@quorate/server/certificate-inspection";
+import { isIssuedByBuiltInCa } from "@quorate/server/local-ca";
+import { CommandFailure } from "../confirmation-prompt.ts";
+import { UsageError } from "../option-parser.ts";
+
+export type Subject = Omit<CertificateRevokeRequest, "dryRun">;
+
+const FILE_BYTES_MAX = 1024 * 1024;
+
+/**
+ * Returns what to ask the cluster to revoke. The argument is a file if it is "-" for standard input, looks like a path,
+ * or names a regular file that holds a credential. With a `kind`, it is never a file. A file's private key stays here.
+ * Throws {@link UsageError} or {@link CommandFailure}.
+ */
+export function subjectOf(argument: string, kind: string): Subject {
+  const name = argument.trim().replace(/^(["'])(.*)\1$/s, "$2");
+  if (name === "") throw new UsageError("the name is empty");
+  const byName = { name, kind, certificate: "" };
+  if (isJoinTokenText(name)) return { ...byName, name: joinTokenIn(name) };
+  const isPath = !/^https?:\/\//i.test(name) && (name === "-" || /\/|\.(pem|crt)$/.test(name));
+  if (isPath) {
+    if (kind !== "") throw new UsageError("--kind goes with a name or an address, not with a file");
+    return subjectIn(name);
+  }
+  if (kind !== "") return byName;
+  try {
+    return statSync(name).isFile() ? subjectIn(name) : byName;
+  } catch {
+    // A name, such as that of a program, may happen to be an unrelated file's too.
+    return byName;
+  }
+}
+
+function subjectIn(path: string): Subject {
+  const shown = path === "-" ? "standard input" : quoted(path);
+  const text = pemText(read(path, shown));
+  if (!text.includes("-----BEGIN")) {
+    if (!isJoinTokenText(text)) throw new UsageError(`${shown} holds neither a certificate nor a join token`);
+    return { name: joinTokenIn(text), kind: "", certificate: "" };
+  }
+  let certificates: ReturnType<typeof certificatesInFile>;
+  try {
+    certificates = certificatesInFile(text);
+  } catch (cause) {
+    throw new UsageError(`${shown} cannot be used: ${(cause as Error).message}`, { cause });
+  }
+  const leaf = certificates.find(({ ca }) => !ca) ?? certificates[0]!;
+  if (!isIssuedByBuiltInCa(leaf)) {
+    throw new CommandFailure(
+      `${shown} was not issued by a built-in CA: list it in the CRL that the members' --client-crl-file or --peer-crl-file names`,
+    );
+  }
+  if (leaf.ca)
+    throw new CommandFailure(
+      `${shown} is the CA's certificate: "quorate cluster certificates --rotate-ca" replaces it`,
+    );
+  return { name: "", kind: "", certificate: leaf.toString() };
+}
+
+function read(path: string, shown: string): Buffer {
+  const file = path === "-" ? 0 : path.replace(/^~(?=\/)/, homedir());
+  try {
+    const stats = file === 0 ? null : statSync(file);
+    if (stats?.isCharacterDevice() || (stats?.size ?? 0) > FILE_BYTES_MAX)
+      throw new Error("it is neither a certificate nor a join token");
+    return readFileSync(file);
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException;
+    const byName = `to revoke all certificates of a client, give its name, such as ${quoted(basename(path).replace(/\.\w+$/, ""))}`;
+    if (code === "ENOENT") throw new UsageError(`${shown} does not exist; ${byName}`, { cause });
+    if (code === "EISDIR")
+      throw new UsageError(`${shown} is a directory; the certificate in a data directory is authority/member.pem`, {
+        cause,
+      });
+    throw new UsageError(`${shown} cannot be used: ${message}`, { cause });
+  }
+}

@@ -1,0 +1,177 @@
+/**
+ * Carries out `quorate cluster revoke`: selects the voter, asks before the command locks itself out, and reports who
+ * enforces the revocation.
+ */
+import type { X509Certificate } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { type Confirmation, MemberListRequest, MemberListResponse } from "@quorate/api/messages";
+import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
+import { certificatesInFile } from "@quorate/server/certificate-inspection";
+import { directoryWithCa, hasMember, unreadableDirectory } from "@quorate/server/local-ca";
+import { CommandFailure, confirmPlan, printLine, sleep } from "../confirmation-prompt.ts";
+import {
+  type ConnectionOptions,
+  clientFileOf,
+  givenDirectory,
+  resolveConnection,
+  STATUS_TIMEOUTS,
+  setting,
+} from "../connection/connection-options.ts";
+import { type Address, Endpoint, parseAddress } from "../connection/endpoint-client.ts";
+import { type OptionValues, textOf, UsageError } from "../option-parser.ts";
+import { connectionFlags, ownCommand, shellQuote } from "../suggested-commands.ts";
+import {
+  endpointsClient,
+  isRejectedAsRevoked,
+  NoResponse,
+  ownMemberClient,
+  probe,
+  type RegistryClient,
+  type RevocationOutcome,
+} from "./registry-client.ts";
+import { adviceAfter, confirmationReport, planText } from "./revocation-report.ts";
+import type { Subject } from "./revocation-subject.ts";
+
+/** How long the members get to reject this command's own certificate, after it has revoked that certificate. */
+const OWN_REJECTION_TIMEOUT_MS = 5000;
+const POLL_INTERVAL_MS = 200;
+const OWN_CERTIFICATES = "with your own certificates, revoke by --client-crl-file and --peer-crl-file";
+
+/** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandFailure}. */
+export async function revoke(subject: Subject, values: OptionValues): Promise<number> {
+  const connection = isRemote(values) ? await resolveConnection(values) : null;
+  const directory = connection === null ? localDirectory(values) : null;
+  const client = connection === null ? ownMemberClient(directory!) : endpointsClient(connection);
+  const plan = await client.revoke({ ...subject, dryRun: true });
+  const isOwn = connection !== null && coversCertificate(plan, ownCertificateOf(values));
+  const where = textOf(values, "data-dir");
+  const flags = where === undefined ? connectionFlags(values, null) : [`--data-dir=${shellQuote(where)}`];
+  const commandFor = (words: string): string => [ownCommand(), "cluster", words, ...(isOwn ? [] : flags)].join(" ");
+
+  if (isOwn || values["dry-run"] === true) {
+    printLine(planText(plan, "This revokes"));
+    if (isOwn)
+      printLine("That includes the certificate that this command uses. A new one is issued on a voter's machine.");
+    if (!(await confirmPlan(values))) {
+      for (const line of [...adviceAfter(plan, commandFor), "Nothing was changed."]) printLine(line);
+      return 0;
+    }
+  }
+  const outcome = isOwn
+    ? await revokeOwn(subject, plan, client, connection)
+    : await client.revoke({ ...subject, dryRun: false }).catch(throwAsUnknownOutcome);
+  const { lines, isEnforced } = confirmationReport(outcome);
+  printLine([planText(outcome, "Revoked"), ...lines, ...adviceAfter(outcome, commandFor)].join("\n"));
+  return isEnforced ? 0 : 1;
+}
+
+/** True if flags or environment variables select endpoints. --data-dir takes precedence over the variables. */
+function isRemote(values: OptionValues): boolean {
+  if (values["data-dir"] === undefined)
+    return setting(values, "endpoints") !== undefined || clientFileOf(values) !== null;
+  const other = ["endpoints", "client-file"].find((each) => values[each] !== undefined);
+  if (other !== undefined) throw new UsageError(`--data-dir and --${other} each select a cluster: give one of them`);
+  return false;
+}
+
+/** Finds this machine's member. There is no fallback to the default endpoint, which might be another cluster's. */
+function localDirectory(values: OptionValues): string {
+  const given = givenDirectory(values);
+  const directory = directoryWithCa(given, process.cwd());
+  if (directory !== null) return directory;
+  const closed = unreadableDirectory(given, process.cwd());
+  if (closed !== null)
+    throw new CommandFailure(
+      `you have no permission to read ${closed}: run it as the member's user, or give --client-file`,
+    );
+  if (given === undefined) {
+    const missing = "no member that was started with --address or --join was found here";
+    throw new CommandFailure(`${missing}: give --data-dir or --client-file; ${OWN_CERTIFICATES}`);
+  }
+  if (!hasMember(given)) throw new CommandFailure(`${given} is not the data directory of a member`);
+  throw new CommandFailure(`the member in ${given} has no built-in CA; ${OWN_CERTIFICATES}`);
+}
+
+/** Returns the certificate that this command presents, if the user has named one. */
+function ownCertificateOf(values: OptionValues): X509Certificate | null {
+  const path = setting(values, "cert");
+  return path === undefined
+    ? (clientFileOf(values)?.file.certificate ?? null)
+    : certificatesInFile(readFileSync(path))[0]!;
+}
+
+function coversCertificate({ revocations }: RevocationOutcome, own: X509Certificate | null): boolean {
+  if (own === null) return false;
+  const identifiers: Readonly<Record<string, string | undefined>> = {
+    name: /^CN=(.*)$/m.exec(own.subject)?.[1],
+    serial: own.serialNumber.toLowerCase(),
+    key: fingerprintOf(own.publicKey).toString("hex"),
+  };
+  return revocations.some(({ kind, value }) => identifiers[kind] === value);
+}
+
+function throwAsUnknownOutcome(error: Error): never {
+  if (!(error instanceof NoResponse)) throw error;
+  throw new CommandFailure(`${error.message}, so it may or may not be revoked: run the command again`, {
+    cause: error,
+  });
+}
+
+/**
+ * Revokes the certificate that this command uses. The voter closes the connection as soon as it enforces the revocation,
+ * so the response is lost. Each member then confirms by rejecting the certificate.
+ */
+async function revokeOwn(
+  subject: Subject,
+  plan: RevocationOutcome,
+  client: RegistryClient,
+  connection: ConnectionOptions,
+): Promise<RevocationOutcome> {
+  const members = await membersOf(connection);
+  try {
+    return await client.revoke({ ...subject, dryRun: false });
+  } catch (error) {
+    if (!(error instanceof NoResponse)) throw error;
+    const deadlineMs = performance.now() + OWN_REJECTION_TIMEOUT_MS;
+    const confirmations = await Promise.all(
+      members.map(async ({ address, ...member }): Promise<Confirmation> => {
+        return { ...member, state: address === null ? "unreachable" : await stateAt(address, connection, deadlineMs) };
+      }),
+    );
+    if (!confirmations.some(({ state }) => state === "confirmed")) throwAsUnknownOutcome(error);
+    const voters = confirmations.filter(({ role }) => role === "voter");
+    const hasQuorum = 2 * voters.filter(({ state }) => state === "confirmed").length > voters.length;
+    return { ...plan, confirmations, hasQuorum };
+  }
+}
+
+/** Waits until the member rejects this command's certificate. */
+async function stateAt(address: Address, connection: ConnectionOptions, deadlineMs: number): Promise<string> {
+  for (;;) {
+    const failure = await probe(address, connection);
+    if (failure !== null && isRejectedAsRevoked(failure)) return "confirmed";
+    if (performance.now() >= deadlineMs) return failure instanceof NoResponse ? "unreachable" : "unsupported";
+    await sleep(POLL_INTERVAL_MS);
+  }
+}
+
+async function membersOf({
+  addresses,
+  credentials,
+}: ConnectionOptions): Promise<(Omit<Confirmation, "state"> & { readonly address: Address | null })[]> {
+  const endpoints = addresses.map((each) => new Endpoint(each, credentials, 2 * STATUS_TIMEOUTS.timeoutMs));
+  try {
+    const path = "/etcdserverpb.Cluster/MemberList";
+    const lists = endpoints.map((each) => each.call(path, MemberListRequest, MemberListResponse, {}));
+    return (await Promise.any(lists)).members.map(({ ID, name, isLearner, clientURLs }) => {
+      const url = clientURLs.find((each) => each.startsWith("https://"));
+      const address = url === undefined ? null : parseAddress(url, true);
+      return { role: isLearner ? "learner" : "voter", id: ID.toString(16), name, address };
+    });
+  } catch (cause) {
+    const { message } = (cause as AggregateError).errors[0] as Error;
+    throw new CommandFailure(`no endpoint returned the member list (${message}), and nothing was changed`, { cause });
+  } finally {
+    for (const endpoint of endpoints) endpoint.close();
+  }
+}

@@ -1,0 +1,67 @@
+/** `quorate cluster revoke`: parses the flags. revocation.ts does the work. */
+import { CONFIRMATION_OPTIONS } from "../confirmation-prompt.ts";
+import { CONNECTION_OPTIONS } from "../connection/connection-options.ts";
+import { HOST_MEMBER_OPTIONS } from "../connection/member-on-this-host.ts";
+import { type OptionTable, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
+
+const KINDS: readonly string[] = ["client", "observer", "member", "token"];
+
+export const REVOKE_OPTIONS: OptionTable = {
+  kind: {
+    type: "string",
+    value: "KIND",
+    help:
+      "What NAME is: client, observer, member or token. A client's name or an observer's address then need not be on record, " +
+      "as for certificates that an earlier release issued.",
+    choices: KINDS,
+  },
+  "dry-run": CONFIRMATION_OPTIONS["dry-run"]!,
+  yes: { type: "boolean", short: "y", help: "Do not ask before revoking the certificate that this command uses." },
+  "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
+  ...CONNECTION_OPTIONS,
+  endpoints: {
+    ...CONNECTION_OPTIONS.endpoints!,
+    value: "URLS",
+    help: "Voters to connect to, separated by commas. Default: $ETCDCTL_ENDPOINTS, or the member on this machine.",
+  },
+  help: { type: "boolean", short: "h" },
+};
+
+const HELP = `Usage:
+
+  quorate cluster revoke NAME [flags]
+    Revoke a credential of the built-in CA on all members and observers, and close its connections. This cannot be undone. NAME is:
+
+      a client's name             all certificates issued for that name so far; "cluster client NAME" issues a valid one again
+      a client file               that one certificate
+      an observer                 its name or address
+      a join token                its text, or a file that holds it; - reads standard input
+      a removed member            its address
+      an ID or a serial number    as "cluster certificates" lists it
+
+    Run it on the machine of a voter, or anywhere with a --client-file, which must be root's if authentication is enabled.
+
+Flags:
+${optionsText(REVOKE_OPTIONS)}
+Exit codes: 0 it is revoked; 1 it is not, or some member or observer cannot enforce it; 2 invalid arguments, or an unreadable file.
+`;
+
+/** Resolves with the exit code. Rejects with {@link UsageError} or CommandFailure. */
+export async function revokeCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, REVOKE_OPTIONS);
+  if (values.help === true) {
+    process.stdout.write(HELP);
+    return 0;
+  }
+  if (names.length !== 1) throw new UsageError("give one name, file, address, ID or join token");
+  // An empty value probably comes from an unset shell variable, and the default might be another cluster.
+  const empty = ["data-dir", "client-file", "endpoints"].find((each) => values[each] === "");
+  if (empty !== undefined) throw new UsageError(`--${empty} has no value`);
+  const kind = values.kind as string | undefined;
+  if (kind !== undefined && !KINDS.includes(kind))
+    throw new UsageError(`--kind must be client, observer, member or token, not ${JSON.stringify(kind)}`);
+  // Imported lazily: these modules load much of the server, and shell completion imports this file.
+  const { subjectOf } = await import("./revocation-subject.ts");
+  const { revoke } = await import("./revocation.ts");
+  return revoke(subjectOf(names[0]!, kind ?? ""), values);
+}

@@ -1,0 +1,65 @@
+/**
+ * Offers the listing and revocation of credentials to both of their callers: the service quorate.Certificates on the
+ * client port, and the peer port routes for commands that hold this member's key. The code behind them is loaded at the
+ * first call.
+ */
+import { isGenuine } from "@quorate/lifecycle/join/join-token";
+import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
+import type { CertificateOperations, Member } from "@quorate/member";
+import type { Clock } from "@quorate/platform";
+import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
+import type { RouteHandlers } from "../peers/router.ts";
+import { BuiltInCa } from "./built-in-ca.ts";
+import { jsonRoute } from "./own-key-routes.ts";
+
+/** `directory` is the `authority` directory. */
+export function certificateOperationsOf(
+  member: Member,
+  service: RegistryService,
+  directory: string,
+  clock: Clock,
+): CertificateOperations {
+  const load = async (): Promise<CertificateOperations> => {
+    const { CertificateAdmin } = await import("@quorate/lifecycle/pki/certificate-admin");
+    const { inspectCertificate, listedMembers } = await import("./registry-view.ts");
+    const ca = new BuiltInCa(directory);
+    return new CertificateAdmin({
+      service,
+      role: () => {
+        if (member.upstream !== null) return "observer";
+        return member.state.membership.voters().some(({ id }) => id === member.id) ? "voter" : "learner";
+      },
+      view: () => {
+        const { membership } = member.state;
+        return {
+          registry: service.current,
+          members: listedMembers(membership.members(), member.id, service.current, ca),
+          isRemoved: (id) => /^[0-9a-f]+$/.test(id) && membership.isRemoved(BigInt(`0x${id}`)),
+          nowMs: clock.wallMs(),
+        };
+      },
+      inspectCertificate: (pem) => inspectCertificate(pem, ca, clock.wallMs()),
+      isGenuineToken: (code) => ca.hasKey && isGenuine(code, ca.joinTokenSecret),
+      reservedNames: [MEMBER_NAME, OBSERVER_NAME],
+    });
+  };
+  return {
+    list: async (request) => (await load()).list(request),
+    revoke: async (request, by) => (await load()).revoke(request, by),
+  };
+}
+
+/** Returns the handlers of the routes for commands on this machine. */
+export function certificateRoutes(operations: CertificateOperations, member: Member): RouteHandlers {
+  const textOf = (value: unknown): string => (typeof value === "string" ? value : "");
+  return {
+    certificates: jsonRoute(({ certificates }) =>
+      operations.list({ certificates: Array.isArray(certificates) ? certificates.map(textOf) : [] }),
+    ),
+    revoke: jsonRoute(({ name, kind, certificate, dryRun, user }) => {
+      const subject = { name: textOf(name), kind: textOf(kind), certificate: textOf(certificate) };
+      const own = member.state.membership.members().find(({ id }) => id === member.id);
+      return operations.revoke({ ...subject, dryRun: dryRun === true }, `${textOf(user)} on ${own?.name}`);
+    }),
+  };
+}
