@@ -161,7 +161,7 @@ export class FrontEnds implements Disposable {
           socket.destroy();
         });
       });
-      request.end(method === "GET" || method === "HEAD" ? undefined : body);
+      request.end(method === "PUT" || method === "POST" ? body : undefined);
     });
   }
 
