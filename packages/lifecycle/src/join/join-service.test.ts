@@ -8,7 +8,7 @@ import type { Member } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
 import type { MembersOutcome } from "../../../server/src/peers/peer-client.ts";
 import { BuiltInCa } from "../../../server/src/pki/built-in-ca.ts";
-import { type JoinHost, type JoinRequest, JoinService } from "./join-service.ts";
+import { type JoinHost, type JoinRegistry, type JoinRequest, JoinService } from "./join-service.ts";
 import { encodeJoinToken } from "./join-token.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "service-"));
@@ -33,14 +33,23 @@ const invitation = {
 };
 const code = encodeJoinToken(invitation, authority.joinTokenSecret);
 
+const NOTHING_REVOKED: JoinRegistry = {
+  unsyncedReason: () => null,
+  checkToken: () => null,
+  checkCertificate: () => null,
+  admitIssued: () => null,
+  revocationIdsOf: () => [],
+};
+
 interface Scene extends Partial<JoinHost> {
   readonly asked?: Partial<JoinRequest>;
   readonly known?: readonly Member[];
   readonly reached?: MembersOutcome;
+  readonly registry?: Partial<JoinRegistry>;
 }
 
 /** Returns the join service's response to a joining member. By default the service is a leader that would admit it. */
-function answerTo(wants: JoinRequest["wants"], { asked, known = [], reached, ...host }: Scene = {}) {
+function answerTo(wants: JoinRequest["wants"], { asked, known = [], reached, registry, ...host }: Scene = {}) {
   const members = [FIRST, ...known];
   const defaults: JoinHost = {
     clusterId: 7n,
@@ -60,6 +69,7 @@ function answerTo(wants: JoinRequest["wants"], { asked, known = [], reached, ...
   };
   const service = new JoinService({
     authority,
+    registry: { ...NOTHING_REVOKED, ...registry },
     admitObserver: () => assert.fail("no observer asks"),
     host: { ...defaults, ...host },
     client,
@@ -185,4 +195,14 @@ test("an observer token admits no member, even in a release without observers", 
   const contents = Buffer.concat([bytes.subarray(0, 36), bytes.subarray(52)]);
   const earlierProof = createHmac("sha256", authority.joinTokenSecret).update(contents).digest().subarray(0, 16);
   assert.notDeepEqual(bytes.subarray(36, 52), earlierProof);
+});
+
+test("a revoked join token stops every step up to the promotion, and no step runs before the registry is synced", async () => {
+  const registry = { checkToken: () => "revoked" };
+  for (const wants of ["certificate", "place", "vote"] as const) {
+    assert.equal(await refusal(wants, { registry, known: wants === "vote" ? [NEW] : [] }), "revoked");
+    assert.equal((await answerTo(wants, { registry: { unsyncedReason: () => "not synced" } })).kind, "later");
+  }
+  assert.equal((await answerTo("vote", { registry, known: [{ ...NEW, isLearner: false }] })).kind, "vote");
+  assert.match(await refusal("certificate", { registry: { admitIssued: () => "revoked" } }), /gets a new key/);
 });

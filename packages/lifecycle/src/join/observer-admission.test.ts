@@ -24,8 +24,8 @@ const admission: ObserverAdmission = {
 };
 
 /** The certificate, or why there is none. */
-function answerTo(proof: ObserverRequest["proof"], more: Partial<ObserverRequest> = {}): string {
-  const answer = admitObserver({ wants: "observer", hosts: ["a"], nowMs: NOW_MS, proof, ...more }, admission);
+function answerTo(proof: ObserverRequest["proof"], more: Partial<ObserverRequest> = {}, by = admission): string {
+  const answer = admitObserver({ wants: "observer", hosts: ["a"], nowMs: NOW_MS, proof, ...more }, by);
   return answer.kind === "observer" ? answer.certificate : answer.why;
 }
 
@@ -46,4 +46,15 @@ test("a join token admits an observer unless it is forged, expired or used, or t
 test("an expired certificate is renewed whatever the observer's clock says, but only with a valid signature", () => {
   assert.equal(answerTo({ certificate: "", signature: "valid" }, { nowMs: 0 }), "replaces 5");
   assert.match(answerTo({ certificate: "", signature: "forged" }), /not that of an observer/);
+});
+
+test("a revoked join token, certificate or key gets no certificate", () => {
+  const rejecting = (check: "checkToken" | "checkCertificate" | "admitIssued"): ObserverAdmission => {
+    const none = (): null => null;
+    const passing = { unsyncedReason: none, checkToken: none, checkCertificate: none, admitIssued: none };
+    return { ...admission, registry: { ...passing, revocationIdsOf: () => [], [check]: () => "revoked" } };
+  };
+  assert.equal(answerTo(token(3n), {}, rejecting("checkToken")), "revoked");
+  assert.equal(answerTo(token(3n), {}, rejecting("admitIssued")), "revoked");
+  assert.equal(answerTo({ certificate: "", signature: "valid" }, {}, rejecting("checkCertificate")), "revoked");
 });

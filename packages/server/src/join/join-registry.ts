@@ -20,7 +20,10 @@ export function joinRegistryOf(registry: RegistryController, ca: BuiltInCa): Joi
     admitIssued: (pem, token) => {
       const presented = presentedIn(pem);
       const reason = registry.verdict(presented);
-      if (reason === null) registry.recordIssued(presented, token === null ? {} : { token: tokenIdOf(token) });
+      // A request with a join token does not prove that its sender holds the key, so it must not alter that key's record.
+      const isUnproven = token !== null && registry.service.current.find(presented.kind, presented.key) !== undefined;
+      if (reason === null && !isUnproven)
+        registry.recordIssued(presented, token === null ? {} : { token: tokenIdOf(token) });
       return reason;
     },
     revocationIdsOf: (host) => {
