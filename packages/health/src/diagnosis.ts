@@ -6,6 +6,7 @@
 
 import { auditLogFindings } from "./findings/audit-log.ts";
 import { backupFindings } from "./findings/backups.ts";
+import { caRotationFindings } from "./findings/ca-rotation.ts";
 import { certificateFindings } from "./findings/certificates.ts";
 import { clusterSetupFindings } from "./findings/cluster-setup.ts";
 import { alarmFinding, corruptionFindings, revisionMismatchFindings } from "./findings/data-integrity.ts";
@@ -93,6 +94,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...resourceFindings(members),
     ...heavyHitterFindings(members),
     ...certificateFindings(members, nowMs),
+    ...caRotationFindings(members),
     ...backupFindings(members),
     ...auditLogFindings(members),
     ...largeRevisionFindings(report),

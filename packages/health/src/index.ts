@@ -9,6 +9,7 @@ export {
 } from "./backup-reports.ts";
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
 export { backupsText } from "./findings/backups.ts";
+export { caReportOf, keyLeftFinding } from "./findings/ca-rotation.ts";
 export { expiresSoon, remainingText, timeText } from "./findings/certificates.ts";
 export { divergedIn } from "./findings/divergence.ts";
 export { durationText, type Finding, type FindingKind, medianOf, sentencesOf } from "./findings/finding.ts";
@@ -62,7 +63,7 @@ export {
   type UnmergedWrites,
   type WriteTimes,
 } from "./report.ts";
-export type { InsecureSetting, SecurityReport } from "./security-reports.ts";
+export type { CaReport, InsecureSetting, SecurityReport } from "./security-reports.ts";
 export {
   type Fullness,
   fullnessOf,

@@ -6,7 +6,7 @@
 
 import type { BackupSettings, BackupsReport } from "./backup-reports.ts";
 import type { ObserversReport, UpstreamReport } from "./observer-reports.ts";
-import type { SecurityReport } from "./security-reports.ts";
+import type { CaReport, SecurityReport } from "./security-reports.ts";
 import type { SpaceReport, VolumeReport } from "./space-usage.ts";
 
 export interface ClusterReport {
@@ -122,6 +122,8 @@ export interface SelfReport {
   readonly isUnsynced?: boolean;
   /** The member's insecure settings. Absent if the member runs an older Quorate release. */
   readonly security?: SecurityReport;
+  /** The state of the built-in CA. Absent without one, on an observer, and in an older Quorate release. */
+  readonly ca?: CaReport;
   /**
    * True if the reporting process is an observer (read replica). An observer runs either outside the member list, or in
    * it as a learner that must not be promoted.

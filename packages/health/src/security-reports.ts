@@ -1,4 +1,4 @@
-/** The part of a member's health report that lists its insecure settings. */
+/** The parts of a member's health report that list its insecure settings, and describe the built-in CA. */
 
 /** A setting that exposes a member or its data. */
 export interface InsecureSetting {
@@ -13,4 +13,16 @@ export interface InsecureSetting {
 export interface SecurityReport {
   /** Only the root user receives the list, because it tells an attacker where to begin. */
   readonly forRoot?: { readonly insecureSettings: readonly InsecureSetting[] };
+}
+
+/** The state of the built-in CA's key, as one member knows it. */
+export interface CaReport {
+  /** The number of the latest rotation of the CA; 0 if there has been none. */
+  readonly rotationCount: number;
+  /** How far that rotation has come. From "retired" on it is complete, and from "dropped" on old clients are rejected. */
+  readonly phase: "none" | "trust" | "reissue" | "retired" | "dropped";
+  /** The names of the members that do not have a certificate of the new CA yet. */
+  readonly waitingMembers: readonly string[];
+  /** The names of the removed voters that have not confirmed the deletion of the current CA key. */
+  readonly removedKeyHolders: readonly string[];
 }

@@ -17,6 +17,11 @@ export interface ClusterStatus {
   readonly invitation: string | null;
   /** True if the requesting member was removed from this cluster. Default: false. */
   readonly hasRemoved?: boolean;
+  /**
+   * The hexadecimal fingerprints of all CAs that the cluster has had, by which a removed member recognizes it after a
+   * rotation of the CA. Default: only that of the join token.
+   */
+  readonly cas?: readonly string[];
 }
 
 /**
@@ -46,6 +51,7 @@ export interface AnsweringMember {
   /** The cluster's CA. */
   readonly authority: {
     readonly hasKey: boolean;
+    readonly allFingerprints?: readonly Buffer[];
     /**
      * Returns a new join token that lists these peer URLs and expires at `untilMs` (Unix time). Called only if this
      * member has the CA's private key.
@@ -74,9 +80,12 @@ export function statusOfMember(
   const voters = host.members().filter(({ id, isLearner }) => !isLearner && host.isConnected(id));
   const urls = voters.flatMap(({ peerUrls }) => peerUrls);
   const canAdmit = isServing?.() !== false && authority.hasKey && host.leader() !== 0n && urls.length > 0;
+  const hasRemoved = host.isRemoved(requesterId);
+  const cas = hasRemoved ? (authority.allFingerprints ?? []) : [];
   return {
     kind: "cluster",
     invitation: canAdmit ? authority.invite(urls, clock.wallMs() + TOKEN_TTL_MS) : null,
-    hasRemoved: host.isRemoved(requesterId),
+    hasRemoved,
+    ...(cas.length > 1 && { cas: cas.map((each) => each.toString("hex")) }),
   };
 }

@@ -162,7 +162,8 @@ export async function wasRemoved(
   const { statuses } = await handshakeAll(endpoints, network, id);
   return statuses.some((each) => {
     if (each.kind !== "cluster" || each.invitation === null || each.hasRemoved !== true) return false;
-    return decodeJoinToken(each.invitation).authority.equals(fingerprint);
+    const isFormerCa = Array.isArray(each.cas) && each.cas.includes(fingerprint.toString("hex"));
+    return isFormerCa || decodeJoinToken(each.invitation).authority.equals(fingerprint);
   });
 }
 

@@ -36,7 +36,7 @@ import {
   expiredText,
   FOR_OBSERVERS,
   isGenuine,
-  NOT_GENUINE,
+  notGenuineText,
   peerOf,
 } from "./join-token.ts";
 
@@ -133,7 +133,7 @@ export function hostOf(member: RunningMember): JoinHost {
 export interface JoinRegistry {
   /** Says why this member does not know all revocations yet; null once it does. */
   unsyncedReason(): string | null;
-  /** Checks a genuine join token. */
+  /** Checks a join token, without verifying it. Throws BadJoinToken. */
   checkToken(token: string): string | null;
   /** Checks a certificate that one of the cluster's CAs has signed, given as PEM. */
   checkCertificate(certificate: string): string | null;
@@ -196,7 +196,7 @@ export class JoinService {
     const unsynced = registry?.unsyncedReason() ?? null;
     if (unsynced !== null) return { kind: "later", why: `the member that was asked admits nobody: ${unsynced}` };
     if (asked.wants === "observer") return this.#options.admitObserver(asked);
-    if (!isGenuine(asked.code, authority.joinTokenSecret)) return refused(NOT_GENUINE);
+    if (!isGenuine(asked.code, authority.joinTokenSecret)) return refused(notGenuineText(asked.code, registry));
     const { memberId, replaces, untilMs } = decodeJoinToken(asked.code);
     if (memberId === FOR_OBSERVERS) {
       return refused(

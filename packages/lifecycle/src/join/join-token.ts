@@ -151,6 +151,19 @@ export function presentedToken(text: string): Presented {
 
 export const NOT_GENUINE = "the join token is not by a member of this cluster, or was altered";
 
+/**
+ * Returns why a token that is not genuine is rejected. A token of a CA that has been rotated cannot be verified, so
+ * `checkToken` is asked whether the registry knows a better reason.
+ */
+export function notGenuineText(code: string, registry?: { checkToken(token: string): string | null }): string {
+  try {
+    return registry?.checkToken(code) ?? NOT_GENUINE;
+  } catch (error) {
+    if (error instanceof BadJoinToken) return NOT_GENUINE;
+    throw error;
+  }
+}
+
 export function expiredText(untilMs: number): string {
   return `the join token expired at ${timeText(untilMs)}; create a new one`;
 }

@@ -14,7 +14,7 @@ import { createPublicKey, type KeyObject } from "node:crypto";
 import { type Clock, type Log, throwIfBroken } from "@quorate/platform";
 import type { Validity } from "../pki/renewal.ts";
 import type { JoinRegistry, ObserverAnswer, ObserverRequest } from "./join-service.ts";
-import { clockProblem, decodeJoinToken, expiredText, isGenuine, NOT_GENUINE } from "./join-token.ts";
+import { clockProblem, decodeJoinToken, expiredText, isGenuine, notGenuineText } from "./join-token.ts";
 
 /** An observer's public key, and the validity period of its current certificate (null if it has none). */
 export interface Subject {
@@ -84,9 +84,9 @@ export function admitObserver(asked: ObserverRequest, admission: ObserverAdmissi
 function subjectByToken(
   { code, publicKey }: { readonly code: string; readonly publicKey: string },
   nowMs: number,
-  { authority, host, clock }: ObserverAdmission,
+  { authority, registry, host, clock }: ObserverAdmission,
 ): Subject | string {
-  if (!isGenuine(code, authority.joinTokenSecret)) return NOT_GENUINE;
+  if (!isGenuine(code, authority.joinTokenSecret)) return notGenuineText(code, registry);
   const { memberId, untilMs } = decodeJoinToken(code);
   // Reject a join token that a member has already used. Operators assume that a used token is worthless, so they leave
   // it visible in systemd unit files and process listings.

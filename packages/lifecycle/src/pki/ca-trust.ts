@@ -1,6 +1,6 @@
 /** Derives from the state of CA rotation (rotation.ts) which CAs a machine trusts, and which chain it presents. */
 import { assert } from "@quorate/platform";
-import { type Ca, type CaSuccession, isCaDropped, type NewCa, type Rotation } from "./rotation.ts";
+import { type Ca, type CaSuccession, isCaDropped, type NewCa, type Rotation, successionOf } from "./rotation.ts";
 
 /**
  * The maximum number of cross-certificates that a member presents. Java accepts a chain of at most ten certificates. A
@@ -30,6 +30,12 @@ export function trustOf(state: Rotation | null, { latest, earlier, issuer }: CaS
   const isDropped = ({ fingerprint }: Ca): boolean => isCaDropped(state, fingerprint);
   const trusted = [...(next === null ? [] : [next]), ...older.filter((ca) => !isDropped(ca))];
   return { issuer, next, trusted, former: older.filter(isDropped), chain: chainOf(issuer, older) };
+}
+
+/** Returns the certificates of the dropped CAs of the cluster to which the CA `ca` belongs. */
+export function formerCasOf(state: Rotation | null, ca: string): string[] {
+  const succession = successionOf(state, ca);
+  return succession === null ? [] : trustOf(state, succession).former.map(({ certificate }) => certificate);
 }
 
 /** The chain is linear and skips no CA that it can include, because OpenSSL does not try alternative paths. */

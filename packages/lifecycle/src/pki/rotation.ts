@@ -8,7 +8,14 @@
  *
  * Invariant: every field only grows in a merge, so no phase moves backwards and no removed member's pin comes back.
  */
-import type { Presented } from "./verdict.ts";
+
+/** The fields of a credential that matter to a rotation; verdict.ts describes them. */
+interface Presented {
+  readonly kind: string;
+  readonly ca: string;
+  readonly key: string;
+  readonly name: string;
+}
 
 export const Phase = {
   /** The new CA is trusted, and voters fetch its key. The old CA still issues client certificates. */
@@ -221,7 +228,8 @@ export function successionOf(state: Rotation | null, ca: string): CaSuccession |
 export function rotationVerdict(state: Rotation, { kind, ca, key, name }: Presented): string | null {
   const latest = successionOf(state, ca)?.latest;
   if (latest === undefined || latest.fingerprint === ca) return null;
-  if (kind === "joinToken" || kind === "observerToken") return OLD_JOIN_TOKEN;
+  if (kind === "joinToken" || kind === "observerToken")
+    return "the join token was revoked by a rotation of the CA; create a new one";
   if (kind === "member") {
     return pinsOf(latest, key).length > 0 ? null : "the member's certificate was revoked by a rotation of the CA";
   }
@@ -231,7 +239,15 @@ export function rotationVerdict(state: Rotation, { kind, ca, key, name }: Presen
   return `${subject} was revoked by a rotation of the CA`;
 }
 
-export const OLD_JOIN_TOKEN = "the join token was revoked by a rotation of the CA; create a new one";
+/**
+ * Returns why an observer's certificate must not be renewed, or null. `issuer` is the CA that would sign the new one. An
+ * observer that is not pinned is tolerated like an old client, but an old key may have forged its certificate.
+ */
+export function renewalVerdict(state: Rotation | null, { ca, key }: Presented, issuer: string): string | null {
+  const latest = successionOf(state, issuer)?.latest;
+  if (ca === (latest?.fingerprint ?? issuer) || latest?.plan.observers.includes(key) === true) return null;
+  return "the observer was not known when the CA was rotated: start it with a new join token";
+}
 
 /** Returns the pins of this key, except those of removed members. */
 export function pinsOf({ plan, progress }: CaRotation, key: string): MemberPin[] {

@@ -260,9 +260,7 @@ export class JoinController {
 
   /** Returns the handlers of the peer port routes that require the built-in CA. */
   handlers(): RouteHandlers {
-    const ca = this.#ca;
     return {
-      caKey: ({ respond }) => respond(ca.hasKey ? text(200, ca.keyPem) : text(404, "")),
       renew: ({ respond }) => respond(text(this.#renew(true) ? 200 : 409, "")),
       leave: ({ request: { headers }, respond }) => {
         if (this.#scaleDown === null) return respond(NOT_FOUND);
@@ -319,7 +317,9 @@ export class JoinController {
       // Wait for promotion only if this member joined with the stored token, that is, if the token names its member ID.
       // A disaster recovery (`cluster rescue` or `cluster restore`) gives the member a new ID and makes it a voter, so
       // there is no promotion to wait for.
-      if (joinToken !== null && decodeJoinToken(joinToken).memberId === member.id) {
+      // A member that already votes does not ask either, because a rotation of the CA may have revoked its token.
+      const isVoter = member.state.membership.voters().some(({ id }) => id === member.id);
+      if (joinToken !== null && decodeJoinToken(joinToken).memberId === member.id && !isVoter) {
         await new JoiningMember(joinToken, this.#peerUrl, {
           ...this.#deps,
           isStopping: () => member.isStopping,
@@ -328,10 +328,12 @@ export class JoinController {
       while (!member.isStopping) {
         const others = member.state.membership.voters().filter(({ id }) => id !== member.id);
         const urls = others.flatMap(({ peerUrls }) => peerUrls);
+        const { fingerprint } = this.#ca;
         const answer = this.#ca.hasKey
           ? ({ kind: "answered", keyPem: this.#ca.keyPem } as const)
-          : await client.caKey(urls, KEY_TIMEOUT_MS);
-        if (answer.kind === "answered") {
+          : await client.caKey(urls, fingerprint.toString("hex"), KEY_TIMEOUT_MS);
+        // A rotation may have replaced the CA during the request.
+        if (answer.kind === "answered" && fingerprint.equals(this.#ca.fingerprint)) {
           this.#ca.becomeVoter(answer.keyPem);
           this.#renew();
           log.info("this member votes now, and can invite others");

@@ -44,7 +44,11 @@ export class JoinListener {
   constructor(options: JoinListenerOptions) {
     this.#service = new JoinService({
       ...options,
-      admitObserver: (asked) => admitObserver(asked, { ...options, verifyRenewal }),
+      admitObserver: (asked) =>
+        admitObserver(asked, {
+          ...options,
+          verifyRenewal: (proof, hosts) => verifyRenewal(proof, hosts, options.authority.certificates.join("")),
+        }),
     });
     const { handshakes = null, timers } = options;
     const raw = anonymousRouter({

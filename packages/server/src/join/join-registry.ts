@@ -3,6 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { addressBytes, addressText } from "@quorate/certificates";
 import type { JoinRegistry } from "@quorate/lifecycle/join/join-service";
 import { presentedToken, tokenIdOf } from "@quorate/lifecycle/join/join-token";
+import { renewalVerdict } from "@quorate/lifecycle/pki/rotation";
 import type { Presented } from "@quorate/lifecycle/pki/verdict";
 import type { BuiltInCa } from "../pki/built-in-ca.ts";
 import { presentedOf } from "../pki/certificate-facts.ts";
@@ -16,7 +17,11 @@ export function joinRegistryOf(registry: RegistryController, ca: BuiltInCa): Joi
   return {
     unsyncedReason: () => registry.unsynced()?.why ?? null,
     checkToken: (token) => registry.verdict(presentedToken(token)),
-    checkCertificate: (pem) => registry.verdict(presentedIn(pem)),
+    checkCertificate: (pem) => {
+      const presented = presentedIn(pem);
+      const { rotation } = registry.service.current;
+      return registry.verdict(presented) ?? renewalVerdict(rotation, presented, ca.fingerprint.toString("hex"));
+    },
     admitIssued: (pem, token) => {
       const presented = presentedIn(pem);
       const reason = registry.verdict(presented);

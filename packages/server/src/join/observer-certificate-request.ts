@@ -3,13 +3,14 @@
  * requests to renew such a certificate. lifecycle/src/join/observer-admission.ts handles the requests.
  */
 import { type KeyObject, sign, verify, X509Certificate } from "node:crypto";
+import { certificatesIn } from "@quorate/certificates";
 import type { ObserverRequest } from "@quorate/lifecycle/join/join-service";
 import type { Subject } from "@quorate/lifecycle/join/observer-admission";
 import { hostIn } from "../config/join-flags.ts";
 import { isObserverCertificate, validityOf } from "../pki/built-in-ca.ts";
 
 /**
- * Verifies a request to renew the certificate of an observer (a read replica). Returns null unless both hold: our CA
+ * Verifies a request to renew the certificate of an observer (a read replica). Returns null unless both hold: one of the CAs in `caPem`
  * issued the current certificate to an observer, and `hosts` is signed with that certificate's key. Throws if the
  * certificate is malformed.
  */
@@ -20,7 +21,7 @@ export function verifyRenewal(
 ): Subject | null {
   const presented = new X509Certificate(certificate);
   const isKnown =
-    presented.verify(new X509Certificate(caPem).publicKey) &&
+    certificatesIn(caPem).some(({ publicKey }) => presented.verify(publicKey)) &&
     isObserverCertificate(presented) &&
     verify("sha256", signedOf(hosts), presented.publicKey, Buffer.from(signature, "base64"));
   return isKnown ? { key: presented.publicKey, previous: validityOf(presented) } : null;

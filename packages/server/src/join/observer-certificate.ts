@@ -4,9 +4,9 @@
  * with a join token the first time, and with its current certificate for renewals, which are due after half of the
  * lifetime.
  */
-import { createPublicKey } from "node:crypto";
+import { createPublicKey, X509Certificate } from "node:crypto";
 import type { JoinClientDeps } from "@quorate/lifecycle/join/join-client";
-import { codeIn, decodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
+import { codeIn, decodeJoinToken, fingerprintOf, peerOf } from "@quorate/lifecycle/join/join-token";
 import { isOwnCa } from "@quorate/lifecycle/pki/recovered-ca";
 import { Backoff, throwIfBroken } from "@quorate/platform";
 import type { BuiltInCaConfig } from "../config/address-flag.ts";
@@ -107,6 +107,9 @@ export class ObserverCertificate {
     const caller = joinClientOf({ authority: files.fingerprint, peers: peerUrls.map(peerOf) }, this.#deps);
     const proof = { certificate: files.ownCertificate!.toString(), signature: signatureOf(hosts, files.memberKey()) };
     const { certificate, authority: ca } = await caller.ask({ wants: "observer", hosts, proof }, 0);
+    const issuer = fingerprintOf(new X509Certificate(ca).publicKey);
+    if (isOwnCa(files, issuer) && !issuer.equals(files.fingerprint))
+      throw new Error("the voter is at another step of the CA's rotation");
     files.acceptRenewal(certificate, ca);
   }
 }

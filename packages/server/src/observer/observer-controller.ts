@@ -223,7 +223,7 @@ export class ObserverController {
    * more than once, if the cluster that this observer (a read replica) follows has been replaced by another cluster.
    */
   start(member: Member, client: PeerClient, intervals: Intervals, obsolete: (news: Resync) => void): void {
-    intervals.every(RENEW_EVERY_MS, () => void this.#certificate?.renewIfDue(this.seeds));
+    intervals.every(RENEW_EVERY_MS, () => void this.renewCertificate());
     intervals.every(POLL_INTERVAL_MS, () => {
       this.#saveMembersOf(member);
       if (member.upstream === null || member.consensus.leader !== NO_NODE || this.#isCheckingReplacement) return;
@@ -233,6 +233,11 @@ export class ObserverController {
         else this.#isCheckingReplacement = false;
       });
     });
+  }
+
+  /** Makes one attempt to renew the observer's certificate, if that is due. A failure is only logged. */
+  async renewCertificate(): Promise<void> {
+    await this.#certificate?.renewIfDue(this.seeds);
   }
 
   #saveMembersOf({ id, state: { membership } }: Member): void {

@@ -145,9 +145,10 @@ export class PeerClient {
     );
   }
 
-  /** Fetches the private key of the built-in CA, as PEM. Only voters have it. */
-  caKey(urls: readonly string[], timeoutMs: number): Promise<KeyOutcome> {
-    return this.http.request(urls, { method: "GET", path: ROUTES.caKey.path, timeoutMs }, ({ status, body }) =>
+  /** Fetches the private key of the built-in CA with this hexadecimal fingerprint, as PEM. Only voters have it. */
+  caKey(urls: readonly string[], fingerprint: string, timeoutMs: number): Promise<KeyOutcome> {
+    const path = `${ROUTES.caKey.path}?ca=${fingerprint}`;
+    return this.http.request(urls, { method: "GET", path, timeoutMs }, ({ status, body }) =>
       status === 200 ? { kind: "answered", keyPem: body.toString("latin1") } : null,
     );
   }

@@ -47,6 +47,7 @@ export type RouteName =
   | ("message" | "stream" | "probe" | "snapshot" | "filesFormat" | "filesSnapshot")
   | ("version" | "members" | "promote" | "hashKv" | "leaseKeepAlive" | "leaseTimeToLive" | "downgradeEnabled")
   | ("registry" | "certificates" | "revoke")
+  | ("rotateCa" | "oldClients" | "keyDeleted")
   | ("report" | "database" | "checkpoint" | "observe" | "stopState" | "lineage")
   | ("identity" | "leave" | "diverged" | "recoveryLock" | "renew" | "caKey" | "join" | "greet" | "summary");
 
@@ -89,6 +90,9 @@ export const ROUTES: Readonly<Record<RouteName, Route>> = {
   caKey: route("GET", "/members/authority", "voter certificate"),
   certificates: route("POST", "/admin/certificates", "own key"),
   revoke: route("POST", "/admin/revoke", "own key"),
+  keyDeleted: route("POST", "/members/authority/deleted", "member certificate"),
+  oldClients: route("GET", "/members/old-clients", "member certificate"),
+  rotateCa: route("POST", "/admin/rotate-ca", "own key"),
   join: route("POST", "/join", "join token"),
   greet: route("POST", "/greet", "join secret"),
   summary: route("POST", "/members/summary", "none"),

@@ -4,7 +4,9 @@
  * whose issuer left no record.
  */
 import { randomBytes } from "node:crypto";
+import { dirname } from "node:path";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
+import { formerCasOf } from "@quorate/lifecycle/pki/ca-trust";
 import { type HolderFacts, recordFor, recordIdOf } from "@quorate/lifecycle/pki/issuance-records";
 import { type Issued, Registry } from "@quorate/lifecycle/pki/registry";
 import type {
@@ -14,6 +16,7 @@ import type {
   RegistryRequest,
 } from "@quorate/lifecycle/pki/registry-deps";
 import { RegistryService } from "@quorate/lifecycle/pki/registry-service";
+import { admitRotations } from "@quorate/lifecycle/pki/rotation-admission";
 import { type Presented, verdictOf } from "@quorate/lifecycle/pki/verdict";
 import type { CertificateOperations, Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
@@ -21,6 +24,7 @@ import { type Clock, Intervals, type Log, type Timers } from "@quorate/platform"
 import type { PeerClient } from "../peers/peer-client.ts";
 import type { RouteHandlers } from "../peers/router.ts";
 import { BuiltInCa } from "./built-in-ca.ts";
+import { ROTATION_VERIFIER } from "./ca-certificates.ts";
 import { certificateOperationsOf, certificateRoutes } from "./certificate-operations.ts";
 import { lossAdvice, RegistryFile } from "./registry-file.ts";
 import { RegistryGate } from "./registry-gate.ts";
@@ -59,6 +63,7 @@ export class RegistryController {
     this.#ca = new BuiltInCa(directory);
     this.#deps = deps;
     this.#intervals = new Intervals(timers);
+    const ownCa = this.#ca.fingerprint.toString("hex");
     this.service = new RegistryService({
       storage: new RegistryFile(directory, log),
       cluster: {
@@ -68,7 +73,10 @@ export class RegistryController {
         cas: () => this.#ca.trustedFingerprints,
       },
       fetch: (member, request, signal) => this.#fetch(member, request, signal),
-      admit: (_own, fetched) => fetched,
+      admit: (own, fetched) => ({
+        ...fetched,
+        rotation: admitRotations(own.rotation, fetched.rotation, ownCa, ROTATION_VERIFIER),
+      }),
       enforce: () => this.gate.recheck(),
       newId: () => randomBytes(8).toString("hex"),
       clock,
@@ -76,6 +84,7 @@ export class RegistryController {
       log,
     });
     this.gate = new RegistryGate({
+      formerCas: (file) => (dirname(file) === directory ? formerCasOf(this.service.current.rotation, ownCa) : []),
       verdict: (presented) => this.verdict(presented),
       unsynced: () => this.unsynced(),
       admitted: (presented, remoteAddress) => {

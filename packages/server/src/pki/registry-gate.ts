@@ -16,6 +16,7 @@ import { keyFingerprintOf } from "./ca-certificates.ts";
 import { presentedOf } from "./certificate-facts.ts";
 
 export interface RegistryGateDeps {
+  readonly formerCas: CertificateGate["formerCas"];
   /** Returns the reason why the registry rejects the certificate, or null. */
   verdict(presented: Presented): string | null;
   /** Returns null once the registry is synced. Until then, says why not, and whether waiting can help. */
@@ -42,6 +43,10 @@ export class RegistryGate implements CertificateGate {
 
   constructor(deps: RegistryGateDeps) {
     this.#deps = deps;
+  }
+
+  formerCas(trustedCaFile: string): readonly string[] {
+    return this.#deps.formerCas(trustedCaFile);
   }
 
   issuerIn(chain: readonly Certificate[]): string | null {

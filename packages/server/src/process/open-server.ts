@@ -61,6 +61,7 @@ import { RequestTracker } from "../peers/request-hooks.ts";
 import { type PeerPort, peerRouter } from "../peers/router.ts";
 import { exchangeSummary, handleSummary } from "../peers/split-brain-probe.ts";
 import { PeerTransport } from "../peers/transport.ts";
+import type { ProcessRotation } from "../pki/process-rotation.ts";
 import type { RegistryController } from "../pki/registry-controller.ts";
 import { recordCorruption, restoreCorruptionState } from "../recovery/corruption-marker.ts";
 import { handleDiverged } from "../recovery/diverged-member-route.ts";
@@ -111,6 +112,8 @@ export interface OpenedServer {
   readonly observerController: ObserverController | null;
   /** Keeps and enforces the certificate registry. Null without the built-in CA. */
   readonly registry: RegistryController | null;
+  /** Carries out this machine's part of a CA rotation. Null without the built-in CA. */
+  readonly rotation: ProcessRotation | null;
   readonly client: PeerClient;
   readonly splits: SplitDetector;
   readonly identity: MemberIdentity;
@@ -231,6 +234,7 @@ export async function openServer(
       ...(unmerged.dismissed.length === 0 ? {} : { dismissedWrites: unmerged.dismissed }),
       security: securityReportOf(config, member),
       ...(audit && { audit: audit.report() }),
+      ...(!member.isStopping && rotation?.report()),
       rescuedFrom: member.isStopping ? undefined : rescuePointOf(lineageOf(member.state)),
       ...(backups === null
         ? { predecessorBackups: member.isStopping ? undefined : lineageOf(member.state)?.backups }
@@ -305,6 +309,18 @@ export async function openServer(
       },
     );
 
+    const rotation: ProcessRotation | null =
+      registry &&
+      (await import("../pki/process-rotation.ts")).rotationOf(observerController, {
+        config: config.builtInCa!,
+        member,
+        client,
+        registry,
+        tls,
+        clock,
+        log: log.for("authority"),
+      });
+
     restoreCorruptionState(member, config, log);
     // An observer (a read replica) never takes backups, and must not delete backups based on its own view of the
     // cluster.
@@ -344,6 +360,7 @@ export async function openServer(
         handlers: {
           ...port.handlers,
           ...joinController?.handlers(),
+          ...rotation?.handlers(),
           ...registry?.handlers(port.handlers),
           ...(guard && {
             stopState: ({ respond }) => guard.report((state) => respond(text(200, `${idText(member.id)} ${state}`))),
@@ -394,6 +411,7 @@ export async function openServer(
       joinController,
       observerController,
       registry,
+      rotation,
       client,
       splits,
       identity,

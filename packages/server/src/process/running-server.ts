@@ -189,6 +189,7 @@ export class RunningServer {
     member.start();
     this.#hasStarted = true;
     if (this.#isStopping) return false;
+    this.#opened.rotation?.start(this.#intervals);
     registry?.start(member, client, (error) => this.#failed(error));
     // Open the peer port first, because the member needs its peers to become ready. The client ports open afterwards.
     listeners.openToPeers(handlers);
@@ -296,7 +297,7 @@ export class RunningServer {
     const { joinController, log } = this.#opened;
     if (this.#isStopping || joinController === null || !(await joinController.leave())) return;
     log.info("this member has left the cluster");
-    joinController.removed();
+    await this.#deleteCaKey();
     this.#interrupt({ kind: "removed" });
   }
 
@@ -375,8 +376,13 @@ export class RunningServer {
     // expect this member under another ID. So ask the peers first, unless the member's own Raft log contains its
     // removal.
     if (!this.isRemoved) await Promise.all([this.#recovery.askOthers(), this.#opened.identityMonitor.settled()]);
-    if (!this.#isStopping && this.isRemoved) this.#opened.joinController?.removed();
+    if (!this.#isStopping && this.isRemoved) await this.#deleteCaKey();
     this.#interrupt({ kind: "removed" });
+  }
+
+  async #deleteCaKey(): Promise<void> {
+    this.#opened.joinController?.removed();
+    await this.#opened.rotation?.confirmDeletion();
   }
 
   #interrupt(interruption: Interruption): void {

@@ -23,6 +23,11 @@ export interface GateRejection {
 
 export interface CertificateGate {
   /**
+   * Returns the PEM certificates of the CAs that a rotation has dropped from `trustedCaFile`. Chains are still verified
+   * against them, because the gate admits pinned members and observers that have not been reissued yet.
+   */
+  formerCas(trustedCaFile: string): readonly string[];
+  /**
    * Returns the fingerprint of the key of a verified chain's trust anchor. Returns null if that is not a built-in CA, in
    * which case the gate does not apply.
    */

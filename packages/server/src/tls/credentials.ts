@@ -22,7 +22,7 @@
 import type { X509Certificate } from "node:crypto";
 import { statSync } from "node:fs";
 import type { SecureContext, SecureContextOptions } from "node:tls";
-import type { CaPool } from "@quorate/certificates";
+import { CaPool, trustedByMember } from "@quorate/certificates";
 import { SECURITY_LEVEL, SystemTrust } from "@quorate/certificates/machine";
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import type { Clock, Log } from "@quorate/platform";
@@ -74,6 +74,8 @@ export class Credentials {
   readonly #system = new SystemTrust();
   #loaded: LoadedFiles;
   #checkedMs: number;
+  /** The dropped CAs that `#loaded` verifies against, as PEM; see {@link CertificateGate.formerCas}. */
+  #loadedFormerCas = "";
 
   /** Reads the files. Throws {@link UnusableTlsFile}. */
   constructor(config: TlsConfig, clock: Clock, log: Log, gate: CertificateGate | null = null) {
@@ -103,6 +105,16 @@ export class Credentials {
     return this.#loaded;
   }
 
+  /** Checks for changed files at once, for a caller that has just written them. */
+  reload(): void {
+    this.#recheck();
+  }
+
+  #formerCas(): string {
+    const { trustedCaFile } = this.config;
+    return trustedCaFile === null ? "" : (this.gate?.formerCas(trustedCaFile).join("") ?? "");
+  }
+
   #recheck(): void {
     const changed: string[] = [];
     const unlessUnusable = (use: () => void): void => {
@@ -117,7 +129,7 @@ export class Credentials {
         if (part.recheck()) changed.push(...part.files);
       });
     }
-    if (changed.length === 0) return;
+    if (changed.length === 0 && this.#formerCas() === this.#loadedFormerCas) return;
     unlessUnusable(() => {
       this.#loaded = this.#load();
       this.#log.info("loaded changed TLS files", { files: changed });
@@ -130,6 +142,9 @@ export class Credentials {
     for (const { warning } of new Set([presented, dialled].filter((each) => each !== null))) {
       if (warning !== null) this.#log.warn(warning);
     }
+    const former = this.#formerCas();
+    this.#loadedFormerCas = former;
+    const cas = trusted === null || former === "" ? trusted?.cas : new CaPool(trustedByMember(trusted.pem + former));
     const rules: SecureContextOptions = {
       // OpenSSL advertises these CAs to clients, and uses them to complete our own certificate chain. It does not
       // decide which certificates are trusted: packages/certificates does, by the same rules as Go.
@@ -150,8 +165,8 @@ export class Credentials {
         return dialContext;
       },
       revoked: this.#revoked.value,
-      acceptCas: () => trusted?.cas ?? this.#system.accepting,
-      dialCas: () => trusted?.cas ?? this.#system.dialling,
+      acceptCas: () => cas ?? this.#system.accepting,
+      dialCas: () => cas ?? this.#system.dialling,
       verified: new VerifiedLeaves(),
       pems: { own: [presented, dialled].flatMap((pair) => pair?.cert ?? []), trusted: trusted?.pem ?? null },
     };

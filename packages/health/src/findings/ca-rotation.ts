@@ -1,0 +1,58 @@
+/** Findings about the built-in CA's key: a rotation that is due, unfinished, or whose old clients are still accepted. */
+import type { ReportedMember } from "../report.ts";
+import type { CaReport } from "../security-reports.ts";
+import { type Finding, finding } from "./finding.ts";
+
+const ROTATE = "certificates --rotate-ca";
+
+export function caRotationFindings(members: readonly ReportedMember[]): Finding[] {
+  const report = caReportOf(members);
+  if (report === undefined) return [];
+  const { phase, waitingMembers, removedKeyHolders } = report;
+  if (phase === "trust" || phase === "reissue") {
+    const joining = phase === "trust" ? "No machine can join until it has advanced. " : "";
+    const title = `The rotation of the CA is unfinished${waitingMembers.length > 0 ? `: it waits for ${waitingMembers.join(", ")}` : ""}.`;
+    const advice = `${joining}It continues by itself while most voters run. To follow or resume it, run this on the machine of a voter.`;
+    return [finding("note", "ca-rotation", title, { advice, clusterCommand: ROTATE })];
+  }
+  const found: Finding[] = removedKeyHolders.length === 0 ? [] : [keyLeftFinding(removedKeyHolders)];
+  if (waitingMembers.length > 0) {
+    const title = `The rotation of the CA is unfinished on ${waitingMembers.join(", ")}, where the old CA key is still stored.`;
+    const advice = "A member completes it by itself when it starts. If it does not, its log output says why.";
+    found.push(finding("note", "ca-rotation", title, { advice }));
+  }
+  if (phase === "retired") {
+    found.push(
+      finding("note", "ca-old-clients", "Client certificates of the old CA are still accepted.", {
+        advice:
+          "Whoever has the old CA key can issue more of them. Renew the client files, and then run this on the machine of a voter, which lists the old clients before it asks.",
+        clusterCommand: "certificates --drop-old-clients",
+      }),
+    );
+  }
+  return found;
+}
+
+/** Returns the advice to rotate the CA because the removed voters with these names may have its key. */
+export function keyLeftFinding(names: readonly string[]): Finding {
+  const who = names.length === 1 ? `The removed voter ${names[0]} has` : `The removed voters ${names.join(", ")} have`;
+  return finding("note", "ca-key-left", `${who} not confirmed the deletion of the CA key.`, {
+    advice:
+      "Whoever gets such a disk can issue certificates for this cluster. Rotate the CA, on the machine of a voter.",
+    clusterCommand: ROTATE,
+  });
+}
+
+/** Returns the report that is furthest ahead, because members learn of each step at slightly different times. */
+export function caReportOf(members: readonly ReportedMember[]): CaReport | undefined {
+  const phases = ["none", "trust", "reissue", "retired", "dropped"];
+  return members
+    .flatMap(({ report }) => report?.ca ?? [])
+    .sort(
+      (a, b) =>
+        b.rotationCount - a.rotationCount ||
+        phases.indexOf(b.phase) - phases.indexOf(a.phase) ||
+        a.waitingMembers.length - b.waitingMembers.length ||
+        b.removedKeyHolders.length - a.removedKeyHolders.length,
+    )[0];
+}

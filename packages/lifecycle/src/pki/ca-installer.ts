@@ -1,0 +1,80 @@
+/**
+ * Keeps a member's or observer's CA files in step with the state of CA rotation. It is the part of a rotation that
+ * needs no other machine; rotation-controller.ts does the rest.
+ */
+import { type Log, throwIfBroken } from "@quorate/platform";
+import { type CaTrust, trustOf } from "./ca-trust.ts";
+import { type CaSuccession, type Rotation, sortedJson, successionOf } from "./rotation.ts";
+
+/** A machine's CA files. Each write is atomic and durable. Any member may throw a system error. */
+export interface CaStore {
+  /** Returns the fingerprint of the CA that issues certificates here. */
+  issuer(): string;
+  /** Returns the fingerprint of the CA that signed this machine's certificate; null if none that it knows has. */
+  ownSigner(): string | null;
+  /** Returns the private key of the CA `ca`; null if this machine lacks it. */
+  keyOf(ca: string): string | null;
+  /** Stores the key of a new CA. Throws if `key` is not the key of the CA `ca`. */
+  saveKey(ca: string, key: string): void;
+  /**
+   * Makes the files match `trust`, and deletes the keys of earlier CAs. Then reissues or requests this machine's
+   * certificate if an earlier CA signed it, and makes the ports use the new files.
+   */
+  install(trust: CaTrust): void;
+}
+
+export class CaInstaller {
+  readonly #store: CaStore;
+  readonly #log: Log;
+  /** The CA that issued here when the process started, by which this cluster's rotations are found. */
+  readonly #ownCa: string;
+  /** The JSON of the trust that the files are known to match. */
+  #installed = "";
+  #problem = "";
+
+  /** Throws if the store cannot be read. */
+  constructor(store: CaStore, log: Log) {
+    this.#store = store;
+    this.#log = log;
+    this.#ownCa = store.issuer();
+  }
+
+  /** Returns the succession of this machine's CAs; null if no rotation has begun. */
+  successionIn(state: Rotation | null): CaSuccession | null {
+    return successionOf(state, this.#ownCa);
+  }
+
+  /** Returns the fingerprint of the newest CA. */
+  latestCaIn(state: Rotation | null): string {
+    return this.successionIn(state)?.latest.fingerprint ?? this.#ownCa;
+  }
+
+  /**
+   * Makes the files match `state`, unless they did at the last call and `isForced` is false. Returns false if that has
+   * failed, which is logged once.
+   */
+  install(state: Rotation | null, isForced = false): boolean {
+    const succession = this.successionIn(state);
+    if (succession === null) return true;
+    // The files may be ahead of the state after a crash, or while a lost registry is fetched again. Going back would
+    // delete the new key.
+    const { latest } = succession;
+    const trust = trustOf(state, latest.fingerprint === this.#ownCa ? { ...succession, issuer: latest } : succession);
+    const { issuer, trusted, former, chain } = trust;
+    const json = sortedJson([chain, [[issuer], trusted, former].map((cas) => cas.map((ca) => ca.fingerprint))]);
+    if (json === this.#installed && !isForced) return true;
+    this.#installed = "";
+    try {
+      this.#store.install(trust);
+      this.#installed = json;
+      this.#problem = "";
+      return true;
+    } catch (error) {
+      throwIfBroken(error);
+      const { message } = error as Error;
+      if (message !== this.#problem) this.#log.warn("cannot update the CA files for a rotation; retrying", { error });
+      this.#problem = message;
+      return false;
+    }
+  }
+}

@@ -1,0 +1,295 @@
+/**
+ * Drives a CA rotation on one member. Every member runs it, and none coordinates, so a rotation continues whichever
+ * member or command is killed:
+ *
+ *   Trust     each member trusts the new CA; each voter fetches its key and reports Progress.Trusts
+ *     │         a majority of voters, and all connected members, have reported it
+ *   Reissue   each voter replaces the old key, reissues its certificate and reports Progress.Reissued
+ *     │         likewise
+ *   Retired   a member that was down takes the same steps when it returns
+ *
+ * rotation-admin.ts begins a rotation and drops old clients. The controller also records who has the CA key
+ * (key-holders.ts).
+ *
+ * Invariants:
+ * - A member reports a step only after its files are durable.
+ * - No voter deletes the old key before a majority of voters have the new one.
+ * - A CA's key goes only to a voter with a certificate of that CA, or with a pinned key.
+ */
+import { assert, type Clock, type Log, throwIfBroken } from "@quorate/platform";
+import { CaInstaller, type CaStore } from "./ca-installer.ts";
+import { type KeyedMember, removedHolders, withDeletion, withHolders } from "./key-holders.ts";
+import type { MemberKeys } from "./member-keys.ts";
+import type { Registry } from "./registry.ts";
+import {
+  type Ca,
+  type CaRotation,
+  type CaSuccession,
+  mergeRotations,
+  type NewCa,
+  NO_ROTATION,
+  Phase,
+  Progress,
+  pinsOf,
+  type Rotation,
+} from "./rotation.ts";
+
+/** How often {@link RotationController.tick} should be called. */
+export const ROTATION_TICK_MS = 500;
+/** How long a phase that a majority has completed waits for the other connected members. */
+const STRAGGLER_WAIT_MS = 10_000;
+/**
+ * How long after a member was last connected its report of having deleted the CA key is believed. A disk that turns up
+ * later may have been copied.
+ */
+const DELETION_WINDOW_MS = 60_000;
+
+/** An entry of the member list. IDs are hexadecimal. */
+export interface ListedMember {
+  readonly id: string;
+  readonly name: string;
+  readonly peerUrls: readonly string[];
+  readonly isLearner: boolean;
+}
+
+export interface RotationHost {
+  readonly id: string;
+  /** The fingerprint of this member's public key. */
+  readonly key: string;
+  readonly clusterId: string;
+  members(): readonly ListedMember[];
+  isRemoved(id: string): boolean;
+  /** True also for this member itself. */
+  isConnected(id: string): boolean;
+}
+
+/** Creates CAs and signs with their keys. Keys and certificates are opaque text. */
+export interface CaSigner {
+  create(): Ca & { readonly key: string };
+  sign(text: string, key: string): string;
+  /** Returns a cross-certificate for `ca`, signed by `signer`, whose private key is `signerKey`. */
+  crossSign(ca: Ca, signer: Ca, signerKey: string): string;
+}
+
+export interface RotationDeps {
+  readonly registry: {
+    readonly current: Registry;
+    /** True once the registries of a majority of voters have been merged. */
+    readonly isSynced: boolean;
+    /** Resolves when the change is durable on this member. */
+    update(change: (registry: Registry) => Registry): Promise<void>;
+  };
+  readonly host: RotationHost;
+  readonly store: CaStore;
+  readonly signer: CaSigner;
+  readonly keys: MemberKeys;
+  /** Asks these peer URLs in turn for the key of the CA `ca`. Resolves with null if none sends it. Never rejects. */
+  readonly fetchKey: (peerUrls: readonly string[], ca: string) => Promise<string | null>;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+export class RotationController {
+  readonly installer: CaInstaller;
+  readonly #deps: RotationDeps;
+  #isRunning = false;
+  #isDue = false;
+  #isStopped = false;
+  #problem = "";
+  /** The CA of the last rotation in which this member has taken all its steps. */
+  #doneWith = "";
+  /** The phase that a majority has completed, and since when (monotonic). */
+  #completed = { id: "", sinceMs: 0 };
+  /** When each member was last seen connected (monotonic), by the fingerprint of its key. */
+  readonly #connectedAtMs = new Map<string, number>();
+
+  constructor(deps: RotationDeps) {
+    this.#deps = deps;
+    this.installer = new CaInstaller(deps.store, deps.log);
+  }
+
+  get succession(): CaSuccession | null {
+    return this.installer.successionIn(this.#state);
+  }
+
+  get #state(): Rotation | null {
+    return this.#deps.registry.current.rotation;
+  }
+
+  /**
+   * Takes the next steps. Call it periodically, and whenever the registry has changed. The trusted CAs are updated
+   * before it returns.
+   */
+  tick(): void {
+    if (this.#isStopped) return;
+    const crossCertificates = this.#logged(() => this.#missingCrossCertificate());
+    // Installing deletes the key that must sign the missing cross-certificate, so it waits until that is recorded.
+    if (crossCertificates === null) this.installer.install(this.#state);
+    this.#isDue = true;
+    if (!this.#isRunning) void this.#run();
+  }
+
+  /** After this call, no file is written and no key is fetched. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    try {
+      while (this.#isDue && !this.#isStopped) {
+        this.#isDue = false;
+        await this.#recordHolders();
+        await this.#takeOwnSteps();
+        await this.#advance();
+      }
+      this.#problem = "";
+    } catch (error) {
+      this.#warn(error);
+    } finally {
+      this.#isRunning = false;
+    }
+  }
+
+  async #takeOwnSteps(): Promise<void> {
+    const { host, store, fetchKey, log } = this.#deps;
+    const wanted = this.succession?.latest;
+    if (wanted === undefined || this.#isStopped) return;
+    const { fingerprint } = wanted;
+    const crossCertificates = this.#missingCrossCertificate();
+    if (crossCertificates !== null) return this.recordIn(wanted, { crossCertificates });
+    if (fingerprint === this.#doneWith) return;
+    const voters = this.#voters();
+    if (!voters.some(({ id }) => id === host.id)) return;
+    if (store.keyOf(fingerprint) === null) {
+      const donors = voters.filter(({ id }) => id !== host.id && host.isConnected(id));
+      const key = await fetchKey(
+        donors.flatMap(({ peerUrls }) => peerUrls),
+        fingerprint,
+      );
+      if (key === null || this.#isStopped || this.succession?.latest.fingerprint !== fingerprint) return;
+      store.saveKey(fingerprint, key);
+      log.info("received the key of the new CA", { ca: fingerprint });
+    }
+    const { latest } = this.succession!;
+    if (this.#missingCrossCertificate() !== null || !this.installer.install(this.#state, true)) return;
+    assert(latest.fingerprint === fingerprint, "a member reports progress only in the latest rotation");
+    const isReissued = store.ownSigner() === fingerprint;
+    // Nobody waits for a member that has joined after the rotation.
+    if (latest.phase < Phase.Retired || pinsOf(latest, host.key).length > 0)
+      await this.recordIn(latest, { progress: { [host.id]: isReissued ? Progress.Reissued : Progress.Trusts } });
+    if (isReissued) this.#doneWith = fingerprint;
+  }
+
+  /**
+   * Returns the cross-certificate that the latest CA lacks if two rotations began at once and the losing CA has issued
+   * certificates, whose holders trust only that CA. Returns null if none is missing, or this member cannot sign it.
+   */
+  #missingCrossCertificate(): Record<string, string> | null {
+    const { latest, earlier: [previous] = [] } = this.succession ?? {};
+    if (latest === undefined || previous === undefined || previous.fingerprint in latest.crossCertificates) return null;
+    const key = this.#deps.store.keyOf(previous.fingerprint);
+    return key === null ? null : { [previous.fingerprint]: this.#deps.signer.crossSign(latest, previous, key) };
+  }
+
+  async #advance(): Promise<void> {
+    const { host, registry, clock, log } = this.#deps;
+    const latest = this.succession?.latest;
+    if (latest === undefined || latest.phase >= Phase.Retired || !registry.isSynced) return;
+    const needed = latest.phase === Phase.Trust ? Progress.Trusts : Progress.Reissued;
+    const voters = this.#voters();
+    const behind = voters.filter(
+      ({ id }) => (latest.progress[id] ?? 0) < needed || latest.progress[id] === Progress.Removed,
+    );
+    if ((voters.length - behind.length) * 2 <= voters.length) return;
+    const id = `${latest.fingerprint} ${latest.phase}`;
+    if (this.#completed.id !== id) this.#completed = { id, sinceMs: clock.monotonicMs() };
+    const isPatient = clock.monotonicMs() - this.#completed.sinceMs < STRAGGLER_WAIT_MS;
+    if (isPatient && behind.some((each) => host.isConnected(each.id))) return;
+    await this.recordIn(latest, { phase: latest.phase + 1 });
+    const message = latest.phase === Phase.Trust ? "the new CA issues certificates" : "the old CA is retired";
+    log.info(message, { ca: latest.fingerprint, without: behind.map(({ name }) => name) });
+  }
+
+  /** Records the voters as holders of the CA key, and voids the pins of removed members. */
+  async #recordHolders(): Promise<void> {
+    const { host, clock } = this.#deps;
+    const latest = this.succession?.latest;
+    const voters = this.#voters().map((each) => this.#keyed(each));
+    const connected = voters.filter(({ id }) => host.isConnected(id));
+    const nowMs = clock.monotonicMs();
+    for (const { key } of connected) this.#connectedAtMs.set(key, nowMs);
+    for (const [key, atMs] of this.#connectedAtMs)
+      if (nowMs - atMs > DELETION_WINDOW_MS) this.#connectedAtMs.delete(key);
+    // A voter that has been down since the rotation began never had the new key.
+    const holders = latest === undefined ? voters : connected;
+    if (voters.length > 1) await this.record(withHolders(this.#state, this.installer.latestCaIn(this.#state), holders));
+    if (latest?.plan.clusterId !== host.clusterId) return;
+    const removed = latest.plan.members.filter(({ id }) => host.isRemoved(id));
+    await this.recordIn(latest, { progress: Object.fromEntries(removed.map(({ id }) => [id, Progress.Removed])) });
+  }
+
+  /**
+   * Returns the key of the CA `ca` if the caller may have it, and otherwise null. The caller's certificate must be a
+   * member's, for the host of a current voter. `signer` is the CA that signed it, and `key` its public key.
+   */
+  keyFor(ca: string, caller: { readonly signer: string | null; readonly key: string }): string | null {
+    const latest = this.succession?.latest;
+    const isVoter = ({ id }: { readonly id: string }): boolean =>
+      this.#voters().some((voter) => voter.id === id || this.#keyed(voter).key === caller.key);
+    const isPinned = latest?.fingerprint === ca && pinsOf(latest, caller.key).some(isVoter);
+    return caller.signer === ca || isPinned ? this.#deps.store.keyOf(ca) : null;
+  }
+
+  /** Records that the removed voter with the public key `key` has deleted the CA key. Resolves when that is durable. */
+  async confirmDeletion(key: string): Promise<void> {
+    const atMs = this.#connectedAtMs.get(key) ?? Number.NEGATIVE_INFINITY;
+    if (this.#deps.clock.monotonicMs() - atMs > DELETION_WINDOW_MS) return;
+    await this.record(withDeletion(this.#state, this.installer.latestCaIn(this.#state), key));
+  }
+
+  /** Returns the removed voters that may still have the key of the newest CA. */
+  removedHolders(): KeyedMember[] {
+    const { host } = this.#deps;
+    const members = host.members().map((each) => this.#keyed(each));
+    return removedHolders(this.#state, this.installer.latestCaIn(this.#state), members, (id) => host.isRemoved(id));
+  }
+
+  /** Merges `change` into the rotation to the CA `ca`. Resolves when it is durable on this member. */
+  recordIn({ fingerprint, certificate: _certificate, ...known }: NewCa, change: Partial<CaRotation>): Promise<void> {
+    return this.record({ ...NO_ROTATION, rotations: { [fingerprint]: { ...known, ...change } } });
+  }
+
+  async record(rotation: Rotation): Promise<void> {
+    const state = this.#state ?? NO_ROTATION;
+    if (this.#isStopped || mergeRotations(state, rotation) === state) return;
+    await this.#deps.registry.update((registry) => registry.with({ rotation }));
+    this.#isDue = true;
+  }
+
+  #voters(): ListedMember[] {
+    return this.#deps.host.members().filter(({ isLearner }) => !isLearner);
+  }
+
+  #keyed({ id, name }: ListedMember): KeyedMember {
+    const { host, keys } = this.#deps;
+    return { id, name, key: id === host.id ? host.key : keys.keyOf(id) };
+  }
+
+  #logged<T>(read: () => T): T | undefined {
+    try {
+      return read();
+    } catch (error) {
+      this.#warn(error);
+      return undefined;
+    }
+  }
+
+  #warn(error: unknown): void {
+    throwIfBroken(error);
+    const { message } = error as Error;
+    if (message !== this.#problem)
+      this.#deps.log.warn("cannot take the next step of the CA rotation; retrying", { error });
+    this.#problem = message;
+  }
+}

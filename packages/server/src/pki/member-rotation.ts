@@ -1,0 +1,209 @@
+/**
+ * Connects CA rotation (lifecycle/src/pki/rotation-controller.ts) to a member's process: its files, its TLS credentials,
+ * the routes of its peer port, and its health report.
+ */
+import { createPublicKey } from "node:crypto";
+import type { IncomingMessage } from "node:http";
+import type { TLSSocket } from "node:tls";
+import type { CaReport } from "@quorate/health";
+import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
+import { MemberKeys } from "@quorate/lifecycle/pki/member-keys";
+import { type OldClient, oldClientsOf, Sightings } from "@quorate/lifecycle/pki/old-clients";
+import { type Pins, RotationAdmin } from "@quorate/lifecycle/pki/rotation-admin";
+import { ROTATION_TICK_MS, RotationController, type RotationHost } from "@quorate/lifecycle/pki/rotation-controller";
+import type { Member } from "@quorate/member";
+import { idText } from "@quorate/membership";
+import { type Clock, type Intervals, type Log, plainAddress, throwIfBroken } from "@quorate/platform";
+import type { BuiltInCaConfig } from "../config/address-flag.ts";
+import { json, text } from "../http/responses.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import type { PeerCall, RouteHandlers } from "../peers/router.ts";
+import { ROUTES } from "../peers/routes.ts";
+import type { PortCredentials } from "../tls/credentials.ts";
+import { BuiltInCa } from "./built-in-ca.ts";
+import { keyFingerprintOf } from "./ca-certificates.ts";
+import { caSignerOf, caStoreOf, keysFileIn } from "./ca-store.ts";
+import { jsonRoute } from "./own-key-routes.ts";
+import type { RegistryController } from "./registry-controller.ts";
+import type { OldClientList } from "./rotation-requests.ts";
+
+export interface MemberRotationDeps {
+  readonly config: BuiltInCaConfig;
+  readonly member: Member;
+  readonly client: PeerClient;
+  readonly registry: RegistryController;
+  readonly tls: PortCredentials;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const PEER_TIMEOUT_MS = 5000;
+/** How long a removed member delays its exit for each voter that it tells of having deleted the CA key. */
+const CONFIRM_TIMEOUT_MS = 2000;
+const PHASES: readonly CaReport["phase"][] = ["none", "trust", "reissue", "retired", "dropped"];
+
+/** ProcessRotation (process-rotation.ts) documents the public methods. */
+export class MemberRotation {
+  readonly #ca: BuiltInCa;
+  readonly #deps: MemberRotationDeps;
+  readonly #host: RotationHost;
+  readonly #keys: MemberKeys;
+  readonly #controller: RotationController;
+  readonly #admin: RotationAdmin;
+  readonly #sightings = new Sightings();
+
+  /** Writes nothing before {@link start}. */
+  constructor(deps: MemberRotationDeps) {
+    const { config, member, client, registry, tls, clock, log } = deps;
+    const ca = new BuiltInCa(config.directory);
+    this.#ca = ca;
+    this.#deps = deps;
+    this.#host = hostOf(member, fingerprintOf(createPublicKey(ca.memberKey())).toString("hex"));
+    this.#keys = new MemberKeys(keysFileIn(config.directory));
+    const store = caStoreOf(ca, () => {
+      if (ca.renew(config.host, clock, false, config.names) === "renewed") log.info("issued this member's certificate");
+      for (const each of [tls.client, tls.peer]) each.reload();
+    });
+    const shared = { registry: registry.service, host: this.#host, store, signer: caSignerOf(clock), clock, log };
+    this.#controller = new RotationController({
+      ...shared,
+      keys: this.#keys,
+      fetchKey: async (urls, fingerprint) => {
+        const answer = await client.caKey(urls, fingerprint, PEER_TIMEOUT_MS);
+        return answer.kind === "answered" ? answer.keyPem : null;
+      },
+    });
+    const issuer = () => ({ fingerprint: store.issuer(), certificate: ca.certificates[0]!.toString() });
+    this.#admin = new RotationAdmin(this.#controller, { ...shared, keys: this.#keys, issuer });
+  }
+
+  start(intervals: Intervals): void {
+    const { registry, member, clock, log } = this.#deps;
+    const tick = (): void => {
+      if (member.isStopping || this.#host.isRemoved(this.#host.id)) this.#controller.stop();
+      this.#controller.tick();
+    };
+    registry.service.onChange(tick);
+    intervals.every(ROTATION_TICK_MS, tick);
+    registry.onSeen((presented, address) => {
+      this.#sightings.record(registry.service.current, presented, plainAddress(address), clock.wallMs());
+    });
+    registry.onDialed((id, key) => {
+      try {
+        if (!member.isStopping) this.#keys.record(id, key, this.#host.isRemoved);
+      } catch (error) {
+        throwIfBroken(error);
+        log.debug("cannot store a member's public key; retrying", { error });
+      }
+    });
+  }
+
+  async confirmDeletion(): Promise<void> {
+    const { member, client, log } = this.#deps;
+    this.#controller.stop();
+    const request = { method: "POST", path: ROUTES.keyDeleted.path, timeoutMs: CONFIRM_TIMEOUT_MS } as const;
+    const tell = async ({ peerUrls }: { readonly peerUrls: readonly string[] }): Promise<void> => {
+      const answer = await client.http.request(
+        peerUrls,
+        request,
+        ({ status }) => ({ kind: "answered", status }) as const,
+      );
+      if (answer.kind !== "answered" || answer.status !== 200) throw new Error("not recorded");
+    };
+    await Promise.any(member.state.membership.voters().map(tell)).catch(() =>
+      log.warn("no voter has recorded that this member has deleted the CA key"),
+    );
+  }
+
+  report(): { readonly ca: CaReport } {
+    const status = this.#admin.status();
+    const ca = {
+      rotationCount: this.#controller.succession?.latest.plan.generation ?? 0,
+      phase: PHASES[status?.phase ?? 0] ?? "dropped",
+      waitingMembers: status?.waitingMembers ?? [],
+      removedKeyHolders: this.#controller.removedHolders().map(({ id, name }) => name || id),
+    };
+    return { ca };
+  }
+
+  handlers(): RouteHandlers {
+    return {
+      caKey: (call) => this.#sendKey(call),
+      keyDeleted: ({ request, respond }) => {
+        this.#controller.confirmDeletion(this.#callerOf(request).key).then(
+          () => respond(text(200, "")),
+          () => respond(text(503, "")),
+        );
+      },
+      oldClients: ({ respond }) => respond(json(200, JSON.stringify(this.#ownSightings()))),
+      rotateCa: jsonRoute((request) => this.#answer(request)),
+    };
+  }
+
+  /** A caller of an earlier release does not name the CA, and means the issuing one. */
+  #sendKey({ request, respond }: PeerCall): void {
+    const ca = /[?&]ca=([0-9a-f]+)/.exec(request.url ?? "")?.[1] ?? this.#ca.fingerprint.toString("hex");
+    const keyPem = this.#controller.keyFor(ca, this.#callerOf(request));
+    respond(keyPem === null ? text(404, "") : text(200, keyPem));
+  }
+
+  #callerOf({ socket }: IncomingMessage): { readonly signer: string | null; readonly key: string } {
+    const certificate = "encrypted" in socket ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
+    if (certificate === undefined) return { signer: null, key: "none" };
+    return { signer: this.#ca.signerOf(certificate), key: keyFingerprintOf(certificate) };
+  }
+
+  async #answer({ action, pins, ca }: Readonly<Record<string, unknown>>): Promise<object> {
+    const admin = this.#admin;
+    if (action === "plan") return { pins: await admin.plan() };
+    if (action === "status") return { status: admin.status() };
+    if (action === "oldClients") return this.#oldClients();
+    if (action === "drop") return admin.dropOldClients(String(ca));
+    if (action === "begin") await admin.begin(pins as Pins);
+    else if (action === "finish") await admin.finish(String(ca));
+    else throw new Error("the running member does not know this request: restart it with this release");
+    return {};
+  }
+
+  async #oldClients(): Promise<OldClientList> {
+    const { client, registry, clock } = this.#deps;
+    const others = this.#host.members().filter(({ id }) => id !== this.#host.id);
+    const request = { method: "GET", path: ROUTES.oldClients.path, timeoutMs: PEER_TIMEOUT_MS } as const;
+    const ask = async ({ id, peerUrls }: (typeof others)[number]): Promise<OldClient[] | null> => {
+      if (!this.#host.isConnected(id)) return null;
+      const answer = await client.http.request(peerUrls, request, ({ status, body }) =>
+        status === 200 ? ({ kind: "answered", seen: JSON.parse(body.toString()) as OldClient[] } as const) : null,
+      );
+      return answer.kind === "answered" ? answer.seen : null;
+    };
+    // Refreshing merges the records of client files that were renewed a moment ago. The list is useful without that too.
+    const [answers] = await Promise.all([
+      Promise.all(others.map(ask)),
+      registry.service.refresh().catch(throwIfBroken),
+    ]);
+    const sightings = [...this.#ownSightings(), ...answers.flatMap((each) => each ?? [])];
+    return {
+      clients: oldClientsOf(registry.service.current, sightings, clock.wallMs()),
+      silentMembers: others.filter((_, at) => answers[at] === null).map(({ id, name }) => name || id),
+    };
+  }
+
+  #ownSightings(): OldClient[] {
+    const { registry, clock } = this.#deps;
+    const { current } = registry.service;
+    for (const [{ remoteAddress = "" }, presented] of registry.gate.connections)
+      this.#sightings.record(current, presented, plainAddress(remoteAddress), clock.wallMs());
+    return this.#sightings.list(current);
+  }
+}
+
+function hostOf(member: Member, key: string): RotationHost {
+  return {
+    id: idText(member.id),
+    key,
+    clusterId: idText(member.state.membership.clusterId),
+    members: () => member.state.membership.members().map((each) => ({ ...each, id: idText(each.id) })),
+    isRemoved: (id) => /^[0-9a-f]{1,16}$/.test(id) && member.state.membership.isRemoved(BigInt(`0x${id}`)),
+    isConnected: (id) => id === idText(member.id) || member.network.activeSinceMs(BigInt(`0x${id}`)) !== null,
+  };
+}
