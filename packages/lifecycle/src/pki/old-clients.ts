@@ -1,6 +1,6 @@
 /** Finds the clients that still use an old CA after a rotation: from the registry, and from who actually connects. */
 import type { Registry } from "./registry.ts";
-import { successionOf } from "./rotation.ts";
+import { rotationsOf, successionOf } from "./rotation.ts";
 import { type Presented, presentedOf, verdictOf } from "./verdict.ts";
 
 /** A client, or an observer that is not pinned, with a certificate of an old CA. */
@@ -52,6 +52,16 @@ export function oldClientsOf(registry: Registry, sightings: readonly OldClient[]
   const all = [...unseen, ...sightings.toSorted((a, b) => (a.seenAtMs ?? 0) - (b.seenAtMs ?? 0))];
   const latest = new Map(all.map((each) => [`${each.name} ${each.address}`, each]));
   return [...latest].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, each]) => each);
+}
+
+/** True if an old CA has signed a client certificate that was neither recorded by its issuer nor seen before that CA's rotation. */
+export function isUnrecordedOldClient(registry: Registry, presented: Presented): boolean {
+  if (!isOldClient(registry, presented)) return false;
+  const { serial, key, name, ca } = presented;
+  const record = registry.find("client", serial);
+  if (record?.key !== key || record.name !== name) return true;
+  const successors = rotationsOf(registry.rotation, ca).filter(({ crossCertificates }) => ca in crossCertificates);
+  return record.isDiscovered === true && successors.some(({ plan }) => plan.startedAtMs <= record.recordedAtMs);
 }
 
 function isOldClient(registry: Registry, presented: Presented): boolean {

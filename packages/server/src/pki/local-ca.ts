@@ -7,6 +7,7 @@ import { accessSync, constants, existsSync, readdirSync, readFileSync, statSync 
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { markerPath } from "@quorate/lifecycle/directory/layout";
+import { successionOf } from "@quorate/lifecycle/pki/rotation";
 import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import { MachineClock } from "../system/clock.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
@@ -158,6 +159,18 @@ export function ownCertificates(dataDirectory: string): { caFile: string; certFi
 }
 
 /**
+ * Returns the certificates of the local member's CA, and of the other CAs that it knows from rotations. The first one
+ * issues. Returns none if the files are corrupt, or the current user cannot read the member's key.
+ */
+export function caCertificates(dataDirectory: string): X509Certificate[] {
+  try {
+    return ownCertificates(dataDirectory) === null ? [] : new BuiltInCa(`${dataDirectory}/authority`).certificates;
+  } catch {
+    return [];
+  }
+}
+
+/**
  * Opens the CA for signing. Throws a user-facing Error if this machine lacks the CA key or the current user cannot read
  * it.
  */
@@ -186,12 +199,20 @@ export function signingCertificate(dataDirectory: string): X509Certificate {
  * or user cannot sign certificates.
  */
 export function invite(dataDirectory: string, peerUrls: readonly string[], untilMs: number, replaces = 0n): string {
-  return recorded(dataDirectory, signingCa(dataDirectory).invite(peerUrls, untilMs, replaces));
+  return recorded(dataDirectory, invitingCa(dataDirectory).invite(peerUrls, untilMs, replaces));
 }
 
 /** Like {@link invite}, for `quorate serve --join TOKEN --observer` on any number of machines. */
 export function inviteObservers(dataDirectory: string, peerUrls: readonly string[], untilMs: number): string {
-  return recorded(dataDirectory, signingCa(dataDirectory).inviteObservers(peerUrls, untilMs));
+  return recorded(dataDirectory, invitingCa(dataDirectory).inviteObservers(peerUrls, untilMs));
+}
+
+/** Like {@link signingCa}, but also throws while a rotation has revoked the old CA's join tokens and the new CA issues none. */
+function invitingCa(dataDirectory: string): BuiltInCa {
+  const ca = signingCa(dataDirectory);
+  const { cas, registry } = ca.lineage();
+  if ((successionOf(registry.rotation, cas[0] ?? "")?.latest.fingerprint ?? cas[0]) === cas[0]) return ca;
+  throw new Error('the CA is being rotated: try again when "quorate cluster certificates --rotate-ca" has completed');
 }
 
 /** Records a join token in the certificate registry, and returns it. */

@@ -2,6 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import { listingOf } from "@quorate/lifecycle/pki/certificate-admin";
 import type { ListedMember } from "@quorate/lifecycle/pki/credential-listing";
+import { isUnrecordedOldClient } from "@quorate/lifecycle/pki/old-clients";
 import type { Issued, Registry } from "@quorate/lifecycle/pki/registry";
 import type { CertificateListing } from "@quorate/member";
 import { idText, type Member, parseUrl } from "@quorate/membership";
@@ -9,7 +10,7 @@ import { throwIfBroken } from "@quorate/platform";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { BuiltInCa } from "./built-in-ca.ts";
 import { keyFingerprintOf } from "./ca-certificates.ts";
-import { issuedOf } from "./certificate-facts.ts";
+import { issuedOf, presentedOf } from "./certificate-facts.ts";
 import { readRegistry } from "./registry-file.ts";
 
 /** Returns the members with their keys. The registry has the key of each member that another one has dialed. */
@@ -53,4 +54,14 @@ export function storedListing(dataDirectory: string, certificates: readonly stri
     registry.issued.some(({ memberId, name }) => memberId === id && name !== "");
   const lookups = certificates.map((pem) => inspectCertificate(pem, ca, nowMs));
   return listingOf({ registry, members, isRemoved, nowMs }, lookups, false);
+}
+
+/**
+ * True if an old CA has signed the client certificate, and the registry neither recorded its issuance nor saw it before
+ * the rotation. Whoever has the old CA key may then have made it. Throws a user-facing Error if the registry is lost.
+ */
+export function mayBeForged(dataDirectory: string, certificate: X509Certificate): boolean {
+  const ca = new BuiltInCa(`${dataDirectory}/authority`);
+  const signer = ca.signerOf(certificate) ?? "";
+  return isUnrecordedOldClient(readRegistry(ca.directory), presentedOf(certificate, signer));
 }

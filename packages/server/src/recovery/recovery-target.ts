@@ -319,8 +319,13 @@ export class RecoveryTarget {
    * cluster keeps can supply the old CA key.
    */
   createsCa(plan: NewClusterPlan): boolean {
-    const ca = this.#keylessCa();
+    const ca = this.#keylessCa(plan);
     return ca !== null && this.#caSource(ca, plan).kind === "create";
+  }
+
+  /** True if the new cluster uses the built-in CA of the old one. */
+  keepsCa(plan: NewClusterPlan): boolean {
+    return existsSync(`${this.config.dataDirectory}/authority/authority.pem`) && !this.createsCa(plan);
   }
 
   /**
@@ -479,7 +484,7 @@ export class RecoveryTarget {
    * Returns the built-in CA if its key is missing here. Returns null if the local member does not use the built-in CA,
    * or has the key.
    */
-  #keylessCa(): BuiltInCa | null {
+  #keylessCa(_plan: NewClusterPlan): BuiltInCa | null {
     const ca = this.#builtInCa();
     return ca?.hasKey === false ? ca : null;
   }
@@ -505,7 +510,7 @@ export class RecoveryTarget {
    * certificates stay valid. A new CA is created only if no voter that stays in the cluster can supply the key either.
    */
   #provideCa(plan: NewClusterPlan): void {
-    const ca = this.#keylessCa();
+    const ca = this.#keylessCa(plan);
     if (ca === null) return;
     makeDurably(ca.directory, this.#platform);
     const source = this.#caSource(ca, plan);

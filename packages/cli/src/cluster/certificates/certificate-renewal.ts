@@ -7,8 +7,8 @@ import type { X509Certificate } from "node:crypto";
 import type { ClientFileSource } from "@quorate/client/client-file";
 import { expiresSoon } from "@quorate/health";
 import { requestRenewal } from "@quorate/server/certificate-inspection";
-import { signingCertificate } from "@quorate/server/local-ca";
-import { storedListing } from "@quorate/server/registry-view";
+import { caCertificates, signingCertificate } from "@quorate/server/local-ca";
+import { mayBeForged, storedListing } from "@quorate/server/registry-view";
 import { CommandFailure, confirmPlan, printLine, sleep, stepsText, throwAsFailure } from "../confirmation-prompt.ts";
 import { STATUS_TIMEOUTS } from "../connection/connection-options.ts";
 import { signingDirectory, voterEndpoints } from "../connection/member-on-this-host.ts";
@@ -60,8 +60,8 @@ export async function renewMembers(
       `no member presents a certificate (${silent.url}: ${silent.problem}); one that starts renews its own if that is due`,
     );
   }
-  const { directory, ca } = localSigner(values);
-  const foreign = ours.find(({ chain }) => !isSignedBy(chain[0]!, ca));
+  const { directory, isOurs } = localSigner(values);
+  const foreign = ours.find(({ chain }) => !isOurs(chain[0]!));
   if (foreign !== undefined)
     throw new CommandFailure(`${foreign.url} is of another cluster than the member in ${directory}`);
   const early = ours.filter(({ chain }) => chain.slice(1).some((ca) => fromMsOf(ca) > Date.now()));
@@ -132,10 +132,10 @@ export async function renewFiles(
   days: number | undefined,
   values: OptionValues,
 ): Promise<boolean> {
-  const { directory, ca } = localSigner(values);
+  const { directory, isOurs } = localSigner(values);
   // Check that the cluster's CA has signed each file's certificate. Renewal copies the user name from the file, so a
   // forged file could otherwise obtain a certificate for any user.
-  const foreign = sources.find(({ file }) => !isSignedBy(file.certificate, ca));
+  const foreign = sources.find(({ file }) => !isOurs(file.certificate));
   if (foreign !== undefined) {
     const instead = `"${ownCommand()} cluster client NAME" writes a file for this one`;
     throw new CommandFailure(`${foreign.path} is of another cluster than the member in ${directory}: ${instead}`);
@@ -154,6 +154,12 @@ export async function renewFiles(
     return `reissue ${path}: a key and a certificate for ${name}, valid for ${days} days${change}`;
   });
   printLine(`${stepsText(steps)}\nCopies of the old files stay valid until they expire or are revoked.`);
+  for (const { path } of sources.filter(({ file }) => mayBeForged(directory, file.certificate))) {
+    printLine(
+      `Warning: the cluster has no record of ${path} from before the CA was rotated. An earlier release may have issued it, or someone ` +
+        "who has the old CA key. Go on only if you know where it comes from.",
+    );
+  }
   if (!(await confirmPlan(values))) return false;
   for (const request of requests) {
     try {
@@ -183,10 +189,15 @@ function refuseRevoked(sources: readonly ClientFileSource[], directory: string):
   }
 }
 
-function localSigner(values: OptionValues): { readonly directory: string; readonly ca: X509Certificate } {
+/** `isOurs` returns true if a current or earlier CA of the local cluster has signed a certificate. */
+function localSigner(values: OptionValues): {
+  readonly directory: string;
+  isOurs(certificate: X509Certificate): boolean;
+} {
   try {
     const directory = signingDirectory(values);
-    return { directory, ca: signingCertificate(directory) };
+    const cas = [signingCertificate(directory), ...caCertificates(directory)];
+    return { directory, isOurs: (certificate) => cas.some((ca) => isSignedBy(certificate, ca)) };
   } catch (error) {
     throw new CommandFailure(`certificates are renewed on the machine of a voter: ${(error as Error).message}`, {
       cause: error,

@@ -5,7 +5,7 @@
 import type { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { ClientFileSource, hasEndpoints } from "@quorate/client/client-file";
-import { directoryWithCa, ownCertificates } from "@quorate/server/local-ca";
+import { caCertificates, directoryWithCa } from "@quorate/server/local-ca";
 import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation-prompt.ts";
 import {
   CONNECTION_OPTIONS,
@@ -36,6 +36,11 @@ export const CERTIFICATES_OPTIONS: OptionTable = {
     value: "DAYS",
     help: "How long renewed client files are valid. Default: the original validity period of each.",
   },
+  "rotate-ca": { type: "boolean", help: "Replace the built-in CA and its key, or resume that." },
+  "drop-old-clients": {
+    type: "boolean",
+    help: "Reject the client certificates of the CAs that a rotation has replaced.",
+  },
   "write-out": { type: "string", short: "w", value: "table", help: "table or json.", choices: ["table", "json"] },
   ...CONFIRMATION_OPTIONS,
   "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
@@ -56,10 +61,15 @@ const HELP = `Usage:
     On the machine of a voter that was started with --address or --join: make all members renew their certificates now, or reissue the
     client FILEs with the members' current addresses.
 
+  quorate cluster certificates --rotate-ca [flags]
+  quorate cluster certificates --drop-old-clients [flags]
+    On the machine of such a voter: replace the CA and its key without downtime, and list the clients that still use the old CA. After
+    Ctrl-C, run it again. Old client files keep working until --drop-old-clients; --renew FILE moves one to the new CA.
+
 Flags:
 ${optionsText(CERTIFICATES_OPTIONS)}
-Exit codes: 0 all are valid for 30 more days, or were renewed; 1 some expire sooner, have expired, are not yet valid, are of another
-cluster or revoked, were not seen or were not renewed; 2 invalid arguments, or a FILE that is unreadable or has the wrong key.
+Exit codes: 0 all are valid for 30 more days, or were renewed or rotated; 1 some expire sooner, have expired, are not yet valid, are of another
+cluster or revoked, were not seen or were not renewed or rotated; 2 invalid arguments, or a FILE that is unreadable or has the wrong key.
 `;
 
 /** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandFailure}. */
@@ -76,6 +86,19 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
   if (format !== "table" && format !== "json")
     throw new UsageError(`--write-out must be table or json, not ${JSON.stringify(format)}`);
   if (format === "json" && flags.renew === true) throw new UsageError("--write-out json does not go with --renew");
+  const rotationFlag = ["rotate-ca", "drop-old-clients"].find((name) => flags[name] === true);
+  if (rotationFlag !== undefined) {
+    const other =
+      names.length > 0 ? "a FILE" : flags.renew === true ? "--renew" : format === "json" ? "--write-out json" : null;
+    if (other !== null) throw new UsageError(`--${rotationFlag} does not go with ${other}`);
+    // The data directory alone selects the cluster, so these flags would suggest that another one is changed.
+    const remote = ["endpoints", "client-file"].find((name) => flags[name] !== undefined);
+    if (remote !== undefined)
+      throw new UsageError(
+        `--${rotationFlag} does not go with --${remote}: run it on the machine of a voter, whose --data-dir selects the cluster`,
+      );
+    return (await import("./ca-rotation.ts")).rotationCommand(flags);
+  }
   // Imported lazily: these modules load much of the server, and shell completion imports this file.
   const { certificatesInFile, checkKeyInFile } = await import("@quorate/server/certificate-inspection");
   const { scanCertificates } = await import("./certificate-scan.ts");
@@ -106,7 +129,7 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
 
   // If an argument is a client file (a kubeconfig-like credentials file), connect to the endpoints in that file. Do not
   // do so if the member on this machine and the file belong to different clusters.
-  const local = localCaOf(flags, certificatesInFile);
+  const local = localCaOf(flags);
   const locatingFile = files.find((file) => file.isClientFile && !isOfAnotherCluster(file, local));
   const locatingPath = flags.endpoints === undefined ? locatingFile?.name : undefined;
   const values: OptionValues = { "client-file": locatingPath, ...flags };
@@ -133,6 +156,8 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
     issuanceText(issuance),
   );
   printLine(format === "json" ? JSON.stringify({ ...json, ...issuanceJson(issuance) }, null, 2) : text);
+  if (format === "table" && local !== null && local.otherCertificates!.length > 0)
+    await (await import("./ca-rotation.ts")).printOpenRotation(local.directory);
   return isHealthy ? 0 : 1;
 }
 
@@ -142,13 +167,12 @@ type Read = (contents: Uint8Array | string) => X509Certificate[];
  * Returns the built-in CA of the member on this machine. Returns null if there is none, or if this user cannot read its
  * files. Also returns null if --endpoints or --client-file selects the cluster and --data-dir is not given.
  */
-function localCaOf(flags: OptionValues, read: Read): LocalCa | null {
+function localCaOf(flags: OptionValues): LocalCa | null {
   const isNamed = flags.endpoints !== undefined || flags["client-file"] !== undefined;
   if (isNamed && flags["data-dir"] === undefined) return null;
   const directory = directoryWithCa(givenDirectory(flags), process.cwd());
-  const caFile = directory === null ? undefined : ownCertificates(directory)?.caFile;
-  const [certificate] = caFile === undefined ? [] : trustedIn(caFile, read);
-  return certificate === undefined ? null : { directory: directory!, certificate };
+  const [certificate, ...otherCertificates] = directory === null ? [] : caCertificates(directory);
+  return certificate === undefined ? null : { directory: directory!, certificate, otherCertificates };
 }
 
 /** Reads a client file or a certificate file. Throws {@link UsageError}. */

@@ -11,7 +11,7 @@ import { type ConnectionOptions, resolveConnection } from "../connection/connect
 import { UsageError } from "../option-parser.ts";
 import { shellQuote } from "../suggested-commands.ts";
 import { listingText, revokedText, shownName } from "./credential-table.ts";
-import { type CertificateFile, type CertificateInventory, isSignedBy } from "./expiry-report.ts";
+import type { CertificateFile, CertificateInventory } from "./expiry-report.ts";
 import {
   endpointsClient,
   isRejectedAsRevoked,
@@ -20,7 +20,7 @@ import {
   ownMemberClient,
   probe,
 } from "./registry-client.ts";
-import type { LocalCa } from "./trust-check.ts";
+import { isOfLocalCluster, type LocalCa } from "./trust-check.ts";
 
 export interface IssuanceReport {
   /** Null if the cluster has no built-in CA, or no member returned the list. */
@@ -43,7 +43,7 @@ export async function issuanceReportOf(
 ): Promise<IssuanceReport> {
   const chains = presentations.map(({ chain }) => chain).filter((chain) => chain.length > 0);
   const isSilent = presentations.every(({ problem }) => problem !== null);
-  const isLocal = local !== null && (isSilent || chains.some(([own]) => isSignedBy(own!, local.certificate)));
+  const isLocal = local !== null && (isSilent || chains.some(([own]) => isOfLocalCluster(own!, local)));
   if (!isLocal && !chains.flat().some((each) => isBuiltInCa(each.toString())))
     return { listing: null, caveat: null, revokedFiles: new Map() };
   const files = allFiles.filter(({ chain: [own] }) => isIssuedByBuiltInCa(own!) && !own!.ca);

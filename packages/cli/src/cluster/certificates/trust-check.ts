@@ -23,6 +23,13 @@ import {
 export interface LocalCa {
   readonly directory: string;
   readonly certificate: X509Certificate;
+  /** The CAs that a rotation has replaced or is introducing. Default: none. */
+  readonly otherCertificates?: readonly X509Certificate[];
+}
+
+/** True if a current or earlier CA of this machine's cluster has signed the certificate. */
+export function isOfLocalCluster(own: X509Certificate, { certificate, otherCertificates = [] }: LocalCa): boolean {
+  return [certificate, ...otherCertificates].some((ca) => isSignedBy(own, ca));
 }
 
 /**
@@ -30,7 +37,7 @@ export interface LocalCa {
  * member on this machine.
  */
 export function isOfAnotherCluster({ chain: [own] }: CertificateFile, local: LocalCa | null): boolean {
-  return local !== null && isIssuedByBuiltInCa(own!) && !isSignedBy(own!, local.certificate);
+  return local !== null && isIssuedByBuiltInCa(own!) && !isOfLocalCluster(own!, local);
 }
 
 /**
@@ -39,9 +46,13 @@ export function isOfAnotherCluster({ chain: [own] }: CertificateFile, local: Loc
  * is what the user types to run `quorate`.
  */
 export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalCa | null, program: string): Trust {
-  const cas = seen.presentations.flatMap(({ chain }) => builtInCaOf(chain) ?? []);
+  // After a rotation, a member's chain also has the earlier CAs, which have cross-signed the issuing one.
+  const chains = seen.presentations.flatMap(({ chain }) => (builtInCaOf(chain) === undefined ? [] : [chain.slice(1)]));
+  const cas = chains.flat().filter((each) => isBuiltInCa(each.toString()));
   const [problems, notes, foreign] = [new Set<string>(), new Set<string>(), new Set<string>()];
-  if (cas.some(({ publicKey }) => !publicKey.equals(cas[0]!.publicKey))) {
+  const isInFirstChain = ({ publicKey }: X509Certificate): boolean =>
+    chains[0]!.some((ca) => ca.publicKey.equals(publicKey));
+  if (!chains.every((chain) => chain.some(isInFirstChain))) {
     const each = seen.presentations.flatMap(({ url, chain }) =>
       builtInCaOf(chain) ? `${url} of ${issuerOf(chain[0]!)}` : [],
     );
@@ -62,6 +73,13 @@ export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalC
       foreign.add(name);
       const signers = `it is not signed by this cluster's CA, ${issuerOf(cas[0]!)}, and names ${issuerOf(own)}`;
       problems.add(`${name} is of another cluster: ${signers}. ${instead}`);
+    } else if (isBuiltIn && !own.ca && !chains.some(([issuer]) => isSignedBy(own, issuer!))) {
+      const renew = isClientFile
+        ? `On the machine of a voter, "${program} cluster certificates --renew ${shellQuote(name)}" moves it to the new CA.`
+        : instead;
+      problems.add(
+        `${name} is of a CA that has been rotated, and works only until the old clients are dropped. ${renew}`,
+      );
     } else {
       const problem = isClientFile ? clientFileProblem(file, seen, isBuiltIn ? cas : null) : null;
       if (problem !== null) problems.add(problem);

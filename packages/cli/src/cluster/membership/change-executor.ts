@@ -24,10 +24,12 @@ import {
 import {
   type Change,
   CLIENT_PORT_CLOSED,
+  caReportOf,
   hasMajority,
   hasOwnCa,
   inconclusiveAdvice,
   isQuorumKnownLost,
+  keyLeftFinding,
   leaderOf,
   type MemberState,
   memberStatesOf,
@@ -37,6 +39,7 @@ import {
   quorumText,
   removesLastKnownVoter,
   type Step,
+  sentencesOf,
   stepText,
 } from "@quorate/health";
 import { CommandFailure, confirmPlan, printLine, sleep, stepsText } from "../confirmation-prompt.ts";
@@ -46,6 +49,10 @@ import type { OptionValues } from "../option-parser.ts";
 import { collectStatus, diagnoseStatus } from "../status/status-collector.ts";
 import type { StatusReport } from "../status/status-report.ts";
 import { ownCommand } from "../suggested-commands.ts";
+
+/** How long a removed voter that was running gets to confirm that it has deleted the CA key. */
+const KEY_DELETION_WAIT_MS = 5000;
+const KEY_DELETION_POLL_MS = 200;
 
 /** How the processes of new members get started. */
 export interface JoinStrategy {
@@ -163,7 +170,24 @@ export class ChangeExecutor {
     const before = report.members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls);
     const gone = before.filter((url) => !urls.includes(url));
     if (gone.length > 0) printLine(clientAdvice(gone, hasOwnCa(after.members)));
+    await this.#adviseRotation(report, after);
     return true;
+  }
+
+  /** Recommends a rotation of the built-in CA if a voter that was just removed has not deleted the CA key. */
+  async #adviseRotation(before: StatusReport, after: StatusReport): Promise<void> {
+    const removed = before.members.filter(({ id }) => !after.members.some((each) => each.id === id));
+    const holdersIn = ({ members }: StatusReport): typeof removed =>
+      removed.filter((each) => caReportOf(members)?.removedKeyHolders.includes(each.name || each.id));
+    let holders = holdersIn(after);
+    const deadlineMs = performance.now() + KEY_DELETION_WAIT_MS;
+    while (holders.some(({ kind }) => kind === "reported") && performance.now() < deadlineMs) {
+      await sleep(KEY_DELETION_POLL_MS);
+      holders = await this.fetchStatus().then(holdersIn, () => holders);
+    }
+    if (holders.length === 0) return;
+    const advice = keyLeftFinding(holders.map(nameOf));
+    printLine(`${sentencesOf(advice)}\n  ${ownCommand()} cluster ${advice.clusterCommand}`);
   }
 
   /** Runs the steps of the membership change until the change is complete. `before` is the membership at the start. */

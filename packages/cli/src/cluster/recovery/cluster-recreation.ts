@@ -148,7 +148,14 @@ export async function recreateCluster(
   if (obstacle !== null)
     throw new CommandFailure(`${obstacle}. Nothing was changed here; see "${ownCommand()} cluster status"`);
   await finalCheck();
+  const lostVoters = recoveryTarget.keepsCa(recreation) ? left.filter(({ isLearner }) => !isLearner) : [];
   const created = await install(isRunning);
+  if (lostVoters.length > 0) {
+    printLine(
+      `The CA key stays on the disk of ${names(lostVoters)}. Unless that rejoins or is destroyed, rotate the CA when the cluster runs:  ` +
+        `${ownCommand()} cluster certificates --rotate-ca`,
+    );
+  }
   if (!isRunning && left.length > 0) {
     printLine(
       `Do not run this on the other machines: when the member here runs, "${ownCommand()} cluster resize" lets them in.`,

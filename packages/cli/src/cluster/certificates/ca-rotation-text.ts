@@ -1,0 +1,54 @@
+/** Formats the plan and the outcome of a CA rotation. Names and addresses come from certificates, so they are escaped. */
+import { timeText } from "@quorate/health";
+import { quoted } from "@quorate/platform";
+import type { ObserverPin, OldClientList, Pins, RotationStatus } from "@quorate/server/rotation-requests";
+
+/** `program` is what the user types to run `quorate`. */
+export function pinsText({ members, observers }: Pins, program: string): string {
+  const rows = [
+    ...members.map(({ name, peerUrl, key }) => ["member", name, peerUrl, `key ${key.slice(0, 16)}`]),
+    ...observers.map(({ name, address, key }) => ["observer", name || "-", address, `key ${key.slice(0, 16)}`]),
+  ];
+  const advice =
+    observers.length === 0 ? "" : `\nIf an observer is not yours, answer no, and run:  ${program} cluster revoke NAME`;
+  return `Only these machines get certificates of the new CA:\n${tableOf(rows)}${advice}`;
+}
+
+/** Returns a line for the members, and one for the observers, that still have certificates of the old CA. */
+export function waitingText({ waitingMembers, waitingObservers }: RotationStatus): string[] {
+  const nameOf = ({ name, address }: ObserverPin): string => name || address;
+  const listOf = (names: readonly string[]): string => names.map(printable).join(", ");
+  return [
+    waitingMembers.length > 0 &&
+      `Members that get their certificate, and delete the old key, when they start: ${listOf(waitingMembers)}`,
+    waitingObservers.length > 0 &&
+      `Observers that get their certificate when they reconnect: ${listOf(waitingObservers.map(nameOf))}`,
+  ].filter((line) => line !== false);
+}
+
+export function oldClientsText({ clients, silentMembers }: OldClientList): string {
+  const rows = clients.map(({ name, seenAtMs, address }) =>
+    seenAtMs === null
+      ? [name, "issued, not renewed, and not seen since the rotation"]
+      : [name, `connected ${timeText(seenAtMs)} from ${address}`],
+  );
+  const unasked =
+    silentMembers.length === 0 ? "" : `\nNot counted: connections to ${silentMembers.map(printable).join(", ")}.`;
+  const list =
+    rows.length === 0
+      ? "No client is known to use the old CA."
+      : `Clients that still use the old CA:\n${tableOf(rows)}`;
+  return list + unasked;
+}
+
+function tableOf(rows: readonly (readonly string[])[]): string {
+  const cells = rows.map((row) => row.map(printable));
+  const widths = (cells[0] ?? []).map((_, column) => Math.max(...cells.map((row) => row[column]!.length)));
+  return cells
+    .map((row) => `  ${row.map((cell, column) => cell.padEnd(widths[column]!)).join("  ")}`.trimEnd())
+    .join("\n");
+}
+
+function printable(text: string): string {
+  return quoted(text).slice(1, -1);
+}
