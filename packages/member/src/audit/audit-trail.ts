@@ -10,7 +10,7 @@
  */
 import type { Clock } from "@quorate/platform";
 import type { AuditKind } from "./audited-methods.ts";
-import { type AuditFields, fieldsText, quoted } from "./json-fields.ts";
+import { type AuditFields, fieldsText, isPlainByte, quoted } from "./json-fields.ts";
 import type { LineQueue } from "./line-queue.ts";
 import type { Verdict } from "./outcomes.ts";
 import { type AuditedReads, ReadSelection } from "./read-selection.ts";
@@ -117,7 +117,8 @@ export class AuditTrail {
     const { outcome, error, revision, kind } = event;
     this.#updateTime();
     const details = (event.fieldsText ?? "") + (event.fields === undefined ? "" : fieldsText(event.fields));
-    const result = `,"outcome":"${outcome}"${fieldsText({ error, revision })}`;
+    const reason = error === undefined ? "" : `,"error":${quoted(error)}`;
+    const result = `,"outcome":"${outcome}"${reason}${revision === undefined ? "" : `,"revision":${revision}`}`;
     const line = `${this.#timeText}${subjectText(event)}${details}${result}}\n`;
     const isRejection = outcome === "denied" || outcome === "failed";
     const isChange = !isRejection && kind !== "read";
@@ -149,7 +150,7 @@ export class AuditTrail {
     at += subject.length;
     for (let i = 0; i < keyLength; i++) {
       const byte = key[i]!;
-      if (byte < 0x20 || byte > 0x7e || byte === 0x22 || byte === 0x5c) return false;
+      if (!isPlainByte(byte)) return false;
       bytes[at++] = byte;
     }
     bytes.set(OK_TAIL, at);

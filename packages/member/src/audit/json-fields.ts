@@ -34,6 +34,10 @@ export function fieldsText(fields: AuditFields): string {
 
 /** Returns the JSON member for a key of `length` bytes, of which `bytes` holds at least those that a line can take. */
 export function bytesField(name: string, bytes: Uint8Array, length: number): string {
+  if (length <= FIELD_LENGTH_MAX && isPlain(bytes, length)) {
+    const buffer = bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, length);
+    return `,"${name}":"${buffer.toString("latin1", 0, length)}"`;
+  }
   const shown = Buffer.from(bytes.buffer, bytes.byteOffset, Math.min(length, FIELD_LENGTH_MAX));
   // Truncation may split the last character, which takes up to four bytes.
   const splitBytesMax = length > FIELD_LENGTH_MAX ? 3 : 0;
@@ -46,16 +50,29 @@ export function bytesField(name: string, bytes: Uint8Array, length: number): str
   return `,"${name}_base64":"${shown.toString("base64")}"${lengthField(name, length)}`;
 }
 
+/** True if the first `length` bytes need no escaping. */
+function isPlain(bytes: Uint8Array, length: number): boolean {
+  for (let i = 0; i < length; i++) if (!isPlainByte(bytes[i]!)) return false;
+  return true;
+}
+
+/** True for printable ASCII other than the quote and the backslash. */
+export function isPlainByte(byte: number): boolean {
+  return byte >= 0x20 && byte <= 0x7e && byte !== 0x22 && byte !== 0x5c;
+}
+
 /** Returns the members `key` and, unless the range is a single key, `range_end`. */
 export function rangeFields(key: Uint8Array, rangeEnd: Uint8Array): string {
   const end = rangeEnd.length === 0 ? "" : bytesField("range_end", rangeEnd, rangeEnd.length);
   return bytesField("key", key, key.length) + end;
 }
 
+const PLAIN = /^[ !#-[\]-~]*$/;
 const NOT_PRINTABLE = /[^ -~]/g;
 
 /** Returns the JSON string for the first {@link FIELD_LENGTH_MAX} characters of `text`. */
 export function quoted(text: string): string {
+  if (text.length <= FIELD_LENGTH_MAX && PLAIN.test(text)) return `"${text}"`;
   return JSON.stringify(text.slice(0, FIELD_LENGTH_MAX)).replace(NOT_PRINTABLE, escaped);
 }
 

@@ -10,16 +10,15 @@ import type { ReadSelection } from "./read-selection.ts";
 export const OPS_MAX = 512;
 const OPS_BYTES_MAX = 256 * 1024;
 
-/** One transaction of a nested request. Its operations are JSON objects without the closing brace. */
+/** One transaction of a nested request. */
 interface Level {
-  readonly compares: string[];
+  readonly compares: Step[];
   readonly success: Step[];
   readonly failure: Step[];
 }
 
-type Step = string | Level;
-
-const WRITE = /^\{"op":"(?:put|delete)"/;
+/** An operation is a JSON object without its closing brace. */
+type Step = { readonly isWrite: boolean; readonly text: string } | Level;
 
 export class TxnSummary {
   /** True if any branch has a write. */
@@ -31,22 +30,24 @@ export class TxnSummary {
   /** `txn` is borrowed until return. Nesting is handled without recursion, because it can be deeper than the stack. */
   constructor(txn: TxnRequest, reads: ReadSelection) {
     const levels: [TxnRequest, Level][] = [[txn, this.#root]];
-    const read = (op: string, { key, rangeEnd }: { key: Uint8Array; rangeEnd: Uint8Array }): string => {
+    const read = (op: string, { key, rangeEnd }: { key: Uint8Array; rangeEnd: Uint8Array }): Step => {
       this.hasSelectedRead ||= reads.includes(key, rangeEnd);
-      return `{"op":"${op}"${rangeFields(key, rangeEnd)}`;
+      return { isWrite: false, text: `{"op":"${op}"${rangeFields(key, rangeEnd)}` };
     };
     const stepOf = (op: RequestOp): Step => {
       if (op.kind === "range") return read("range", op.request);
-      if (op.kind === "none") return '{"op":"none"';
+      if (op.kind === "none") return { isWrite: false, text: '{"op":"none"' };
       if (op.kind === "txn") {
         const level: Level = { compares: [], success: [], failure: [] };
         levels.push([op.request, level]);
         return level;
       }
       this.hasWrite = true;
-      if (op.kind === "deleteRange") return `{"op":"delete"${rangeFields(op.request.key, op.request.rangeEnd)}`;
+      if (op.kind === "deleteRange")
+        return { isWrite: true, text: `{"op":"delete"${rangeFields(op.request.key, op.request.rangeEnd)}` };
       const { key, lease } = op.request;
-      return `{"op":"put"${rangeFields(key, NO_BYTES)}${lease === 0n ? "" : `,"lease":"${hex(lease)}"`}`;
+      const leaseText = lease === 0n ? "" : `,"lease":"${hex(lease)}"`;
+      return { isWrite: true, text: `{"op":"put"${rangeFields(key, NO_BYTES)}${leaseText}` };
     };
     for (const [{ compare, success, failure }, level] of levels) {
       for (const each of compare) level.compares.push(read("compare", each));
@@ -66,7 +67,7 @@ export class TxnSummary {
     const list = (steps: readonly Step[], ran: TxnResult | null, branch: string): void => {
       for (let i = 0; i < steps.length; i++) {
         const step = steps[i]!;
-        if (typeof step === "string") (WRITE.test(step) ? writes : reads).push(`${step}${branch}}`);
+        if ("text" in step) (step.isWrite ? writes : reads).push(`${step.text}${branch}}`);
         else levels.push([step, ran?.responses[i]?.responseTxn ?? null, branch]);
       }
     };
