@@ -9,6 +9,7 @@ import { freePort } from "@quorate/local-cluster/free-ports";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { newClientFile } from "../packages/cli/src/cluster/certificates/client-credentials-file.ts";
 import { inviteObservers } from "../packages/server/src/pki/local-ca.ts";
+import { linesOf } from "./audit-log/lines.ts";
 import { CHEAP_PASSWORDS, type CommandResult, MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 
 const REVOKED = /certificate refused: the client certificate of "\w+" has been revoked/;
@@ -28,6 +29,7 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
       // A member with a loopback --address serves its clients without TLS, unless it is given its own certificate.
       ...[`--cert-file=${own("member.pem")}`, `--key-file=${own("member.key")}`],
       ...[`--trusted-ca-file=${own("authority.pem")}`, "--client-cert-auth"],
+      `--audit-log=${join(directory, "audit.log")}`,
       ...[`--listen-client-urls=${secure},${plain}`, `--advertise-client-urls=${secure}`],
       ...[`--listen-peer-urls=${peer}`, `--initial-advertise-peer-urls=${peer}`, "--name=m1", `--data-dir=${data}`],
     ]);
@@ -196,5 +198,20 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
       stdout,
       /^client +root .* revoked .* by root at 127\.0\.0\.1\n(.+\n)*The list may lack recent changes/m,
     );
+  });
+
+  it("leaves the revocations, the joins and the connections that they end in the audit log", async () => {
+    await voter.end("SIGTERM");
+    const lines = linesOf(join(directory, "audit.log"));
+    const has = (method: string, outcome: string, text: RegExp): void =>
+      assert.ok(
+        lines.some((line) => line.method === method && line.outcome === outcome && text.test(JSON.stringify(line))),
+        `${method} ${text}`,
+      );
+    has("POST /admin/revoke", "ok", /"dry_run":false,"revoked":\["client app /);
+    has("Certificates/CertificateRevoke", "ok", /"revoked":\["/);
+    for (const method of ["TLS/Connection", "TLS/Handshake"]) has(method, "denied", /"name":"app".*has been revoked/);
+    has("POST /join", "ok", /"wants":"observer"/);
+    assert.ok(!lines.some(({ method, outcome }) => method === "GET /members/registry" && outcome !== "denied"));
   });
 });

@@ -4,6 +4,7 @@
  * with simulated ones.
  */
 
+export { revocationText } from "./audit/request-audit.ts";
 export type { Consensus } from "./consensus/consensus.ts";
 export type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "./consensus/peer-network.ts";
 export type { RaftLogStorage } from "./consensus/raft-log-storage.ts";

@@ -33,7 +33,7 @@ export interface Remote {
 }
 
 /** The front end or port at which a request arrived. */
-export type Via = "grpc" | "json" | "websocket" | "kv" | "console" | "http" | "peer" | "tls";
+export type Via = "grpc" | "json" | "websocket" | "kv" | "console" | "http" | "peer" | "tls" | "tcp";
 
 /** How the user was identified. */
 export type AuthMethod = "token" | "password" | "certificate" | "anonymous-reader";
@@ -120,11 +120,11 @@ export class AuditTrail {
     const reason = error === undefined ? "" : `,"error":${quoted(error)}`;
     const result = `,"outcome":"${outcome}"${reason}${revision === undefined ? "" : `,"revision":${revision}`}`;
     const line = `${this.#timeText}${subjectText(event)}${details}${result}}\n`;
-    const isRejection = outcome === "denied" || outcome === "failed";
-    const isChange = !isRejection && kind !== "read";
-    const isMajor = isChange || (this.isRequired && !isRejection && event.needsLine === true);
+    const isLimited = canBeFlooded(event);
+    const isChange = !isLimited && kind !== "read";
+    const isMajor = isChange || (this.isRequired && !isLimited && event.needsLine === true);
     if (this.#queue.backlogBytes >= (isMajor ? this.#backlogBytesMax : MINOR_BACKLOG_BYTES)) this.#drop(isChange);
-    else if (isRejection && !this.#limiter.admits(hostOf(event.remote), line.length, this.#clock.monotonicMs())) {
+    else if (isLimited && !this.#limiter.admits(hostOf(event.remote), line.length, this.#clock.monotonicMs())) {
       this.suppressedCount++;
     } else this.#add(line);
   }
@@ -232,6 +232,11 @@ function writeDecimal(bytes: Buffer, at: number, value: number): number {
     rest = tens;
   }
   return end;
+}
+
+/** True for the lines that a caller without any credential can cause: rejections, monitoring, and an abandoned join. */
+function canBeFlooded({ outcome, via }: AuditEvent): boolean {
+  return outcome === "denied" || outcome === "failed" || via === "http" || (via === "peer" && outcome === "unknown");
 }
 
 function hostOf({ address }: Remote): string {

@@ -7,6 +7,7 @@ import { AlarmAction, AlarmType, METHODS_BY_PATH, type MethodRow, prefixEnd, wat
 import * as messages from "@quorate/api/messages";
 import { NO_BYTES } from "@quorate/platform";
 import type { AuditFields } from "./json-fields.ts";
+import { revocationText } from "./request-audit.ts";
 
 /** The class of a request. Reads are logged by choice, and the other kinds always. */
 export type AuditKind = "write" | "admin" | "login" | "read";
@@ -197,6 +198,13 @@ const ROWS: Readonly<Record<string, Row>> = {
   "Health/Check": READ,
   "Health/Watch": READ,
   "Health/List": READ,
+  // The request's name may be a join token, so the line has what the response says was revoked.
+  "Certificates/CertificateRevoke": {
+    ...admin(messages.CertificateRevokeRequest, ({ dryRun }) => ({ dry_run: dryRun })),
+    response: of(messages.CertificateRevokeResponse, ({ revocations }) => ({
+      revoked: revocations.map(revocationText),
+    })),
+  },
   "Diagnosis/Report": READ,
   "History/Stamps": READ,
   "History/Moment": READ,

@@ -25,6 +25,11 @@ export interface RequestAudit {
   innerCallEnded(call: ServerCall, code: number, message: string): void;
 }
 
+/** Names a revoked credential for an audit line, such as "client app (serial 01ab)". A token's `value` is its ID. */
+export function revocationText({ label, kind, value }: Readonly<Record<"label" | "kind" | "value", string>>): string {
+  return `${label} (${kind} ${value})`.trimStart();
+}
+
 /** Returns the audit state of the client request that `call` serves; undefined without an audit log. */
 export function auditOf(call: Pick<ServerCall, "audit">): RequestAudit | undefined {
   return call.audit as RequestAudit | undefined;

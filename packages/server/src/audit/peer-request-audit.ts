@@ -10,7 +10,17 @@ import { remoteEndOf } from "./remotes.ts";
 
 /** The routes that members call all the time, or that only report on a member. */
 const ROUTINE: ReadonlySet<string> = new Set<RouteName>([
-  ...(["message", "stream", "probe", "filesFormat", "version", "members", "hashKv", "downgradeEnabled"] as const),
+  ...([
+    "message",
+    "stream",
+    "probe",
+    "filesFormat",
+    "registry",
+    "version",
+    "members",
+    "hashKv",
+    "downgradeEnabled",
+  ] as const),
   ...(["leaseKeepAlive", "leaseTimeToLive", "report", "stopState", "lineage", "identity", "greet", "summary"] as const),
 ]);
 

@@ -44,6 +44,8 @@ interface ListenerOptions {
   readonly decideMs?: number;
   /** Counts and limits the connections; several listeners may share one. Default: no limit. */
   readonly limiter?: ConnectionLimiter;
+  /** Called before a connection is closed because the limiter does not admit it. Default: no callback. */
+  readonly overLimit?: ((socket: Socket, reason: string) => void) | undefined;
   /**
    * If true, other processes may listen on the same port (SO_REUSEPORT); config/listen-urls.ts lists the platforms.
    * Default: false.
@@ -89,6 +91,7 @@ export class Listener {
   readonly #decideMs: number;
   readonly #otherUrls: readonly ServiceUrl[];
   readonly #reusePort: boolean;
+  readonly #overLimit: ListenerOptions["overLimit"];
   readonly #rejectPlaintext: ListenerOptions["rejectPlaintext"];
 
   /**
@@ -98,6 +101,7 @@ export class Listener {
   constructor(urls: readonly ServiceUrl[], tls: TlsAcceptor | null, log: Log, options: ListenerOptions = {}) {
     const { decideMs = DECIDE_MS, limiter = null, otherUrls = [], reusePort = false } = options;
     this.#reusePort = reusePort;
+    this.#overLimit = options.overLimit;
     this.#rejectPlaintext = options.rejectPlaintext;
     this.urls = urls;
     this.#otherUrls = otherUrls;
@@ -184,6 +188,7 @@ export class Listener {
     // Node caches the address at its first use. The kernel does not report it once the client has reset the connection.
     void socket.remoteAddress;
     if (this.#limiter?.admit(socket) === false) {
+      this.#overLimit?.(socket, REASON);
       socket.destroy();
       return;
     }
@@ -234,6 +239,7 @@ export class Listener {
         // Reject the connection before the TLS handshake, which would cost a signature and delay the client's next
         // attempt.
         if (tls === null || (wantsSlot && this.#limiter?.takeSlot(connection) === false)) {
+          if (tls !== null) this.#overLimit?.(socket, REASON);
           socket.destroy();
           return;
         }
@@ -258,6 +264,7 @@ export class Listener {
           const use = grpc(socket, received);
           this.#limiter?.trackUse(connection, use);
         } else {
+          this.#overLimit?.(socket, REASON);
           socket.write(TOO_MANY_CONNECTIONS);
           socket.destroySoon();
         }

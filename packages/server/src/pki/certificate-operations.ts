@@ -5,7 +5,7 @@
  */
 import { isGenuine } from "@quorate/lifecycle/join/join-token";
 import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
-import type { CertificateOperations, Member } from "@quorate/member";
+import { type CertificateOperations, type Member, revocationText } from "@quorate/member";
 import type { Clock } from "@quorate/platform";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
 import type { RouteHandlers } from "../peers/router.ts";
@@ -56,10 +56,16 @@ export function certificateRoutes(operations: CertificateOperations, member: Mem
     certificates: jsonRoute(({ certificates }) =>
       operations.list({ certificates: Array.isArray(certificates) ? certificates.map(textOf) : [] }),
     ),
-    revoke: jsonRoute(({ name, kind, certificate, dryRun, user }) => {
+    revoke: jsonRoute(async ({ name, kind, certificate, dryRun, user }, { audit }) => {
       const subject = { name: textOf(name), kind: textOf(kind), certificate: textOf(certificate) };
       const own = member.state.membership.members().find(({ id }) => id === member.id);
-      return operations.revoke({ ...subject, dryRun: dryRun === true }, `${textOf(user)} on ${own?.name}`);
+      audit?.({ fields: { local_user: textOf(user), dry_run: dryRun === true } });
+      const response = await operations.revoke(
+        { ...subject, dryRun: dryRun === true },
+        `${textOf(user)} on ${own?.name}`,
+      );
+      audit?.({ fields: { revoked: response.revocations.map(revocationText) } });
+      return response;
     }),
   };
 }

@@ -11,7 +11,7 @@ import type { TLSSocket } from "node:tls";
 import type { Certificate } from "@quorate/certificates";
 import type { Presented } from "@quorate/lifecycle/pki/verdict";
 import type { Log, Timer, Timers } from "@quorate/platform";
-import type { CertificateGate, GateRejection, GateWait } from "../tls/certificate-gate.ts";
+import { type CertificateGate, type GateRejection, type GateWait, REJECTED_LATER } from "../tls/certificate-gate.ts";
 import { keyFingerprintOf } from "./ca-certificates.ts";
 import { presentedOf } from "./certificate-facts.ts";
 
@@ -108,6 +108,7 @@ export class RegistryGate implements CertificateGate {
       closed.set(reason, (closed.get(reason) ?? 0) + 1);
       this.rejectedCount++;
       this.#open.delete(socket);
+      socket.emit(REJECTED_LATER, reason);
       socket.destroy();
     }
     for (const [reason, count] of closed) this.#deps.log.info("closed connections", { reason, count });

@@ -34,7 +34,7 @@ export type TrafficHandlers = Readonly<Record<Traffic, ListenerHandlers>>;
 interface ListenersDeps {
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Gets a line for each rejected TLS handshake. Default: no audit log. */
+  /** Gets a line for each rejected connection. Default: no audit log. */
   readonly audit?: AuditLog | null;
 }
 
@@ -59,6 +59,9 @@ export class Listeners {
     this.#all = (Object.keys(urls) as Traffic[]).flatMap((traffic) => {
       const endpoint = traffic === "peer" ? "peer" : "client";
       const rejected = new RejectedClients(config, platform);
+      const { audit } = platform;
+      const deny = (socket: Socket, via: "tls" | "tcp", method: string, error: string): void =>
+        audit?.record(socket, { via, kind: "login", method, fields: { port: traffic }, outcome: "denied", error });
       const acceptor = new TlsAcceptor(tls[endpoint], {
         endpoint,
         protocols: traffic === "client" || traffic === "http" ? ["h2", "http/1.1"] : ["http/1.1"],
@@ -67,21 +70,14 @@ export class Listeners {
         clock: platform.clock,
         timers: platform.timers,
         log,
-        rejected: (secure, error) =>
-          platform.audit?.record(secure, {
-            via: "tls",
-            kind: "login",
-            method: "TLS/Handshake",
-            fields: { port: traffic },
-            outcome: "denied",
-            error,
-          }),
+        rejected: audit ? (secure, error, stage) => deny(secure, "tls", `TLS/${stage}`, error) : undefined,
         ...this.#rejectionOptions(traffic, config, rejected),
       });
       return byAddress(urls[traffic], config.builtInCa !== null).map((group) => ({
         traffic,
         listener: new Listener(group, acceptor, log, {
           limiter: limiters[traffic === "http" ? "client" : traffic],
+          overLimit: (socket, reason) => deny(socket, "tcp", "TCP/Accept", reason),
           reusePort: config.reusePort,
           otherUrls: Object.values(urls).flat(),
           rejectPlaintext:

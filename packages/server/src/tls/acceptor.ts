@@ -12,7 +12,7 @@ import { addressText } from "@quorate/certificates";
 import { peerCertificates } from "@quorate/certificates/machine";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import { remoteOf } from "../system/sockets.ts";
-import type { GateWait } from "./certificate-gate.ts";
+import { type GateWait, REJECTED_LATER } from "./certificate-gate.ts";
 import { checkAccepted, NO_CERTIFICATE, type Rejection, type Resolver } from "./certificate-verification.ts";
 import type { Credentials, LoadedFiles } from "./credentials.ts";
 import { causeOf } from "./pem-files.ts";
@@ -44,8 +44,11 @@ export interface TlsAcceptorOptions {
    * client is then logged at debug level. Default: false.
    */
   readonly expectsJoiningMembers?: boolean;
-  /** Called for each rejection that is logged as a warning, before the connection is closed. Default: no callback. */
-  readonly rejected?: (secure: TLSSocket, error: string) => void;
+  /**
+   * Called before a connection is closed, for each rejected handshake that is logged as a warning, and for each open
+   * connection whose certificate is revoked. Default: no callback.
+   */
+  readonly rejected?: ((secure: TLSSocket, error: string, stage: "Handshake" | "Connection") => void) | undefined;
 }
 
 /** What the listener knows of a client before the handshake. */
@@ -111,7 +114,7 @@ export class TlsAcceptor {
       if (isOver) return;
       isOver = true;
       this.#log(remote, secure, rejection, level);
-      if (level === "warn") this.#options.rejected?.(secure, rejection.error);
+      if (level === "warn") this.#options.rejected?.(secure, rejection.error, "Handshake");
     };
     const fail = (error: NodeJS.ErrnoException): void => {
       const isCertificateMissing = error.code === "ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE";
@@ -138,6 +141,9 @@ export class TlsAcceptor {
         }
         if (isOver) return;
         isOver = true;
+        const { rejected } = this.#options;
+        if (rejected !== undefined)
+          secure.once(REJECTED_LATER, (error: string) => rejected(secure, error, "Connection"));
         if (!secure.destroyed) accepted(secure);
       });
     });

@@ -12,6 +12,9 @@ import type { Certificate } from "@quorate/certificates";
  */
 export type GateWait = "all" | "all but members" | "none";
 
+/** The event that an admitted socket emits, with the reason, before it is closed because its certificate is rejected. */
+export const REJECTED_LATER = "certificateRejected";
+
 export interface GateRejection {
   /** One sentence for the caller. */
   readonly error: string;
