@@ -12,7 +12,7 @@
 import { accessSync, constants, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
-import type { KeyValue } from "@quorate/api/messages";
+import type { KeyValue, Stamp } from "@quorate/api/messages";
 import { backupOf, isEncryptedName, openDestination } from "@quorate/server/backups";
 import { ownAmong } from "../backup/clone-detection.ts";
 import { inventoryOfDestination, inventoryOfMembers, type ListedBackup, sourceOf } from "../backup/inventory.ts";
@@ -43,9 +43,10 @@ export interface BackupsRead {
   }[];
   /**
    * Set if the backups do not reach back to the start of the period: deletions up to `revision` cannot be found, for
-   * the reason `why`. Null if the backups reach back far enough, or if --from named a specific backup.
+   * the reason `why`. Null if the backups reach back far enough, or if --from named a specific backup. With
+   * --by, `lacksAuthors` means that the backups reach back, but do not record who made each of those deletions.
    */
-  readonly uncovered: { readonly revision: number; readonly why: string } | null;
+  readonly uncovered: { readonly revision: number; readonly why: string; readonly lacksAuthors?: true } | null;
   /** The revision range of the requested time period, narrowed by the times of the backups. */
   readonly firstRevision: number;
   readonly lastRevision: number;
@@ -57,18 +58,24 @@ export interface BackupsRead {
  */
 type Source = Pick<ListedBackup, "name" | "place" | "timeMs" | "revision" | "members"> & { readonly isNamed?: true };
 
+/**
+ * Receives a record, which is valid only during the call, and the 1-based number of its backup. A deletion comes with
+ * its revision metadata, if the backup has that.
+ */
+export type TakeRecord = (record: KeyValue, source: number, stamp: Stamp | undefined) => void;
+
 /** The maximum number of backups to read. Each is a full database that has to be downloaded and scanned. */
 const BACKUPS_MAX = 12;
 
 /**
- * Passes every record of the key range in the backups to `take`; the record is valid only during that call. --from
- * selects the backups; by default they come from the members' backup lists. Rejects with CommandError if a named backup
- * is unavailable, or if any backup is corrupt or cannot be decrypted with the age `identities`.
+ * Passes every record of the key range in the backups to `take`. --from selects the backups; by default they come from
+ * the members' backup lists. Rejects with CommandError if a named backup is unavailable, or if any backup is corrupt or
+ * cannot be decrypted with the age `identities`.
  */
 export async function readBackups(
   session: Session,
   gap: Gap,
-  take: (record: KeyValue, source: number) => void,
+  take: TakeRecord,
   output: Output,
   identities: readonly string[],
 ): Promise<BackupsRead> {
@@ -86,18 +93,22 @@ export async function readBackups(
   const { key: first, rangeEnd: end } = gap.range;
   const isEndless = end.length === 1 && end[0] === 0;
   const read = [];
+  // The backups read so far have every deletion of the period up to this revision, with its author.
+  let attributedRevision = period.firstRevision - 1;
   for (const source of found) {
     const { name, timeMs } = source;
     let count = 0;
     const progress = (): string => `reading ${name}: ${counted(count, "record")}`;
-    const visit = (record: KeyValue): void => {
+    const visit = (record: KeyValue, stamp?: Stamp): void => {
       if (++count % 1000 === 0) output.progress(progress);
       if (Buffer.compare(record.key, first) < 0 || (!isEndless && Buffer.compare(record.key, end) >= 0)) return;
-      take(record, read.length + 1);
+      take(record, read.length + 1, stamp);
     };
     const { path, remove } = await fileOf(source, session.io.environment, output);
     try {
-      const { revision, compactRevision } = await visitSnapshotRecords(path, visit, remove, identities);
+      const { revision, compactRevision, hasMetadata } = await visitSnapshotRecords(path, visit, remove, identities);
+      if (isBefore(source, period) || (hasMetadata && compactRevision <= attributedRevision))
+        attributedRevision = Math.max(attributedRevision, revision);
       const isTooNew = read.length === 0 && !isBefore(source, period) && compactRevision >= period.firstRevision;
       if (isTooNew && source.isNamed !== true) {
         uncovered = {
@@ -113,6 +124,14 @@ export async function readBackups(
     } finally {
       remove();
     }
+  }
+  const lastGone = Math.min(bounds.compactRevision, period.lastRevision);
+  if (session.values.isSet("by") && attributedRevision < lastGone) {
+    uncovered ??= {
+      revision: lastGone,
+      why: "the backups do not record who made each of those deletions",
+      lacksAuthors: true,
+    };
   }
   const before = read.filter((each) => isBefore(each, period)).map(({ revision }) => revision + 1);
   const after = read.filter((each) => isAfter(each, period)).map(({ revision }) => revision);
@@ -157,8 +176,9 @@ async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] 
   const { values, io } = session;
   const typed = values.text("from");
   if (typed === "none") return "--from none was given";
-  if (values.isSet("by"))
-    return "--by selects only among the deletions in the cluster's history, so it leaves backups out";
+  if (values.isSet("by") && !values.isSet("identity")) {
+    return "only encrypted backups record who deleted a key, so --by leaves backups out unless --identity is given";
+  }
   const from = typed === "" || backupOf(typed) !== null ? typed : sourceOf(typed, io.environment);
   const named = backupOf(basename(from, ".gz"));
   const isUrl = /^\w+:\/\//.test(from);

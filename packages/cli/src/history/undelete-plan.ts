@@ -9,9 +9,9 @@
  *
  * A finished plan contains all values, so a later compaction cannot affect it.
  */
-import type { KeyValue, Stamp } from "@quorate/api/messages";
+import type { Stamp } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
-import type { BackupsRead, Gap } from "./backup-reader.ts";
+import type { BackupsRead, Gap, TakeRecord } from "./backup-reader.ts";
 import { changesOf } from "./change-stream.ts";
 import { Deletions } from "./deletion-summary.ts";
 import { byKeyAndRevision, ExternalSorter, foldedByKey, type Row } from "./external-sort.ts";
@@ -27,11 +27,8 @@ export interface UndeleteOptions {
   /** Only deletions by this user or client address are undone; null means all deletions. */
   readonly by: string | null;
   readonly leased: (typeof LEASED)[number];
-  /**
-   * Called if part of the period is compacted. Passes each backup record to `take`, with the 1-based number of its
-   * backup.
-   */
-  readBackups(gap: Gap, take: (record: KeyValue, source: number) => void): Promise<BackupsRead>;
+  /** Called if part of the period is compacted. Passes each backup record to `take`. */
+  readBackups(gap: Gap, take: TakeRecord): Promise<BackupsRead>;
 }
 
 /**
@@ -91,8 +88,12 @@ export interface Plan {
   readonly sums: { sizeBytes: number; leased: number; unleased: number; young: number };
 }
 
-/** The kind of a row: a deletion selected for undoing, a deletion that is not selected, or a record from a backup. */
-type Found = "chosen" | "passed" | "backup";
+/**
+ * The kind of a row. "chosen" is a deletion in the history that is selected for undoing, and "passed" one that is not.
+ * "backup-chosen" and "backup-passed" are the same for a deletion that a backup records with its time and author.
+ * "backup" is any other record from a backup.
+ */
+type Found = "chosen" | "passed" | "backup" | "backup-chosen" | "backup-passed";
 
 /**
  * Builds the plan. Rejects with CompactedError if a compaction removes revisions during planning, or with another
@@ -106,10 +107,11 @@ export async function planOf(reader: HistoryReader, options: UndeleteOptions, ou
   try {
     let bounds = await reader.bounds();
     const period = await periodOf(reader, options.boundaries, bounds.revision);
+    const chosen = new Deletions();
     let backups: BackupsRead | null = null;
     if (period.firstRevision <= Math.min(bounds.compactRevision, period.lastRevision)) {
-      const take = (record: KeyValue, source: number): void => found.add(record, "backup", source);
-      backups = await options.readBackups({ range: reader.range, period, bounds }, take);
+      const gap = { range: reader.range, period, bounds };
+      backups = await options.readBackups(gap, backupCollector(gap, options, found, chosen));
       // Fetch the current and compaction revisions again, because reading the backups may have taken minutes.
       bounds = await reader.bounds();
     }
@@ -117,14 +119,14 @@ export async function planOf(reader: HistoryReader, options: UndeleteOptions, ou
       period,
       bounds,
       backups,
-      chosen: new Deletions(),
+      chosen,
       unsure: new Deletions(),
       keys,
       tallies: new Tallies(),
       sums: { sizeBytes: 0, leased: 0, unleased: 0, young: 0 },
     };
     await readDeletions(reader, options, plan, found, output);
-    await decide(reader, options, plan, candidatesOf(found, plan), output);
+    await decide(reader, options, plan, candidatesOf(found, plan, options), output);
     return plan;
   } catch (error) {
     keys.close();
@@ -132,6 +134,31 @@ export async function planOf(reader: HistoryReader, options: UndeleteOptions, ou
   } finally {
     found.close();
   }
+}
+
+/** Returns the function that adds backup records to `found`, and the selected deletions among them to `chosen`. */
+function backupCollector(
+  { period, bounds }: Gap,
+  { by }: UndeleteOptions,
+  found: ExternalSorter<Found>,
+  chosen: Deletions,
+): TakeRecord {
+  // Backups overlap, so a deletion is listed only from the first backup that has it.
+  let listed = { revision: 0, source: 0 };
+  return (record, source, stamp) => {
+    if (stamp === undefined || stamp.timeMs === 0) return found.add(record, "backup", source);
+    const { key, modRevision: revision } = record;
+    const isChosen = isBy(by, stamp) && positionInPeriod(period, revision, stamp) === "inside";
+    found.add(record, isChosen ? "backup-chosen" : "backup-passed", source);
+    const isListed = revision <= listed.revision && source !== listed.source;
+    if (!isChosen || isListed || revision > bounds.compactRevision) return;
+    chosen.add(key, revision, stamp);
+    listed = { revision, source };
+  };
+}
+
+function isBy(by: UndeleteOptions["by"], stamp: Stamp | undefined): boolean {
+  return by === null || stamp?.user === by || stamp?.address === by;
 }
 
 /** Collects the deletions. Reads past the end of the period, in order to find each key's last deletion. */
@@ -147,7 +174,6 @@ async function readDeletions(
   // period, this read fails, and the next planning attempt reads backups.
   const firstRevision = plan.backups === null ? period.firstRevision : bounds.compactRevision + 1;
   if (period.firstRevision > period.lastRevision) return;
-  const isBy = (stamp: Stamp | undefined): boolean => by === null || stamp?.user === by || stamp?.address === by;
   let count = 0;
   for await (const deletions of changesOf(reader, {
     firstRevision,
@@ -158,7 +184,7 @@ async function readDeletions(
     for (const deletion of deletions) {
       const { key, modRevision } = deletion;
       const stamp = stamps.get(modRevision);
-      const place = isBy(stamp) ? positionInPeriod(period, modRevision, stamp) : "outside";
+      const place = isBy(by, stamp) ? positionInPeriod(period, modRevision, stamp) : "outside";
       if (place !== "outside") (place === "inside" ? plan.chosen : plan.unsure).add(key, modRevision, stamp);
       found.add(deletion, place === "inside" ? "chosen" : "passed");
     }
@@ -186,11 +212,16 @@ interface KeyFacts {
 /**
  * Yields the candidates for restoring, which are of two kinds:
  * - The last deletion of a key, if any deletion of that key was selected to be undone.
- * - The last backed-up version of a key, if the key may have been deleted in the period.
+ * - The last backed-up version of a key, if a backup shows that its deletion is selected. If no backup shows the
+ *   deletion's time and author, it is enough that the key may have been deleted in the period, unless --by is given.
  */
-function* candidatesOf(found: ExternalSorter<Found>, { bounds, backups }: Plan): Generator<Row<Found>> {
+function* candidatesOf(
+  found: ExternalSorter<Found>,
+  { bounds, backups }: Plan,
+  { by }: UndeleteOptions,
+): Generator<Row<Found>> {
   const traces = foldedByKey<Found, KeyFacts>(found, (trace = {}, row) => {
-    if (row.tag !== "backup") return { deletion: row, isChosen: trace.isChosen === true || row.tag === "chosen" };
+    if (row.source === 0) return { deletion: row, isChosen: trace.isChosen === true || row.tag === "chosen" };
     // For revisions after the compaction, the live history takes precedence over backups.
     if (row.modRevision > bounds.compactRevision) return trace;
     return row.createRevision === 0 ? { ...trace, savedDeletion: trace.savedDeletion ?? row } : { saved: row };
@@ -198,6 +229,8 @@ function* candidatesOf(found: ExternalSorter<Found>, { bounds, backups }: Plan):
   for (const { deletion, isChosen, saved, savedDeletion } of traces) {
     if (isChosen === true) yield deletion!;
     if (saved === undefined) continue;
+    if (savedDeletion?.tag === "backup-chosen") yield saved as Row<Found>;
+    if (by !== null || (savedDeletion !== undefined && savedDeletion.tag !== "backup")) continue;
     const { firstRevision, lastRevision, read } = backups!;
     const earliest = savedDeletion?.modRevision ?? read[saved.source - 1]!.revision + 1;
     if (earliest <= lastRevision && (savedDeletion === undefined || earliest >= firstRevision))

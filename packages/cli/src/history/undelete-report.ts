@@ -74,7 +74,13 @@ async function compactionLines(reader: HistoryReader, { bounds, backups }: Plan)
   return [
     gone,
     ...indented(new Columns(["BACKUP", "TIME", "REVISION", "KEYS TO PUT BACK"]).lines(rows)),
-    ...(uncovered === null ? [] : [`What was deleted up to revision ${uncovered.revision} is in no backup.`]),
+    ...(uncovered === null
+      ? []
+      : [
+          uncovered.lacksAuthors
+            ? `The backups do not record who made each deletion up to revision ${uncovered.revision}.`
+            : `What was deleted up to revision ${uncovered.revision} is in no backup.`,
+        ]),
     ...caveats.slice(read.some(({ keyCount }) => keyCount > 0) ? 0 : 1),
   ];
 }

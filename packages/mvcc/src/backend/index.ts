@@ -8,7 +8,7 @@ export type { RevisionMetadataTable } from "./revision-metadata.ts";
 export type { RevisionMetadata, RevisionRequestKind } from "./revision-metadata-row.ts";
 export { readDatabase, type SnapshotTarget } from "./snapshot-file.ts";
 export { SnapshotKeyError, type SnapshotStatus, statusOfSnapshot } from "./snapshot-status.ts";
-export { readTrailerSection, writeTrailerSection } from "./snapshot-trailer.ts";
+export { metadataLookup, readTrailerSection, writeTrailerSection } from "./snapshot-trailer.ts";
 export {
   DefragmentError,
   RECORD_OVERHEAD_BYTES,

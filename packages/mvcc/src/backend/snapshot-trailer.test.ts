@@ -4,7 +4,13 @@ import type { BboltSink, BboltSource } from "@quorate/bbolt";
 import fc from "fast-check";
 import { decodeRow, MetadataRowWriter, rowOf } from "./revision-metadata-row.ts";
 import { readDatabase, writeDatabase } from "./snapshot-file.ts";
-import { encodeMetadataRows, readTrailerSection, visitMetadataRows, writeTrailerSection } from "./snapshot-trailer.ts";
+import {
+  encodeMetadataRows,
+  metadataLookup,
+  readTrailerSection,
+  visitMetadataRows,
+  writeTrailerSection,
+} from "./snapshot-trailer.ts";
 import { SnapshotCorruptError } from "./storage.ts";
 
 class MemoryFile implements BboltSink, BboltSource {
@@ -57,6 +63,14 @@ test("a restore reads the revision metadata in the trailer, and nothing of the C
   });
   assert.deepEqual(users, ["user2", "user9"]);
   assert.deepEqual(readTrailerSection("f", file, "ca"), ca);
+});
+
+test("a revision's metadata is found across rows", () => {
+  const lookUp = metadataLookup("f", ROWS);
+  assert.deepEqual(
+    [1, 2, 2, 5, 9, 10].map((revision) => lookUp(revision)?.user ?? ""),
+    ["", "user2", "user2", "", "user9", ""],
+  );
 });
 
 test("a stored value cannot imitate a trailer", () => {

@@ -13,7 +13,7 @@
 import { BboltReader, type BboltSink, type BboltSource } from "@quorate/bbolt";
 import { assert } from "@quorate/platform";
 import { MalformedMessage } from "@quorate/protobuf";
-import { decodeRow, rowOf } from "./revision-metadata-row.ts";
+import { decodeRow, type MetadataRow, type RevisionMetadata, rowOf } from "./revision-metadata-row.ts";
 import { SnapshotCorruptError } from "./storage.ts";
 
 /** "stamps" holds the revision metadata. "ca" holds the built-in CA, as bytes that this package does not interpret. */
@@ -105,6 +105,24 @@ export function visitMetadataRows(path: string, payload: Buffer, visit: RowVisit
     lastRevision = last;
     at = end;
   }
+}
+
+/**
+ * Returns a function that looks up a revision's metadata in the payload of the section "stamps". Calls must come in
+ * ascending order of revisions.
+ * @throws SnapshotCorruptError
+ */
+export function metadataLookup(path: string, payload: Buffer): (revision: number) => RevisionMetadata | undefined {
+  const rows: MetadataRow[] = [];
+  visitMetadataRows(path, payload, (key, value) => rows.push(rowOf(Number(Buffer.from(key).readBigUInt64BE()), value)));
+  let at = 0;
+  let entries: readonly RevisionMetadata[] | null = null;
+  return (revision) => {
+    for (; at < rows.length && rows[at]!.last < revision; at++) entries = null;
+    if (at === rows.length) return undefined;
+    entries ??= decodeRow(rows[at]!);
+    return entries.find((each) => each.revision === revision);
+  };
 }
 
 /** Returns the last revision of a row of revision metadata, or null if the row is malformed. */
