@@ -36,6 +36,8 @@ export interface RegistryObserver {
   readonly id: string;
   readonly name: string;
   readonly isConnected: boolean;
+  /** True if it runs a release without a registry. */
+  readonly isUnsupported: boolean;
 }
 
 export interface RegistryCluster {

@@ -27,8 +27,8 @@ export class RegistryFeed {
   readonly #replica: RegistryReplica;
   readonly #timers: Timers;
   readonly #held = new Set<HeldRequest>();
-  /** What each observer has confirmed, by its ID; null if nothing yet. The most recent caller is last. */
-  readonly #confirmed = new Map<string, Registry | null>();
+  /** What each observer has confirmed, by its ID, with the most recent one last. */
+  readonly #confirmed = new Map<string, Registry>();
 
   constructor(replica: RegistryReplica, timers: Timers) {
     this.#replica = replica;
@@ -38,7 +38,7 @@ export class RegistryFeed {
   /** Calls `respond` at most once, possibly before it returns. Call the result if the caller goes away. */
   answer(caller: RegistryCaller, { digest, waits }: RegistryRequest, respond: HeldRequest["respond"]): () => void {
     const isCurrent = digest === this.#replica.digest(caller.isObserver);
-    if (caller.isObserver) this.#recordObserver(caller.id, isCurrent);
+    if (caller.isObserver && isCurrent) this.#recordConfirmation(caller.id);
     if (!waits || !isCurrent) {
       respond(this.#responseTo(caller, digest));
       return () => {};
@@ -63,11 +63,6 @@ export class RegistryFeed {
     }
   }
 
-  /** True if this observer has ever pulled, which one of an earlier release never does. */
-  hasPulled(observerId: string): boolean {
-    return this.#confirmed.has(observerId);
-  }
-
   /** Returns a registry whose revocations and rotation state the observer has stored, or null if none is known. */
   confirmedBy(observerId: string): Registry | null {
     return this.#confirmed.get(observerId) ?? null;
@@ -79,10 +74,9 @@ export class RegistryFeed {
     this.#held.clear();
   }
 
-  #recordObserver(id: string, isCurrent: boolean): void {
-    const confirmed = isCurrent ? this.#replica.stored : this.confirmedBy(id);
+  #recordConfirmation(id: string): void {
     this.#confirmed.delete(id);
-    this.#confirmed.set(id, confirmed);
+    this.#confirmed.set(id, this.#replica.stored);
     if (this.#confirmed.size > OBSERVERS_MAX) this.#confirmed.delete(this.#confirmed.keys().next().value!);
   }
 

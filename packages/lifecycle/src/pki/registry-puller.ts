@@ -24,6 +24,8 @@ export class RegistryPuller {
   state: PullState = "unreachable";
   /** The reason for the state "rejected". */
   rejection = "";
+  /** True if the member's last response, however long ago, showed a release without a registry. */
+  isUnsupported = false;
   #member: RegistryMember;
   readonly #replica: RegistryReplica;
   readonly #deps: RegistryDeps;
@@ -113,6 +115,7 @@ export class RegistryPuller {
       digest = null;
     }
     this.state = state;
+    if (state !== "unreachable") this.isUnsupported = state === "unsupported";
     this.#answered();
     return { state, digest };
   }

@@ -104,7 +104,13 @@ class Cluster {
             const activeSinceMs = reaches(other) ? Math.max(other.activeSinceMs, machine.activeSinceMs) : null;
             return { id, name: id, peerUrls: [id], isVoter: true, activeSinceMs };
           }),
-        observers: () => others(true).map(([id, other]) => ({ id, name: id, isConnected: reaches(other) })),
+        observers: () =>
+          others(true).map(([id, other]) => ({
+            id,
+            name: id,
+            isConnected: reaches(other),
+            isUnsupported: other.isEarlierRelease,
+          })),
         cas: () => ["ca"],
       },
       fetch: (member, request, signal) => this.#fetch(id, member, request, () => reaches(this.at(member.id)), signal),
@@ -196,6 +202,8 @@ test("members and observers of an earlier release delay no start, and never coun
   const outcome = await cluster.revoke("app");
   assert.equal(statesOf(outcome), "a confirmed, b unsupported, c unsupported, o unsupported");
   assert.ok(!outcome.hasQuorum);
+  await cluster.stop("c");
+  assert.match(statesOf(await cluster.revoke("other")), /c unsupported/);
 });
 
 test("a member with a full disk enforces a revocation at once, and confirms it only when it is stored", async () => {

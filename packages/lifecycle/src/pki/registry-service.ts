@@ -37,9 +37,9 @@ export interface Confirmations {
 const TICK_MS = 250;
 const SPOOL_EVERY_MS = 1000;
 /** How long {@link RegistryService.confirm} waits for a machine that is not connected. */
-const DISCONNECTED_WAIT_MS = 1000;
-/** How long it waits for a connected machine. A healthy one confirms within two round trips and two fsyncs. */
-const CONNECTED_WAIT_MS = 8000;
+const SHORT_WAIT_MS = 1000;
+/** How long it waits for a connected machine, or for a quorum. Confirming takes two round trips and two fsyncs. */
+const LONG_WAIT_MS = 8000;
 
 export class RegistryService {
   readonly #deps: RegistryDeps;
@@ -205,15 +205,15 @@ export class RegistryService {
     return new Promise((resolve) => {
       const check = (): void => {
         const all = this.#holders(isIn);
-        const waitedMs = clock.monotonicMs() - startMs;
-        const isAwaited = ({ state, isConnected }: (typeof all)[number]): boolean =>
-          (state === "unreachable" && waitedMs < (isConnected ? CONNECTED_WAIT_MS : DISCONNECTED_WAIT_MS)) ||
-          // An observer that has just connected has not pulled yet either.
-          (state === "unsupported" && waitedMs < DISCONNECTED_WAIT_MS);
-        if (this.#phase !== "stopped" && all.some(isAwaited)) return;
-        this.#waiters.delete(check);
         const voters = all.filter(({ role }) => role === "voter");
         const hasQuorum = voters.filter(({ state }) => state === "confirmed").length >= majorityOf(voters.length);
+        const waitedMs = clock.monotonicMs() - startMs;
+        const isAwaited = ({ role, state, isConnected }: (typeof all)[number]): boolean => {
+          const isWorthWaiting = isConnected || (role === "voter" && !hasQuorum);
+          return state === "unreachable" && waitedMs < (isWorthWaiting ? LONG_WAIT_MS : SHORT_WAIT_MS);
+        };
+        if (this.#phase !== "stopped" && all.some(isAwaited)) return;
+        this.#waiters.delete(check);
         resolve({ hasQuorum, holders: all.map(({ role, id, name, state }) => ({ role, id, name, state })) });
       };
       this.#waiters.add(check);
@@ -224,15 +224,15 @@ export class RegistryService {
   #holders(isIn: (held: Registry | null) => boolean): (Holder & { readonly isConnected: boolean })[] {
     const { cluster } = this.#deps;
     const stateOf = (held: Registry | null, isUnsupported: boolean): Holder["state"] =>
-      isIn(held) ? "confirmed" : isUnsupported ? "unsupported" : "unreachable";
+      isUnsupported ? "unsupported" : isIn(held) ? "confirmed" : "unreachable";
     const members = cluster.members().map(({ id, name, isVoter, activeSinceMs }) => {
       const puller = this.#pullers.get(id);
       const held = id === cluster.selfId() ? this.stored : (puller?.held ?? null);
-      const state = stateOf(held, puller?.state === "unsupported");
+      const state = stateOf(held, puller?.isUnsupported === true);
       return { role: isVoter ? "voter" : "learner", id, name, state, isConnected: activeSinceMs !== null } as const;
     });
-    const observers = cluster.observers().map(({ id, name, isConnected }) => {
-      const state = stateOf(this.#feed.confirmedBy(id), isConnected && !this.#feed.hasPulled(id));
+    const observers = cluster.observers().map(({ id, name, isConnected, isUnsupported }) => {
+      const state = stateOf(this.#feed.confirmedBy(id), isUnsupported);
       return { role: "observer", id, name, state, isConnected } as const;
     });
     return [...members, ...observers];

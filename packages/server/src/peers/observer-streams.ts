@@ -21,6 +21,8 @@ import { MESSAGE_BYTES } from "./limits.ts";
 import { FrameTooLarge, ReceiveBuffer } from "./receive-buffer.ts";
 import { ROUTES } from "./routes.ts";
 
+/** The request header with which an observer says that its release enforces revocations. Its value has no meaning. */
+export const ENFORCES_HEADER = "x-quorate-revocation";
 const LENGTH_BYTES = 8;
 /** Frames up to this total size are concatenated, so that one flush produces one HTTP chunk. */
 const JOINED_BYTES = 64 * 1024;
@@ -73,7 +75,7 @@ export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: Upstre
       const request = http.dialer.request(url, {
         method: "POST",
         path: ROUTES.observe.path,
-        headers: requestHeaders(local),
+        headers: { ...requestHeaders(local), [ENFORCES_HEADER]: "1" },
       });
       const stream = new HttpReplicationStream(request, () => listener);
       request.on("error", (error) => stream.end(error.message));

@@ -5,7 +5,7 @@
  */
 import { randomBytes } from "node:crypto";
 import { dirname } from "node:path";
-import { headerOf } from "@quorate/lifecycle/identity/compatibility";
+import { headerOf, type ReceivedHeaders } from "@quorate/lifecycle/identity/compatibility";
 import { formerCasOf } from "@quorate/lifecycle/pki/ca-trust";
 import { type HolderFacts, recordFor, recordIdOf } from "@quorate/lifecycle/pki/issuance-records";
 import { type Issued, Registry } from "@quorate/lifecycle/pki/registry";
@@ -21,6 +21,7 @@ import { type Presented, verdictOf } from "@quorate/lifecycle/pki/verdict";
 import type { CertificateOperations, Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { type Clock, Intervals, type Log, type Timers } from "@quorate/platform";
+import { ENFORCES_HEADER } from "../peers/observer-streams.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import type { RouteHandlers } from "../peers/router.ts";
 import { BuiltInCa } from "./built-in-ca.ts";
@@ -36,6 +37,14 @@ interface RegistryControllerDeps {
   readonly log: Log;
 }
 
+/** What an observer's last replication stream has shown. */
+interface ObserverStream {
+  readonly presented: Presented;
+  readonly isUnsupported: boolean;
+  /** True once the observer's name has been recorded. */
+  isNamed: boolean;
+}
+
 const TICK_MS = 500;
 /** The maximum number of observers whose certificates are remembered. It is several times what a member accepts. */
 const OBSERVERS_MAX = 4096;
@@ -49,8 +58,8 @@ export class RegistryController {
   readonly #deps: RegistryControllerDeps;
   readonly #intervals: Intervals;
   #running: { readonly member: Member; readonly client: PeerClient } | null = null;
-  /** The certificate of each observer's last replication stream, by observer ID, with the most recent one last. */
-  readonly #observers = new Map<string, { readonly presented: Presented; isNamed: boolean }>();
+  /** By observer ID, with the most recent one last. */
+  readonly #observers = new Map<string, ObserverStream>();
   #hasUnnamedObservers = false;
   /** The certificates to record in the next tick, by the ID of their record. */
   readonly #seen = new Map<string, { readonly presented: Presented; readonly facts: HolderFacts }>();
@@ -163,7 +172,7 @@ export class RegistryController {
       },
       observe: (call) => {
         const presented = this.gate.presentedOn(call.request.socket);
-        if (presented?.kind === "observer") this.#observes(headerOf(call.request.headers, "x-server-from"), presented);
+        if (presented?.kind === "observer") this.#observes(call.request.headers, presented);
         observe!(call);
       },
     };
@@ -199,9 +208,10 @@ export class RegistryController {
         .filter(({ isLeaving }) => !isLeaving)
         .map(({ id, name }) => ({ id: idText(id), name, isConnected: false })),
     ];
-    return all.filter(({ id }) => {
-      const presented = this.#observers.get(id)?.presented;
-      return presented === undefined || this.verdict(presented) === null;
+    return all.flatMap((observer) => {
+      const stream = this.#observers.get(observer.id);
+      if (stream !== undefined && this.verdict(stream.presented) !== null) return [];
+      return { ...observer, isUnsupported: stream?.isUnsupported === true };
     });
   }
 
@@ -222,9 +232,10 @@ export class RegistryController {
     });
   }
 
-  #observes(id: string, presented: Presented): void {
+  #observes(headers: ReceivedHeaders, presented: Presented): void {
+    const id = headerOf(headers, "x-server-from").slice(0, 16);
     this.#observers.delete(id);
-    this.#observers.set(id, { presented, isNamed: false });
+    this.#observers.set(id, { presented, isUnsupported: !(ENFORCES_HEADER in headers), isNamed: false });
     if (this.#observers.size > OBSERVERS_MAX) this.#observers.delete(this.#observers.keys().next().value!);
     this.#hasUnnamedObservers = true;
   }

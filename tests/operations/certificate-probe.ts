@@ -1,0 +1,52 @@
+/** Shows whether a machine's client port admits a certificate, without the CPU time that starting a command takes. */
+import { once } from "node:events";
+import type { IncomingMessage } from "node:http";
+import { request } from "node:https";
+import { text } from "node:stream/consumers";
+import { issueClientCertificate } from "../../packages/server/src/pki/local-ca.ts";
+import { readRegistry } from "../../packages/server/src/pki/registry-file.ts";
+import { until } from "../harness/processes.ts";
+import type { Machine } from "./simulated-machines.ts";
+
+/** A key and its certificate chain, as PEM. */
+export interface Identity {
+  readonly key: string;
+  readonly cert: string;
+  readonly ca: string;
+}
+
+/** Issues a client certificate on a voter's machine, as `cluster client` does. */
+export function clientOf({ dataDirectory }: Machine, name: string): Identity {
+  const { own, authority } = issueClientCertificate(dataDirectory, name, 3_600_000);
+  return { key: own, cert: own, ca: authority };
+}
+
+/** True if the machine's certificate registry has the record of a client or observer with this name. */
+export function isOnRecord({ dataDirectory }: Machine, name: string): boolean {
+  return readRegistry(`${dataDirectory}/authority`).issued.some((each) => each.name === name);
+}
+
+/** Posts JSON, and resolves when the response has begun. Rejects with the connection's error. */
+export async function post(url: string, body: object, identity: Partial<Identity>): Promise<IncomingMessage> {
+  const sent = request(url, { method: "POST", agent: false, ...identity }).end(JSON.stringify(body));
+  const [response] = (await once(sent, "response")) as [IncomingMessage];
+  sent.on("error", () => {});
+  return response.on("error", () => {});
+}
+
+/**
+ * Resolves with the machine's first verdict on a certificate: "admitted", or the sentence that rejects it. It retries
+ * while the machine does not listen or cannot check certificates yet, so it may be called before the machine starts.
+ */
+export function verdictAt({ address }: Machine, identity: Identity): Promise<string> {
+  return until(`${address} gives a verdict`, async () => {
+    try {
+      const response = await post(`https://${address}:2379/v3/maintenance/status`, {}, identity);
+      const said = await text(response);
+      if (said.includes("cannot check certificates")) return null;
+      return said.startsWith("certificate refused") ? said.trim() : "admitted";
+    } catch {
+      return null;
+    }
+  });
+}

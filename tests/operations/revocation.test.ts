@@ -1,0 +1,144 @@
+/** A revocation reaches every member and observer, and outlasts their restarts, a rescue and the restore of a backup. */
+import assert from "node:assert/strict";
+import { createPrivateKey, createPublicKey, generateKeyPairSync } from "node:crypto";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { json, text } from "node:stream/consumers";
+import { after, before, describe, it, type TestContext } from "node:test";
+import { signatureOf } from "../../packages/server/src/join/observer-certificate-request.ts";
+import { invite, inviteObservers } from "../../packages/server/src/pki/local-ca.ts";
+import { withoutNamespaces } from "../harness/network.ts";
+import { until } from "../harness/processes.ts";
+import { clientOf, type Identity, isOnRecord, post, verdictAt } from "./certificate-probe.ts";
+import { type Machine, Machines } from "./simulated-machines.ts";
+
+const READY = /ready to serve client requests/;
+const VOTES = /this member votes now/;
+const REVOKED = /has been revoked$/;
+
+describe("revocation in a cluster of three voters and an observer", {
+  skip: withoutNamespaces(),
+  timeout: 480_000,
+}, () => {
+  let machines: Machines;
+  let a: Machine, b: Machine, c: Machine, observer: Machine;
+  let kept: Identity, first: Identity, second: Identity, third: Identity;
+  let observerToken: string;
+
+  const scenario = (name: string, scene: (t: TestContext) => Promise<void>): void =>
+    void it(name, (t) => machines.during(() => scene(t)));
+  const fileOf = ({ dataDirectory }: Machine, name: string): string => join(dataDirectory, "authority", name);
+  const call = async ({ address }: Machine, path: string, body: object): Promise<Record<string, unknown>> =>
+    (await json(await post(`https://${address}:2379/v3/${path}`, body, kept))) as Record<string, unknown>;
+  const hashesOf = async (machine: Machine): Promise<unknown[]> => {
+    await until("a linearizable read succeeds", async () => (await call(machine, "kv/range", { key: "a2V5" })).kvs);
+    const { hash, hash_revision } = await call(machine, "maintenance/hashkv", {});
+    assert.ok(hash !== undefined);
+    return [hash, hash_revision];
+  };
+  const assertRejects = async (machine: Machine, ...identities: Identity[]): Promise<void> => {
+    for (const identity of identities) assert.match(await verdictAt(machine, identity), REVOKED);
+    assert.equal(await verdictAt(machine, kept), "admitted");
+  };
+
+  before(async () => {
+    machines = new Machines();
+    [a, b, c, observer] = [await machines.add(), await machines.add(), await machines.add(), await machines.add()];
+    await machines.during(async () => {
+      await a.serve(["--address", a.address]).untilLogged(READY);
+      const seeds = [[`https://${a.address}:2380`], Date.now() + 3_600_000] as const;
+      for (const each of [b, c]) await each.serve(["--join", invite(a.dataDirectory, ...seeds)]).untilLogged(VOTES);
+      observerToken = inviteObservers(a.dataDirectory, ...seeds);
+      await observer.serve(["--join", observerToken, "--observer", "--name=edge"]).untilLogged(READY);
+      [kept, first, second, third] = [
+        clientOf(a, "kept"),
+        clientOf(b, "first"),
+        clientOf(a, "second"),
+        clientOf(a, "third"),
+      ];
+      await until("a put succeeds", async () => (await call(a, "kv/put", { key: "a2V5" })).header);
+      await until("all credentials are on record everywhere", () =>
+        [a, b].every((each) => ["first", "edge"].every((name) => isOnRecord(each, name))),
+      );
+      await a.run(`ctl snapshot save ${join(b.directory, "older.db")}`);
+    });
+  });
+  after(() => machines.dispose());
+
+  scenario("closes a client's watches on every member and observer, and changes no key", async (t) => {
+    const all = [a, b, c, observer];
+    const hashes = await hashesOf(a);
+    const closings = [];
+    for (const { address } of all) {
+      const watch = await post(`https://${address}:2379/v3/watch`, { create_request: { key: "a2V5" } }, first);
+      assert.equal(watch.statusCode, 200);
+      closings.push(new Promise<number>((resolve) => watch.resume().once("close", () => resolve(Date.now()))));
+    }
+    await a.run("cluster revoke first");
+    const closedAtMs = await Promise.all(closings);
+    t.diagnostic(`the last watch was closed ${Math.max(...closedAtMs) - closedAtMs[0]!} ms after the revoking voter's`);
+    for (const machine of all) {
+      await assertRejects(machine, first);
+      assert.deepEqual(await hashesOf(machine), hashes);
+    }
+    assert.equal(await verdictAt(observer, clientOf(a, "first")), "admitted");
+  });
+
+  scenario(
+    "holds from the first connection on an observer that was down, and on a member whose file rotted",
+    async () => {
+      await Promise.all([c.kill(), observer.kill()]);
+      assert.match(await a.run("cluster revoke second"), new RegExp(`No confirmation from ${c.address}`));
+      writeFileSync(fileOf(c, "registry"), readFileSync(fileOf(c, "registry"), "latin1").replace("first", "fIrst"));
+      await Promise.all([c, observer].map((machine) => assertRejects(machine.serve(), second, first)));
+      await c.untilLogged(/fetched the lost certificate registry/);
+    },
+  );
+
+  scenario("shuts an observer out of both ports and of renewal, and its token out of joining", async () => {
+    const identity = observer.certificates.tls as Identity;
+    await b.run("cluster revoke edge");
+    assert.match(await observer.untilExited(), /the observer's certificate has been revoked: to run an observer here/);
+    await assertRejects(a, identity);
+    assert.match(await text(await post(`https://${c.address}:2380/members/observe`, {}, identity)), /has been revoked/);
+    const hosts = ["10.9.9.9"];
+    const askToJoin = async (proof: object): Promise<string> => {
+      const request = { wants: "observer", hosts, nowMs: Date.now(), proof };
+      return text(await post(`https://${a.address}:2380/join`, request, { ca: identity.ca }));
+    };
+    const signature = signatureOf(hosts, createPrivateKey(identity.key));
+    assert.match(await askToJoin({ certificate: identity.cert, signature }), /certificate has been revoked/);
+    const spki = { type: "spki", format: "pem" } as const;
+    const oldKey = createPublicKey(identity.key).export(spki);
+    assert.match(await askToJoin({ code: observerToken, publicKey: oldKey }), /certificate has been revoked/);
+    await a.run(`cluster revoke ${observerToken}`);
+    const publicKey = generateKeyPairSync("ec", { namedCurve: "P-256" }).publicKey.export(spki);
+    assert.match(await askToJoin({ code: observerToken, publicKey }), /the join token has been revoked/);
+  });
+
+  scenario("survives a rescue on a member that missed it, if another member's directory is read", async () => {
+    await b.kill();
+    await a.run("cluster revoke third");
+    await Promise.all([a.kill(), c.kill()]);
+    assert.match(await b.run("cluster rescue --dry-run"), /a revocation that only they had stored would be lost/);
+    assert.doesNotMatch(await b.run(`cluster rescue ${c.dataDirectory} --yes`), /revocation/);
+    await assertRejects(b.serve(), third, second, first);
+  });
+
+  scenario("survives the restore of a backup from before it", async () => {
+    await b.run("cluster restore older.db --yes");
+    await assertRejects(b, first, second, third);
+  });
+
+  scenario("is not forgotten with a sole member's file: the member admits nobody, and its advice works", async () => {
+    await b.kill();
+    rmSync(fileOf(b, "registry"));
+    await b.serve().untilLogged(READY);
+    const said = await text(await post(`https://${b.address}:2379/v3/maintenance/status`, {}, kept));
+    assert.match(said, /it has lost its certificate registry, and its log output says what to do/);
+    assert.match(b.member.log, /copy it from an observer or a copy of this directory/);
+    await b.kill();
+    writeFileSync(fileOf(b, "registry"), readFileSync(fileOf(c, "registry")));
+    await assertRejects(b.serve(), first, third);
+  });
+});
