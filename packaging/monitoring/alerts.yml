@@ -135,6 +135,13 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.job }} ends within three days, or has ended."
           description: quorate cluster certificates
+      - alert: QuorateRevocationsUnknown
+        expr: quorate_certificate_registry_synced == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} admits no client certificate, because it cannot learn which are revoked."
+          description: quorate cluster status
       - alert: QuorateMemoryNearlyFull
         expr: process_resident_memory_bytes / quorate_memory_limit_bytes >= 0.8
         for: 10m

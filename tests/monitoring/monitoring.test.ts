@@ -116,6 +116,7 @@ const CASES: readonly Case[] = [
     value: "29d 23h 0m 0s",
   }),
   limit("QuorateCertificateEnds", CERTIFICATE, [3 * DAY_SECONDS, 4 * DAY_SECONDS], { labels: null }),
+  limit("QuorateRevocationsUnknown", "quorate_certificate_registry_synced", [0, 1], { labels: {} }),
   limit("QuorateMemoryNearlyFull", "process_resident_memory_bytes", [80, 79], { labels: {}, value: "80%" }),
   limit("QuorateDescriptorsNearlyUsedUp", "os_fd_used", [80, 79], { labels: {}, value: "80%" }),
   {
