@@ -86,7 +86,6 @@ function sampleOf(method: string, n: number): readonly [request: object, fields:
     "Election/Resign": [{ leader }, { key: "app/old/1" }],
     "Election/Leader": [{ name: bytes("app/vote") }, ELECTION],
     "Election/Observe": [{ name: bytes("app/vote") }, ELECTION],
-    "Certificates/CertificateRevoke": [{ name: `q1-${SECRET}`, dryRun: true }, { dry_run: true }],
     "History/Versions": [{ key }, { key: "app/k" }],
   };
   return samples[method] ?? [{}, {}];

@@ -195,17 +195,6 @@ const ROWS: Readonly<Record<string, Row>> = {
   "Election/Leader": ELECTION_READ,
   "Election/Observe": ELECTION_READ,
 
-  "Certificates/CertificateRevoke": {
-    // The name may be a join token, of which only the ID in the response may be logged.
-    ...admin(messages.CertificateRevokeRequest, ({ name, dryRun }) => ({
-      name: name === "" || name.includes("q1-") ? undefined : name,
-      dry_run: dryRun,
-    })),
-    response: of(messages.CertificateRevokeResponse, ({ revocations }) => ({
-      revoked: revocations.map(({ kind, value }) => `${kind} ${value}`),
-    })),
-  },
-
   "Health/Check": READ,
   "Health/Watch": READ,
   "Health/List": READ,
