@@ -136,7 +136,10 @@ export class MemberRotation {
         );
       },
       oldClients: ({ respond }) => respond(json(200, JSON.stringify(this.#ownSightings()))),
-      rotateCa: jsonRoute((request) => this.#answer(request)),
+      rotateCa: jsonRoute((request, { audit }) => {
+        audit?.({ fields: { action: String(request.action).slice(0, 20) } });
+        return this.#answer(request);
+      }),
     };
   }
 

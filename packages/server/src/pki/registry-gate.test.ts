@@ -37,6 +37,7 @@ async function openPort(t: TestContext, gateWait: GateWait) {
     verdict: ({ kind, ca: issuer }) => (state.isRevoked && kind === "client" ? `revoked at ${issuer}` : null),
     unsynced: () => (state.isSynced ? null : { why: "not synced", isLasting: false }),
     admitted: () => {},
+    formerCas: () => [],
     timers,
     log: silentLog,
   });

@@ -70,7 +70,7 @@ import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { BackupCa } from "./backup-ca.ts";
 import { chownedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyParents } from "./file-ownership.ts";
 import { clientOf } from "./member-rejoin.ts";
-import { type CollectedRegistry, collectRegistry, keepRegistry } from "./registry-recovery.ts";
+import { type CollectedRegistry, collectRegistry, hasIssuingKey, keepRegistry } from "./registry-recovery.ts";
 
 export { requestSwitch, switchOutcomeIn, withdrawSwitch } from "./cluster-switch.ts";
 export type { CachedMemberList, Copy, Loss, RunningPeer, SalvagedCopy };
@@ -481,12 +481,12 @@ export class RecoveryTarget {
   }
 
   /**
-   * Returns the built-in CA if its key is missing here. Returns null if the local member does not use the built-in CA,
+   * Returns the built-in CA if its key is missing here, or was replaced by a rotation. Returns null if the local member does not use the built-in CA,
    * or has the key.
    */
-  #keylessCa(_plan: NewClusterPlan): BuiltInCa | null {
+  #keylessCa(plan: NewClusterPlan): BuiltInCa | null {
     const ca = this.#builtInCa();
-    return ca?.hasKey === false ? ca : null;
+    return ca === null || hasIssuingKey(ca, casOf(plan)) ? null : ca;
   }
 
   /** Returns the built-in CA's files, which may not exist yet, or null if the local member does not use that CA. */
@@ -522,15 +522,20 @@ export class RecoveryTarget {
   }
 
   #caSource(own: BuiltInCa, plan: NewClusterPlan): CaSource<BuiltInCa | BackupCa> {
-    const { copy, others, old, along } = plan;
-    const copies = [copy, ...others].map(({ path }) => new BuiltInCa(`${path}/authority`));
+    const { old, along } = plan;
+    const copies = casOf(plan).filter((each) => hasIssuingKey(each, [own, ...casOf(plan)]));
     const isVoterAlong = old?.members.some(({ id, isLearner }) => !isLearner && along.some((each) => each.id === id));
-    return caSourceFor(own, [...copies, ...backupCasOf(plan)], isVoterAlong === true);
+    return caSourceFor(own, [...copies, ...(own.hasKey ? [] : backupCasOf(plan))], isVoterAlong === true);
   }
 }
 
 function backupCasOf({ copy, others }: NewClusterPlan): BackupCa[] {
   return [copy, ...others].flatMap(({ path, ca }) => (ca === undefined ? [] : new BackupCa(path, ca)));
+}
+
+/** Returns the CA files of the data directories that a recovery has read, best first. */
+function casOf({ copy, others }: NewClusterPlan): BuiltInCa[] {
+  return [copy, ...others].map(({ path }) => new BuiltInCa(`${path}/authority`));
 }
 
 /**

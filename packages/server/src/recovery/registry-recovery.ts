@@ -6,6 +6,7 @@ import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-
 import { Registry } from "@quorate/lifecycle/pki/registry";
 import { CorruptRegistry, decodeRegistry } from "@quorate/lifecycle/pki/registry-codec";
 import { knowsAllRevocations, type PullState } from "@quorate/lifecycle/pki/registry-quorum";
+import { mergeRotations, successionOf } from "@quorate/lifecycle/pki/rotation";
 import { idText } from "@quorate/membership";
 import type { HttpClient } from "../peers/http-client.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
@@ -73,6 +74,18 @@ export async function collectRegistry(sources: RegistrySources, http: HttpClient
     hasIntactSource: [...states.values()].includes("intact"),
     isComplete: knowsAllRevocations(voters.map(({ id }) => states.get(id) ?? "unreachable")),
   };
+}
+
+/**
+ * True if `ca` has a CA key that no rotation has replaced, as far as it and the `others` know. A voter that was down
+ * during a rotation has only the old key, with which the new cluster could issue nothing that it accepts.
+ */
+export function hasIssuingKey(ca: BuiltInCa, others: readonly BuiltInCa[]): boolean {
+  if (!ca.hasKey) return false;
+  const [own = ""] = ca.lineage().cas;
+  const rotation = [ca, ...others].map((each) => each.lineage().registry.rotation).reduce(mergeRotations);
+  const { issuer, latest } = successionOf(rotation, own) ?? {};
+  return issuer === undefined || own === latest!.fingerprint || ca.keyPemOf(issuer.fingerprint) !== null;
 }
 
 /** Leaves a collected registry for the member in `dataDirectory`, if that has a CA. Throws system errors. */
