@@ -36,6 +36,13 @@ describe("revocation in a cluster of three voters and an observer", {
     assert.ok(hash !== undefined);
     return [hash, hash_revision];
   };
+  /** Revokes through the route that `cluster revoke` calls, and resolves with the names of those who have not confirmed. */
+  const revoke = async (machine: Machine, name: string): Promise<string[]> => {
+    const own = machine.certificates.tls as Identity;
+    const response = await post(`https://${machine.address}:2380/admin/revoke`, { name }, own);
+    const { confirmations } = (await json(response)) as { confirmations: { name: string; state: string }[] };
+    return confirmations.filter(({ state }) => state !== "confirmed").map((each) => each.name);
+  };
   const assertRejects = async (machine: Machine, ...identities: Identity[]): Promise<void> => {
     for (const identity of identities) assert.match(await verdictAt(machine, identity), REVOKED);
     assert.equal(await verdictAt(machine, kept), "admitted");
@@ -88,7 +95,7 @@ describe("revocation in a cluster of three voters and an observer", {
     "holds from the first connection on an observer that was down, and on a member whose file rotted",
     async () => {
       await Promise.all([c.kill(), observer.kill()]);
-      assert.match(await a.run("cluster revoke second"), new RegExp(`No confirmation from ${c.address}`));
+      assert.deepEqual(await revoke(a, "second"), [c.address, "edge"]);
       writeFileSync(fileOf(c, "registry"), readFileSync(fileOf(c, "registry"), "latin1").replace("first", "fIrst"));
       await Promise.all([c, observer].map((machine) => assertRejects(machine.serve(), second, first)));
       await c.untilLogged(/fetched the lost certificate registry/);
@@ -97,7 +104,7 @@ describe("revocation in a cluster of three voters and an observer", {
 
   scenario("shuts an observer out of both ports and of renewal, and its token out of joining", async () => {
     const identity = observer.certificates.tls as Identity;
-    await b.run("cluster revoke edge");
+    assert.deepEqual(await revoke(b, "edge"), []);
     assert.match(await observer.untilExited(), /the observer's certificate has been revoked: to run an observer here/);
     await assertRejects(a, identity);
     assert.match(await text(await post(`https://${c.address}:2380/members/observe`, {}, identity)), /has been revoked/);
@@ -111,14 +118,14 @@ describe("revocation in a cluster of three voters and an observer", {
     const spki = { type: "spki", format: "pem" } as const;
     const oldKey = createPublicKey(identity.key).export(spki);
     assert.match(await askToJoin({ code: observerToken, publicKey: oldKey }), /certificate has been revoked/);
-    await a.run(`cluster revoke ${observerToken}`);
+    assert.deepEqual(await revoke(a, observerToken), []);
     const publicKey = generateKeyPairSync("ec", { namedCurve: "P-256" }).publicKey.export(spki);
     assert.match(await askToJoin({ code: observerToken, publicKey }), /the join token has been revoked/);
   });
 
   scenario("survives a rescue on a member that missed it, if another member's directory is read", async () => {
     await b.kill();
-    await a.run("cluster revoke third");
+    assert.deepEqual(await revoke(a, "third"), [b.address]);
     await Promise.all([a.kill(), c.kill()]);
     assert.match(await b.run("cluster rescue --dry-run"), /a revocation that only they had stored would be lost/);
     assert.doesNotMatch(await b.run(`cluster rescue ${c.dataDirectory} --yes`), /revocation/);

@@ -241,8 +241,19 @@ function hasSameItems<T>(a: readonly T[], b: readonly T[]): boolean {
 }
 
 function compareJson(a: unknown, b: unknown): number {
-  // Nearly all compared records are copies of each other, which the plain encoding shows several times faster.
-  return JSON.stringify(a) === JSON.stringify(b) ? 0 : compareText(canonicalJson(a), canonicalJson(b));
+  // Nearly all compared records are copies of each other, which is much faster to show than their order.
+  return isSameJson(a, b) ? 0 : compareText(canonicalJson(a), canonicalJson(b));
+}
+
+function isSameJson(a: unknown, b: unknown): boolean {
+  if (typeof a !== "object" || typeof b !== "object" || a === null || b === null) return a === b;
+  const [left, right] = [a, b] as [Record<string, unknown>, Record<string, unknown>];
+  const names = Object.keys(left);
+  return (
+    Array.isArray(a) === Array.isArray(b) &&
+    names.length === Object.keys(right).length &&
+    names.every((name) => Object.hasOwn(right, name) && isSameJson(left[name], right[name]))
+  );
 }
 
 function compareText(a: string, b: string): number {
