@@ -172,13 +172,20 @@ export async function renewFiles(
   return true;
 }
 
-/** Throws {@link CommandFailure} if a file is revoked, because renewing it would let its holder back in. */
+/** Throws {@link CommandFailure} if a file is revoked or dropped, because renewing it would let its holder back in. */
 function refuseRevoked(sources: readonly ClientFileSource[], directory: string): void {
   try {
     const { lookedUp } = storedListing(
       directory,
       sources.map(({ file }) => file.certificate.toString()),
     );
+    const dropped = sources.find((_, i) => lookedUp[i]?.state === "retired");
+    if (dropped !== undefined) {
+      const instead = `"${ownCommand()} cluster client NAME" writes a new file`;
+      throw new CommandFailure(
+        `nothing is renewed: ${dropped.path} is of an old CA, whose clients are dropped; ${instead}`,
+      );
+    }
     const at = lookedUp.findIndex(({ state }) => state === "revoked");
     if (at >= 0)
       throw new CommandFailure(

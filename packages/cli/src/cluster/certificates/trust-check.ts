@@ -75,10 +75,10 @@ export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalC
       problems.add(`${name} is of another cluster: ${signers}. ${instead}`);
     } else if (isBuiltIn && !own.ca && !chains.some(([issuer]) => isSignedBy(own, issuer!))) {
       const renew = isClientFile
-        ? `On the machine of a voter, "${program} cluster certificates --renew ${shellQuote(name)}" moves it to the new CA.`
+        ? `Until then, on the machine of a voter, "${program} cluster certificates --renew ${shellQuote(name)}" moves it to the new CA.`
         : instead;
       problems.add(
-        `${name} is of a CA that has been rotated, and works only until the old clients are dropped. ${renew}`,
+        `${name} is of a CA that has been rotated, and is rejected once the old clients are dropped. ${renew}`,
       );
     } else {
       const problem = isClientFile ? clientFileProblem(file, seen, isBuiltIn ? cas : null) : null;
