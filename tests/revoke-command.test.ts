@@ -94,7 +94,7 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
     assert.equal(unknown.code, 1);
     assert.match(unknown.stderr, /^quorate cluster revoke: "ap" is not among .* add --kind client\n$/);
     const plan = await succeeds("cluster", "revoke", "app", "--dry-run", "--data-dir=data");
-    assert.match(plan, /^This revokes every certificate issued so far to the client app:\n {2}client app, ID \w{16}, /);
+    assert.match(plan, /^This revokes every certificate issued so far to the client app:\n {2}client app, ID \w+, /);
     assert.equal(await isAdmitted(file), true);
   });
 
@@ -145,7 +145,7 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
     );
 
     const printed = await succeeds("cluster", "revoke", "edge", "--data-dir=data");
-    const advice = /still admits observers .* (cluster revoke \w{16} --data-dir=data)\n/.exec(printed);
+    const advice = /still admits observers .* (cluster revoke \w+ --data-dir=data)\n/.exec(printed);
     assert.ok(advice !== null, printed);
     assert.match(await succeeds(...advice[1]!.split(" ")), /^Revoked:\n {2}observer token, /);
     const again = await post("quorate/certificates/revoke", { name: token });
@@ -155,8 +155,8 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
 
   it("lists what was issued and revoked, and fails only for a revoked file", async () => {
     const listed = await succeeds("cluster", "certificates", "--data-dir=data");
-    assert.match(listed, /^client +app +\w{16} +\S+ \S+ UTC +valid$/m);
-    assert.match(listed, /^observer +edge +127\.0\.0\.1 +\w{16} .* revoked .* by \S+ on m1$/m);
+    assert.match(listed, /^client +app +\w+ +\S+ \S+ UTC +valid$/m);
+    assert.match(listed, /^observer +edge +127\.0\.0\.1 +\w+ .* revoked .* by \S+ on m1$/m);
     assert.match(listed, /\n\nAll are valid; the first expires in \d+ days\.\n$/);
     const { code, stdout } = await quorate("cluster", "certificates", "stolen.pem", "-w", "json", "--data-dir=data");
     const report = JSON.parse(stdout);

@@ -2,7 +2,15 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import { property } from "@quorate/platform/testing";
-import { BadJoinToken, decodeJoinToken, encodeJoinToken, isGenuine, type JoinToken } from "./join-token.ts";
+import {
+  BadJoinToken,
+  decodeJoinToken,
+  encodeJoinToken,
+  isGenuine,
+  isJoinTokenText,
+  type JoinToken,
+  joinTokenIn,
+} from "./join-token.ts";
 
 const SECRET = randomBytes(32);
 const INVITATION: JoinToken = {
@@ -71,6 +79,8 @@ property("any invitation is read as it was made, and a changed one is genuine on
     };
     const code = encodeJoinToken(invitation, secret);
     assert.deepEqual([decodeJoinToken(code), isGenuine(code, secret)], [invitation, true]);
+    const pasted = `${chance.pick(["", "--join ", 'JOIN="'])}${code}${chance.pick(["", " --observer", '"\r\nA=b'])}`;
+    assert.deepEqual([isJoinTokenText(pasted), joinTokenIn(pasted)], [true, code]);
     const changed = chance.oneIn(2)
       ? chance.mutatedText(code)
       : `q1-${chance.mutated(Buffer.from(code.slice(3), "base64url")).toString("base64url")}`;

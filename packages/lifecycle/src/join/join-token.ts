@@ -95,7 +95,9 @@ export function isJoinTokenText(text: string): boolean {
 
 /** Like {@link codeIn}, but also ignores what follows the token, such as further flags or the lines of a unit file. */
 export function joinTokenIn(text: string): string {
-  return codeIn(/(?<![\w-])q1-[\w-]*(?:\s*\n\s*(?!--[a-z])[\w-]+(?=["']?(?:\s*$|\s+--)))*/m.exec(text)?.[0] ?? text);
+  return codeIn(
+    /(?<![\w-])q1-[\w-]*(?:[^\S\n]*\n\s*(?!--[a-z])[\w-]+(?=["']?(?:\s*$|\s+--)))*/m.exec(text)?.[0] ?? text,
+  );
 }
 
 /** Decodes a join token from any text that {@link codeIn} accepts. Throws {@link BadJoinToken}. */

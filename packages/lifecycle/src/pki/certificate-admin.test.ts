@@ -149,7 +149,7 @@ test("an ambiguous name is refused with its meanings, and a kind or an ID select
   const voter = voterWith(APP, { ...EDGE, name: "app" }, record("observer", "3", { name: "app", hosts: ["\n"] }));
   await voter.refuses(
     "app",
-    /can mean a client, or the observer at "\\n" with the ID 3{16}, or .*--kind client or --kind observer$/,
+    /can mean a client, or the observer at "\\n" with the ID 3{32}, or .*--kind client or --kind observer$/,
   );
   assert.deepEqual(await voter.targets("app", "client"), ["name app"]);
   assert.deepEqual(await voter.targets("app", "observer"), [`key ${id("3")}`, `key ${EDGE.id}`]);
@@ -230,7 +230,7 @@ test("the listing gives each credential's state, and an expired observer can sti
 test("without a majority nothing is revoked, and the listing says that it may be stale", async () => {
   const voter = voterWith(APP);
   voter.state.hasMajority = false;
-  await voter.refuses("app", /most voters/);
+  await voter.refuses("app", /^nothing was revoked: most voters/);
   assert.equal((await voter.admin.list({ certificates: [] })).isCurrent, false);
 });
 

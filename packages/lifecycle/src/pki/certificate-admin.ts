@@ -56,7 +56,9 @@ export interface CertificateAdminDeps {
 
 const NAME_KINDS: readonly string[] = ["", "client", "observer", "member", "token"] satisfies NameKind[];
 /** The maximum number of certificates that one request may look up. Each costs a signature check. */
-export const LOOKUPS_MAX = 1000;
+const LOOKUPS_MAX = 1000;
+/** The maximum length of a name. It is several times that of a join token with the command around it. */
+const NAME_LENGTH_MAX = 4096;
 
 /** All methods reject with {@link RegistryRefusal} if they cannot do what is asked. Nothing has changed then. */
 export class CertificateAdmin implements CertificateOperations {
@@ -83,7 +85,11 @@ export class CertificateAdmin implements CertificateOperations {
   async revoke(request: CertificateRevokeRequest, by: string): Promise<RevocationOutcome> {
     const { service } = this.#deps;
     this.#requireVoter();
-    await service.refresh();
+    await service.refresh().catch((cause: unknown) => {
+      throw cause instanceof RegistryRefusal
+        ? new RegistryRefusal(`nothing was revoked: ${cause.message}`, { cause })
+        : cause;
+    });
     const view = this.#deps.view();
     const { targets, related, subject } = this.#resolve(request, view);
     const planned = targets.map((each, i): Revocation => ({ ...each, id: `${i}`, revokedAtMs: 0, by, cas: [] }));
@@ -104,6 +110,7 @@ export class CertificateAdmin implements CertificateOperations {
     const { name, kind, certificate } = request;
     if (!NAME_KINDS.includes(kind)) throw new RegistryRefusal("the kind must be client, observer, member or token");
     if ((name === "") === (certificate === "")) throw new RegistryRefusal("give either a name or a certificate");
+    if (name.length > NAME_LENGTH_MAX) throw new RegistryRefusal("the name is longer than any name or join token");
     if (this.#deps.reservedNames.includes(name))
       throw new RegistryRefusal(`all members or observers have the name "${name}": give the address of one`);
     if (certificate === "" && !isJoinTokenText(name)) return resolveName(name, kind as NameKind, view);

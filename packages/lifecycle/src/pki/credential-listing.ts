@@ -70,10 +70,11 @@ export function stateOf(record: Issued, view: RegistryView): CredentialState {
   const presented = presentedOf(record);
   if (revocationOf(registry, presented) !== null) return "revoked";
   if (isUsedToken(record, view)) return "used";
-  if (record.kind === "member" && memberWithKey(record, view) === undefined) return "unlisted";
+  const isUnlisted = record.kind === "member" && memberWithKey(record, view) === undefined;
   const hasExpired = record.expiresAtMs <= nowMs;
   if (hasExpired && record.kind !== "observer") return "expired";
   if (verdictOf(registry, presented) !== null) return "retired";
+  if (isUnlisted) return "unlisted";
   return hasExpired ? "renewable" : "valid";
 }
 

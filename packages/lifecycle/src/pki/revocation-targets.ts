@@ -50,8 +50,6 @@ const NAME_KINDS: Readonly<Record<CredentialKind, NameKind>> = {
   joinToken: "token",
   observerToken: "token",
 };
-/** The number of digits of an ID that listings and messages show. */
-export const ID_DIGITS_SHOWN = 16;
 /** An ID may be shortened to this many digits. */
 const ID_DIGITS_MIN = 8;
 const NAME_LENGTH_MAX = 253;
@@ -158,7 +156,7 @@ function unrecorded(name: string, kind: NameKind, view: RegistryView): Candidate
     throw new RegistryRefusal(
       'the join token is not complete: copy all of it, or give the ID that "quorate cluster certificates" lists',
     );
-  const [what, flag] = isIP(host) === 0 ? ["a client file", "client"] : ["an observer at that address", "observer"];
+  const [what, flag] = isIP(host) === 0 ? ["a client file", "client"] : ["an observer's certificate", "observer"];
   throw new RegistryRefusal(
     `${quoted(name)} is not among what ${LISTING}; to revoke ${what} that an earlier release issued, add --kind ${flag}`,
   );
@@ -177,7 +175,7 @@ function ambiguous(name: string, candidates: readonly Candidate[]): RegistryRefu
   const meanings = candidates.slice(0, MEANINGS_SHOWN).map(({ kind, records: [record], target }) => {
     if (target?.kind === "name") return "a client";
     const address = addressOf(record!);
-    return `the ${kind}${address === "" ? "" : ` at ${quoted(address)}`} with the ID ${record!.id.slice(0, ID_DIGITS_SHOWN)}`;
+    return `the ${kind}${address === "" ? "" : ` at ${quoted(address)}`} with the ID ${record!.id}`;
   });
   const more = candidates.length > MEANINGS_SHOWN ? `, or ${candidates.length - MEANINGS_SHOWN} more` : "";
   const kinds = [...new Set(candidates.map(({ kind }) => kind))];
@@ -195,14 +193,13 @@ function resolutionOf(candidates: readonly Candidate[], view: RegistryView): Res
   const isMemberKey = ({ kind, value }: RevocationTarget): boolean =>
     kind === "key" && view.members.some(({ key }) => key === value);
   assert(!targets.some(isMemberKey), "no current member's key is revoked");
-  const tokens = targets.flatMap(({ kind, value }) => (kind === "token" ? value : []));
-  const isRelated = (other: Issued): boolean =>
-    (other.kind === "observer" && tokens.includes(other.token ?? "")) ||
-    records.some(({ kind, name, token }) =>
-      kind === "client" ? other.kind === "client" && other.name === name : other.id === token,
-    );
+  const revoked = new Set(targets.map(({ value }) => value));
+  const clientNames = new Set(records.flatMap(({ kind, name }) => (kind === "client" ? name : [])));
+  const tokensUsed = new Set(records.map(({ token }) => token));
+  const isRelated = ({ kind, id, name, token = "" }: Issued): boolean =>
+    kind === "client" ? clientNames.has(name) : kind === "observer" ? revoked.has(token) : tokensUsed.has(id);
   const related = sortedRecords(view.registry).filter(
-    (each) => isRelated(each) && isUsable(each, view) && !targets.some(({ value }) => value === each.id),
+    (each) => isRelated(each) && !revoked.has(each.id) && isUsable(each, view),
   );
   return { targets, related };
 }

@@ -6,10 +6,11 @@
  *
  * Requests and responses are JSON. A refusal is one sentence of plain text, with a status other than 200.
  */
-import { isIP } from "node:net";
+import { networkInterfaces } from "node:os";
 import { parseUrl, type ServiceUrl } from "@quorate/membership";
 import { silentLog, throwIfBroken } from "@quorate/platform";
 import { configOf } from "../config/config.ts";
+import { isLoopback } from "../config/listen-urls.ts";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import { type BufferedResponse, textOf } from "../peers/http-client.ts";
@@ -57,11 +58,7 @@ export async function askOwnMember<Response>(
   const member = `the member in ${dataDirectory}`;
   let response: BufferedResponse;
   try {
-    response = await send(url).catch((error: NodeJS.ErrnoException) => {
-      // A member with a DNS name listens on all addresses, and its name need not resolve on its own machine.
-      if (isIP(url.host) !== 0 || error.syscall !== "getaddrinfo") throw error;
-      return send(parseUrl(`https://127.0.0.1:${url.port}`));
-    });
+    response = (await viaLoopback(url, send)) ?? (await send(url));
   } catch (cause) {
     throwIfBroken(cause);
     const { message, code } = cause as NodeJS.ErrnoException;
@@ -94,6 +91,25 @@ export function peerClientOf(dataDirectory: string, timeoutMs: number): PeerClie
   );
   const tls = new Credentials(peerTls, new MachineClock(), silentLog);
   return new PeerClient({ tls, electionTimeoutMs: timeoutMs, timers: new MachineTimers() });
+}
+
+/**
+ * Tries the loopback address if the peer URL's host is not an address of this machine. A DNS name need not resolve here,
+ * and a public address behind NAT need not be reachable from inside. Resolves with null if the member is not there.
+ */
+async function viaLoopback(
+  { host, port }: ServiceUrl,
+  send: (to: ServiceUrl) => Promise<BufferedResponse>,
+): Promise<BufferedResponse | null> {
+  const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
+  if (isLoopback({ host }) || addresses.some(({ address }) => address === host)) return null;
+  try {
+    const response = await send(parseUrl(`https://127.0.0.1:${port}`));
+    return response.status === 403 || response.status === 404 ? null : response;
+  } catch (error) {
+    throwIfBroken(error);
+    return null;
+  }
 }
 
 function ownPeerUrl(dataDirectory: string): ServiceUrl {

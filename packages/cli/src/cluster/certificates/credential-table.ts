@@ -4,7 +4,6 @@
  */
 import type { Credential, Revocation } from "@quorate/api/messages";
 import { timeText } from "@quorate/health";
-import { ID_DIGITS_SHOWN } from "@quorate/lifecycle/pki/revocation-targets";
 import { quoted } from "@quorate/platform";
 import { alignedText } from "./expiry-report.ts";
 import type { Listing } from "./registry-client.ts";
@@ -22,20 +21,17 @@ export function shownText(text: string): string {
   return quoted(text).slice(1, -1);
 }
 
-export function shownId(id: string): string {
-  return shownName(id.slice(0, ID_DIGITS_SHOWN));
-}
-
-export function credentialTable(credentials: readonly Credential[], moreRows: readonly string[][] = []): string {
+function credentialTable(credentials: readonly Credential[], moreRows: readonly string[][]): string {
   const rows = credentials.map((each) => [
     shownText(each.kind),
     shownName(each.name),
     shownName(each.address),
-    shownId(each.id),
+    shownName(each.id),
     timeText(each.expiresAtMs),
     each.state === "revoked" ? revokedText(each) : shownText(each.state),
   ]);
-  return alignedText([["ISSUED", "TO", "ADDRESS", "ID", "UNTIL", "STATE"], ...rows, ...moreRows]);
+  const sorted = [...rows, ...moreRows].sort((a, b) => a[0]!.localeCompare(b[0]!) || a[1]!.localeCompare(b[1]!));
+  return alignedText([["ISSUED", "TO", "ADDRESS", "ID", "UNTIL", "STATE"], ...sorted]);
 }
 
 /**
@@ -58,7 +54,7 @@ function revocationRow(revocation: Revocation): string[] {
   if (kind === "name") return ["client", shownName(value), "", "all earlier", "", state];
   if (kind === "address") return ["observer", "", shownName(value), "all earlier", "", state];
   const [, holderKind = "", holder = ""] = /^(\w+(?: token)?) ?(.*)$/s.exec(label) ?? [];
-  return [holderKind, shownName(holder), "", shownId(value), "", state];
+  return [holderKind, shownName(holder), "", shownName(value), "", state];
 }
 
 export function revokedText({ revokedAtMs, revokedBy }: Pick<Revocation, "revokedAtMs" | "revokedBy">): string {

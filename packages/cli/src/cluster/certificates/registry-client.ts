@@ -39,7 +39,7 @@ const REVOKE_TIMEOUT_MS = 30_000;
 const ROOT_ONLY =
   "only the role root may do that: give --user or root's --client-file, or --data-dir on the machine of a voter";
 const UNSUPPORTED =
-  "it is etcd or an earlier release of Quorate; etcd, and members with your own certificates, revoke by --client-crl-file";
+  "upgrade it if it is an earlier release; etcd, and members with your own certificates, use --client-crl-file";
 
 /** Returns a client of the member that runs on `directory`. */
 export function ownMemberClient(directory: string): RegistryClient {

@@ -3,7 +3,7 @@ import type { Confirmation, Credential, Revocation } from "@quorate/api/messages
 import { timeText } from "@quorate/health";
 import { counted } from "../../history/output-format.ts";
 import { shellQuote } from "../suggested-commands.ts";
-import { shownId, shownName, shownText } from "./credential-table.ts";
+import { shownName, shownText } from "./credential-table.ts";
 import type { RevocationOutcome } from "./registry-client.ts";
 
 /** The maximum number of items in a list. The rest are counted. */
@@ -22,7 +22,7 @@ export function planText({ revocations, covered }: RevocationOutcome, verb: stri
 }
 
 function unrecorded({ label, value }: Revocation): string {
-  return `  ${shownText(label)}, ID ${shownId(value)}`;
+  return `  ${shownText(label)}, ID ${shownName(value)}`;
 }
 
 function describe({ kind, id, name, address, expiresAtMs }: Credential): string {
@@ -31,7 +31,7 @@ function describe({ kind, id, name, address, expiresAtMs }: Credential): string 
     shownName(name),
     address === "" || address === name ? "" : `at ${shownName(address)}`,
   ];
-  return `${holder.filter((each) => each !== "").join(" ")}, ID ${shownId(id)}, until ${timeText(expiresAtMs)}`;
+  return `${holder.filter((each) => each !== "").join(" ")}, ID ${shownName(id)}, until ${timeText(expiresAtMs)}`;
 }
 
 /** `isEnforced` is true if every member and observer enforces the revocation, or will before it serves again. */
@@ -76,13 +76,14 @@ export function adviceAfter(
   const lines = listed(
     related.map((each) => {
       const reason = why[each.kind] ?? "The token with which it joined still admits observers";
-      return `${reason} (${describe(each)}):  ${commandFor(`revoke ${shellQuote(shownId(each.id))}`)}`;
+      return `${reason} (${describe(each)}):  ${commandFor(`revoke ${shellQuote(shownName(each.id))}`)}`;
     }),
   );
   const observers = covered.filter(({ kind }) => kind === "observer");
   const isUnrecorded = observers.length === 0 && revocations.some(({ kind }) => kind === "address");
   if (isUnrecorded || observers.some(({ tokenId }) => tokenId === ""))
     lines.push("Its join token is not on record. If that has not expired, it admits observers: revoke it by its text.");
+  if (observers.length > 0) lines.push("An observer keeps the data that it has, password hashes included.");
   const isToken = revocations.some(({ kind }) => kind === "token");
   if (!isToken && covered.some(({ kind }) => kind === "member")) {
     lines.push(

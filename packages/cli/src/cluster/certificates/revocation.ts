@@ -141,6 +141,7 @@ async function revokeOwn(
     if (!confirmations.some(({ state }) => state === "confirmed")) throwAsUnknownOutcome(error);
     const voters = confirmations.filter(({ role }) => role === "voter");
     const hasQuorum = 2 * voters.filter(({ state }) => state === "confirmed").length > voters.length;
+    printLine("The voter has closed this command's connection, so only the members were asked for confirmation.");
     return { ...plan, confirmations, hasQuorum };
   }
 }
