@@ -2,16 +2,23 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { createReadStream, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createReadStream, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it, type TestContext } from "node:test";
+import { DefragmentRequest, DefragmentResponse } from "@quorate/api/messages";
 import { isServing } from "@quorate/local-cluster/member-probes";
 import { linesIn, linesOf, linesUpTo } from "./audit-log/lines.ts";
 import { withoutMounts } from "./harness/cluster.ts";
-import { freshDirectory } from "./harness/cluster-up.ts";
 import { freePorts, MAIN, NODE, runQuorate, ServerProcess, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
+
+function directoryFor(t: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), "quorate-audit-"));
+  t.after(() => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
+  return directory;
+}
 
 async function start(t: TestContext, ...flags: string[]): Promise<[ServerProcess, Calls]> {
   const server = await ServerProcess.quorate({ flags: ["--unsafe-no-fsync", ...flags] });
@@ -34,7 +41,7 @@ describe("the audit log's output", { timeout: 240_000 }, () => {
   it("follows logrotate, with a signal, without one, and with copytruncate", {
     skip: without("logrotate"),
   }, async (t) => {
-    const directory = freshDirectory(t);
+    const directory = directoryFor(t);
     const path = join(directory, "audit.log");
     const cut = '{"time":"2026-01-01T00:00:00.000Z","mem';
     writeFileSync(path, cut);
@@ -65,7 +72,7 @@ describe("the audit log's output", { timeout: 240_000 }, () => {
   });
 
   it("survives a full disk, reports it, and loses no line", { skip: withoutMounts() }, async (t) => {
-    const volume = join(freshDirectory(t), "volume");
+    const volume = join(directoryFor(t), "volume");
     mkdirSync(volume);
     execFileSync("mount", ["-t", "tmpfs", "-o", "size=256k", "tmpfs", volume]);
     try {
@@ -91,7 +98,7 @@ describe("the audit log's output", { timeout: 240_000 }, () => {
   });
 
   it("refuses requests before executing them while a required FIFO has no reader", async (t) => {
-    const path = join(freshDirectory(t), "fifo");
+    const path = join(directoryFor(t), "fifo");
     execFileSync("mkfifo", [path]);
     const [server, calls] = await start(
       t,
@@ -135,7 +142,7 @@ describe("the audit log's output", { timeout: 240_000 }, () => {
     const peerUrls = ["listen-peer-urls", "initial-advertise-peer-urls"].map(
       (flag) => `--${flag}=http://127.0.0.1:${peer}`,
     );
-    const flags = [`--data-dir=${freshDirectory(t)}`, "--unsafe-no-fsync", "--audit-log=stdout", ...urls, ...peerUrls];
+    const flags = [`--data-dir=${directoryFor(t)}`, "--unsafe-no-fsync", "--audit-log=stdout", ...urls, ...peerUrls];
     const child = spawn(NODE, [MAIN, "serve", ...flags], { stdio: ["ignore", "pipe", "ignore"] });
     const closed = once(child, "close");
     const calls = new Calls(client);
@@ -144,6 +151,8 @@ describe("the audit log's output", { timeout: 240_000 }, () => {
       // Each byte of this key takes six in the log, so that 3,000 lines exceed the 16 MiB that are held.
       const key = "\u0001".repeat(1024);
       await Promise.all(Array.from({ length: 3000 }, () => calls.put(key)));
+      // The member starts its storage threads while a write to standard output is waiting.
+      await calls.unary("etcdserverpb.Maintenance/Defragment", DefragmentRequest, DefragmentResponse, {});
       const dropped = await metricOf(client, "dropped_lines_total");
       assert.ok(dropped > 0);
       const chunks: Buffer[] = [];
@@ -153,7 +162,7 @@ describe("the audit log's output", { timeout: 240_000 }, () => {
       child.kill("SIGTERM");
       await closed;
       const lines = linesIn(Buffer.concat(chunks).toString());
-      assert.equal(lines.filter(({ method }) => method === "KV/Put").length, 3000 - dropped);
+      assert.equal(lines.filter(({ outcome }) => outcome === "ok").length, 3001 - dropped);
       assert.deepEqual(
         lines.flatMap(({ method, changes }) => (method === "AuditLog/Gap" ? changes : [])),
         [dropped],

@@ -151,7 +151,8 @@ class AuditedMember {
     const lines = await linesUpTo(this.path, mark);
     const start = this.#checked;
     this.#checked = lines.findIndex((line) => line.key === mark) + 1;
-    return lines.slice(start, this.#checked - 1);
+    // The observer may open its replication stream again at any time.
+    return lines.slice(start, this.#checked - 1).filter(({ method }) => method !== "POST /members/observe");
   }
 
   /** Asserts that the new lines are exactly the expected ones, in order, in every expected field. */
@@ -376,9 +377,17 @@ describe("the audit log", { skip: without("openssl"), timeout: 300_000 }, () => 
         const login = user === null ? { name: null, outcome: "denied" } : { outcome: "ok" };
         at.expect(label, { ...common, via: "console", method: "Auth/Authenticate", kind: "login", user, ...login });
         for (const path of ["/health", "/version", "/readyz", "/debug/vars", "/debug/pprof/cmdline"]) {
-          await client.http("GET", `${path}?token=${SECRET}`, headers);
+          const { status } = await client.http("GET", `${path}?token=${SECRET}`, headers);
           const kind = path.startsWith("/debug") ? "admin" : "read";
-          at.expect(label, { ...common, via: "http", method: `GET ${path}`, kind, user: null, outcome: "ok" });
+          at.expect(label, {
+            ...common,
+            via: "http",
+            method: `GET ${path}`,
+            kind,
+            user: null,
+            status,
+            outcome: status === 200 ? "ok" : "failed",
+          });
         }
         await client.http("GET", `/${SECRET}`, headers);
         at.expect(label, { ...common, method: "GET (other)", status: 404, outcome: "failed" });

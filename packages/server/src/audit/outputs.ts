@@ -3,6 +3,7 @@ import { constants, fstatSync, open as openDescriptor, type Stats, write, writeS
 import { type FileHandle, open, stat } from "node:fs/promises";
 import { Socket } from "node:net";
 import { promisify } from "node:util";
+import { isMainThread } from "node:worker_threads";
 
 export interface AuditOutput {
   /**
@@ -30,7 +31,13 @@ const PIPE_BUF = 4096;
 export function openerOf(path: string): () => Promise<AuditOutput> {
   if (path !== "stdout") return () => openPath(path);
   const stats = fstatSync(STDOUT);
-  if (stats.isFIFO() || stats.isSocket()) return async () => new PipeOutput(STDOUT, null);
+  if (stats.isFIFO() || stats.isSocket()) {
+    // An event loop can have only one handle for a descriptor. Node creates process.stdout as soon as the main thread
+    // starts a worker, and that start would fail with EEXIST. In a worker, process.stdout is no handle of its own loop.
+    const socket = isMainThread ? process.stdout : socketOn(STDOUT);
+    const output = new PipeOutput(socket, null);
+    return async () => output;
+  }
   const output = new StandardOutput(stats.isFile());
   return async () => output;
 }
@@ -42,7 +49,7 @@ export function openerOf(path: string): () => Promise<AuditOutput> {
 async function openPath(path: string): Promise<AuditOutput> {
   if ((await stat(path).catch(() => null))?.isFIFO() === true) {
     const descriptor = await promisify(openDescriptor)(path, O_WRONLY | O_NONBLOCK);
-    return new PipeOutput(descriptor, { path, stats: fstatSync(descriptor) });
+    return new PipeOutput(socketOn(descriptor), { path, stats: fstatSync(descriptor) });
   }
   const file = await open(path, O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK, PRIVATE);
   try {
@@ -142,14 +149,18 @@ class StandardOutput implements AuditOutput {
   async close(): Promise<void> {}
 }
 
+function socketOn(descriptor: number): Socket {
+  return new Socket({ fd: descriptor, readable: false, writable: true }).unref();
+}
+
 /** A pipe or socket. The event loop waits for its reader, so a reader that hangs occupies no thread. */
 class PipeOutput implements AuditOutput {
   readonly #socket: Socket;
   readonly #fifo: { readonly path: string; readonly stats: Stats } | null;
 
-  /** Takes ownership of `descriptor`. Closing the socket leaves standard output open. */
-  constructor(descriptor: number, fifo: { readonly path: string; readonly stats: Stats } | null) {
-    this.#socket = new Socket({ fd: descriptor, readable: false, writable: true }).unref();
+  /** The socket of a FIFO is closed with this output. Standard output stays open. */
+  constructor(socket: Socket, fifo: { readonly path: string; readonly stats: Stats } | null) {
+    this.#socket = socket;
     // The callback of each write gets the error too.
     this.#socket.on("error", () => {});
     this.#fifo = fifo;
@@ -174,6 +185,6 @@ class PipeOutput implements AuditOutput {
   writeAtExit(): void {}
 
   async close(): Promise<void> {
-    this.#socket.destroy();
+    if (this.#fifo !== null) this.#socket.destroy();
   }
 }

@@ -21,7 +21,17 @@ const ROUTINE: ReadonlySet<string> = new Set<RouteName>([
     "hashKv",
     "downgradeEnabled",
   ] as const),
-  ...(["leaseKeepAlive", "leaseTimeToLive", "report", "stopState", "lineage", "identity", "greet", "summary"] as const),
+  ...([
+    "leaseKeepAlive",
+    "leaseTimeToLive",
+    "report",
+    "stopState",
+    "oldClients",
+    "lineage",
+    "identity",
+    "greet",
+    "summary",
+  ] as const),
 ]);
 
 export function peerAuditOf(trail: AuditTrail): PeerAudit {
