@@ -182,7 +182,7 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
     const printed = await succeeds("cluster", "revoke", "root.pem", "--client-file=root.pem", "--yes");
     assert.match(
       printed,
-      /certificate that this command uses.*\nRevoked:\n {2}client root, .*\nConfirmed by 1 member\./,
+      /certificate that this command uses.*\nRevoked:\n {2}client root, .*\nConfirmed by 1 member\./s,
     );
     assert.equal(await isAdmitted(root), false);
   });

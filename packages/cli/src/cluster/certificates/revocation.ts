@@ -32,8 +32,10 @@ import {
 import { adviceAfter, confirmationReport, planText } from "./revocation-report.ts";
 import type { Subject } from "./revocation-subject.ts";
 
-/** How long the members get to reject this command's own certificate, after it has revoked that certificate. */
-const OWN_REJECTION_TIMEOUT_MS = 5000;
+/** After this command has revoked its own certificate: how long it waits for a member to reject that certificate. */
+const FIRST_REJECTION_TIMEOUT_MS = 30_000;
+/** How long the other members get once the first has rejected it. */
+const OTHER_REJECTIONS_TIMEOUT_MS = 4000;
 const POLL_INTERVAL_MS = 200;
 const OWN_CERTIFICATES = "with your own certificates, revoke by --client-crl-file and --peer-crl-file";
 
@@ -132,10 +134,10 @@ async function revokeOwn(
     return await client.revoke({ ...subject, dryRun: false });
   } catch (error) {
     if (!(error instanceof NoResponse)) throw error;
-    const deadlineMs = performance.now() + OWN_REJECTION_TIMEOUT_MS;
+    const deadline = { atMs: performance.now() + FIRST_REJECTION_TIMEOUT_MS };
     const confirmations = await Promise.all(
       members.map(async ({ address, ...member }): Promise<Confirmation> => {
-        return { ...member, state: address === null ? "unreachable" : await stateAt(address, connection, deadlineMs) };
+        return { ...member, state: address === null ? "unreachable" : await stateAt(address, connection, deadline) };
       }),
     );
     if (!confirmations.some(({ state }) => state === "confirmed")) throwAsUnknownOutcome(error);
@@ -146,12 +148,15 @@ async function revokeOwn(
   }
 }
 
-/** Waits until the member rejects this command's certificate. */
-async function stateAt(address: Address, connection: ConnectionOptions, deadlineMs: number): Promise<string> {
+/** Waits until the member rejects this command's certificate. The first to do so shortens the shared `deadline`. */
+async function stateAt(address: Address, connection: ConnectionOptions, deadline: { atMs: number }): Promise<string> {
   for (;;) {
     const failure = await probe(address, connection);
-    if (failure !== null && isRejectedAsRevoked(failure)) return "confirmed";
-    if (performance.now() >= deadlineMs) return failure instanceof NoResponse ? "unreachable" : "unsupported";
+    if (failure !== null && isRejectedAsRevoked(failure)) {
+      deadline.atMs = Math.min(deadline.atMs, performance.now() + OTHER_REJECTIONS_TIMEOUT_MS);
+      return "confirmed";
+    }
+    if (performance.now() >= deadline.atMs) return failure instanceof NoResponse ? "unreachable" : "unsupported";
     await sleep(POLL_INTERVAL_MS);
   }
 }
