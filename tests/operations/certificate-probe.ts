@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
-import { text } from "node:stream/consumers";
+import { json, text } from "node:stream/consumers";
 import { issueClientCertificate } from "../../packages/server/src/pki/local-ca.ts";
 import { readRegistry } from "../../packages/server/src/pki/registry-file.ts";
 import { until } from "../harness/processes.ts";
@@ -49,4 +49,15 @@ export function verdictAt({ address }: Machine, identity: Identity): Promise<str
       return null;
     }
   });
+}
+
+/** Revokes through the route that `cluster revoke` calls, and resolves with the names of those who have not confirmed. */
+export async function revoke(machine: Machine, name: string): Promise<string[]> {
+  const response = await post(
+    `https://${machine.address}:2380/admin/revoke`,
+    { name },
+    machine.certificates.tls as Identity,
+  );
+  const { confirmations } = (await json(response)) as { confirmations: { name: string; state: string }[] };
+  return confirmations.filter(({ state }) => state !== "confirmed").map((each) => each.name);
 }

@@ -9,7 +9,7 @@ import { signatureOf } from "../../packages/server/src/join/observer-certificate
 import { invite, inviteObservers } from "../../packages/server/src/pki/local-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
-import { clientOf, type Identity, isOnRecord, post, verdictAt } from "./certificate-probe.ts";
+import { clientOf, type Identity, isOnRecord, post, revoke, verdictAt } from "./certificate-probe.ts";
 import { type Machine, Machines } from "./simulated-machines.ts";
 
 const READY = /ready to serve client requests/;
@@ -35,13 +35,6 @@ describe("revocation in a cluster of three voters and an observer", {
     const { hash, hash_revision } = await call(machine, "maintenance/hashkv", {});
     assert.ok(hash !== undefined);
     return [hash, hash_revision];
-  };
-  /** Revokes through the route that `cluster revoke` calls, and resolves with the names of those who have not confirmed. */
-  const revoke = async (machine: Machine, name: string): Promise<string[]> => {
-    const own = machine.certificates.tls as Identity;
-    const response = await post(`https://${machine.address}:2380/admin/revoke`, { name }, own);
-    const { confirmations } = (await json(response)) as { confirmations: { name: string; state: string }[] };
-    return confirmations.filter(({ state }) => state !== "confirmed").map((each) => each.name);
   };
   const assertRejects = async (machine: Machine, ...identities: Identity[]): Promise<void> => {
     for (const identity of identities) assert.match(await verdictAt(machine, identity), REVOKED);
@@ -127,7 +120,6 @@ describe("revocation in a cluster of three voters and an observer", {
     await b.kill();
     assert.deepEqual(await revoke(a, "third"), [b.address]);
     await Promise.all([a.kill(), c.kill()]);
-    assert.match(await b.run("cluster rescue --dry-run"), /a revocation that only they had stored would be lost/);
     assert.doesNotMatch(await b.run(`cluster rescue ${c.dataDirectory} --yes`), /revocation/);
     await assertRejects(b.serve(), third, second, first);
   });

@@ -6,7 +6,7 @@ import { it } from "node:test";
 import { invite, inviteObservers } from "../../packages/server/src/pki/local-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { NODE, RunningCommand, until } from "../harness/processes.ts";
-import { clientOf, type Identity, isOnRecord, verdictAt } from "../operations/certificate-probe.ts";
+import { clientOf, type Identity, isOnRecord, revoke, verdictAt } from "../operations/certificate-probe.ts";
 import { expectExit, Machines, QUORATE } from "../operations/simulated-machines.ts";
 import { release, withoutReleases } from "./release-builder.ts";
 
@@ -50,7 +50,7 @@ it("an earlier release's client file and observer are revoked, and its member ru
     await b.kill();
     b.server = QUORATE;
     assert.match(await verdictAt(b.serve(), app), /has been revoked/);
-    await a.run("cluster revoke edge");
+    assert.deepEqual(await revoke(a, "edge"), []);
     for (const machine of [a, b])
       assert.match(await verdictAt(machine, observer.certificates.tls as Identity), /has been revoked/);
     assert.ok(!observer.member.hasExited);

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { silentLog } from "@quorate/platform";
+import { silentLog, sleep } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { Registry } from "./registry.ts";
-import { decodeRegistry } from "./registry-codec.ts";
+import { decodeRegistry, encodeRegistry } from "./registry-codec.ts";
 import type { FetchOutcome, RegistryMember, RegistryRequest } from "./registry-deps.ts";
 import { knowsAllRevocations } from "./registry-quorum.ts";
 import { type Confirmations, RegistryService } from "./registry-service.ts";
@@ -20,6 +20,8 @@ class Machine {
   isEarlierRelease = false;
   isRejected = false;
   activeSinceMs = 0;
+  /** How long requests take to reach this machine. */
+  delayMs = 0;
 
   knows(name: string): boolean {
     return this.service!.current.liveRevocations("name", name).length > 0;
@@ -136,6 +138,7 @@ class Cluster {
     if (!isReached() || own.isEarlierRelease) return { kind: "unreachable" };
     if (other.isEarlierRelease) return { kind: "unsupported" };
     if (own.isRejected) return { kind: "rejected", why: "revoked" };
+    if (other.delayMs > 0) await sleep(this.time, other.delayMs);
     return new Promise((resolve) => {
       const caller = { id, isObserver: id.startsWith("o") };
       const cancel = other.service!.answer(caller, request, (response) => isReached() && resolve(response));
@@ -268,4 +271,16 @@ test("the voters that were heard overlap with every majority", () => {
   assert.ok(knowsAllRevocations(["intact", "lost", "lost"]));
   assert.ok(!knowsAllRevocations(["lost", "lost", "unsupported"]));
   assert.ok(!knowsAllRevocations([]));
+});
+
+test("a revocation that only one connected voter has, as after a rescue, is known before the sync ends", async () => {
+  const cluster = new Cluster("a", "b", "c");
+  const revocation = { id: "1", kind: "name", value: "app", by: "", revokedAtMs: 0, cas: [] } as const;
+  cluster.at("c").file = encodeRegistry(Registry.EMPTY.with({ revocations: [revocation] }));
+  cluster.at("c").delayMs = 1500;
+  await cluster.start("b", "c");
+  await cluster.start("a");
+  assert.ok(!cluster.at("a").service!.isSynced);
+  await cluster.pass(1000);
+  assert.ok(cluster.at("a").service!.isSynced && cluster.at("a").knows("app"));
 });

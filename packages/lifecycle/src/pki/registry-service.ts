@@ -273,7 +273,10 @@ export class RegistryService {
   async #attemptSync(): Promise<void> {
     if (this.#isAttemptingSync) return;
     this.#isAttemptingSync = true;
-    const isEnough = await this.#pullUntil(knowsAllRevocations);
+    const isEnough = await this.#pullUntil(
+      // After a rescue or a promotion, a revocation may be on fewer than a majority, so no connected voter is left out.
+      (states, pending) => knowsAllRevocations(states) && pending.every(({ activeSinceMs }) => activeSinceMs === null),
+    );
     this.#isAttemptingSync = false;
     if (!isEnough || this.#phase !== "syncing") return;
     if (this.loss !== null) {
@@ -285,16 +288,20 @@ export class RegistryService {
   }
 
   /** Pulls from all voters. Resolves with true as soon as `isEnough` says so, or with false when all requests have ended. */
-  #pullUntil(isEnough: (states: readonly PullState[]) => boolean): Promise<boolean> {
+  #pullUntil(
+    isEnough: (states: readonly PullState[], pending: readonly RegistryMember[]) => boolean,
+  ): Promise<boolean> {
     this.#followMembers();
     const voters = this.#voters();
     const own: PullState = this.loss === null ? "intact" : "lost";
     const states = voters.map(({ id }): PullState => (id === this.#deps.cluster.selfId() ? own : "unreachable"));
     return new Promise((resolve) => {
-      const pulls = voters.map(async ({ id }, at) => {
-        const puller = this.#pullers.get(id);
+      const pending = new Set(voters);
+      const pulls = voters.map(async (voter, at) => {
+        const puller = this.#pullers.get(voter.id);
         if (puller !== undefined) states[at] = await puller.pull();
-        if (isEnough(states)) resolve(true);
+        pending.delete(voter);
+        if (isEnough(states, [...pending])) resolve(true);
       });
       void Promise.all(pulls).then(() => resolve(false));
     });

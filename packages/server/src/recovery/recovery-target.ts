@@ -333,7 +333,9 @@ export class RecoveryTarget {
    * lacks a revocation.
    */
   async mayMissRevocations(plan: NewClusterPlan): Promise<boolean> {
-    return (await this.#collectRegistry(plan))?.isComplete === false;
+    const collected = await this.#collectRegistry(plan);
+    if (collected !== null) return !collected.isComplete;
+    return this.#builtInCa() !== null && !this.createsCa(plan) && backupCasOf(plan).length > 0;
   }
 
   async #collectRegistry(plan: NewClusterPlan): Promise<CollectedRegistry | null> {
