@@ -3,7 +3,7 @@
  * "machine" is a data directory with its own ports.
  */
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import {
   existsSync,
   mkdirSync,
@@ -204,7 +204,7 @@ describe("an encrypted backup", () => {
     assert.deepEqual(filesWith(ca.keyPem.split("\n")[2]!, "new"), ["new/authority/authority.key"]);
   });
 
-  it("is decrypted by older versions of Node too", {
+  it("is decrypted by older versions of Node without a warning", {
     skip: (MAIN.endsWith(".ts") || olderNodes().length === 0) && "it needs the compiled command and an older Node",
   }, () => {
     const words = [
@@ -216,8 +216,11 @@ describe("an encrypted backup", () => {
       "--data-dir=dry",
       `--peer-url=${peerUrlOf("old")}`,
     ];
-    for (const node of olderNodes())
-      assert.match(execFileSync(node, [MAIN, ...words], { cwd: root, encoding: "utf8" }), /up to revision 4/);
+    for (const node of olderNodes()) {
+      const { stdout, stderr } = spawnSync(node, [MAIN, ...words], { cwd: root, encoding: "utf8" });
+      assert.equal(stderr, "");
+      assert.match(stdout, /up to revision 4/);
+    }
     assert.ok(!existsSync(join(root, "dry")));
   });
 

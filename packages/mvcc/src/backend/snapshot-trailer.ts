@@ -1,7 +1,7 @@
 /**
  * The trailer of a snapshot file: sections with Quorate's own data, after the last page of the bbolt database. A bbolt
- * file may be longer than its pages in use, so etcd and earlier releases ignore the trailer. Only encrypted backups have
- * one. The digest at the end of a snapshot file covers it.
+ * file may be longer than its pages in use, so etcd and earlier releases ignore the trailer. Only encrypted backups
+ * have one. The digest at the end of a snapshot file covers it.
  *
  *     │ bbolt pages │ section │ section │ … │
  *     section    "quorate-trailer:" │ kind (8, padded with blanks) │ length (8) │ payload │ zeros up to a multiple of 4096

@@ -35,7 +35,9 @@ export interface AttemptDeps {
    * record of which backups this cluster wrote).
    */
   record(snapshot: Omit<Backup, "name" | "series">, listed: readonly Backup[]): Promise<Backup>;
-  /** Takes a snapshot into `path`. For an encrypted backup, takes it into the file that the worker inherited instead. */
+  /**
+   * Takes a snapshot into `path`. For an encrypted backup, takes it into the file that the worker inherited instead.
+   */
   capture(path: string): Promise<Capture>;
   /** Returns the current state of the built-in CA, or null if this member has no CA key. */
   caState(): ExportedCa | null;

@@ -14,7 +14,8 @@
  * backup-attempt.test.ts the last.
  *
  * Members may differ in --backup-encrypt-to. One that has the flag disregards unencrypted backups and the members that
- * make them, so that it encrypts a backup in every interval. One that lacks the flag leaves backups to those that have it.
+ * make them, so that it encrypts a backup in every interval. One that lacks the flag leaves backups to those that have
+ * it.
  */
 import { close } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";

@@ -1,11 +1,14 @@
 /**
  * Validates the keys of the age format (https://age-encryption.org/v1). A recipient is a public key, and an identity is
- * a private key. Both are written in Bech32. The checksum is verified here, so that a member rejects a mistyped recipient
- * at startup without loading the library. No message quotes a key, because a private key may be given by mistake.
+ * a private key. Both are written in Bech32. The checksum is verified here, so that a member rejects a mistyped
+ * recipient at startup without loading the library. No message quotes a key, because a private key may be given by
+ * mistake.
  */
 import { ConfigError } from "./settings.ts";
 
-/** The number of Bech32 data characters, checksum included, for each prefix: X25519 keys and post-quantum hybrid keys. */
+/**
+ * The number of Bech32 data characters, checksum included, for each prefix: X25519 keys and post-quantum hybrid keys.
+ */
 const RECIPIENT_LENGTHS: Readonly<Record<string, number>> = { age: 58, age1pq: 1952 };
 const IDENTITY_LENGTHS: Readonly<Record<string, number>> = { "age-secret-key-": 58, "age-secret-key-pq-": 58 };
 

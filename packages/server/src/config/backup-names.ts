@@ -5,7 +5,8 @@
  *   quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db
  *           time in UTC      revision cluster id
  *
- * The name of an encrypted backup ends in `.db.age`. Earlier releases do not recognize such a file, and so never delete it.
+ * The name of an encrypted backup ends in `.db.age`. Earlier releases do not recognize such a file, and so never delete
+ * it.
  */
 import { resolve } from "node:path";
 

@@ -1,10 +1,10 @@
 /**
- * Encrypts and decrypts snapshots in the age format, in constant memory. A decrypted snapshot exists only as an unlinked
- * file (system/unlinked-file.ts).
+ * Encrypts and decrypts snapshots in the age format, in constant memory. A decrypted snapshot exists only as an
+ * unlinked file (system/unlinked-file.ts).
  *
- * The built-in CA travels in a section of the snapshot's trailer (mvcc/src/backend/snapshot-trailer.ts), as JSON that is
- * encrypted a second time to the same recipients. So the output of `age -d`, and the database that etcdutl makes of it,
- * do not reveal the CA key.
+ * The built-in CA travels in a section of the snapshot's trailer (mvcc/src/backend/snapshot-trailer.ts), as JSON that
+ * is encrypted a second time to the same recipients. So the output of `age -d`, and the database that etcdutl makes of
+ * it, do not reveal the CA key.
  */
 import { closeSync, writeFileSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
