@@ -12,7 +12,14 @@ export { backupsText } from "./findings/backups.ts";
 export { caReportOf, keyLeftFinding } from "./findings/ca-rotation.ts";
 export { expiresSoon, remainingText, timeText } from "./findings/certificates.ts";
 export { divergedIn } from "./findings/divergence.ts";
-export { durationText, type Finding, type FindingKind, medianOf, sentencesOf } from "./findings/finding.ts";
+export {
+  durationText,
+  type Finding,
+  type FindingKind,
+  isLocalCommand,
+  medianOf,
+  sentencesOf,
+} from "./findings/finding.ts";
 export { ROUNDED_FROM_REVISION } from "./findings/large-revision.ts";
 export { conditionText, observersText, ownObserverFindings, shortened } from "./findings/observers.ts";
 export { peerUrlFindings } from "./findings/peer-urls.ts";

@@ -2,7 +2,7 @@
  * Builds shell commands for the operator to copy. The commands get a CA flag if the members use TLS, and a user flag if
  * authentication is enabled. Words in capitals are placeholders that the operator must fill in.
  */
-import { hasOwnCa, type ReportedMember } from "@quorate/health";
+import { hasOwnCa, isLocalCommand, type ReportedMember } from "@quorate/health";
 import type { LoginState } from "../member/api-client.ts";
 
 /**
@@ -29,11 +29,10 @@ function accessFlags(members: readonly ReportedMember[], user: string | null): s
 
 /**
  * Builds a `quorate cluster` command, such as "replace m2". The command is meant to run on a member's machine, where it
- * finds the cluster's certificates. `cluster rescue` (recovery from quorum loss) gets no endpoints, because it works on
- * local files.
+ * finds the cluster's certificates. One that works on local files, such as `cluster rescue`, gets no endpoints.
  */
 export function clusterCommand(members: readonly ReportedMember[], words: string, user: string | null): string {
-  if (words === "rescue") return "quorate cluster rescue";
+  if (isLocalCommand(words)) return `quorate cluster ${words}`;
   const urls = members.flatMap(({ clientUrls, isLearner, kind }) =>
     isLearner || kind === "silent" ? [] : clientUrls.slice(0, 1),
   );

@@ -109,6 +109,11 @@ export function finding(
   return { kind, severity, title, ...more };
 }
 
+/** True if this {@link Finding.clusterCommand} finds its cluster by the local data directory, and takes no endpoints. */
+export function isLocalCommand(clusterCommand: string): boolean {
+  return /^(rescue|certificates --(rotate-ca|drop-old-clients))$/.test(clusterCommand);
+}
+
 /** Joins the title and the advice into one text. */
 export function sentencesOf({ title, advice = "" }: Finding): string {
   return `${title} ${advice}`.trimEnd();

@@ -55,3 +55,15 @@ export function removedHolders(
     .map(([id, { name, key }]) => ({ id, name, key }));
   return [...new Map(removed.map((each) => [each.key || each.id, each])).values()];
 }
+
+/** True if `key` is the public key of a removed holder of the key of the CA `ca`, and of no current member. */
+export function hasLeft(
+  state: Rotation | null,
+  ca: string,
+  key: string,
+  members: readonly KeyedMember[],
+  isRemoved: (id: string) => boolean,
+): boolean {
+  const ids = Object.entries(state?.keyHolders[ca] ?? {}).flatMap(([id, holder]) => (holder.key === key ? id : []));
+  return ids.length > 0 && ids.every(isRemoved) && !members.some((each) => each.key === key);
+}

@@ -44,6 +44,8 @@ export interface ObserverPin {
 export interface Pins {
   readonly members: readonly MemberPin[];
   readonly observers: readonly ObserverPin[];
+  /** The IDs of the members that are not connected. */
+  readonly downIds: readonly string[];
 }
 
 export interface RotationStatus {
@@ -200,7 +202,9 @@ export class RotationAdmin {
       }
       return { id, name, peerUrl, key };
     });
-    return { members, observers: this.#observers().map(pinOf) };
+    const downIds = members.flatMap(({ id }) => (host.isConnected(id) ? [] : id));
+    members.sort((a, b) => (a.name < b.name ? -1 : 1));
+    return { members, observers: this.#observers().map(pinOf), downIds };
   }
 
   /** Returns the unrevoked observers, except those whose certificate an old CA's key may have forged since a rotation. */

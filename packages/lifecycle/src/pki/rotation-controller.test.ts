@@ -152,6 +152,7 @@ test("a removed voter is reported until a rotation, unless it confirms in time t
   await cluster.settle();
   cluster.remove(b);
   await a.controller.confirmDeletion(b.key);
+  assert.equal(a.controller.keyFor(FIRST_CA, { signer: FIRST_CA, key: b.key }), null, "it cannot fetch the key again");
   c.isUp = false;
   cluster.nowMs += 61_000;
   cluster.remove(c);

@@ -18,7 +18,7 @@
  */
 import { assert, type Clock, type Log, throwIfBroken } from "@quorate/platform";
 import { CaInstaller, type CaStore } from "./ca-installer.ts";
-import { type KeyedMember, removedHolders, withDeletion, withHolders } from "./key-holders.ts";
+import { hasLeft, type KeyedMember, removedHolders, withDeletion, withHolders } from "./key-holders.ts";
 import type { MemberKeys } from "./member-keys.ts";
 import type { Registry } from "./registry.ts";
 import {
@@ -234,11 +234,14 @@ export class RotationController {
    * member's, for the host of a current voter. `signer` is the CA that signed it, and `key` its public key.
    */
   keyFor(ca: string, caller: { readonly signer: string | null; readonly key: string }): string | null {
+    const { host, store } = this.#deps;
     const latest = this.succession?.latest;
+    // A removed voter's certificate is still valid for its host, at which its replacement may run.
+    if (hasLeft(this.#state, ca, caller.key, this.#keyedMembers(), (id) => host.isRemoved(id))) return null;
     const isVoter = ({ id }: { readonly id: string }): boolean =>
       this.#voters().some((voter) => voter.id === id || this.#keyed(voter).key === caller.key);
     const isPinned = latest?.fingerprint === ca && pinsOf(latest, caller.key).some(isVoter);
-    return caller.signer === ca || isPinned ? this.#deps.store.keyOf(ca) : null;
+    return caller.signer === ca || isPinned ? store.keyOf(ca) : null;
   }
 
   /** Records that the removed voter with the public key `key` has deleted the CA key. Resolves when that is durable. */
@@ -251,7 +254,7 @@ export class RotationController {
   /** Returns the removed voters that may still have the key of the newest CA. */
   removedHolders(): KeyedMember[] {
     const { host } = this.#deps;
-    const members = host.members().map((each) => this.#keyed(each));
+    const members = this.#keyedMembers();
     return removedHolders(this.#state, this.installer.latestCaIn(this.#state), members, (id) => host.isRemoved(id));
   }
 
@@ -269,6 +272,10 @@ export class RotationController {
 
   #voters(): ListedMember[] {
     return this.#deps.host.members().filter(({ isLearner }) => !isLearner);
+  }
+
+  #keyedMembers(): KeyedMember[] {
+    return this.#deps.host.members().map((each) => this.#keyed(each));
   }
 
   #keyed({ id, name }: ListedMember): KeyedMember {

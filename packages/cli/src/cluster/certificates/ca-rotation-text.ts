@@ -4,14 +4,25 @@ import { quoted } from "@quorate/platform";
 import type { ObserverPin, OldClientList, Pins, RotationStatus } from "@quorate/server/rotation-requests";
 
 /** `program` is what the user types to run `quorate`. */
-export function pinsText({ members, observers }: Pins, program: string): string {
+export function pinsText({ members, observers, downIds }: Pins, program: string): string {
+  const shown = (key: string): string => `key ${key.slice(0, 16)}`;
   const rows = [
-    ...members.map(({ name, peerUrl, key }) => ["member", name, peerUrl, `key ${key.slice(0, 16)}`]),
-    ...observers.map(({ name, address, key }) => ["observer", name || "-", address, `key ${key.slice(0, 16)}`]),
+    ...members.map(({ id, name, peerUrl, key }) => [
+      "member",
+      name,
+      peerUrl,
+      shown(key) + (downIds.includes(id) ? "  down" : ""),
+    ]),
+    ...observers.map(({ name, address, key }) => ["observer", name || "-", address, shown(key)]),
   ];
-  const advice =
-    observers.length === 0 ? "" : `\nIf an observer is not yours, answer no, and run:  ${program} cluster revoke NAME`;
-  return `Only these machines get certificates of the new CA:\n${tableOf(rows)}${advice}`;
+  return [
+    "Only these machines get certificates of the new CA:",
+    tableOf(rows),
+    ...(downIds.length === 0
+      ? []
+      : [`If a member's disk is not in your hands, first run:  ${program} cluster remove NAME`]),
+    ...(observers.length === 0 ? [] : [`If an observer is not yours, first run:  ${program} cluster revoke NAME`]),
+  ].join("\n");
 }
 
 /** Returns a line for the members, and one for the observers, that still have certificates of the old CA. */

@@ -5,6 +5,7 @@ import {
   type Diagnosis,
   entriesBehind,
   type Health,
+  isLocalCommand,
   leaderOf,
   medianOf,
   nameOf,
@@ -153,12 +154,12 @@ function commandFormatterFor(values: OptionValues, local: string | null): Comman
 }
 
 /**
- * Builds a suggested `quorate cluster` command. `rescue` gets no connection flags, because it works on local files and
- * accepts no endpoints. If the command needs a password, it gets a placeholder for one, because `quorate cluster`
+ * Builds a suggested `quorate cluster` command. One that works on local files, such as `rescue`, gets no
+ * connection flags. If the command needs a password, it gets a placeholder for one, because `quorate cluster`
  * commands never prompt for a password.
  */
 function suggestedClusterCommand(words: string, values: OptionValues): string {
-  const flags = words === "rescue" ? [] : connectionFlags(values, null);
+  const flags = isLocalCommand(words) ? [] : connectionFlags(values, null);
   const lacksPassword = flags.some((flag) => flag.startsWith("--user=")) && !process.env.ETCDCTL_PASSWORD;
   return [ownCommand(), "cluster", words, ...flags, ...(lacksPassword ? ["--password=PASSWORD"] : [])].join(" ");
 }
