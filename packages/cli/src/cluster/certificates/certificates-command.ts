@@ -153,9 +153,10 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
     { ...seen, trust: trustOf(seen, local, ownCommand()), revokedFiles: issuance.revokedFiles },
     Date.now(),
     ownCommand(),
-    issuanceText(issuance),
   );
-  printLine(format === "json" ? JSON.stringify({ ...json, ...issuanceJson(issuance) }, null, 2) : text);
+  printLine(
+    format === "json" ? JSON.stringify({ ...json, ...issuanceJson(issuance) }, null, 2) : issuanceText(issuance) + text,
+  );
   if (format === "table" && local !== null && local.otherCertificates!.length > 0)
     await (await import("./ca-rotation.ts")).printOpenRotation(local.directory);
   return isHealthy ? 0 : 1;

@@ -107,14 +107,13 @@ export function renewerOf({ chain }: Pick<PresentedCertificates, "chain">): Rene
 
 /**
  * Returns the report's text. `program` is what the user types to run `quorate`. `isHealthy` is true if all certificates
- * were retrieved, share a CA and are valid, and none expires soon. `paragraph` goes between the table and the verdict.
+ * were retrieved, share a CA and are valid, and none expires soon.
  * `json` holds the table and the verdict for `--write-out json`.
  */
 export function reportOn(
   seen: CertificateInventory,
   nowMs: number,
   program: string,
-  paragraph = "",
 ): { readonly text: string; readonly isHealthy: boolean; readonly json: object } {
   const rows = rowsOf(seen, nowMs);
   const dated = rows.filter((row): row is Row & { untilMs: number } => row.untilMs !== null);
@@ -143,7 +142,7 @@ export function reportOn(
       ? "This cluster has no certificates."
       : `All are valid; the first expires ${remainingText(firstMs, nowMs)}.`;
   const lines = [...(problems.length === 0 ? [healthyText] : problems), ...seen.trust.notes];
-  const text = [tableOf(rows, nowMs), paragraph, lines.join("\n")].filter((each) => each !== "").join("\n\n");
+  const text = `${tableOf(rows, nowMs)}\n\n${lines.join("\n")}`;
   const isHealthy = problems.length === 0;
   return { text, isHealthy, json: { isHealthy, problems, notes: seen.trust.notes, certificates: rows.map(jsonOf) } };
 }

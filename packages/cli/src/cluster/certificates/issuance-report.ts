@@ -110,9 +110,10 @@ async function isRejected(file: CertificateFile, { addresses }: ConnectionOption
   }
 }
 
-/** Returns the paragraph between the expiry table and the verdict; "" if there is nothing to say. */
+/** Returns the paragraph that precedes the expiry report, with an empty line after it; "" if there is nothing to say. */
 export function issuanceText({ listing, caveat }: IssuanceReport): string {
-  return [listing === null ? "" : listingText(listing), caveat ?? ""].filter((each) => each !== "").join("\n");
+  const parts = [listing === null ? "" : listingText(listing), caveat ?? ""].filter((each) => each !== "");
+  return parts.length === 0 ? "" : `${parts.join("\n")}\n\n`;
 }
 
 /** Returns the fields for `--write-out json`. The lists are null if they are unavailable. */

@@ -63,11 +63,11 @@ export function confirmationReport({ confirmations, hasQuorum }: RevocationOutco
 
 /**
  * Returns what the operator should still consider. `commandFor` completes the words after `quorate cluster` to a
- * command for the same cluster.
+ * command for the same cluster; `isLocalOnly` marks a command that works only on a voter's machine.
  */
 export function adviceAfter(
   { revocations, covered, related }: RevocationOutcome,
-  commandFor: (words: string) => string,
+  commandFor: (words: string, isLocalOnly?: boolean) => string,
 ): string[] {
   const why: Readonly<Record<string, string>> = {
     client: "Another certificate of this client is still valid",
@@ -87,7 +87,7 @@ export function adviceAfter(
   const isToken = revocations.some(({ kind }) => kind === "token");
   if (!isToken && covered.some(({ kind }) => kind === "member")) {
     lines.push(
-      `If it was a voter, its disk may hold the CA key, which can issue new certificates. To replace that key, on a voter's machine:  ${commandFor("certificates --rotate-ca")}`,
+      `If it was a voter, its disk may hold the CA key, which can issue new certificates. To replace that key, on a voter's machine:  ${commandFor("certificates --rotate-ca", true)}`,
     );
   }
   return lines;

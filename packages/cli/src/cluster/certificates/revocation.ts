@@ -48,7 +48,8 @@ export async function revoke(subject: Subject, values: OptionValues): Promise<nu
   const isOwn = connection !== null && coversCertificate(plan, ownCertificateOf(values));
   const where = textOf(values, "data-dir");
   const flags = where === undefined ? connectionFlags(values, null) : [`--data-dir=${shellQuote(where)}`];
-  const commandFor = (words: string): string => [ownCommand(), "cluster", words, ...(isOwn ? [] : flags)].join(" ");
+  const commandFor = (words: string, isLocalOnly = false): string =>
+    [ownCommand(), "cluster", words, ...(isOwn || (isLocalOnly && connection !== null) ? [] : flags)].join(" ");
 
   if (isOwn || values["dry-run"] === true) {
     printLine(planText(plan, "This revokes"));
