@@ -8,6 +8,7 @@ import {
   formatRunSpec,
   lifecycleRunSpecOf,
   parseRunSpec,
+  pkiRunSpecOf,
   type RunSpec,
   runSpecOf,
 } from "./engine/run-spec.ts";
@@ -19,7 +20,7 @@ const USAGE = `usage: npm run sim -- SPEC | --seeds FROM..TO | --search SECONDS
 
   SPEC                replays one run and prints its trace; SPEC is a seed such as 42, or the run spec that a failure printed
     --shrink          first removes all steps that the failure does not need
-  --seeds FROM..TO    runs each seed, every fourth again with observers, and every second also as a life-cycle run
+  --seeds FROM..TO    runs each seed, every fourth again with observers, and alternately as a life-cycle run or a PKI run
     --seconds N       the simulated seconds of faults in each run (default ${DEFAULT_SECONDS})
     --counts          prints the event counters
   --search SECONDS    runs a coverage-guided search, until a guarantee is violated or this much CPU time is used
@@ -47,8 +48,8 @@ const TRACE_LINES = 150;
  */
 const OBSERVED_EVERY = 4;
 /**
- * One in this many seeds also gets a life-cycle run (a simulation of restores, cloned VMs and similar incidents). With
- * --theme lifecycle every seed does.
+ * One in this many seeds also gets a life-cycle run (a simulation of restores, cloned VMs and similar incidents), and
+ * as many get a PKI run (revocation and CA rotation). With --theme lifecycle or --theme pki every seed does.
  */
 const LIFECYCLE_EVERY = 2;
 /** For each command-line option, the modes in which the option is allowed. In other modes it would have no effect. */
@@ -98,7 +99,7 @@ async function runSeeds(text: string): Promise<void> {
   const total = { runs: 0, failed: 0, events: 0, simulatedMs: 0, servedAfterMs: 0 };
   let first: Outcome | null = null;
   for (const spec of runSpecsOf(Number(from), Number(to), seconds)) {
-    if (!profiles.includes(runConfigOf(new PrngRegistry(spec.seed), spec.isLifecycle).profile)) continue;
+    if (!profiles.includes(runConfigOf(new PrngRegistry(spec.seed), spec.profile).profile)) continue;
     const outcome = await simulate(spec);
     total.runs++;
     total.events += outcome.events;
@@ -133,6 +134,8 @@ function* runSpecsOf(from: number, to: number, seconds: number): Generator<RunSp
     if (isOnlyObserved || seed % OBSERVED_EVERY === 0) yield runSpecOf(seed, seconds, true);
     const hasLifecycle = values.theme === "lifecycle" || seed % LIFECYCLE_EVERY === 1;
     if (hasLifecycle && !isOnlyObserved) yield lifecycleRunSpecOf(seed, seconds);
+    const hasPki = values.theme === "pki" || seed % LIFECYCLE_EVERY === 0;
+    if (hasPki && !isOnlyObserved) yield pkiRunSpecOf(seed, seconds);
   }
 }
 
@@ -238,6 +241,7 @@ function parseArguments() {
 
 function chosenProfiles(): readonly FaultProfile[] {
   if (values.theme === "lifecycle" && values.observers === true) usageError("life-cycle runs have no observers");
+  if (values.theme === "pki" && values.observers === true) usageError("PKI runs bring their own observers");
   const profiles = FAULT_PROFILES.filter((profile) => profile === (values.theme ?? profile));
   return profiles.length > 0 ? profiles : usageError(`there is no fault profile ${values.theme}`);
 }

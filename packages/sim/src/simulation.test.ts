@@ -81,7 +81,7 @@ test(`no guarantee is violated in ${RUNS_PER_INCIDENT} life-cycle runs for each 
 });
 
 test("the regression seeds pass", async () => {
-  const specs = textOf("../regression-seeds.txt").match(/^[ol]?\d\S*/gm)!;
+  const specs = textOf("../regression-seeds.txt").match(/^[olp]?\d\S*/gm)!;
   for (const spec of specs) await expectNoViolation(parseRunSpec(spec)!);
 });
 

@@ -19,6 +19,7 @@ import type { TraceListener } from "./engine/trace.ts";
 import { Deployment } from "./lifecycle/deployment.ts";
 import { createLifecycleActors } from "./lifecycle/lifecycle-actors.ts";
 import type { Violation } from "./oracles/verdict.ts";
+import { createPkiActors } from "./pki/pki-actors.ts";
 
 export interface Outcome {
   readonly spec: RunSpec;
@@ -74,11 +75,12 @@ class Simulation implements ActiveCluster {
 
   constructor(sim: SimRun) {
     this.sim = sim;
-    const cluster = sim.config.profile === "lifecycle" ? new Deployment(sim) : new Cluster(sim);
+    const { profile } = sim.config;
+    const cluster = profile === "lifecycle" || profile === "pki" ? new Deployment(sim) : new Cluster(sim);
     const actors =
       cluster instanceof Cluster
         ? [cluster.invariants, ...createActors(cluster, this)]
-        : createLifecycleActors(cluster);
+        : (profile === "pki" ? createPkiActors : createLifecycleActors)(cluster);
     this.#nodes = cluster.nodes;
     this.serviceManager = cluster.serviceManager;
     this.actors = [cluster.serviceManager, ...actors];

@@ -12,11 +12,13 @@ import type { PrngRegistry } from "./prng.ts";
 /** The fault profiles (mixes of faults) from which a simulation's seed chooses one. */
 const SEED_PROFILES = ["elections", "reads", "members", "storage", "leases", "recovery", "everything"] as const;
 /**
- * All fault profiles (the mixes of faults that a simulation can focus on). A seed never chooses "lifecycle". Instead,
- * every seed has an additional "lifecycle" run, which tests member identity and data directories.
+ * The fault profiles that a seed never chooses. Instead, every seed has an additional run for each: "lifecycle" tests
+ * member identity and data directories, and "pki" tests revocation and CA rotation.
  */
-export const FAULT_PROFILES: readonly FaultProfile[] = [...SEED_PROFILES, "lifecycle"];
-export type FaultProfile = (typeof SEED_PROFILES)[number] | "lifecycle";
+export type DeploymentProfile = "lifecycle" | "pki";
+/** All fault profiles (the mixes of faults that a simulation can focus on). */
+export const FAULT_PROFILES: readonly FaultProfile[] = [...SEED_PROFILES, "lifecycle", "pki"];
+export type FaultProfile = (typeof SEED_PROFILES)[number] | DeploymentProfile;
 
 /** The behavior of the network links. A "one in" value of 0 means never. */
 export interface NetworkConditions {
@@ -94,9 +96,9 @@ export interface RunConfig {
  */
 const TINY_STREAMS: ReplicationStreamLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
 
-export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig {
+export function runConfigOf(prngs: PrngRegistry, given: DeploymentProfile | null = null): RunConfig {
   const parameter = prngs.parameter.bind(prngs);
-  const profile = isLifecycle ? "lifecycle" : parameter("theme", SEED_PROFILES);
+  const profile = given ?? parameter("theme", SEED_PROFILES);
   const isAboutRaft = profile === "elections" || profile === "reads" || profile === "members";
   const heartbeatMs = parameter("heartbeat", [50, 100, 100, 100, 100, 100]);
   const electionTicks = parameter("election ticks", isAboutRaft ? [5, 5, 5, 10] : [5, 10]);
@@ -170,7 +172,7 @@ export function runConfigOf(prngs: PrngRegistry, isLifecycle = false): RunConfig
     },
     clockDrift: isLockstep ? 0 : parameter("drift", [0, 0.02, 0.1]),
   };
-  if (isLifecycle) return lifecycleOf(config, prngs);
+  if (given !== null) return lifecycleOf(config, prngs);
   return profile === "storage" && parameter("extreme", [true, false, false]) ? extremeOf(config) : config;
 }
 
@@ -195,11 +197,13 @@ function extremeOf(usual: RunConfig): RunConfig {
 
 /**
  * Returns the variant of the configuration for life-cycle runs (simulations of restores, cloned VMs and similar
- * incidents). A third of these runs have slow links, with round trips of 0.5 or 1.2 s and matching timeouts. As with
+ * incidents) and PKI runs. A third of the life-cycle runs have slow links, with round trips of 0.5 or 1.2 s and matching timeouts. As with
  * TCP, a link loses nothing unless it is cut. The checkers rely on that to know when two machines can communicate.
  */
 function lifecycleOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
-  const delayMs = prngs.parameter("distance", [0.5, 5, 25, 25, 250, 600]);
+  // A revocation takes several round trips, so its 2 s cannot hold on slow links.
+  const isPki = usual.profile === "pki";
+  const delayMs = prngs.parameter("distance", isPki ? [0.5, 5, 25] : [0.5, 5, 25, 25, 250, 600]);
   const heartbeatMs = Math.max(100, delayMs);
   const electionTicks = 10;
   const reliable = { lostOneIn: 0, duplicatedOneIn: 0, reorderedOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 };

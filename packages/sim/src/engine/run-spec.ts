@@ -5,10 +5,12 @@
  *   42                        seed 42, with 60 seconds of calls and faults
  *   o42                       the same run with observers
  *   l42                       the life-cycle run of the same seed
+ *   p42                       the PKI run of the same seed
  *   42:8s                     seed 42, but all faults heal after 8 seconds
  *   42:8s/5120=7              the same until 5,120 ms, when all PRNGs are reseeded with seed 7
  *   42:8s@faults.2.5,c1.9-11  only steps 2 and 5 of `faults` and 9 to 11 of `c1` are executed, and none of any other actor
  */
+import type { DeploymentProfile } from "./run-config.ts";
 
 export interface Branch {
   /** The simulated time at which the PRNGs are reseeded, in whole milliseconds. */
@@ -22,11 +24,8 @@ export type StepNumbers = ReadonlyMap<string, readonly number[]>;
 export interface RunSpec {
   readonly seed: number;
   readonly hasObservers: boolean;
-  /**
-   * True for a life-cycle run, which simulates restores, cloned VMs and similar incidents instead of the faults that
-   * the seed would choose. Such a run has no observers (read replicas).
-   */
-  readonly isLifecycle: boolean;
+  /** The run's fault profile, or null if the seed chooses it. `hasObservers` is false unless this is null. */
+  readonly profile: DeploymentProfile | null;
   /** The duration of the fault phase, after which all faults heal. */
   readonly seconds: number;
   /** The points at which the PRNGs are reseeded, in time order. */
@@ -38,15 +37,19 @@ export interface RunSpec {
 export const DEFAULT_SECONDS = 60;
 const SECONDS_MAX = 86_400;
 const STEP_MAX = 10_000_000;
-const RUN_SPEC = /^([ol]?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
+const RUN_SPEC = /^([olp]?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
 const STEPS = /^([a-zA-Z][a-zA-Z\d]*)((?:\.\d+(?:-\d+)?)+)$/;
 
 export function runSpecOf(seed: number, seconds: number = DEFAULT_SECONDS, hasObservers = false): RunSpec {
-  return { seed, hasObservers, isLifecycle: false, seconds, branches: [], only: null };
+  return { seed, hasObservers, profile: null, seconds, branches: [], only: null };
 }
 
 export function lifecycleRunSpecOf(seed: number, seconds: number = DEFAULT_SECONDS): RunSpec {
-  return { ...runSpecOf(seed, seconds), isLifecycle: true };
+  return { ...runSpecOf(seed, seconds), profile: "lifecycle" };
+}
+
+export function pkiRunSpecOf(seed: number, seconds: number = DEFAULT_SECONDS): RunSpec {
+  return { ...runSpecOf(seed, seconds), profile: "pki" };
 }
 
 /** Parses a run spec. Returns null if the text is invalid. */
@@ -61,15 +64,15 @@ export function parseRunSpec(text: string): RunSpec | null {
   return {
     seed: Number(seed),
     hasObservers: mark === "o",
-    isLifecycle: mark === "l",
+    profile: mark === "l" ? "lifecycle" : mark === "p" ? "pki" : null,
     seconds: Number(seconds),
     branches,
     only,
   };
 }
 
-export function formatRunSpec({ seed, hasObservers, isLifecycle, seconds, branches, only }: RunSpec): string {
-  const name = `${hasObservers ? "o" : isLifecycle ? "l" : ""}${seed}`;
+export function formatRunSpec({ seed, hasObservers, profile, seconds, branches, only }: RunSpec): string {
+  const name = `${hasObservers ? "o" : (profile?.[0] ?? "")}${seed}`;
   const length = seconds === DEFAULT_SECONDS ? "" : `:${seconds}s`;
   const turns = branches.map((each) => `/${each.atMs}=${each.seed}`).join("");
   if (only === null) return `${name}${length}${turns}`;

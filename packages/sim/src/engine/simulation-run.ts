@@ -69,7 +69,7 @@ export class SimRun {
     this.steps = before?.steps ?? [];
     this.#numbers = before === null ? new Map() : before.#numbers;
     this.prngs = before?.prngs ?? new PrngRegistry(spec.seed);
-    this.config = runConfigOf(this.prngs, spec.isLifecycle);
+    this.config = runConfigOf(this.prngs, spec.profile);
     this.trace = before?.trace ?? new Trace(this.time, listener);
     this.#only = spec.only && new Map([...spec.only].map(([actor, numbers]) => [actor, new Set(numbers)]));
     for (const { atMs, seed } of before === null ? spec.branches : [])

@@ -20,7 +20,7 @@ import { peerUrlOf } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
 import { DATA, type HostEnvironment } from "../cluster/supervisor-host.ts";
 import { type Caller, type Fleet, randomId } from "./machine-fleet.ts";
-import type { MemberServer, ServerMachine } from "./member-server.ts";
+import { type MemberServer, type ServerMachine, TICK_MS } from "./member-server.ts";
 
 export interface JoiningMachine extends ServerMachine {
   readonly admission: Admission;
@@ -34,6 +34,8 @@ const TOKEN_TTL_MS = 24 * 60 * 60_000;
 export class Joiner {
   /** The join token that an operator has passed with --join. Null once it has been used. */
   flag: string | null = null;
+  /** A learner requests its promotion only once this returns true. PKI runs make it wait for the certificate registry. */
+  mayBePromoted: () => boolean = () => true;
   readonly #fleet: Fleet<JoiningMachine>;
   readonly #machine: JoiningMachine;
   readonly #initialMember: Bootstrap;
@@ -70,8 +72,10 @@ export class Joiner {
   }
 
   /** Requests promotion to voter, if the member is a learner that joined with a join token. */
-  async untilVoter({ member }: MemberServer): Promise<void> {
+  async untilVoter({ member, process }: MemberServer): Promise<void> {
     if (!member.isLearner) return;
+    while (!this.mayBePromoted() && !process.isEnded) await this.#fleet.sleep(TICK_MS);
+    if (process.isEnded) return;
     const promoters = (named: readonly string[]): string[] => promotersOf(named, member.state.membership.voters());
     await this.#ask(this.#machine.directory.joinToken!, "vote", promoters);
     this.#machine.sim.count("joinedByToken");

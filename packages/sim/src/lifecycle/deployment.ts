@@ -14,13 +14,18 @@ export class Deployment extends Fleet<Machine> {
       this.add(new Machine(this, name, identity));
   }
 
+  /** Adds a machine at a new address, with an empty disk. The caller powers it on. */
+  addEmpty(): Machine {
+    const [name, identity] = [...initialMembersOf(this.nodes.length + 1)].at(-1)!;
+    this.add(new Machine(this, name, identity));
+    return this.all.at(-1)!;
+  }
+
   /** Adds a machine at a new address, with a copy of the original's current disk. The caller powers it on. */
   copyOf(original: Machine): Machine {
-    const [name, identity] = [...initialMembersOf(this.nodes.length + 1)].at(-1)!;
-    const copy = new Machine(this, name, identity);
-    this.sim.trace.line(name, () => `GETS A COPY OF THE DISK of ${original.name}`);
+    const copy = this.addEmpty();
+    this.sim.trace.line(copy.name, () => `GETS A COPY OF THE DISK of ${original.name}`);
     copy.directory.revertTo(original.directory.copy());
-    this.add(copy);
     return copy;
   }
 }

@@ -61,7 +61,8 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     this.network = new SimNetwork(this);
     this.serviceManager = new ServiceManager(this);
     this.calls = new Calls(this);
-    this.admission = prngs.parameter("admission", ["token", "token", "secret"] as const);
+    this.admission =
+      config.profile === "pki" ? "token" : prngs.parameter("admission", ["token", "token", "secret"] as const);
     const machine = { timing: config.machine, clock: { rate: 1, wallAheadMs: 0 } };
     this.outside = new SimProcess(time, prngs.get("outside"), machine, () => time.wantMicrotasks());
   }

@@ -229,6 +229,7 @@ export class MemberServer implements Routing, Caller {
     if (!this.#isListed) sim.time.wantMicrotasks();
     if (this.#isReady || !this.#isListed || !this.#machine.node.machine.isReady) return;
     this.#isReady = true;
+    this.#fleet.trigger(this.#machine.node, "caught up");
     const open = (): void => {
       if (this.#isEnding) return;
       this.saveMemberCache();
@@ -336,6 +337,7 @@ export class MemberServer implements Routing, Caller {
     if (this.#isEnding) return;
     member.start();
     this.hasStarted = true;
+    this.#fleet.trigger(this.#machine.node, "peer port opens");
     const tick = (): void => {
       if (this.#machine.openServer !== this) return;
       this.saveMemberCache();

@@ -23,6 +23,8 @@ export const ORACLES = [
   "no-split-brain",
   "no-silent-loss",
   "observers",
+  "revocation",
+  "ca-rotation",
   "bounds",
   "no-failure",
   "stable-leader",

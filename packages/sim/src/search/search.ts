@@ -9,7 +9,7 @@
 
 import { hashOf, Prng, PrngRegistry } from "../engine/prng.ts";
 import { FAULT_PROFILES, type FaultProfile, runConfigOf } from "../engine/run-config.ts";
-import { lifecycleRunSpecOf, type RunSpec, runSpecOf } from "../engine/run-spec.ts";
+import { lifecycleRunSpecOf, pkiRunSpecOf, type RunSpec, runSpecOf } from "../engine/run-spec.ts";
 import { type Outcome, simulate } from "../simulation.ts";
 
 interface Situation {
@@ -33,6 +33,8 @@ const NEW_RUN_TIMEOUTS = [12, 12, 15, 15, 20, 30, 60];
  * One incident starts in this time, and runs to completion however long it takes.
  */
 const LIFECYCLE_SECONDS = 1;
+/** The duration of a PKI run, which leaves time for a membership change and a few rotations. */
+const PKI_SECONDS = 20;
 const BRANCH_TIMEOUTS = [4, 8, 12];
 /**
  * The search branches new runs only from situations (coverage points) that were reached within this many election
@@ -61,7 +63,7 @@ export class Search {
     hasObservers = false,
   ) {
     this.#profiles = profiles
-      .filter((profile) => profile !== "lifecycle" || !hasObservers)
+      .filter((profile) => (profile !== "lifecycle" && profile !== "pki") || !hasObservers)
       .map(
         (profile) =>
           new ProfileSearch(profile, new Prng(hashOf(seed, profile)), isSteered ? BRANCH_SHARE : 0, hasObservers),
@@ -108,6 +110,7 @@ class ProfileSearch {
   #newRun(): RunSpec {
     let seed = this.#rng.below(1e6);
     if (this.#profile === "lifecycle") return lifecycleRunSpecOf(seed, LIFECYCLE_SECONDS);
+    if (this.#profile === "pki") return pkiRunSpecOf(seed, PKI_SECONDS);
     while (runConfigOf(new PrngRegistry(seed)).profile !== this.#profile) seed++;
     return runSpecOf(
       seed,

@@ -1,0 +1,34 @@
+/** Runs the operator's commands against a member's process, which may exit before it responds. */
+import { RegistryRefusal } from "@quorate/lifecycle/pki/revocation";
+import type { MemberPki } from "./member-pki.ts";
+import type { PkiCluster } from "./pki-cluster.ts";
+
+const POLL_EVERY_MS = 250;
+
+/** Resolves with the result of `request`, or with null if the member refuses it or exits first. */
+export function ask<Result>(
+  { sim, deployment }: PkiCluster,
+  at: MemberPki,
+  what: string,
+  request: () => Promise<Result>,
+): Promise<{ readonly result: Result } | null> {
+  sim.trace.line(at.host.name, () => `is asked to ${what}`);
+  return new Promise((resolve, reject) => {
+    const poll = (): void => {
+      if (at.process.isEnded) resolve(null);
+      else timer = deployment.outside.after(POLL_EVERY_MS, poll);
+    };
+    let timer = deployment.outside.after(POLL_EVERY_MS, poll);
+    const refused = (error: unknown): void => {
+      if (!(error instanceof RegistryRefusal)) return reject(error);
+      sim.trace.line(at.host.name, () => `refuses to ${what}: ${error.message}`);
+      resolve(null);
+    };
+    at.process.deliver(() => {
+      sim.time.wantMicrotasks();
+      void request()
+        .then((result) => resolve(at.process.isEnded ? null : { result }), refused)
+        .finally(() => timer.cancel());
+    });
+  });
+}

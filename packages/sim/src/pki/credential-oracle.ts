@@ -1,0 +1,170 @@
+/**
+ * Checks which credentials the members and observers admit. It asks each process about every credential of the run,
+ * whenever that process's registry changes, and periodically. What must be admitted or rejected follows only from what
+ * the operator has done and was told.
+ *
+ * A fact is *due* at a process that started after it, or that has been connected to a majority of voters for
+ * {@link WITHIN_MS} since.
+ */
+import { majorityOf } from "@quorate/lifecycle/pki/registry-quorum";
+import { revocationOf } from "@quorate/lifecycle/pki/verdict";
+import { anchorOf, type Certificate, describeCertificate, FIRST_CA, presentedAs } from "./certificates.ts";
+import type { PkiCluster } from "./pki-cluster.ts";
+import type { Host, PkiProcess } from "./pki-process.ts";
+import type { RotationOracle } from "./rotation-oracle.ts";
+
+export class Credential {
+  /** True if a revocation that was attempted may cover it. */
+  mayBeRevoked = false;
+  /** When a revocation that covers it was first acknowledged; null if none has been. */
+  revokedMs: number | null = null;
+  /** The hosts that the operator was told have confirmed such a revocation. */
+  readonly confirmedBy: Set<Host> = new Set();
+  /** For a client of a name that was revoked before: when the last of those revocations was acknowledged. */
+  issuedAfterMs: number | null = null;
+  /** For what the thief holds: when its voter was removed. Null for all other credentials. */
+  stolenMs: number | null = null;
+  readonly #source: Certificate | Host;
+
+  /** The credential of a host is whatever certificate it has at the moment. */
+  constructor(source: Certificate | Host) {
+    this.#source = source;
+  }
+
+  get certificate(): Certificate {
+    return "files" in this.#source ? this.#source.files.certificate : this.#source;
+  }
+}
+
+const WITHIN_MS = 2000;
+const CHECK_EVERY_MS = 250;
+
+export class CredentialOracle {
+  readonly credentials: Credential[] = [];
+  readonly #cluster: PkiCluster;
+  readonly #rotations: RotationOracle;
+  readonly #ofHosts = new Map<Host, Credential>();
+  /** The verdicts of each process, for as long as the parts of its state that decide them stay the same. */
+  readonly #verdicts = new WeakMap<PkiProcess, { state: unknown[]; known: Map<Certificate, string | null> }>();
+
+  constructor(cluster: PkiCluster, rotations: RotationOracle) {
+    this.#cluster = cluster;
+    this.#rotations = rotations;
+    cluster.onChanged.push((process) => this.#check(process));
+    const tick = (): void => {
+      for (const process of cluster.processes) this.#check(process);
+      cluster.deployment.outside.after(CHECK_EVERY_MS, tick);
+    };
+    tick();
+  }
+
+  add(certificate: Certificate): Credential {
+    this.credentials.push(new Credential(certificate));
+    return this.credentials.at(-1)!;
+  }
+
+  /** Returns the credential of a member or observer. */
+  of(host: Host): Credential {
+    if (!this.#ofHosts.has(host)) this.#ofHosts.set(host, new Credential(host));
+    return this.#ofHosts.get(host)!;
+  }
+
+  /** Records that the voter `at` has acknowledged a revocation that covers these credentials. */
+  acknowledged(at: PkiProcess, covered: readonly Credential[]): void {
+    const { time, verdict } = this.#cluster.sim;
+    const voters = at.members().filter(({ isVoter }) => isVoter);
+    const hosts = voters.map(({ peerUrls }) =>
+      this.#cluster.members.find(({ machine }) => machine.url === peerUrls[0]),
+    );
+    const disks = hosts.map((host) => host?.files.load());
+    for (const credential of covered) {
+      const presented = presentedAs(credential.certificate);
+      // A disk that is gone or corrupt may have had it. A revocation is shed once its credential's CA is dropped.
+      const holders = disks.filter((disk) => disk?.loss !== null || revocationOf(disk.registry, presented) !== null);
+      if (holders.length < majorityOf(voters.length) && !this.#mayBeRetired(credential.certificate)) {
+        const detail = `${holders.length} of ${voters.length} have that of ${describeCertificate(credential.certificate)}`;
+        verdict.violate("revocation", "an acknowledged revocation is on the disks of a majority of voters", detail);
+      }
+      credential.revokedMs ??= time.nowMs;
+    }
+  }
+
+  #check(at: PkiProcess): void {
+    if (at.isLastRelease || at.process.isEnded) return;
+    const { time, verdict } = this.#cluster.sim;
+    const dueUntilMs = this.#isConnected(at) ? Math.max(at.startedMs, time.nowMs - WITHIN_MS) : at.startedMs;
+    const isDue = (ms: number | null | undefined): boolean => typeof ms === "number" && ms < dueUntilMs;
+    const rejectionOf = this.#verdictsOf(at);
+    const all = [...this.#cluster.hosts.map((host) => this.of(host)), ...this.credentials];
+    for (const credential of all) {
+      const { certificate, stolenMs } = credential;
+      // Before its registry is synced, a process admits only members.
+      if (!at.service.isSynced && (certificate.kind !== "member" || stolenMs !== null)) continue;
+      const rejection = rejectionOf(certificate);
+      const violate = (oracle: "revocation" | "ca-rotation", rule: string): void =>
+        void verdict.violate(
+          oracle,
+          rule,
+          `${at.host.name}, ${describeCertificate(certificate)}: ${rejection ?? "admitted"}`,
+        );
+      const later = this.#rotations.after(certificate.signer);
+      if (rejection === null) {
+        if (isDue(credential.revokedMs)) violate("revocation", "an acknowledged revocation is enforced");
+        if (credential.confirmedBy.has(at.host))
+          violate("revocation", "a host that has confirmed a revocation enforces it");
+        const isForged = (createdMs: number): boolean => stolenMs !== null && stolenMs < createdMs;
+        const { kind } = certificate;
+        if (later.some(({ createdMs, droppedMs }) => isDue(droppedMs) && (kind === "client" || isForged(createdMs))))
+          violate("ca-rotation", "a dropped CA vouches for no client, and for nothing that its key has forged");
+        const isVoided = (createdMs: number): boolean =>
+          kind.endsWith("Token") || (kind === "member" && isForged(createdMs));
+        if (later.some(({ createdMs, issuesSinceMs }) => isDue(issuesSinceMs) && isVoided(createdMs)))
+          violate("ca-rotation", "a replaced CA vouches for no join token and no unpinned member");
+      }
+      if (credential.mayBeRevoked || stolenMs !== null || this.#mayBeRetired(certificate)) continue;
+      const ca = this.#rotations.cas.get(certificate.signer);
+      const isKnown = ca === undefined || certificate.chain.length > 0 || isDue(ca.issuesSinceMs);
+      const isAwaited = credential.issuedAfterMs !== null && !isDue(credential.issuedAfterMs);
+      // A machine that has just joined trusts only the CA of its join token, until it has a registry.
+      const isNew = !at.service.isSynced && at.service.current.rotation === null && !at.cas().includes(FIRST_CA);
+      if (rejection !== null && isKnown && !isAwaited && !isNew)
+        violate(later.length > 0 || ca !== undefined ? "ca-rotation" : "revocation", "a valid credential is admitted");
+      const isOlder = later.some(({ fingerprint }) => fingerprint === at.certificate.signer);
+      if (certificate.kind === "client" && isOlder && anchorOf(at.certificate, [certificate.signer]) === null)
+        violate("ca-rotation", "a client of an old CA can verify every host");
+    }
+  }
+
+  /** True if a rotation or a drop that was attempted may have made the certificate invalid. */
+  #mayBeRetired(certificate: Certificate): boolean {
+    const { kind, signer } = certificate;
+    const later = this.#rotations.after(signer);
+    if (kind.endsWith("Token")) return later.length > 0;
+    const isDroppable = kind === "client" || (kind === "observer" && this.#rotations.isUnpinned(certificate));
+    return isDroppable && later.some(({ isDropRequested }) => isDropRequested);
+  }
+
+  /** True if the process has had streams to a majority of voters for {@link WITHIN_MS}, or to such a member. */
+  #isConnected(at: PkiProcess): boolean {
+    const sinceMs = this.#cluster.sim.time.nowMs - WITHIN_MS;
+    const isSource = ({ isLastRelease, service, process }: PkiProcess): boolean =>
+      !isLastRelease && service.loss === null && !process.isEnded;
+    const linked = [...at.links].flatMap(([other, ms]) => (ms <= sinceMs && isSource(other) ? other : []));
+    if (at.certificate.kind === "observer")
+      return linked.some((each) => this.#isConnected(each) && each.service.stored === each.service.current);
+    const listed = at.members().map(({ id }) => id);
+    const voters = [at, ...linked].filter((each) => isSource(each) && listed.includes(each.selfId()) && each.isVoter);
+    return voters.length >= majorityOf(Math.max(listed.length, this.#cluster.members.length));
+  }
+
+  #verdictsOf(at: PkiProcess): (certificate: Certificate) => string | null {
+    const state = [at.service.current, at.cas()];
+    if (this.#verdicts.get(at)?.state.every((each, i) => each === state[i]) !== true)
+      this.#verdicts.set(at, { state, known: new Map() });
+    const { known } = this.#verdicts.get(at)!;
+    return (certificate) => {
+      if (!known.has(certificate)) known.set(certificate, at.rejectionOf(certificate));
+      return known.get(certificate) as string | null;
+    };
+  }
+}

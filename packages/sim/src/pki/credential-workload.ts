@@ -1,0 +1,132 @@
+/**
+ * The operator who issues and revokes credentials in a PKI run: `cluster client`, `cluster invite --observer` and
+ * `cluster revoke`. Clients share a few names, so a name is often issued again after it was revoked.
+ */
+import { recordFor } from "@quorate/lifecycle/pki/issuance-records";
+import { Registry, type RevocationTarget } from "@quorate/lifecycle/pki/registry";
+import type { Prng } from "../engine/prng.ts";
+import { type Certificate, describeCertificate, presentedAs, randomHex, signed } from "./certificates.ts";
+import { ask } from "./commands.ts";
+import type { Credential, CredentialOracle } from "./credential-oracle.ts";
+import { ObserverHost } from "./observer-pki.ts";
+import type { PkiCluster } from "./pki-cluster.ts";
+import type { Host } from "./pki-process.ts";
+
+/** One attempt to revoke a client name or an observer address. */
+interface NameRevocation {
+  readonly value: string;
+  acknowledgedMs: number | null;
+  readonly confirmedBy: Set<Host>;
+}
+
+const NAMES = ["root", "app", "ci"];
+const ADDRESSES = ["edge1", "edge2"];
+const OBSERVERS_MAX = 3;
+const CREDENTIALS_MAX = 30;
+
+export class CredentialWorkload {
+  readonly #cluster: PkiCluster;
+  readonly #oracle: CredentialOracle;
+  readonly #nameRevocations: NameRevocation[] = [];
+
+  constructor(cluster: PkiCluster, oracle: CredentialOracle) {
+    this.#cluster = cluster;
+    this.#oracle = oracle;
+  }
+
+  issueClient(rng: Prng): void {
+    this.#issue(rng, "client", rng.pick(NAMES));
+  }
+
+  /** Creates a join token for observers, and often starts an observer with it at any voter. */
+  inviteObserver(rng: Prng): void {
+    const { sim, observers, voters, deployment } = this.#cluster;
+    const token = this.#issue(rng, "observerToken", "");
+    const at = rng.pickIfAny(voters);
+    if (token === null || at === null || observers.length >= OBSERVERS_MAX || rng.oneIn(4)) return;
+    const taken = observers.flatMap((each) =>
+      this.#oracle.of(each).revokedMs === null ? each.files.certificate.hosts : [],
+    );
+    const address = rng.pickIfAny(ADDRESSES.filter((each) => !taken.includes(each)));
+    const certificate = address === null ? null : at.certifyObserver(token, randomHex(rng, 32), address);
+    if (certificate === null) return;
+    const host = new ObserverHost(this.#cluster, `o${observers.length + 1}`);
+    host.files.accept(certificate, deployment.outside);
+    this.#relate(this.#oracle.of(host), address!, at.host);
+    sim.trace.line(at.host.name, () => `admits ${host.name}: ${describeCertificate(certificate)}`);
+    sim.count("observersAdmitted");
+    observers.push(host);
+    host.start();
+  }
+
+  async revoke(rng: Prng): Promise<void> {
+    const cluster = this.#cluster;
+    const { sim } = cluster;
+    const at = rng.pickIfAny(cluster.voters.filter(({ isLastRelease }) => !isLastRelease));
+    const all = [...this.#oracle.credentials, ...cluster.observers.map((host) => this.#oracle.of(host))];
+    const victim = rng.pickIfAny(all.filter(({ revokedMs }) => revokedMs === null));
+    if (at === null || victim === null) return;
+    const target = targetFor(victim.certificate, rng);
+    const covered = all.filter(({ certificate }) => covers(target, certificate));
+    const attempt: NameRevocation = { value: target.value, acknowledgedMs: null, confirmedBy: new Set<Host>() };
+    if (target.kind === "name" || target.kind === "address") this.#nameRevocations.push(attempt);
+    for (const each of covered) each.mayBeRevoked = true;
+    const outcome = await ask(cluster, at, `revoke ${target.kind} ${target.value}`, () =>
+      at.service.revoke([target], "operator"),
+    );
+    if (outcome?.result.hasQuorum !== true) return sim.count("revocationsUnacknowledged");
+    const confirmed = outcome.result.holders.filter(({ state }) => state === "confirmed").map(({ id }) => id);
+    const hosts = cluster.processes.filter((each) => confirmed.includes(each.selfId())).map(({ host }) => host);
+    sim.trace.line(at.host.name, () => `ACKNOWLEDGES ${target.value}, confirmed by ${hosts.map(({ name }) => name)}`);
+    sim.count(`revoked ${target.kind}`.replace(/ ./, (letter) => letter[1]!.toUpperCase()));
+    attempt.acknowledgedMs = sim.time.nowMs;
+    for (const { confirmedBy } of [attempt, ...covered]) for (const host of hosts) confirmedBy.add(host);
+    this.#oracle.acknowledged(at, covered);
+  }
+
+  /** Issues a credential from a voter's directory, whether or not its member runs. */
+  #issue(rng: Prng, kind: "client" | "observerToken", name: string): Certificate | null {
+    const { sim, members } = this.#cluster;
+    const host = rng.pick(members);
+    const { files, isLastRelease } = host;
+    const { registry, spooled, loss } = files.load();
+    const { issuer } = files.trust;
+    if (loss !== null || !files.keys.includes(issuer) || this.#oracle.credentials.length >= CREDENTIALS_MAX)
+      return null;
+    const issuedAfter = registry.merge(spooled).liveRevocationIds("name", name);
+    const certificate = signed(
+      { kind, name, issuedAfter, key: kind === "client" ? randomHex(rng, 32) : "" },
+      issuer,
+      rng,
+    );
+    sim.trace.line(host.name, () => `issues ${describeCertificate(certificate)} after [${issuedAfter}]`);
+    if (host.running === null) sim.count("issuedWhileStopped");
+    this.#relate(this.#oracle.add(certificate), name, host);
+    const record = recordFor(Registry.EMPTY, presentedAs(certificate), {}, host.machine.node.process.wallMs())!;
+    if (!isLastRelease) files.spool(Registry.EMPTY.with({ issued: [record] }));
+    return certificate;
+  }
+
+  /** A new credential is valid if its issuer has confirmed every attempt to revoke its name or address. */
+  #relate(credential: Credential, value: string, issuer: Host): void {
+    const earlier = this.#nameRevocations.filter((each) => each.value === value);
+    if (earlier.length === 0) return;
+    credential.mayBeRevoked = earlier.some(({ confirmedBy }) => !confirmedBy.has(issuer));
+    // A certificate lists only the latest revocation of its name, so a host that knows only an earlier one rejects it.
+    if (earlier.length > 1) credential.issuedAfterMs = Math.max(...earlier.map((each) => each.acknowledgedMs ?? 0));
+    if (!credential.mayBeRevoked) this.#cluster.sim.count("reissuedAfterRevocation");
+  }
+}
+
+function targetFor({ kind, name, serial, key, hosts, expiresAtMs }: Certificate, rng: Prng): RevocationTarget {
+  if (kind === "client")
+    return rng.oneIn(3) ? { kind: "serial", value: serial, expiresAtMs } : { kind: "name", value: name };
+  if (kind === "observerToken") return { kind: "token", value: serial, expiresAtMs };
+  return kind === "observer" && rng.oneIn(2) ? { kind: "address", value: hosts[0]! } : { kind: "key", value: key };
+}
+
+function covers({ kind, value }: RevocationTarget, certificate: Certificate): boolean {
+  if (kind === "name") return certificate.kind === "client" && certificate.name === value;
+  if (kind === "address") return certificate.kind === "observer" && certificate.hosts[0] === value;
+  return value === (kind === "key" ? certificate.key : certificate.serial);
+}

@@ -1,0 +1,117 @@
+/**
+ * Records every CA of a PKI run and who has stored its key, and checks the guarantees about keys: a CA issues only once a
+ * majority has its key, and in the end every host uses the newest CA and has no other key.
+ */
+import type { Registry } from "@quorate/lifecycle/pki/registry";
+import { encodeRegistry } from "@quorate/lifecycle/pki/registry-codec";
+import { compareCas, Phase, type RotationPlan, successionOf } from "@quorate/lifecycle/pki/rotation";
+import type { CaSigner } from "@quorate/lifecycle/pki/rotation-controller";
+import { fakeSigner } from "@quorate/lifecycle/testing/fake-ca";
+import type { PendingCondition } from "../actor.ts";
+import type { SimRun } from "../engine/simulation-run.ts";
+import { type Certificate, FIRST_CA, randomHex } from "./certificates.ts";
+import type { KeyEvents, MemberPki } from "./member-pki.ts";
+import type { Host } from "./pki-process.ts";
+
+/** The CA of a rotation that a voter has begun, or was about to begin when it crashed. */
+export interface RotatedCa {
+  readonly fingerprint: string;
+  readonly plan: RotationPlan;
+  readonly createdMs: number;
+  /** The machines that have ever stored its key. */
+  readonly holders: Set<Host>;
+  /** When it first issued on any member; null if it has not. */
+  issuesSinceMs: number | null;
+  /** True once the operator has asked to drop the clients of the earlier CAs. */
+  isDropRequested: boolean;
+  /** When the drop was acknowledged; null if it has not been. */
+  droppedMs: number | null;
+}
+
+export class RotationOracle implements KeyEvents {
+  readonly signer: CaSigner;
+  readonly cas: Map<string, RotatedCa> = new Map();
+  readonly #sim: SimRun;
+  /** The encodings of each registry, as members and as observers store it. */
+  readonly #encodings = new WeakMap<Registry, readonly string[]>();
+
+  constructor(sim: SimRun) {
+    this.#sim = sim;
+    const signer = fakeSigner(() => `ca${randomHex(sim.prngs.get("CAs"), 6)}`);
+    const sign = (text: string, key: string): string => {
+      const fingerprint = key.split(" ").at(-1)!;
+      const plan = JSON.parse(text.slice(text.indexOf("{"))) as RotationPlan;
+      if ([...this.cas.values()].some((each) => each.plan.generation === plan.generation)) sim.count("rivalRotations");
+      if (plan.generation > 1) sim.count("laterRotations");
+      const unused = { holders: new Set<Host>(), issuesSinceMs: null, isDropRequested: false, droppedMs: null };
+      this.cas.set(fingerprint, { fingerprint, plan, createdMs: sim.time.nowMs, ...unused });
+      return signer.sign(text, key);
+    };
+    this.signer = { ...signer, sign };
+  }
+
+  /** Returns the CAs that come after `ca`. */
+  after(ca: string): RotatedCa[] {
+    const own = this.cas.get(ca);
+    return [...this.cas.values()].filter((each) => own === undefined || compareCas(each, own) > 0);
+  }
+
+  /** True if a rotation has replaced the CA of an observer's certificate without pinning its key. */
+  isUnpinned({ signer, key }: Certificate): boolean {
+    return this.after(signer).some(({ plan }) => !plan.observers.includes(key));
+  }
+
+  keySaved({ host }: MemberPki, ca: string): void {
+    this.cas.get(ca)!.holders.add(host);
+  }
+
+  issues(member: MemberPki, fingerprint: string): void {
+    const ca = this.cas.get(fingerprint);
+    if (ca === undefined || ca.issuesSinceMs !== null) return;
+    ca.issuesSinceMs = this.#sim.time.nowMs;
+    const voterCount = Math.min(ca.plan.members.length, member.members().filter(({ isVoter }) => isVoter).length);
+    if (2 * ca.holders.size > voterCount) return;
+    const detail = `${member.host.name} uses ${fingerprint}, whose key ${ca.holders.size} of ${voterCount} voters have`;
+    this.#sim.verdict.violate("ca-rotation", "a CA issues only once a majority of voters have its key", detail);
+  }
+
+  /** Returns what keeps these hosts, which are all running and connected, from having converged; null if nothing does. */
+  pending(members: readonly Host[], observers: readonly Host[]): PendingCondition | null {
+    const hosts = [...members, ...observers];
+    const unmet = (rule: string, among: readonly Host[], holds: (host: Host) => boolean): PendingCondition | null => {
+      const host = among.find((each) => !holds(each));
+      return host === undefined ? null : { oracle: "liveness", rule, detail: describeHost(host) };
+    };
+    const unsynced = unmet("every host syncs its registry", hosts, ({ running }) => running?.service.isSynced === true);
+    if (unsynced !== null) return unsynced;
+    const { stored } = members[0]!.running!.service;
+    const encoded = (registry: Registry, host: Host): string => {
+      if (!this.#encodings.has(registry))
+        this.#encodings.set(registry, [registry, registry.withoutIssued()].map(encodeRegistry));
+      return this.#encodings.get(registry)![members.includes(host) ? 0 : 1]!;
+    };
+    const latest = successionOf(stored.rotation, FIRST_CA)?.latest;
+    const ca = latest?.fingerprint ?? FIRST_CA;
+    return (
+      unmet("registries converge", hosts, (host) => {
+        const { loss, current, stored: own } = host.running!.service;
+        return loss === null && own === current && encoded(own, host) === encoded(stored, host);
+      }) ??
+      unmet("every rotation finishes", members, () => latest === undefined || latest.phase >= Phase.Retired) ??
+      unmet("every voter has the newest CA's key", members, ({ files }) => files.keys.includes(ca)) ??
+      unmet("old CA keys are deleted", members, ({ files }) =>
+        files.keys.every((key) => key === ca || this.after(ca).includes(this.cas.get(key)!)),
+      ) ??
+      unmet("every host gets a certificate of the newest CA", hosts, ({ files }) => files.certificate.signer === ca)
+    );
+  }
+}
+
+function describeHost({ name, files, running }: Host): string {
+  const state = running?.service.current.rotation ?? null;
+  const rotations = Object.entries(state?.rotations ?? {}).map(
+    ([ca, { plan, phase, progress }]) => `${ca} #${plan.generation} in phase ${phase} ${JSON.stringify(progress)}`,
+  );
+  const { certificate, keys, trust } = files;
+  return `${name} ${running === null ? "is down" : "runs"} with a certificate of ${certificate.signer}, issuer ${trust.issuer}, keys [${keys}], rotations [${rotations}]`;
+}
