@@ -6,6 +6,7 @@ import { LIFECYCLE } from "./lifecycle-bugs.ts";
 import { MEMBERS } from "./membership-bugs.ts";
 import type { KnownBug } from "./mutant.ts";
 import { OBSERVERS } from "./observer-bugs.ts";
+import { PKI_BUGS } from "./pki-bugs.ts";
 import { RAFT } from "./raft-bugs.ts";
 import { RAFT_LIBRARY_BUGS } from "./raft-library-bugs.ts";
 import { RECOVERY } from "./recovery-bugs.ts";
@@ -30,4 +31,5 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   ...LEASES,
   ...WATCHES,
   ...OBSERVERS,
+  ...PKI_BUGS,
 ];

@@ -1,6 +1,6 @@
 /**
  * Runs the search against one mutant and returns a verdict. Every mutant gets the same search, which knows only whether
- * to use observers or life-cycle runs. A violation counts only if the injected bug caused it: the patch must be valid
+ * to use observers, life-cycle runs or PKI runs. A violation counts only if the injected bug caused it: the patch must be valid
  * code, and the unpatched code must pass the same run.
  */
 
@@ -52,6 +52,7 @@ export async function searchForMutant(
   const args = ["--search", String(search.seconds), "--from", String(search.from), "--json"];
   if (mutant.needsObservers) args.push("--observers");
   if (mutant.needsLifecycle) args.push("--theme", "lifecycle");
+  if (mutant.needsPki) args.push("--theme", "pki");
   let exit: Exit;
   try {
     exit = await copy.patched(mutant, () => copy.simulate(args, { secondsMax: search.seconds + GRACE_SECONDS }));

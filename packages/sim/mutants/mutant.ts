@@ -32,6 +32,8 @@ export interface Mutant {
   readonly needsObservers?: true;
   /** If set, the search uses only life-cycle runs. Otherwise those runs get the same share as one fault profile. */
   readonly needsLifecycle?: true;
+  /** Like `needsLifecycle`, for PKI runs. */
+  readonly needsPki?: true;
   /** The search's CPU time limit, in seconds. Defaults to `DEFAULT_SECONDS`. */
   readonly allowedSeconds?: number;
   /** The run spec with which the simulator found this bug in the product itself, at the commit before the fix. */

@@ -9,7 +9,14 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { PrngRegistry } from "./engine/prng.ts";
-import { formatRunSpec, lifecycleRunSpecOf, parseRunSpec, type RunSpec, runSpecOf } from "./engine/run-spec.ts";
+import {
+  formatRunSpec,
+  lifecycleRunSpecOf,
+  parseRunSpec,
+  pkiRunSpecOf,
+  type RunSpec,
+  runSpecOf,
+} from "./engine/run-spec.ts";
 import { FAULTS } from "./faults/nemesis.ts";
 import { chooseIncident, INCIDENTS } from "./lifecycle/incidents.ts";
 import { ORACLES } from "./oracles/verdict.ts";
@@ -20,6 +27,8 @@ const SECONDS = 15;
 const OBSERVED_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
 const OBSERVED_SECONDS = 10;
 const RUNS_PER_INCIDENT = 2;
+const PKI_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
+const PKI_SECONDS = 15;
 
 const textOf = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
 
@@ -80,13 +89,27 @@ test(`no guarantee is violated in ${RUNS_PER_INCIDENT} life-cycle runs for each 
   );
 });
 
+test(`no guarantee is violated in ${PKI_SEEDS.length} runs with revocations and CA rotations`, async () => {
+  const happened = new Set<string>();
+  for (const seed of PKI_SEEDS) {
+    for (const name of Object.keys((await expectNoViolation(pkiRunSpecOf(seed, PKI_SECONDS))).counts))
+      happened.add(name);
+  }
+  const wanted = `revokedName revokedSerial revokedToken reissuedAfterRevocation issuedWhileStopped observersRenewed laterRotations
+    dropsAcknowledged membersAdded disksStolen authorityWritesCut pkiPartitions longSleeps`;
+  assert.deepEqual(
+    wanted.split(/\s+/).filter((name) => !happened.has(name)),
+    [],
+  );
+});
+
 test("the regression seeds pass", async () => {
   const specs = textOf("../regression-seeds.txt").match(/^[olp]?\d\S*/gm)!;
   for (const spec of specs) await expectNoViolation(parseRunSpec(spec)!);
 });
 
 test("a run replays exactly, line by line, regardless of earlier runs and of tracing", async () => {
-  for (const spec of [runSpecOf(2, 8), runSpecOf(3, 8, true), lifecycleRunSpecOf(1, 1)]) {
+  for (const spec of [runSpecOf(2, 8), runSpecOf(3, 8, true), lifecycleRunSpecOf(1, 1), pkiRunSpecOf(1, 3)]) {
     const traces: string[][] = [[], []];
     const silent = await simulate(spec);
     for (const lines of traces) {

@@ -147,6 +147,7 @@ export class ClusterOperator {
     const isStolen = !rng.oneIn(3);
     const resumeLosses = this.#faults.pause("losses");
     sim.trace.line(host.name, () => "IS TO BE REMOVED");
+    this.#oracle.of(host).mayBeRevoked = true;
     if (isStolen) cluster.scrap(host);
     const isRemoved = (): boolean => members.some(({ running }) => running?.member.state.membership.isRemoved(id));
     let isCalling = false;

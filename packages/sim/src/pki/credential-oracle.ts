@@ -7,6 +7,7 @@
  * {@link WITHIN_MS} since.
  */
 import { majorityOf } from "@quorate/lifecycle/pki/registry-quorum";
+import { casOf } from "@quorate/lifecycle/pki/rotation";
 import { revocationOf } from "@quorate/lifecycle/pki/verdict";
 import { anchorOf, type Certificate, describeCertificate, FIRST_CA, presentedAs } from "./certificates.ts";
 import type { PkiCluster } from "./pki-cluster.ts";
@@ -20,8 +21,8 @@ export class Credential {
   revokedMs: number | null = null;
   /** The hosts that the operator was told have confirmed such a revocation. */
   readonly confirmedBy: Set<Host> = new Set();
-  /** For a client of a name that was revoked before: when the last of those revocations was acknowledged. */
-  issuedAfterMs: number | null = null;
+  /** When it was issued, if it does not list all earlier revocations of its name; otherwise null. */
+  supersedesMs: number | null = null;
   /** For what the thief holds: when its voter was removed. Null for all other credentials. */
   stolenMs: number | null = null;
   readonly #source: Certificate | Host;
@@ -124,9 +125,10 @@ export class CredentialOracle {
       if (credential.mayBeRevoked || stolenMs !== null || this.#mayBeRetired(certificate)) continue;
       const ca = this.#rotations.cas.get(certificate.signer);
       const isKnown = ca === undefined || certificate.chain.length > 0 || isDue(ca.issuesSinceMs);
-      const isAwaited = credential.issuedAfterMs !== null && !isDue(credential.issuedAfterMs);
+      const isAwaited = credential.supersedesMs !== null && !isDue(credential.supersedesMs);
       // A machine that has just joined trusts only the CA of its join token, until it has a registry.
-      const isNew = !at.service.isSynced && at.service.current.rotation === null && !at.cas().includes(FIRST_CA);
+      const isNew =
+        !at.service.isSynced && casOf(at.service.current.rotation).length === 0 && !at.cas().includes(FIRST_CA);
       if (rejection !== null && isKnown && !isAwaited && !isNew)
         violate(later.length > 0 || ca !== undefined ? "ca-rotation" : "revocation", "a valid credential is admitted");
       const isOlder = later.some(({ fingerprint }) => fingerprint === at.certificate.signer);

@@ -15,7 +15,6 @@ import type { Host } from "./pki-process.ts";
 /** One attempt to revoke a client name or an observer address. */
 interface NameRevocation {
   readonly value: string;
-  acknowledgedMs: number | null;
   readonly confirmedBy: Set<Host>;
 }
 
@@ -68,7 +67,7 @@ export class CredentialWorkload {
     if (at === null || victim === null) return;
     const target = targetFor(victim.certificate, rng);
     const covered = all.filter(({ certificate }) => covers(target, certificate));
-    const attempt: NameRevocation = { value: target.value, acknowledgedMs: null, confirmedBy: new Set<Host>() };
+    const attempt: NameRevocation = { value: target.value, confirmedBy: new Set<Host>() };
     if (target.kind === "name" || target.kind === "address") this.#nameRevocations.push(attempt);
     for (const each of covered) each.mayBeRevoked = true;
     const outcome = await ask(cluster, at, `revoke ${target.kind} ${target.value}`, () =>
@@ -79,7 +78,6 @@ export class CredentialWorkload {
     const hosts = cluster.processes.filter((each) => confirmed.includes(each.selfId())).map(({ host }) => host);
     sim.trace.line(at.host.name, () => `ACKNOWLEDGES ${target.value}, confirmed by ${hosts.map(({ name }) => name)}`);
     sim.count(`revoked ${target.kind}`.replace(/ ./, (letter) => letter[1]!.toUpperCase()));
-    attempt.acknowledgedMs = sim.time.nowMs;
     for (const { confirmedBy } of [attempt, ...covered]) for (const host of hosts) confirmedBy.add(host);
     this.#oracle.acknowledged(at, covered);
   }
@@ -112,8 +110,9 @@ export class CredentialWorkload {
     const earlier = this.#nameRevocations.filter((each) => each.value === value);
     if (earlier.length === 0) return;
     credential.mayBeRevoked = earlier.some(({ confirmedBy }) => !confirmedBy.has(issuer));
-    // A certificate lists only the latest revocation of its name, so a host that knows only an earlier one rejects it.
-    if (earlier.length > 1) credential.issuedAfterMs = Math.max(...earlier.map((each) => each.acknowledgedMs ?? 0));
+    // A certificate lists no revocation that was superseded or shed, so a host that has missed that event rejects it.
+    if (earlier.length > credential.certificate.issuedAfter.length)
+      credential.supersedesMs = this.#cluster.sim.time.nowMs;
     if (!credential.mayBeRevoked) this.#cluster.sim.count("reissuedAfterRevocation");
   }
 }

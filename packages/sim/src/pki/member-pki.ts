@@ -114,7 +114,12 @@ export class MemberPki extends PkiProcess implements PeerRoutes {
   observers(): RegistryObserver[] {
     return [...this.downstream]
       .filter(({ certificate }) => this.rejectionOf(certificate) === null)
-      .map((each) => ({ id: each.selfId(), name: each.host.name, isConnected: each.links.has(this) }));
+      .map((each) => ({
+        id: each.selfId(),
+        name: each.host.name,
+        isConnected: each.links.has(this),
+        isUnsupported: false,
+      }));
   }
 
   /** Signs with the issuing CA's key. Requires {@link canSign}. */
