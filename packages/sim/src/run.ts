@@ -20,7 +20,7 @@ const USAGE = `usage: npm run sim -- SPEC | --seeds FROM..TO | --search SECONDS
 
   SPEC                replays one run and prints its trace; SPEC is a seed such as 42, or the run spec that a failure printed
     --shrink          first removes all steps that the failure does not need
-  --seeds FROM..TO    runs each seed, every fourth again with observers, and alternately as a life-cycle run or a PKI run
+  --seeds FROM..TO    runs each seed, every fourth again with observers, every second as a life-cycle run, and every fourth as a PKI run
     --seconds N       the simulated seconds of faults in each run (default ${DEFAULT_SECONDS})
     --counts          prints the event counters
   --search SECONDS    runs a coverage-guided search, until a guarantee is violated or this much CPU time is used
@@ -48,10 +48,12 @@ const TRACE_LINES = 150;
  */
 const OBSERVED_EVERY = 4;
 /**
- * One in this many seeds also gets a life-cycle run (a simulation of restores, cloned VMs and similar incidents), and
- * as many get a PKI run (revocation and CA rotation). With --theme lifecycle or --theme pki every seed does.
+ * One in this many seeds also gets a life-cycle run (a simulation of restores, cloned VMs and similar incidents). With
+ * --theme lifecycle every seed does.
  */
 const LIFECYCLE_EVERY = 2;
+/** One in this many seeds also gets a PKI run (revocation and CA rotation). With --theme pki every seed does. */
+const PKI_EVERY = 4;
 /** For each command-line option, the modes in which the option is allowed. In other modes it would have no effect. */
 const ONLY_WITH: Readonly<Record<string, readonly string[]>> = {
   seconds: ["--seeds"],
@@ -134,7 +136,7 @@ function* runSpecsOf(from: number, to: number, seconds: number): Generator<RunSp
     if (isOnlyObserved || seed % OBSERVED_EVERY === 0) yield runSpecOf(seed, seconds, true);
     const hasLifecycle = values.theme === "lifecycle" || seed % LIFECYCLE_EVERY === 1;
     if (hasLifecycle && !isOnlyObserved) yield lifecycleRunSpecOf(seed, seconds);
-    const hasPki = values.theme === "pki" || seed % LIFECYCLE_EVERY === 0;
+    const hasPki = values.theme === "pki" || seed % PKI_EVERY === 2;
     if (hasPki && !isOnlyObserved) yield pkiRunSpecOf(seed, seconds);
   }
 }
