@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ERRORS, StatusCode } from "@quorate/api";
+import { ERRORS, PutView, StatusCode } from "@quorate/api";
 import { PutRequest, RangeRequest, TxnRequest } from "@quorate/api/messages";
 import type { TxnResult } from "@quorate/mvcc";
-import type { ServerCall } from "@quorate/rpc";
+import type { ObservedCall } from "@quorate/rpc";
 import { type AuditEvent, AuditTrail } from "./audit-trail.ts";
-import { AUDITED_METHODS } from "./audited-methods.ts";
-import { AuditedConnection, CallRecord } from "./call-record.ts";
+import { CallAuditor } from "./call-auditor.ts";
+import { AuditedConnection, type CallRecord } from "./call-record.ts";
 import { LineQueue } from "./line-queue.ts";
 import { type AuditedReads, ReadSelection } from "./read-selection.ts";
 import { OPS_MAX } from "./txn-summary.ts";
@@ -17,12 +17,13 @@ const bytes = (text: string): Buffer => Buffer.from(text, "latin1");
 const remoteOf = (host: string) => ({ address: `${host}:4000`, certificate: null });
 const WRITE: AuditEvent = { remote: remoteOf("10.0.0.1"), via: "grpc", kind: "write", method: "KV/Put", outcome: "ok" };
 const DENIAL: AuditEvent = { ...WRITE, outcome: "denied" };
-const STATE = { revision: () => 7, isAuthEnabled: () => false, hasUser: () => true, txnPartsMax: 100_000 };
 
 class Fixture {
   nowMs = 0;
   readonly queue = new LineQueue(() => {});
   readonly trail: AuditTrail;
+  readonly store = { revision: 7 };
+  readonly #auditor: CallAuditor;
 
   constructor(reads: AuditedReads = "none", isRequired = false) {
     const clock = { wallMs: () => this.nowMs, monotonicMs: () => this.nowMs };
@@ -31,9 +32,12 @@ class Fixture {
       reads,
       isRequired,
       clock,
+      timers: { nextTurn: (run) => run() },
       queue: this.queue,
       isOutputFailing: () => false,
     });
+    const member = { options: { maxTxnOps: 1000 }, state: { store: this.store, auth: { isEnabled: false } } };
+    this.#auditor = new CallAuditor(this.trail, member as never, () => new AuditedConnection(WRITE.remote), {});
   }
 
   /** Removes the queued lines, as the writer does, and checks that they are printable ASCII. */
@@ -56,12 +60,11 @@ class Fixture {
     status = { code: 0, message: "" },
     run?: (record: CallRecord) => void,
   ): Line[] {
-    const record = new CallRecord(this.trail, STATE);
-    const method = AUDITED_METHODS.get(`/etcdserverpb.KV/${name}`)!;
-    record.begin({} as ServerCall, method, new AuditedConnection(WRITE.remote), "grpc");
-    record.received(request, 0, request.length);
-    run?.(record);
-    record.ended(status.code, status.message);
+    const call = { path: `/etcdserverpb.KV/${name}`, connection: {} } as ObservedCall;
+    this.#auditor.callStarted(call);
+    this.#auditor.messageReceived(call.path, request.length, call, request, 0);
+    run?.(call.audit as CallRecord);
+    this.#auditor.callEnded(call, status.code, status.message);
     return this.lines();
   }
 }
@@ -95,9 +98,8 @@ test("any key is read back from its line, and no line holds the value", () => {
 test("the fast path writes the same line as the general one", () => {
   const fixture = new Fixture();
   for (const revision of [1, 9, 10, 999_999_999, 1e9, 2 ** 31 - 1, 2 ** 31, 2 ** 53 - 1]) {
-    const fast = fixture.call("Put", PutRequest.encode({ key: bytes("k") }), undefined, (record) =>
-      record.executed(revision),
-    );
+    fixture.store.revision = revision;
+    const fast = fixture.call("Put", PutRequest.encode({ key: bytes("k") }));
     fixture.trail.record({ ...WRITE, fields: { key: "k" }, revision });
     assert.equal(JSON.stringify(fast), JSON.stringify(fixture.lines()));
   }
@@ -129,7 +131,7 @@ test("a request that is cut anywhere still gets one line", () => {
 });
 
 test("a write that timed out or was canceled has an unknown outcome, unless it was applied", () => {
-  const put = PutRequest.encode({ key: bytes("k") });
+  const put = PutRequest.encode({ key: bytes("k"), lease: 5n });
   const canceled = { code: StatusCode.Canceled, message: "" };
   const outcomeOf = (status: typeof canceled | (typeof ERRORS)["Timeout"], run?: (record: CallRecord) => void) =>
     new Fixture().call("Put", put, status, run)[0]!.outcome;
@@ -226,4 +228,29 @@ test("a required log refuses requests instead of dropping the lines of those in 
   assert.ok(!trail.isRefusing);
   for (let i = 0; i < 200; i++) trail.record({ ...WRITE, fieldsText: `,"key":"${"k".repeat(100_000)}"` });
   assert.deepEqual([trail.isRefusing, trail.droppedCount], [true, 0]);
+});
+
+test("whatever the bytes of a put, its line has the key and lease that the service decodes", () => {
+  const fixture = new Fixture();
+  const fields = [
+    "\x0a\x01a",
+    "\x0a\x02bc",
+    "\x0a\x00",
+    "\x0a\x81\x00d",
+    "\x12\x02\x0a\x00",
+    "\x12\x83\x00\x0a\x01x",
+    "\x18\x05",
+    "\x20\x01",
+    "\x8a\x00\x01e",
+    "",
+  ];
+  const view = new PutView();
+  for (const text of fields.flatMap((a) => fields.flatMap((b) => fields.map((c) => a + b + c)))) {
+    view.decode(bytes(text), 0, text.length);
+    const [line] = fixture.call("Put", bytes(text));
+    assert.deepEqual(
+      [line!.key, line!.lease],
+      [text.slice(view.keyStart, view.keyEnd), view.lease === 0n ? undefined : "5"],
+    );
+  }
 });

@@ -8,9 +8,10 @@
  *
  * Every dropped line is counted, and a line in the log itself records the gap. The server writes the queue to a file.
  */
-import type { Clock } from "@quorate/platform";
+import type { Clock, Timers } from "@quorate/platform";
 import type { AuditKind } from "./audited-methods.ts";
-import { type AuditFields, fieldsText, isPlainByte, quoted } from "./json-fields.ts";
+import { type AuditFields, fieldsText, quoted } from "./json-fields.ts";
+import { KEY_OFFSET, type KeySlots } from "./key-slots.ts";
 import type { LineQueue } from "./line-queue.ts";
 import type { Verdict } from "./outcomes.ts";
 import { type AuditedReads, ReadSelection } from "./read-selection.ts";
@@ -22,6 +23,8 @@ const REFUSING_BACKLOG_BYTES = 8 * MEBIBYTE;
 const BACKLOG_BYTES_MAX = 16 * MEBIBYTE;
 /** A required log keeps the lines of the requests that it has admitted. This covers the limit on pending proposals. */
 const REQUIRED_BACKLOG_BYTES_MAX = 256 * MEBIBYTE;
+/** The number of plain lines that may share one reading of the clock. */
+const LINES_PER_TIME = 256;
 const SUMMARY_MS = 1000;
 
 /** The remote end of a connection. */
@@ -65,6 +68,7 @@ export interface AuditTrailOptions {
   /** If true, requests that need a line are refused while the output fails or lags. */
   readonly isRequired: boolean;
   readonly clock: Pick<Clock, "wallMs" | "monotonicMs">;
+  readonly timers: Pick<Timers, "nextTurn">;
   readonly queue: LineQueue;
   /** Returns true while the output fails or hangs. */
   readonly isOutputFailing: () => boolean;
@@ -94,6 +98,11 @@ export class AuditTrail {
   #timeText = "";
   #timeBytes: Uint8Array = new Uint8Array(0);
   #timeMs = Number.NaN;
+  /** How many more plain lines may use `#timeBytes`. The next event-loop turn resets it. */
+  #timeUsesLeft = 0;
+  readonly #expireTime = (): void => {
+    this.#timeUsesLeft = 0;
+  };
 
   constructor(options: AuditTrailOptions) {
     this.#options = options;
@@ -130,31 +139,26 @@ export class AuditTrail {
   }
 
   /**
-   * Logs a successful request for the single key `key[0, keyLength)`, as {@link record} would. `subject` holds the
-   * bytes of {@link subjectText}, followed by `,"key":"`. Returns false, and logs nothing, if the key needs escaping or
-   * the output lags.
+   * Logs a successful request for the key in `slot`, as {@link record} would. `subject` holds the bytes of
+   * {@link subjectText}, followed by `,"key":"`. Returns false, and logs nothing, if the output lags.
    *
-   * Hot path: bench/audit-log.ts. It allocates nothing, except once per millisecond.
+   * Hot path: bench/audit-log.ts. The lines of one event-loop turn share a reading of the clock.
    */
-  recordPlainKey(subject: Uint8Array, key: Uint8Array, keyLength: number, revision: number): boolean {
+  recordPlain(subject: Uint8Array, slots: KeySlots, slot: number, revision: number): boolean {
     const queue = this.#queue;
     if (queue.backlogBytes >= MINOR_BACKLOG_BYTES) return false;
-    this.#updateTime();
+    if (this.#timeUsesLeft-- <= 0) this.#shareTime();
     const time = this.#timeBytes;
-    queue.reserve(time.length + subject.length + keyLength + OK_TAIL.length + REVISION_BYTES_MAX);
-    const { bytes } = queue;
+    const keyLength = slots.keyLength(slot);
+    queue.reserve(time.length + subject.length + keyLength + OK_TAIL_BYTES + REVISION_BYTES_MAX);
+    const { bytes, view } = queue;
     let at = queue.used;
     bytes.set(time, at);
     at += time.length;
     bytes.set(subject, at);
-    at += subject.length;
-    for (let i = 0; i < keyLength; i++) {
-      const byte = key[i]!;
-      if (!isPlainByte(byte)) return false;
-      bytes[at++] = byte;
-    }
-    bytes.set(OK_TAIL, at);
-    at = writeDecimal(bytes, at + OK_TAIL.length, revision);
+    at = copyWords(slots.view, slot + KEY_OFFSET, keyLength, view, at + subject.length);
+    at = copyWords(OK_TAIL, 0, OK_TAIL_BYTES, view, at);
+    at = writeDecimal(bytes, at, revision);
     bytes[at] = 0x7d;
     bytes[at + 1] = 0x0a;
     queue.used = at + 2;
@@ -202,6 +206,12 @@ export class AuditTrail {
     this.lastDroppedMs = this.#timeMs;
   }
 
+  #shareTime(): void {
+    this.#updateTime();
+    this.#timeUsesLeft = LINES_PER_TIME - 1;
+    this.#options.timers.nextTurn(this.#expireTime);
+  }
+
   #updateTime(): void {
     const timeMs = Math.floor(this.#clock.wallMs());
     if (timeMs === this.#timeMs) return;
@@ -218,9 +228,16 @@ export function subjectText({ remote: { address, certificate }, via, user, auth,
   return `${who}${presented},"address":${quoted(address)},"via":"${via}","kind":"${kind}","method":${quoted(method)}`;
 }
 
-const OK_TAIL: Uint8Array = Buffer.from('","outcome":"ok","revision":');
+const OK_TAIL = new DataView(new TextEncoder().encode('","outcome":"ok","revision":').buffer);
+const OK_TAIL_BYTES = OK_TAIL.byteLength;
 /** The digits of 2^53, the closing brace and the line feed. */
 const REVISION_BYTES_MAX = 18;
+
+/** Copies `length` bytes, and up to three more, which the caller overwrites. Returns the offset after the `length`. */
+function copyWords(from: DataView, start: number, length: number, to: DataView, at: number): number {
+  for (let i = 0; i < length; i += 4) to.setInt32(at + i, from.getInt32(start + i, true), true);
+  return at + length;
+}
 
 function writeDecimal(bytes: Buffer, at: number, value: number): number {
   if (value > 0x7fff_ffff) return at + bytes.write(String(value), at, "latin1");

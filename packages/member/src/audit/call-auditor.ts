@@ -1,15 +1,18 @@
 /**
- * Gives every gRPC and JSON call a {@link CallRecord}. It observes calls through the RPC hooks, which run for every
- * method and before every interceptor, so that no method and no rejection can be missed.
+ * Gives every gRPC and JSON call a {@link CallRecord}, or a slot for its key if it is a plain put or read. It observes
+ * calls through the RPC hooks, which run for every method and before every interceptor, so that no method and no
+ * rejection can be missed.
  */
 import { StatusCode, txnPartsMax } from "@quorate/api";
 import type { Method, ObservedCall, RpcHooks, ServerCall, ServerPeer, StreamHandler } from "@quorate/rpc";
 import { Authenticator } from "../interceptors/authenticator.ts";
+import { userOf } from "../interceptors/caller-identity.ts";
 import type { MemberView } from "../member-view.ts";
 import { LocalCall } from "../services/locks/in-process-calls.ts";
 import type { AuditTrail, Via } from "./audit-trail.ts";
 import { AUDITED_METHODS, type AuditedMethod } from "./audited-methods.ts";
-import { type AuditedConnection, type AuditedState, CallRecord } from "./call-record.ts";
+import { type AuditedConnection, type AuditedState, authMethodOf, CallRecord } from "./call-record.ts";
+import { KEY_OFFSET, KeySlots, NO_SLOT } from "./key-slots.ts";
 import { AUDIT_UNAVAILABLE } from "./outcomes.ts";
 import { auditOf } from "./request-audit.ts";
 
@@ -19,8 +22,10 @@ export interface CallCarrier {
   handOver(): Via;
 }
 
-/** Enough records for the calls that are usually in progress at once. */
-const SPARE_RECORDS_MAX = 8192;
+const PUT = "/etcdserverpb.KV/Put";
+const RANGE = "/etcdserverpb.KV/Range";
+const PUT_METHOD = AUDITED_METHODS.get(PUT)!;
+const RANGE_METHOD = AUDITED_METHODS.get(RANGE)!;
 
 type AuditedMember = Pick<MemberView, "flush" | "options" | "state">;
 
@@ -30,10 +35,10 @@ export class CallAuditor implements RpcHooks {
   readonly #next: RpcHooks;
   readonly #authenticator: Authenticator;
   readonly #connectionOf: (peer: ServerPeer) => AuditedConnection;
-  readonly #spares: CallRecord[] = [];
+  readonly #slots = new KeySlots();
   /** One-entry caches: consecutive calls usually have the same method and connection. */
   #lastPath = "";
-  #lastMethod: AuditedMethod | undefined = undefined;
+  #lastMethod: AuditedMethod = PUT_METHOD;
   #lastPeer: ServerPeer | null = null;
   #lastConnection: AuditedConnection | null = null;
 
@@ -60,40 +65,86 @@ export class CallAuditor implements RpcHooks {
     this.#next.callStarted?.(call);
     const carrier = call.audit as CallCarrier | undefined;
     if (carrier !== undefined && call instanceof LocalCall) return;
-    const { path, connection } = call;
-    if (path !== this.#lastPath) this.#lastMethod = AUDITED_METHODS.get(path);
-    this.#lastPath = path;
-    if (connection !== this.#lastPeer) {
-      this.#lastPeer = connection;
-      this.#lastConnection = this.#connectionOf(connection);
-    }
-    const method = this.#lastMethod!;
-    const record = (isReusable(method) ? this.#spares.pop() : undefined) ?? new CallRecord(this.#trail, this.state);
-    record.begin(asServerCall(call), method, this.#lastConnection!, carrier?.handOver() ?? "grpc");
-    call.audit = record;
+    const method = this.#methodOf(call);
+    const { reads } = this.#trail;
+    // The certificate is read now, because a closed connection has none.
+    this.#connection(call);
+    const mayBePlain = method === PUT_METHOD || (method === RANGE_METHOD && (reads.isNone || reads.isAll));
+    call.audit = mayBePlain && carrier === undefined ? NO_SLOT : this.#recordOf(call, carrier?.handOver() ?? "grpc");
   }
 
   messageReceived(path: string, bytes: number, call: ObservedCall, buffer: Uint8Array, start: number): void {
     this.#next.messageReceived?.(path, bytes, call, buffer, start);
+    if (call.audit === NO_SLOT) {
+      const slot = this.#slots.take(this.#methodOf(call) === PUT_METHOD, buffer, start, start + bytes);
+      call.audit = slot === NO_SLOT ? this.#recordOf(call, "grpc") : slot;
+      if (slot !== NO_SLOT) return;
+    }
     if (call.audit instanceof CallRecord) call.audit.received(buffer, start, start + bytes);
   }
 
   messageSent(path: string, bytes: number, call: ObservedCall, buffer?: Uint8Array, start?: number): void {
     this.#next.messageSent?.(path, bytes, call, buffer, start);
-    if (call.audit instanceof CallRecord) call.audit.sent(buffer, start ?? 0, bytes);
+    const { audit } = call;
+    if (typeof audit !== "number" && audit instanceof CallRecord) audit.sent(buffer, start ?? 0, bytes);
   }
 
   callEnded(call: ObservedCall, code: number, message: string): void {
     this.#next.callEnded?.(call, code, message);
-    const record = call.audit;
-    if (!(record instanceof CallRecord)) return;
+    const { audit } = call;
+    if (typeof audit === "number") this.#plainCallEnded(call, audit, code, message);
+    else if (audit instanceof CallRecord) this.#ended(call, audit, code, message);
+  }
+
+  #plainCallEnded(call: ObservedCall, slot: number, code: number, message: string): void {
+    call.audit = undefined;
+    if (slot === NO_SLOT) return this.#ended(call, this.#recordOf(call, "grpc"), code, message);
+    const slots = this.#slots;
+    if (code !== StatusCode.Ok || !this.#logPlain(call, slot)) {
+      const record = this.#recordOf(call, "grpc");
+      record.received(slots.bytes, slot, slot + KEY_OFFSET + slots.keyLength(slot));
+      this.#ended(call, record, code, message);
+    }
+    slots.release(slot);
+  }
+
+  /** Logs a successful plain call if it is selected. Returns false if the line needs a {@link CallRecord} after all. */
+  #logPlain(call: ObservedCall, slot: number): boolean {
+    const method = this.#methodOf(call);
+    if (method !== PUT_METHOD && this.#trail.reads.isNone) return true;
+    const user = userOf(call);
+    const subject = this.#connection(call).subjectOf(method, user, authMethodOf(asServerCall(call), user));
+    // A put's response is sent before the next entry is applied, so the store is at the put's revision.
+    return this.#trail.recordPlain(subject, this.#slots, slot, this.state.revision());
+  }
+
+  #ended(call: ObservedCall, record: CallRecord, code: number, message: string): void {
     call.audit = undefined;
     // A call that was rejected before the auth interceptor, as by a learner, has no identity yet.
     if (code !== StatusCode.Ok && call.state === undefined && record.method.row.permission !== "none") {
       this.#authenticator.identify(asServerCall(call));
     }
     record.ended(code, message);
-    if (isReusable(record.method) && this.#spares.length < SPARE_RECORDS_MAX) this.#spares.push(record);
+  }
+
+  #recordOf(call: ObservedCall, via: Via): CallRecord {
+    const { remote } = this.#connection(call);
+    return new CallRecord(this.#trail, this.state, asServerCall(call), this.#methodOf(call), remote, via);
+  }
+
+  #methodOf({ path }: Pick<ObservedCall, "path">): AuditedMethod {
+    if (path !== this.#lastPath) this.#lastMethod = AUDITED_METHODS.get(path)!;
+    // The next call probably passes this very string, which compares faster than an equal one.
+    this.#lastPath = path;
+    return this.#lastMethod;
+  }
+
+  #connection({ connection }: ObservedCall): AuditedConnection {
+    if (connection !== this.#lastPeer) {
+      this.#lastPeer = connection;
+      this.#lastConnection = this.#connectionOf(connection);
+    }
+    return this.#lastConnection!;
   }
 
   connectionClosed(reason: string, protocol: "http1" | "http2"): void {
@@ -111,11 +162,16 @@ export class CallAuditor implements RpcHooks {
       if (method.kind === "stream")
         return [path, { kind: "stream", open: (call) => this.#guardStream(method.open(call)) }];
       const handle = (call: ServerCall, buffer: Uint8Array, start: number, end: number): void => {
-        if (auditOf(call)?.needsLine === true && this.#trail.isRefusing) this.#refuse(call);
+        if (this.#trail.isRefusing && this.#needsLine(call)) this.#refuse(call);
         else method.handle(call, buffer, start, end);
       };
       return [path, { kind: method.kind, handle }];
     });
+  }
+
+  #needsLine(call: ServerCall): boolean {
+    if (typeof call.audit === "number") return call.path === PUT || this.#trail.reads.isAll;
+    return auditOf(call)?.needsLine === true;
   }
 
   #guardStream(handler: StreamHandler): StreamHandler {
@@ -136,11 +192,6 @@ export class CallAuditor implements RpcHooks {
     this.#trail.refusedCount++;
     call.fail(StatusCode.Unavailable, AUDIT_UNAVAILABLE);
   }
-}
-
-/** True for the methods whose records nothing refers to once the call has ended. */
-function isReusable({ request }: AuditedMethod): boolean {
-  return request === "put" || request === "range";
 }
 
 /** Every front end passes the hooks the same object that the service gets. */

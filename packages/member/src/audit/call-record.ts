@@ -6,8 +6,7 @@
  *   Watch             one line for each request to create a watcher
  *   LeaseKeepAlive    one line for each lease, at its first renewal on the stream
  *
- * A stream gets a further line if it is denied later. The records of single-range methods are reused, so that a put
- * allocates nothing here.
+ * A stream gets a further line if it is denied later.
  */
 import { DEPTH_IN_ENTRY, decodeTxnRequest, ERRORS, StatusCode } from "@quorate/api";
 import type { TxnResult } from "@quorate/mvcc";
@@ -16,16 +15,9 @@ import { MalformedMessage, Reader, TooManyValues } from "@quorate/protobuf";
 import type { ServerCall } from "@quorate/rpc";
 import { presentedToken } from "../interceptors/authenticator.ts";
 import { userOf } from "../interceptors/caller-identity.ts";
-import {
-  type AuditSubject,
-  type AuditTrail,
-  type AuthMethod,
-  type Remote,
-  subjectText,
-  type Via,
-} from "./audit-trail.ts";
+import { type AuditTrail, type AuthMethod, type Remote, subjectText, type Via } from "./audit-trail.ts";
 import { type AuditedMethod, type AuditKind, hex, type RequestSummary } from "./audited-methods.ts";
-import { type AuditFields, bytesField, FIELD_LENGTH_MAX, rangeFields } from "./json-fields.ts";
+import { type AuditFields, rangeFields } from "./json-fields.ts";
 import { OK, type Verdict, verdictOf } from "./outcomes.ts";
 import type { RequestAudit } from "./request-audit.ts";
 import { TxnSummary } from "./txn-summary.ts";
@@ -43,7 +35,6 @@ export interface AuditedState {
 export class AuditedConnection {
   readonly remote: Remote;
   #method: AuditedMethod | null = null;
-  #via: Via = "grpc";
   #user: string | null = null;
   #auth: AuthMethod | undefined = undefined;
   #subject: Uint8Array = NO_BYTES;
@@ -52,15 +43,13 @@ export class AuditedConnection {
     this.remote = remote;
   }
 
-  /** Returns the `subject` for {@link AuditTrail.recordPlainKey}. */
-  subjectOf(method: AuditedMethod, via: Via, user: string | null, auth: AuthMethod | undefined): Uint8Array {
-    if (method === this.#method && via === this.#via && user === this.#user && auth === this.#auth)
-      return this.#subject;
+  /** Returns the `subject` of a gRPC call for {@link AuditTrail.recordPlain}. */
+  subjectOf(method: AuditedMethod, user: string | null, auth: AuthMethod | undefined): Uint8Array {
+    if (method === this.#method && user === this.#user && auth === this.#auth) return this.#subject;
     this.#method = method;
-    this.#via = via;
     this.#user = user;
     this.#auth = auth;
-    const text = subjectText({ remote: this.remote, via, user, auth, kind: method.kind, method: method.name });
+    const text = subjectText({ remote: this.remote, via: "grpc", user, auth, kind: method.kind, method: method.name });
     this.#subject = Buffer.from(`${text},"key":"`, "latin1");
     return this.#subject;
   }
@@ -68,26 +57,22 @@ export class AuditedConnection {
 
 /** The number of leases that a LeaseKeepAlive stream remembers. Beyond it, leases are logged again. */
 const LEASES_MAX = 10_000;
-const KEY_BYTES_FIRST = 64;
 const NO_FIELDS: AuditFields = {};
 const reader = new Reader();
 
 export class CallRecord implements RequestAudit {
-  method!: AuditedMethod;
-  needsLine = false;
+  readonly method: AuditedMethod;
+  needsLine: boolean;
   readonly #trail: AuditTrail;
   readonly #state: AuditedState;
-  #call: ServerCall | null = null;
-  #connection: AuditedConnection | null = null;
-  #via: Via = "grpc";
-  #kind: AuditKind = "read";
+  readonly #call: ServerCall;
+  readonly #remote: Remote;
+  readonly #via: Via;
+  #kind: AuditKind;
   /** True if the call is logged even if it is not denied. */
-  #isSelected = false;
+  #isSelected: boolean;
   #hasRequest = false;
   #hasLine = false;
-  /** The start of the key of a single-range method. `#keyLength` is its full length, or -1 for no key. */
-  #key: Uint8Array = NO_BYTES;
-  #keyLength = -1;
   #fieldsText = "";
   #fields: AuditFields = NO_FIELDS;
   #loginName: string | null = null;
@@ -98,24 +83,23 @@ export class CallRecord implements RequestAudit {
   #inner: ServerCall | null = null;
   #leases: Set<bigint> | null = null;
 
-  constructor(trail: AuditTrail, state: AuditedState) {
+  constructor(
+    trail: AuditTrail,
+    state: AuditedState,
+    call: ServerCall,
+    method: AuditedMethod,
+    remote: Remote,
+    via: Via,
+  ) {
     this.#trail = trail;
     this.#state = state;
-  }
-
-  /** Starts the record of a call. A record may be reused only if its method's request is "put" or "range". */
-  begin(call: ServerCall, method: AuditedMethod, connection: AuditedConnection, via: Via): void {
-    this.method = method;
     this.#call = call;
-    this.#connection = connection;
+    this.method = method;
+    this.#remote = remote;
     this.#via = via;
     this.#kind = method.kind;
     this.needsLine = method.kind !== "read";
-    this.#isSelected = this.needsLine || this.#trail.reads.isAll;
-    this.#hasRequest = this.#hasLine = false;
-    this.#keyLength = -1;
-    this.#fieldsText = "";
-    this.#revision = 0;
+    this.#isSelected = this.needsLine || trail.reads.isAll;
   }
 
   /** Takes what the line needs from the request in `buffer[start, end)`, which is borrowed until return. */
@@ -156,11 +140,10 @@ export class CallRecord implements RequestAudit {
     if (response !== null) this.#fields = { ...this.#fields, ...response(buffer, start, start + sizeBytes) };
   }
 
-  /** Logs the call's line if one is due, and releases the call. */
+  /** Logs the call's line if one is due. */
   ended(code: number, message: string): void {
     if (code !== StatusCode.Ok) this.#failed(code, message);
     else if (this.#isSelected && !this.#hasLine && this.method.row.kind !== "bidi") this.#log(OK);
-    this.#call = this.#connection = null;
   }
 
   executed(revision: number, deleted?: number): void {
@@ -177,7 +160,7 @@ export class CallRecord implements RequestAudit {
   }
 
   watchDecided(key: Uint8Array, rangeEnd: Uint8Array, cancelReason: string): void {
-    if (this.#inner !== null || this.#call === null) return;
+    if (this.#inner !== null) return;
     const verdict = cancelReason === "" ? OK : this.#verdictOf(StatusCode.InvalidArgument, cancelReason);
     if (verdict.outcome !== "denied" && !this.#trail.reads.includes(key, rangeEnd)) return;
     this.#fieldsText = rangeFields(key, rangeEnd);
@@ -186,7 +169,7 @@ export class CallRecord implements RequestAudit {
   }
 
   renewalDecided(lease: bigint, outcome: "renewed" | "not found" | "failed"): void {
-    if (this.#inner !== null || this.#call === null) return;
+    if (this.#inner !== null) return;
     if (outcome !== "failed" && (!this.#isSelected || (outcome === "renewed" && this.#leases?.has(lease)))) return;
     this.#fields = { lease: hex(lease) };
     if (outcome === "failed") return;
@@ -222,16 +205,8 @@ export class CallRecord implements RequestAudit {
       } else if (tag === 0x18 && isPut) lease = reader.int64Big();
       else reader.skip(tag);
     }
-    const keptLength = Math.min(keyEnd - keyStart, FIELD_LENGTH_MAX);
-    if (keptLength > this.#key.length) this.#key = new Uint8Array(Math.max(KEY_BYTES_FIRST, keptLength));
-    const key = this.#key;
-    for (let i = 0; i < keptLength; i++) key[i] = buffer[keyStart + i]!;
-    this.#keyLength = keyEnd - keyStart;
-    if (rangeEnd.length > 0) this.#fieldsText = bytesField("range_end", rangeEnd, rangeEnd.length);
-    else if (lease !== 0n) this.#fieldsText = `,"lease":"${hex(lease)}"`;
-    const { reads } = this.#trail;
-    if (this.#kind !== "read" || reads.isNone) return;
-    this.needsLine = this.#isSelected = reads.isAll || reads.includes(buffer.subarray(keyStart, keyEnd), rangeEnd);
+    const fields = lease === 0n ? NO_FIELDS : { lease: hex(lease) };
+    this.#summarize({ key: buffer.subarray(keyStart, keyEnd), rangeEnd, fields });
   }
 
   #readTxn(buffer: Uint8Array, start: number, end: number): void {
@@ -262,7 +237,7 @@ export class CallRecord implements RequestAudit {
   }
 
   #verdictOf(code: number, message: string): Verdict {
-    const user = userOf(this.#inner ?? this.#call!);
+    const user = userOf(this.#inner ?? this.#call);
     const isAuthEnabled = this.#state.isAuthEnabled();
     const isStranger = isAuthEnabled && (user === null || !this.#state.hasUser(user));
     // While auth is on, a request whose caller was never identified has not been executed.
@@ -271,33 +246,22 @@ export class CallRecord implements RequestAudit {
     return verdictOf(code, message, { mayHaveEffect, isStranger });
   }
 
-  #log(verdict: Verdict): void {
+  #log({ outcome, error }: Verdict): void {
     this.#hasLine = true;
-    const call = this.#call!;
-    const user = userOf(this.#inner ?? call);
-    const auth = user === null ? undefined : presentedToken(call) === null ? "certificate" : "token";
-    const keyLength = this.#keyLength;
+    const user = userOf(this.#inner ?? this.#call);
+    const auth = authMethodOf(this.#call, user);
     // A call without a revision of its own is logged as its response is sent, so the store's revision is the header's.
     const revision = this.#revision > 0 ? this.#revision : this.#state.revision();
-    if (verdict === OK && keyLength >= 0 && keyLength <= FIELD_LENGTH_MAX && this.#fieldsText === "") {
-      const subject = this.#connection!.subjectOf(this.method, this.#via, user, auth);
-      if (this.#trail.recordPlainKey(subject, this.#key, keyLength, revision)) return;
-    }
-    this.#logInFull(verdict, user, auth, revision);
-  }
-
-  #logInFull({ outcome, error }: Verdict, user: string | null, auth: AuditSubject["auth"], revision: number): void {
-    const key = this.#keyLength < 0 ? "" : bytesField("key", this.#key, this.#keyLength);
     const name = this.#loginName;
     const isLoggedIn = name !== null && outcome === "ok";
     this.#trail.record({
-      remote: this.#connection!.remote,
+      remote: this.#remote,
       via: this.#via,
       user: isLoggedIn ? name : user,
       auth: isLoggedIn ? "password" : auth,
       kind: this.#kind,
       method: this.method.name,
-      fieldsText: key + (this.#txn?.text(null) ?? this.#fieldsText),
+      fieldsText: this.#txn?.text(null) ?? this.#fieldsText,
       fields: name === null || isLoggedIn ? this.#fields : claimedName(name, this.#state),
       outcome,
       error,
@@ -313,6 +277,12 @@ export class CallRecord implements RequestAudit {
  */
 export function claimedName(name: string, state: Pick<AuditedState, "hasUser">): AuditFields {
   return { name: state.hasUser(name) ? name : null };
+}
+
+/** Returns how `user`, the caller of a gRPC or JSON call, was identified. */
+export function authMethodOf(call: ServerCall, user: string | null): AuthMethod | undefined {
+  if (user === null) return undefined;
+  return presentedToken(call) === null ? "certificate" : "token";
 }
 
 function isUndecodable(error: unknown): boolean {

@@ -17,6 +17,8 @@ export class LineQueue {
   /** The buffer that takes the next line, at the offset `used`. */
   bytes: Buffer = EMPTY;
   used = 0;
+  /** A view of `bytes`. */
+  view: DataView = new DataView(new ArrayBuffer(0));
   readonly #full: Batch[] = [];
   readonly #spares: Buffer[] = [];
   /** The bytes in batches that are full or being written. */
@@ -46,6 +48,7 @@ export class LineQueue {
       sizeBytes > BUFFER_BYTES
         ? Buffer.allocUnsafeSlow(sizeBytes)
         : (this.#spares.pop() ?? Buffer.allocUnsafeSlow(BUFFER_BYTES));
+    this.view = new DataView(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length);
     this.#onLines(isBatchFull);
   }
 

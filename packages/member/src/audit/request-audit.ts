@@ -30,7 +30,10 @@ export function revocationText({ label, kind, value }: Readonly<Record<"label" |
   return `${label} (${kind} ${value})`.trimStart();
 }
 
-/** Returns the audit state of the client request that `call` serves; undefined without an audit log. */
+/**
+ * Returns the audit state of the client request that `call` serves. It is undefined without an audit log, and for a
+ * plain put or read, whose state is a number (key-slots.ts).
+ */
 export function auditOf(call: Pick<ServerCall, "audit">): RequestAudit | undefined {
-  return call.audit as RequestAudit | undefined;
+  return typeof call.audit === "object" ? (call.audit as RequestAudit) : undefined;
 }

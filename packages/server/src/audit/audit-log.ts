@@ -90,7 +90,15 @@ export class AuditLog implements AuditView {
     this.#config = config;
     this.#deps = deps;
     this.#writer = writer;
-    this.#trail = new AuditTrail({ memberName, reads, isRequired, clock, queue: writer.queue, isOutputFailing });
+    this.#trail = new AuditTrail({
+      memberName,
+      reads,
+      isRequired,
+      clock,
+      timers,
+      queue: writer.queue,
+      isOutputFailing,
+    });
     this.peers = peerAuditOf(this.#trail);
     this.#intervals = new Intervals(timers);
     this.#intervals.every(CHECK_MS, () => this.#check());

@@ -1,0 +1,74 @@
+/**
+ * Holds the keys of plain requests while they are in progress: puts without a lease and reads of one key, whose key is
+ * short and needs no escaping. Such a call stores only its slot's offset, a small integer. An object for each call would
+ * cost the put benchmark several percent, in cache misses and garbage collection (bench/audit-log.ts).
+ *
+ * A slot holds its key as an encoded request: the byte 0x0a, the length, and the key.
+ */
+import { isPlainByte } from "./json-fields.ts";
+
+const SLOT_BYTES = 128;
+const SLOTS = 8192;
+const KEY_TAG = 0x0a;
+const VALUE_TAG = 0x12;
+const LEASE_TAG = 0x18;
+/** The offset of the key in its slot. */
+export const KEY_OFFSET = 2;
+export const NO_SLOT = -1;
+
+export class KeySlots {
+  /** The spare bytes at the end allow a key to be copied in whole words. */
+  readonly bytes: Uint8Array = new Uint8Array(SLOTS * SLOT_BYTES + 4);
+  readonly view: DataView = new DataView(this.bytes.buffer);
+  readonly #free = Int32Array.from({ length: SLOTS }, (_, i) => (SLOTS - 1 - i) * SLOT_BYTES);
+  #freeCount = SLOTS;
+
+  /**
+   * Copies the key of the PutRequest or RangeRequest in `buffer[start, end)`, and returns its slot. Returns
+   * {@link NO_SLOT} if the request is not plain or no slot is free.
+   */
+  take(isPut: boolean, buffer: Uint8Array, start: number, end: number): number {
+    if (this.#freeCount === 0 || end - start <= KEY_OFFSET || buffer[start] !== KEY_TAG) return NO_SLOT;
+    const length = buffer[start + 1]!;
+    const keyEnd = start + KEY_OFFSET + length;
+    if (length > SLOT_BYTES - KEY_OFFSET || !hasPlainRest(isPut, buffer, keyEnd, end)) return NO_SLOT;
+    const slot = this.#free[this.#freeCount - 1]!;
+    const { bytes } = this;
+    bytes[slot] = KEY_TAG;
+    bytes[slot + 1] = length;
+    for (let from = start + KEY_OFFSET, to = slot + KEY_OFFSET; from < keyEnd; from++, to++) {
+      const byte = buffer[from]!;
+      if (!isPlainByte(byte)) return NO_SLOT;
+      bytes[to] = byte;
+    }
+    this.#freeCount--;
+    return slot;
+  }
+
+  keyLength(slot: number): number {
+    return this.bytes[slot + 1]!;
+  }
+
+  release(slot: number): void {
+    this.#free[this.#freeCount++] = slot;
+  }
+}
+
+/** True if `buffer[start, end)` holds only a put's value and one-byte options: no second key, range end or lease. */
+function hasPlainRest(isPut: boolean, buffer: Uint8Array, start: number, end: number): boolean {
+  let at = start;
+  if (isPut && at < end && buffer[at] === VALUE_TAG) {
+    let length = 0;
+    for (let shift = 0, byte = 0x80; byte >= 0x80; shift += 7) {
+      if (++at >= end || shift > 21) return false;
+      byte = buffer[at]!;
+      length |= (byte & 0x7f) << shift;
+    }
+    at += 1 + length;
+  }
+  for (; at + 2 <= end; at += 2) {
+    const tag = buffer[at]!;
+    if ((tag & 0x87) !== 0 || buffer[at + 1]! >= 0x80 || (isPut && tag === LEASE_TAG)) return false;
+  }
+  return at === end;
+}
