@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { createPublicKey } from "node:crypto";
-import { copyFileSync, cpSync, readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, cpSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -113,7 +113,10 @@ describe("a rotation of the built-in CA", { skip: withoutNamespaces(), timeout: 
       cpSync(caOf(a).directory, file("old-ca"), { recursive: true });
       oldCa = new BuiltInCa(file("old-ca"));
       const keysFile = join(caOf(a).directory, "member-keys");
-      await until("a has seen the others' keys", () => readFileSync(keysFile, "utf8").split("\n").length > 2);
+      await until(
+        "a has seen the others' keys",
+        () => existsSync(keysFile) && readFileSync(keysFile, "utf8").split("\n").length > 2,
+      );
       await Promise.all([sleeper.kill(), observer.kill()]);
       load = new Load(file("app.pem"), [a, b]);
       await load.untilProgress();

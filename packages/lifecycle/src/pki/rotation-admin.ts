@@ -7,7 +7,7 @@
 import { CROSS_CERTIFICATES_MAX } from "./ca-trust.ts";
 import type { Issued, Registry } from "./registry.ts";
 import { RegistryRefusal } from "./revocation.ts";
-import { type Ca, isCaDropped, type MemberPin, NO_ROTATION, Phase, Progress, sortedJson } from "./rotation.ts";
+import { type Ca, isCaDropped, type MemberPin, NO_ROTATION, Phase, Progress, pinsOf, sortedJson } from "./rotation.ts";
 import { ROTATIONS_MAX, signedTextOf } from "./rotation-admission.ts";
 import type { RotationController, RotationDeps } from "./rotation-controller.ts";
 import { presentedOf, revocationOf } from "./verdict.ts";
@@ -75,7 +75,8 @@ export class RotationAdmin {
     const { fingerprint: ca, phase, plan, progress } = latest;
     const { host, keys } = this.#deps;
     const isPinned = (id: string): boolean =>
-      plan.members.some((pin) => pin.id === id || pin.key === (id === host.id ? host.key : keys.keyOf(id)));
+      plan.members.some((pin) => pin.id === id) ||
+      pinsOf(latest, id === host.id ? host.key : keys.keyOf(id)).length > 0;
     const waiting = host.members().filter(({ id }) => (progress[id] ?? 0) < Progress.Reissued && isPinned(id));
     const observers = this.#observers().filter((each) => each.ca !== ca);
     return {

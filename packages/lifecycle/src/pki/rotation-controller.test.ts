@@ -165,6 +165,18 @@ test("a removed voter is reported until a rotation, unless it confirms in time t
   assert.deepEqual(a.controller.removedHolders(), []);
 });
 
+test("a machine that rejoins under a new ID after a rotation is neither awaited nor reported as removed", async () => {
+  const [cluster, a, , c] = await clusterOfThree();
+  await a.rotate();
+  await cluster.settle();
+  cluster.remove(c);
+  cluster.members.push({ id: "4", name: "m3", peerUrls: ["url-3"], isLearner: false });
+  a.keys.record("4", c.key, () => false);
+  await cluster.settle();
+  assert.deepEqual([a.admin.status()!.waitingMembers, a.controller.removedHolders()], [[], []]);
+  assert.equal(a.controller.keyFor("ca1", { signer: "ca1", key: c.key }), "key of ca1");
+});
+
 test("old clients are those that were not renewed, and those that still connect although they were", async () => {
   const [cluster, a] = await clusterOfThree();
   await a.rotate();

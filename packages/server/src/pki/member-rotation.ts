@@ -38,8 +38,8 @@ export interface MemberRotationDeps {
 }
 
 const PEER_TIMEOUT_MS = 5000;
-/** How long a removed member delays its exit for each voter that it tells of having deleted the CA key. */
-const CONFIRM_TIMEOUT_MS = 2000;
+/** How long a removed member delays its exit if no voter responds to its report of having deleted the CA key. */
+const CONFIRM_TIMEOUT_MS = 5000;
 const PHASES: readonly CaReport["phase"][] = ["none", "trust", "reissue", "retired", "dropped"];
 
 /** ProcessRotation (process-rotation.ts) documents the public methods. */

@@ -51,7 +51,7 @@ import type { StatusReport } from "../status/status-report.ts";
 import { ownCommand } from "../suggested-commands.ts";
 
 /** How long a removed voter that was running gets to confirm that it has deleted the CA key. */
-const KEY_DELETION_WAIT_MS = 5000;
+const KEY_DELETION_WAIT_MS = 10_000;
 const KEY_DELETION_POLL_MS = 200;
 
 /** How the processes of new members get started. */
@@ -181,7 +181,7 @@ export class ChangeExecutor {
       removed.filter((each) => caReportOf(members)?.removedKeyHolders.includes(each.name || each.id));
     let holders = holdersIn(after);
     const deadlineMs = performance.now() + KEY_DELETION_WAIT_MS;
-    while (holders.some(({ kind }) => kind === "reported") && performance.now() < deadlineMs) {
+    while (holders.some(({ report }) => report?.ca !== undefined) && performance.now() < deadlineMs) {
       await sleep(KEY_DELETION_POLL_MS);
       holders = await this.fetchStatus().then(holdersIn, () => holders);
     }
