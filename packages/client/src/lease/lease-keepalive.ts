@@ -2,6 +2,7 @@
  * Sends the keepalives of all of a client's leases on one stream. If the stream closes or a renewal times out, a new
  * stream is opened on the current member.
  */
+import { CERTIFICATE_REFUSED } from "@quorate/api";
 import { LeaseKeepAliveResponse } from "@quorate/api/messages";
 import { Backoff, type Timer } from "@quorate/platform";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -132,6 +133,11 @@ export class LeaseKeepAlive {
     }
     const stream = this.#stream;
     this.#stream = null;
+    // No member accepts a revoked certificate, so waiting for the leases to expire would only hide the cause.
+    if (error?.code === "UNAUTHENTICATED" && error.message.startsWith(CERTIFICATE_REFUSED)) {
+      this.#waiting.clear();
+      for (const lease of [...this.#leases.values()]) lease.refused(error);
+    }
     if (this.#leases.size === 0) return;
     // Set the reopen timer before calling `refused` below. `refused` lets the next queued renewal start. If the timer
     // were not set yet, that renewal would open a stream immediately, skipping the backoff.

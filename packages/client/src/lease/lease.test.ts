@@ -162,6 +162,16 @@ test("a lease that the user may not renew does not block the others", async () =
   assert.deepEqual(client.streams[1]!.sent, [b.id]);
 });
 
+test("all leases are lost at once, with the cause, when the client's certificate is revoked", async () => {
+  const client = new Fixture();
+  const leases = await Promise.all(Array.from({ length: 100 }, () => client.lease("9s")));
+  client.platform.pass(3_000);
+  const error = new StoreError("certificate refused: it has been revoked", { code: "UNAUTHENTICATED" });
+  client.streams[0]!.handler.ended(error);
+  for (const { signal } of leases) assert.match(String(signal.reason), /has been revoked/);
+  assert.equal(client.streams.length, 1);
+});
+
 test("there is one stream at a time, also when a rejected renewal frees a slot", async () => {
   const client = new Fixture();
   await Promise.all(Array.from({ length: 100 }, () => client.lease("9s")));
