@@ -149,8 +149,9 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
   const trusted = trustedCa === null ? [] : trustedIn(trustedCa, certificatesInFile);
   const seen = { ...presentations, files: allFiles, trusted };
   const issuance = await issuanceReportOf(seen, local, connection, ownCommand());
+  const checked = { ...seen, revokedFiles: issuance.revokedFiles };
   const { text, isHealthy, json } = reportOn(
-    { ...seen, trust: trustOf(seen, local, ownCommand()), revokedFiles: issuance.revokedFiles },
+    { ...checked, trust: trustOf(checked, local, ownCommand()) },
     Date.now(),
     ownCommand(),
   );

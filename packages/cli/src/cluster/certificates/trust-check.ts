@@ -74,6 +74,8 @@ export function trustOf(seen: Omit<CertificateInventory, "trust">, local: LocalC
       const signers = `it is not signed by this cluster's CA, ${issuerOf(cas[0]!)}, and names ${issuerOf(own)}`;
       problems.add(`${name} is of another cluster: ${signers}. ${instead}`);
     } else if (isBuiltIn && !own.ca && !chains.some(([issuer]) => isSignedBy(own, issuer!))) {
+      // A revoked file cannot be renewed, and gets advice of its own.
+      if (seen.revokedFiles?.has(name)) continue;
       const renew = isClientFile
         ? `Until then, on the machine of a voter, "${program} cluster certificates --renew ${shellQuote(name)}" moves it to the new CA.`
         : instead;
