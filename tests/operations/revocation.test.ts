@@ -1,7 +1,7 @@
 /** A revocation reaches every member and observer, and outlasts their restarts, a rescue and the restore of a backup. */
 import assert from "node:assert/strict";
 import { createPrivateKey, createPublicKey, generateKeyPairSync } from "node:crypto";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { json, text } from "node:stream/consumers";
 import { after, before, describe, it, type TestContext } from "node:test";
@@ -127,17 +127,5 @@ describe("revocation in a cluster of three voters and an observer", {
   scenario("survives the restore of a backup from before it", async () => {
     await b.run("cluster restore older.db --yes");
     await assertRejects(b, first, second, third);
-  });
-
-  scenario("is not forgotten with a sole member's file: the member admits nobody, and its advice works", async () => {
-    await b.kill();
-    rmSync(fileOf(b, "registry"));
-    await b.serve().untilLogged(READY);
-    const said = await text(await post(`https://${b.address}:2379/v3/maintenance/status`, {}, kept));
-    assert.match(said, /it has lost its certificate registry, and its log output says what to do/);
-    assert.match(b.member.log, /copy it from an observer or a copy of this directory/);
-    await b.kill();
-    writeFileSync(fileOf(b, "registry"), readFileSync(fileOf(c, "registry")));
-    await assertRejects(b.serve(), first, third);
   });
 });

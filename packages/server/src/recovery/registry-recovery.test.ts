@@ -32,7 +32,7 @@ function voter(memberId: bigint, name: string, sharesCaOf?: { readonly path: str
   else ca.adopt(new BuiltInCa(join(sharesCaOf.path, "authority")));
   const revocation = { id: name, kind: "name", value: name, by: "", revokedAtMs: 0, cas: [] } as const;
   spool(ca.directory, Registry.EMPTY.with({ revocations: [revocation] }));
-  const roster: CachedMemberList = { clusterId: 7n, memberId, members };
+  const roster: CachedMemberList = { clusterId: 7n, memberId, members, replaces: [] };
   return { path, roster };
 }
 
