@@ -70,6 +70,18 @@ test("the printed file gives the same configuration again", async () => {
   assert.ok(printed(again!).includes(`name: "m1" # ${path}\n`));
 });
 
+test("the defaults include what --address implies", () => {
+  const lines = printed(found(["--address=10.0.0.5", "--data-dir=/data"])).split("\n");
+  for (const line of [
+    '# name: "10.0.0.5"',
+    '# listen-client-urls: "https://10.0.0.5:2379,http://127.0.0.1:2379"',
+    "# client-transport-security.client-cert-auth: true",
+    '# peer-transport-security.trusted-ca-file: "/data/authority/authority.pem"',
+  ]) {
+    assert.ok(lines.includes(line), line);
+  }
+});
+
 test("settings without effect and dangerous ones are noted", () => {
   assert.match(printed(found(["--max-wals=7"])), /^# Note: --max-wals has no effect: .*\nmax-wals: 7 # flag$/m);
 });

@@ -12,6 +12,7 @@
  */
 
 import { formatDuration, parseDurationMs } from "@quorate/platform";
+import { withAddress } from "./address-flag.ts";
 import type { Config } from "./config.ts";
 import { environmentName, type Flag, SETTING_BY_NAME } from "./flags.ts";
 import type { FoundSettings } from "./read-config.ts";
@@ -56,7 +57,8 @@ const KEEPS_A_DAY =
 export function printedConfig(config: Config, found: FoundSettings): string {
   const values = new SettingValues(found.settings);
   const flags = [...SETTING_BY_NAME.values()].filter(({ name }) => !NOT_SETTINGS.has(name));
-  const text = (flag: Flag): string => EFFECTIVE_VALUES[flag.name]?.(config) ?? values.text(flag.name);
+  const effective = withImpliedFlags(config, found);
+  const text = (flag: Flag): string => EFFECTIVE_VALUES[flag.name]?.(config) ?? effective.text(flag.name);
   const set = flags.filter(({ name }) => values.isSet(name));
   const others = flags.filter(({ name }) => !values.isSet(name));
   return [
@@ -69,6 +71,13 @@ export function printedConfig(config: Config, found: FoundSettings): string {
     ...others.map((flag) => `# ${flag.fileKey ?? `--${flag.name}`}: ${readableText(flag, text(flag))}`),
     "",
   ].join("\n");
+}
+
+/** Returns the settings together with those that --address or --join imply, such as the URLs and the TLS files. */
+function withImpliedFlags({ builtInCa, dataDirectory, name }: Config, { settings }: FoundSettings): SettingValues {
+  if (builtInCa === null) return new SettingValues(settings);
+  const resolved = new Map([...settings, ["data-dir", dataDirectory], ["name", name]]);
+  return new SettingValues(withAddress(resolved, () => builtInCa.host).settings);
 }
 
 /** Returns the lines for the explicit settings, grouped by section. */
