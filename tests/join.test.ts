@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -128,6 +128,15 @@ describe("a cluster that grows by join tokens", { skip, timeout: 300_000 }, () =
       });
       assert.equal(stdout, "403 ", path);
     }
+  });
+
+  it("creates no join token from the member list of another cluster", async () => {
+    const other = join(directory, "other");
+    cpSync(join(dataOf(3), "authority"), join(other, "authority"), { recursive: true });
+    mkdirSync(join(other, "member"));
+    const cached = { clusterId: "abc", memberId: "1", members: [], replaces: [] };
+    writeFileSync(join(other, "member/roster.json"), JSON.stringify(cached));
+    await assert.rejects(quorate(3, "cluster", "invite", "--data-dir", other), /does not have the member in \S+other/);
   });
 
   it("has commands that accept a user once auth is enabled", async () => {

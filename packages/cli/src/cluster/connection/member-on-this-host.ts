@@ -3,10 +3,11 @@
  * sign with the cluster's CA.
  */
 import { type Member, MemberListRequest, MemberListResponse } from "@quorate/api/messages";
+import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { directoryWithCa, unreadableDirectory } from "@quorate/server/local-ca";
 import { type OptionTable, type OptionValues, UsageError } from "../option-parser.ts";
 import { addressOf, CONNECTION_OPTIONS, credentialsOf, givenDirectory } from "./connection-options.ts";
-import { Endpoint, parseAddress } from "./endpoint-client.ts";
+import { type Address, addressText, Endpoint, parseAddress } from "./endpoint-client.ts";
 
 export const HOST_MEMBER_OPTIONS: OptionTable = {
   "data-dir": {
@@ -37,20 +38,43 @@ export function signingDirectory(values: OptionValues): string {
   );
 }
 
-/** Returns a client for the member on this machine, which the caller must close. Throws {@link UsageError}. */
-export function hostMemberEndpoint(values: OptionValues): Endpoint {
-  const [given] = (process.env.ETCDCTL_ENDPOINTS ?? "").split(",");
-  // Default to localhost without TLS, because a member accepts plaintext connections from its own machine.
-  const address = given ? addressOf(given, values) : parseAddress("127.0.0.1", false);
+/** Returns a client for the member at `address`, which the caller must close. Throws {@link UsageError}. */
+export function hostMemberEndpoint(address: Address, values: OptionValues): Endpoint {
   return new Endpoint(address, credentialsOf(values), RPC_TIMEOUT_MS);
 }
 
 /**
- * Fetches the member list. Rejects with a user-facing Error, which is a UsageError for invalid flags or environment
- * variables.
+ * Fetches the member list of the cluster that `directory` belongs to, and returns it with the address that responded.
+ * That is the first of $ETCDCTL_ENDPOINTS if it is set. Otherwise it is the loopback port, or the member's advertised URL
+ * if that port is closed or belongs to another cluster. Rejects with a user-facing Error, which is a UsageError for
+ * invalid flags or environment variables.
  */
-export async function listMembersViaHostMember(values: OptionValues): Promise<readonly Member[]> {
-  const endpoint = hostMemberEndpoint(values);
+export async function listMembersViaHostMember(
+  directory: string,
+  values: OptionValues,
+): Promise<{ readonly address: Address; readonly members: readonly Member[] }> {
+  const cached = await cachedMembersIn(directory);
+  const [given] = (process.env.ETCDCTL_ENDPOINTS ?? "").split(",");
+  const [advertised] = cached?.members.find(({ id }) => id === cached.memberId)?.clientUrls ?? [];
+  const addresses = given
+    ? [addressOf(given, values)]
+    : ["127.0.0.1", ...(advertised === undefined ? [] : [advertised])].map((text) => parseAddress(text, false));
+  let failure = new Error();
+  for (const address of addresses) {
+    try {
+      const members = await listMembersAt(address, values);
+      if (cached === null || members.some(({ ID }) => ID === cached.memberId)) return { address, members };
+      failure = new Error(`the cluster at ${addressText(address)} does not have the member in ${directory}`);
+    } catch (error) {
+      failure = error as Error;
+      if (!failure.message.includes("ECONNREFUSED")) break;
+    }
+  }
+  throw failure;
+}
+
+async function listMembersAt(address: Address, values: OptionValues): Promise<readonly Member[]> {
+  const endpoint = hostMemberEndpoint(address, values);
   try {
     const path = "/etcdserverpb.Cluster/MemberList";
     const { members } = await endpoint.call(path, MemberListRequest, MemberListResponse, { linearizable: true });
@@ -68,22 +92,25 @@ export async function listMembersViaHostMember(values: OptionValues): Promise<re
   }
 }
 
+async function cachedMembersIn(directory: string): Promise<CachedMemberList | null> {
+  // Imported lazily: this module loads much of the server, and shell completion imports this file.
+  return (await import("@quorate/server/certificate-inspection")).readCachedMemberList(directory);
+}
+
 /**
  * Returns the sorted client URLs of the voters. `directory` is the data directory of this machine's member, which is
  * asked for the member list. The cached member list is used instead if that member is down, has no quorum or requires a
  * login, or if a member of another cluster responds. Rejects as {@link listMembersViaHostMember} does.
  */
 export async function voterEndpoints(directory: string, values: OptionValues): Promise<string[]> {
-  // Imported lazily: this module loads much of the server, and shell completion imports this file.
-  const cachedMembers = (await import("@quorate/server/certificate-inspection")).readCachedMemberList(directory);
-  const listed = await listMembersViaHostMember(values).catch((error: Error) => {
-    if (cachedMembers === null || error instanceof UsageError) throw error;
-    return [];
-  });
-  const isOwn = cachedMembers === null || listed.some(({ ID }) => ID === cachedMembers.memberId);
-  const members = isOwn
-    ? listed.map(({ isLearner, clientURLs }) => ({ isLearner, clientUrls: clientURLs }))
-    : cachedMembers.members;
+  const members = await listMembersViaHostMember(directory, values).then(
+    ({ members }) => members.map(({ isLearner, clientURLs }) => ({ isLearner, clientUrls: clientURLs })),
+    async (error: Error) => {
+      const cached = await cachedMembersIn(directory);
+      if (cached === null || error instanceof UsageError) throw error;
+      return cached.members;
+    },
+  );
   const endpoints = members.flatMap(({ isLearner, clientUrls }) => (isLearner ? [] : clientUrls));
   if (endpoints.length === 0)
     throw new Error("no member has published its client URL yet: try again when the member here is ready");

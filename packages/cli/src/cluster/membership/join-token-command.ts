@@ -6,6 +6,7 @@ import { backupFlags, backupSettingsOf } from "@quorate/health";
 import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/platform";
 import { invite, inviteObservers } from "@quorate/server/local-ca";
 import { durationOf } from "../../time/time-arguments.ts";
+import type { Address } from "../connection/endpoint-client.ts";
 import {
   HOST_MEMBER_OPTIONS,
   hostMemberEndpoint,
@@ -57,12 +58,13 @@ export async function inviteCommand(args: readonly string[]): Promise<number> {
   const forMs = lifetimeOf(values, "for", isForObservers ? OBSERVERS_LONGEST_HOURS : LONGEST_HOURS);
   try {
     const directory = signingDirectory(values);
-    const voters = (await listMembersViaHostMember(values)).filter(({ isLearner }) => !isLearner);
+    const { address, members } = await listMembersViaHostMember(directory, values);
+    const voters = members.filter(({ isLearner }) => !isLearner);
     const peerUrls = voters.flatMap(({ peerURLs }) => peerURLs);
     const token = (isForObservers ? inviteObservers : invite)(directory, peerUrls, Date.now() + forMs);
     const [where, flag] = isForObservers
       ? ["any number of machines", " --observer"]
-      : ["the new machine", await hostMemberBackupFlags(values)];
+      : ["the new machine", await hostMemberBackupFlags(address, values)];
     process.stdout.write(`On ${where}, within ${durationText(forMs)}:  ${ownCommand()} serve --join ${token}${flag}\n`);
     return 0;
   } catch (error) {
@@ -73,8 +75,8 @@ export async function inviteCommand(args: readonly string[]): Promise<number> {
 }
 
 /** Returns the backup flags of the member on this machine, so that a new member makes backups in the same way. */
-async function hostMemberBackupFlags(values: OptionValues): Promise<string> {
-  const endpoint = hostMemberEndpoint(values);
+async function hostMemberBackupFlags(address: Address, values: OptionValues): Promise<string> {
+  const endpoint = hostMemberEndpoint(address, values);
   const report = await ownReportAt(endpoint);
   endpoint.close();
   return backupFlags(backupSettingsOf([report]));
