@@ -116,7 +116,21 @@ describe("a remote cluster's console", { skip: without("chromium") }, () => {
       await call("auth/user/add", { name: "app", options: { no_password: true } });
       await call("auth/user/grant", { user: "app", role: "root" });
       await call("auth/enable", {});
-      // The certificate's user may list keys, but a watch needs a login.
+      // The client file's user needs no password, for any page.
+      await page.click("Users and roles", "link");
+      await page.untilText(/app\s+Log out[\s\S]*New role/);
+      await page.click("Cluster", "link");
+      await page.untilText("Defragment");
+      // A reverse proxy with the same certificate gives that user to nobody, whatever headers its clients send.
+      const pem = readFileSync(clientFile);
+      const headers = { "sec-fetch-site": "same-origin", authorization: "certificate" };
+      for (const sent of [headers, { "sec-fetch-site": "same-origin" }]) {
+        const options = { method: "POST", headers: sent, cert: pem, key: pem, rejectUnauthorized: false };
+        const [response] = await once(requestTls(`https://${secure}/v3/auth/user/list`, options).end("{}"), "response");
+        assert.match(await text(response as IncomingMessage), /invalid auth token|user name is empty/);
+      }
+      // After a logout, the certificate's user may list keys, but a watch needs a login.
+      await page.click("Log out", "button");
       await page.click("Keys", "link");
       await page.untilText(/You must log in to see this[\s\S]*written-meanwhile/);
       await page.click("Users and roles", "link");

@@ -4,6 +4,7 @@
  * requests.
  */
 
+export * from "./console-protocol.ts";
 export * from "./enums.ts";
 export * from "./errors.ts";
 export { KeyValueView, keyValueSize, writeKeyValue } from "./fast-codecs/key-value.ts";

@@ -1,4 +1,5 @@
 /** The dependencies that the member provides to this package's HTTP handlers. */
+import { CONSOLE_PROTOCOL } from "@quorate/api";
 import type { Init, MessageType } from "@quorate/api/messages";
 import type { Clock, Random, Timers } from "@quorate/platform";
 import {
@@ -7,6 +8,7 @@ import {
   ReadScheduler,
   type RpcHooks,
   type ServerCall,
+  type ServerPeer,
   type StreamReader,
 } from "@quorate/rpc";
 
@@ -36,6 +38,16 @@ export type CallOrigin = Pick<
   "assumedUser" | "audit" | "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName"
 > &
   Partial<Pick<ServerCall, "sendHeader">>;
+
+/**
+ * Returns the user that the client certificate gives to JSON requests on this connection. It is null unless the
+ * connection has negotiated {@link CONSOLE_PROTOCOL}.
+ */
+export function certificateUserOf(connection: ServerPeer): string | null {
+  const { socket } = connection;
+  const isConsole = "alpnProtocol" in socket && socket.alpnProtocol === CONSOLE_PROTOCOL;
+  return isConsole ? connection.peerCommonName || null : null;
+}
 
 /** A handle to a call in progress. */
 export interface RunningCall {

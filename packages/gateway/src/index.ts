@@ -4,7 +4,7 @@
  * (HttpExchange in packages/rpc).
  */
 export type { CallFailure, CallOrigin, GatewayContext, RunningCall, Services, StreamReader } from "./context.ts";
-export { httpStatusOf } from "./context.ts";
+export { certificateUserOf, httpStatusOf } from "./context.ts";
 export { JsonApi } from "./json/json-api.ts";
 export { KeyUrls } from "./keys/kv-router.ts";
 export type { JsonList } from "./keys/list.ts";

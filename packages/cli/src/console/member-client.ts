@@ -1,6 +1,7 @@
 /** An HTTP/1.1 client for one member's client port. Its errors say whether the member may have executed the request. */
 import { Agent, type IncomingMessage, type OutgoingHttpHeaders, request as startRequest } from "node:http";
 import { connect, type Socket } from "node:net";
+import { CONSOLE_PROTOCOL } from "@quorate/api";
 import { UnusableClientFile } from "@quorate/client/client-file";
 import type { TlsDialer } from "@quorate/client/machine";
 import { type Address, addressText, problemOf } from "../cluster/connection/endpoint-client.ts";
@@ -31,6 +32,8 @@ export class RequestFailure extends Error {
 const REASON_LENGTH_MAX = 300;
 /** The health check of the console's page. It needs a quorum, but no login. */
 const HEALTH_PATH = "/health?exclude=NOSPACE&exclude=CORRUPT";
+/** The token with which the page asks to act as the certificate's user (console/src/member/local-proxy.ts). */
+const CERTIFICATE_TOKEN = "certificate";
 const NO_BODY = Buffer.alloc(0);
 const NO_CONSOLE = "it serves no console: it is etcd, or runs with --enable-console=false or --listen-client-http-urls";
 
@@ -39,7 +42,9 @@ export class MemberClient {
   readonly endpoint: string;
   readonly #address: Address;
   readonly #dialer: Pick<TlsDialer, "connect">;
-  readonly #pool: Agent;
+  readonly #pool: Agent = this.#newPool(["http/1.1"]);
+  /** The connections for requests as the certificate's user. A member of an earlier release selects "http/1.1". */
+  readonly #userPool: Agent = this.#newPool([CONSOLE_PROTOCOL, "http/1.1"]);
   /** The sockets that have connected and, with TLS, verified the member. No byte of a request leaves any other. */
   readonly #established = new WeakSet<Socket>();
 
@@ -47,11 +52,12 @@ export class MemberClient {
     this.endpoint = addressText(address);
     this.#address = address;
     this.#dialer = dialer;
-    this.#pool = this.#newPool();
   }
 
   /** Resolves when the response headers have arrived. Rejects with {@link RequestFailure}, also if `signal` aborts. */
   send(request: MemberRequest, signal: AbortSignal): Promise<IncomingMessage> {
+    const { authorization, ...headers } = request.headers;
+    if (authorization === CERTIFICATE_TOKEN) return this.#send(this.#userPool, { ...request, headers }, signal);
     return this.#send(this.#pool, request, signal);
   }
 
@@ -61,7 +67,7 @@ export class MemberClient {
    * Each of its two requests may take `timeoutMs`.
    */
   async checkHealth(timeoutMs: number): Promise<boolean> {
-    const pool = this.#newPool();
+    const pool = this.#newPool(["http/1.1"]);
     const statusOf = async (target: string): Promise<number> => {
       const request = { method: "GET", target, headers: {}, body: NO_BODY };
       const response = await this.#send(pool, request, AbortSignal.timeout(timeoutMs));
@@ -81,6 +87,7 @@ export class MemberClient {
   /** Closes all connections, which fails the requests in progress. Later requests connect again. */
   disconnect(): void {
     this.#pool.destroy();
+    this.#userPool.destroy();
   }
 
   #send(agent: Agent, { method, target, headers, body }: MemberRequest, signal: AbortSignal): Promise<IncomingMessage> {
@@ -93,7 +100,8 @@ export class MemberClient {
       request.on("error", (error) => {
         const mayBeExecuted = request.socket !== null && this.#established.has(request.socket);
         // A TLS port closes a plaintext connection without a response.
-        const mayNeedTls = !this.#address.isTls && mayBeExecuted && agent !== this.#pool && !signal.aborted;
+        const isHealthCheck = agent !== this.#pool && agent !== this.#userPool;
+        const mayNeedTls = !this.#address.isTls && mayBeExecuted && isHealthCheck && !signal.aborted;
         const hint = mayNeedTls ? "; if the port requires TLS, use https://" : "";
         reject(new RequestFailure(`${clauseOf(error)}${hint}`, mayBeExecuted, { cause: error }));
       });
@@ -105,11 +113,12 @@ export class MemberClient {
     });
   }
 
-  #newPool(): Agent {
+  /** `protocols` are offered by ALPN. */
+  #newPool(protocols: readonly string[]): Agent {
     const pool = new Agent({ keepAlive: true });
     pool.createConnection = (_options, created) => {
       try {
-        return this.#connect();
+        return this.#connect(protocols);
       } catch (error) {
         // The credentials have expired or become unreadable.
         (created as (error: Error) => void)(error as Error);
@@ -119,10 +128,10 @@ export class MemberClient {
     return pool;
   }
 
-  #connect(): Socket {
+  #connect(protocols: readonly string[]): Socket {
     const { host, port, isTls } = this.#address;
     const to = { host, port, noDelay: true };
-    const socket = isTls ? this.#dialer.connect(to, host, ["http/1.1"]) : connect(to);
+    const socket = isTls ? this.#dialer.connect(to, host, protocols) : connect(to);
     // The dialer's own listener runs first, and destroys the socket if it rejects the member's certificate.
     socket.once(isTls ? "secureConnect" : "connect", () => {
       if (!socket.destroyed) this.#established.add(socket);

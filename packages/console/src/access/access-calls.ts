@@ -2,6 +2,7 @@
 
 import { CallError, isDenied, isFromLearner, type Member } from "../member/api-client.ts";
 import { base64Of, bytesOfBase64 } from "../member/bytes.ts";
+import { CERTIFICATE_TOKEN } from "../member/local-proxy.ts";
 import { ALL_KEYS, type KeyRange, type Permission } from "./permissions.ts";
 
 /** The user and the role that may do everything. */
@@ -116,6 +117,19 @@ export async function logIn(member: Member, user: string, password: string): Pro
     throw error;
   });
   member.logIn({ user, token });
+}
+
+/**
+ * Logs in as the user in the client certificate of `quorate console`. Does nothing if the cluster has no such user, or if
+ * somebody has logged in meanwhile. Rejects if the member does not respond, or runs an earlier release.
+ */
+export async function logInWithCertificate(member: Member): Promise<void> {
+  const headers = { accept: "application/json", authorization: CERTIFICATE_TOKEN };
+  const { user } = (await (await fetch("certificate-user.json", { headers })).json()) as { user?: string | null };
+  if (typeof user !== "string") return;
+  // Every user may read their own account.
+  const own = await fetch("../v3/auth/user/get", { method: "POST", headers, body: JSON.stringify({ name: user }) });
+  if (own.ok && member.logIns.value.lastUser === null) member.logIn({ user, token: CERTIFICATE_TOKEN });
 }
 
 export interface RoleUsers {

@@ -1,14 +1,15 @@
 /** The login status in the page header, and the login dialog. */
 
-import { useRef, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { Button } from "../components/controls.tsx";
 import { Dialog } from "../components/dialog.tsx";
 import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { CallError } from "../member/api-client.ts";
 import { shownText } from "../member/bytes.ts";
+import { isBehindLocalProxy } from "../member/local-proxy.ts";
 import { useLiveInFrame, usePage, useSession } from "../page-hooks.ts";
 import { hrefOf } from "../routing.ts";
-import { isAuthenticationOn, logIn } from "./access-calls.ts";
+import { isAuthenticationOn, logIn, logInWithCertificate } from "./access-calls.ts";
 
 const EVERY_MS = 3000;
 
@@ -16,6 +17,10 @@ const EVERY_MS = 3000;
 export function Account() {
   const { member } = usePage();
   const { session, isAuthenticationOn: isOn } = useSession();
+  useEffect(() => {
+    // After a failure, the user can still log in with a password.
+    if (isOn === true && isBehindLocalProxy()) logInWithCertificate(member).catch(() => {});
+  }, [isOn]);
   if (isOn === null) return <FindOut />;
   if (!isOn) {
     return (

@@ -4,6 +4,7 @@
  */
 import { hasOwnCa, isLocalCommand, type ReportedMember } from "@quorate/health";
 import type { LoginState } from "../member/api-client.ts";
+import { CERTIFICATE_TOKEN } from "../member/local-proxy.ts";
 
 /**
  * Builds a `quorate ctl` command. Its endpoints are one address for each of `members`. Learners are left out, because
@@ -48,11 +49,11 @@ export function curl(flags: string, url: string, user: string | null): string {
 }
 
 /**
- * Returns the user name for commands, or null if authentication is disabled. Both `quorate ctl` and curl prompt for the
- * password.
+ * Returns the user name for commands, or null if authentication is disabled or a certificate identifies the user. Both
+ * `quorate ctl` and curl prompt for the password.
  */
-export function userOfCommands({ isAuthenticationOn, lastUser }: LoginState): string | null {
-  return isAuthenticationOn === true ? (lastUser ?? "USER") : null;
+export function userOfCommands({ isAuthenticationOn, lastUser, session }: LoginState): string | null {
+  return isAuthenticationOn === true && session?.token !== CERTIFICATE_TOKEN ? (lastUser ?? "USER") : null;
 }
 
 function isSecure(url: string): boolean {

@@ -4,6 +4,9 @@
  * (cli/src/console/access-control.ts).
  */
 
+/** The token that makes the proxy send a request as the user of its client certificate (cli/src/console/member-client.ts). */
+export const CERTIFICATE_TOKEN = "certificate";
+
 /** Returns the secret first segment of the page's path, or null if `quorate console` does not serve the page. */
 function secretPath(): string | null {
   return /^\/console-[0-9a-f]{48}(?=\/)/.exec(globalThis.location?.pathname ?? "")?.[0] ?? null;

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { CONSOLE_PROTOCOL } from "@quorate/api";
 import {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
@@ -235,6 +236,16 @@ test("headers become metadata as in etcd's gateway", () => {
   assert.deepEqual(call.metadataBytes("b-bin"), Buffer.of(0, 1));
   fixture.post(RANGE, "", { "grpc-metadata-authorization": "t" });
   assert.equal(fixture.call.metadata("authorization"), "t");
+});
+
+test("a client certificate identifies the user only on a connection of quorate console", () => {
+  const fixture = new Fixture();
+  const seenWith = (alpnProtocol: string): unknown[] => {
+    fixture.open(RANGE, { alpnProtocol, peerCommonName: "app", headers: { accept: "a/b" } }).uploaded();
+    return [fixture.call.peerCommonName, fixture.call.metadata("grpcgateway-accept")];
+  };
+  assert.deepEqual(seenWith(CONSOLE_PROTOCOL), ["app", undefined]);
+  for (const protocol of ["http/1.1", "h2"]) assert.deepEqual(seenWith(protocol), [null, "a/b"]);
 });
 
 test("an oversized request is rejected: by its protobuf size as in gRPC, and by its JSON size before it has fully arrived", () => {

@@ -28,7 +28,7 @@ import {
   StatusCode,
 } from "@quorate/rpc";
 import type { IncomingBody } from "../body-buffers.ts";
-import { httpStatusOf } from "../context.ts";
+import { certificateUserOf, httpStatusOf } from "../context.ts";
 import { MessageStream, type RequestListener, SingleMessage } from "./request-body.ts";
 import { metadataBytesOf, metadataOf, type Route } from "./routes-and-headers.ts";
 import type { Queued, SharedResources } from "./shared-resources.ts";
@@ -50,8 +50,6 @@ export class JsonCall
    * upload does not count as a slow call.
    */
   openedMs = 0;
-  /** As in etcd, a client certificate never authenticates a user through the JSON gateway. */
-  readonly peerCommonName = null;
   owner: CallOwner | null = null;
   state: unknown = undefined;
   usage: unknown = undefined;
@@ -119,7 +117,14 @@ export class JsonCall
     return this.#exchange.queuedBytes;
   }
 
+  /** As in etcd, a client certificate authenticates no user through the JSON gateway. `quorate console` is exempt. */
+  get peerCommonName(): string | null {
+    return certificateUserOf(this.connection);
+  }
+
   metadata(name: string): string | undefined {
+    // The member ignores the certificate of a call that has this metadata.
+    if (name === "grpcgateway-accept" && this.peerCommonName !== null) return undefined;
     return metadataOf(this.#exchange.request, name);
   }
 

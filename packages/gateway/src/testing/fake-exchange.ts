@@ -15,6 +15,8 @@ export interface FakeRequest {
   readonly headers?: HeaderFields;
   /** The common name of the client certificate. */
   readonly peerCommonName?: string;
+  /** The protocol that the TLS handshake has negotiated. */
+  readonly alpnProtocol?: string;
   readonly version?: HttpRequest["version"];
 }
 
@@ -66,10 +68,11 @@ export class FakeExchange implements HttpExchange {
   #isGone = false;
   #reader: BodyReader | null = null;
 
-  constructor(method: string, target: string, { headers = {}, peerCommonName, version = "1.1" }: FakeRequest = {}) {
+  constructor(method: string, target: string, options: FakeRequest = {}) {
+    const { alpnProtocol, headers = {}, peerCommonName, version = "1.1" } = options;
     this.request = new FakeHead(method, target, version, headers);
     this.connection = {
-      socket: NO_SOCKET,
+      socket: alpnProtocol === undefined ? NO_SOCKET : Object.assign(new PassThrough(), { alpnProtocol }),
       streamCount: 1,
       isClosed: false,
       peerCommonName: peerCommonName ?? null,

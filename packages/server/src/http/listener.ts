@@ -14,6 +14,7 @@ import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { CONSOLE_PROTOCOL } from "@quorate/api";
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import { type Log, plainAddress } from "@quorate/platform";
 import type { AcceptedHttp1, ConnectionUse } from "@quorate/rpc";
@@ -310,6 +311,7 @@ function isNegotiated(
 ): boolean {
   const { alpnProtocol } = socket;
   if (typeof alpnProtocol !== "string") return protocol !== "none";
+  if (alpnProtocol === CONSOLE_PROTOCOL) return protocol === "http1";
   return alpnProtocol === (protocol === "http2" ? "h2" : "http/1.1");
 }
 

@@ -7,6 +7,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { CONSOLE_PROTOCOL } from "@quorate/api";
 import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { isTls, parseUrl, type ServiceUrl } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/platform";
@@ -64,7 +65,7 @@ export class Listeners {
         audit?.record(socket, { via, kind: "login", method, fields: { port: traffic }, outcome: "denied", error });
       const acceptor = new TlsAcceptor(tls[endpoint], {
         endpoint,
-        protocols: traffic === "client" || traffic === "http" ? ["h2", "http/1.1"] : ["http/1.1"],
+        protocols: traffic === "client" || traffic === "http" ? ["h2", CONSOLE_PROTOCOL, "http/1.1"] : ["http/1.1"],
         handshakeMs: DECIDE_MS,
         gateWait: traffic === "peer" ? "all but members" : traffic === "metrics" ? "none" : "all",
         clock: platform.clock,

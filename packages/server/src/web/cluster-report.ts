@@ -8,7 +8,7 @@
  * Reports are collected only on demand, and at most twice a second, however many clients request them.
  */
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
-import { type CallOrigin, httpStatusOf, type Services } from "@quorate/gateway";
+import { type CallOrigin, certificateUserOf, httpStatusOf, type Services } from "@quorate/gateway";
 import { type ClusterReport, reportText } from "@quorate/health";
 import type { Clock } from "@quorate/platform";
 import type { HttpExchange } from "@quorate/rpc";
@@ -65,7 +65,7 @@ function originOf({ audit, connection, request }: HttpExchange): CallOrigin {
     audit,
     connection,
     deadlineMs: Number.POSITIVE_INFINITY,
-    peerCommonName: null,
+    peerCommonName: certificateUserOf(connection),
     metadata,
     metadataBytes: (name) => {
       const value = metadata(name);

@@ -1,11 +1,12 @@
 /**
- * Serves the web console under /ui/: its static files, the cluster report for its first page, and a login route that
- * also works on a learner, which rejects etcd's Authenticate call.
+ * Serves the web console under /ui/: its static files, the cluster report for its first page, the user in the client
+ * certificate of `quorate console`, and a login route that also works on a learner, which rejects etcd's Authenticate
+ * call.
  */
 
 import { createHash } from "node:crypto";
 import { extname, join } from "node:path";
-import type { Services } from "@quorate/gateway";
+import { certificateUserOf, type Services } from "@quorate/gateway";
 import type { Clock, Timer, Timers } from "@quorate/platform";
 import type { HeaderFields, HttpExchange } from "@quorate/rpc";
 import type { ClusterReportSources } from "../diagnosis/cluster-report.ts";
@@ -14,6 +15,7 @@ import { ClusterReports } from "./cluster-report.ts";
 import type { FrontEnd } from "./http-router.ts";
 
 const REPORT_PATH = "/ui/cluster.json";
+const USER_PATH = "/ui/certificate-user.json";
 const LOGIN_PATH = "/ui/log-in";
 
 /** Returns the handler for /ui/. `login` accepts the same requests as /v3/auth/authenticate. */
@@ -29,7 +31,10 @@ export function consoleFrontEnd(
     const { method } = exchange.request;
     if (path === REPORT_PATH && (method === "GET" || method === "HEAD")) reports.handle(exchange);
     else if (path === LOGIN_PATH) login(exchange, path);
-    else files.handle(exchange, path);
+    else if (path === USER_PATH && method === "GET") {
+      const headers = { ...SAFETY, "content-type": "application/json", "cache-control": "no-store" };
+      exchange.respond(200, headers, JSON.stringify({ user: certificateUserOf(exchange.connection) }));
+    } else files.handle(exchange, path);
   };
 }
 
