@@ -151,6 +151,10 @@ test("a removed voter is reported until a rotation, unless it confirms in time t
   const [a, b, c] = cluster.voters as Three;
   await cluster.settle();
   cluster.remove(b);
+  assert.deepEqual(
+    [b, c].map(({ id, key }) => a.controller.awaitsDeletion(id, key)),
+    [true, false],
+  );
   await a.controller.confirmDeletion(b.key);
   assert.equal(a.controller.keyFor(FIRST_CA, { signer: FIRST_CA, key: b.key }), null, "it cannot fetch the key again");
   c.isUp = false;

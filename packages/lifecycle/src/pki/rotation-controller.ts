@@ -244,10 +244,23 @@ export class RotationController {
     return caller.signer === ca || isPinned ? store.keyOf(ca) : null;
   }
 
+  /**
+   * True if the voter `id` with the public key `key` was removed a moment ago, and may delete the CA key because this
+   * member has it too. A follower usually does not receive the commit of its own removal, so it has to ask.
+   */
+  awaitsDeletion(id: string, key: string): boolean {
+    const { host, store } = this.#deps;
+    return host.isRemoved(id) && this.#wasJustConnected(key) && store.keyOf(store.issuer()) !== null;
+  }
+
+  #wasJustConnected(key: string): boolean {
+    const atMs = this.#connectedAtMs.get(key) ?? Number.NEGATIVE_INFINITY;
+    return this.#deps.clock.monotonicMs() - atMs <= DELETION_WINDOW_MS;
+  }
+
   /** Records that the removed voter with the public key `key` has deleted the CA key. Resolves when that is durable. */
   async confirmDeletion(key: string): Promise<void> {
-    const atMs = this.#connectedAtMs.get(key) ?? Number.NEGATIVE_INFINITY;
-    if (this.#deps.clock.monotonicMs() - atMs > DELETION_WINDOW_MS) return;
+    if (!this.#wasJustConnected(key)) return;
     await this.record(withDeletion(this.#state, this.installer.latestCaIn(this.#state), key));
   }
 

@@ -90,7 +90,7 @@ export const ROUTES: Readonly<Record<RouteName, Route>> = {
   caKey: route("GET", "/members/authority", "voter certificate"),
   certificates: route("POST", "/admin/certificates", "own key"),
   revoke: route("POST", "/admin/revoke", "own key"),
-  keyDeleted: route("POST", "/members/authority/deleted", "member certificate"),
+  keyDeleted: route("GET POST", "/members/authority/deleted", "member certificate", "cluster ID"),
   oldClients: route("GET", "/members/old-clients", "member certificate"),
   rotateCa: route("POST", "/admin/rotate-ca", "own key"),
   join: route("POST", "/join", "join token"),

@@ -6,6 +6,7 @@ import { createPublicKey } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
 import type { CaReport } from "@quorate/health";
+import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
 import { MemberKeys } from "@quorate/lifecycle/pki/member-keys";
 import { type OldClient, oldClientsOf, Sightings } from "@quorate/lifecycle/pki/old-clients";
@@ -38,7 +39,7 @@ export interface MemberRotationDeps {
 }
 
 const PEER_TIMEOUT_MS = 5000;
-/** How long a removed member delays its exit if no voter responds to its report of having deleted the CA key. */
+/** How long a removed member delays its exit for each request about the CA key to which no voter responds. */
 const CONFIRM_TIMEOUT_MS = 5000;
 const PHASES: readonly CaReport["phase"][] = ["none", "trust", "reissue", "retired", "dropped"];
 
@@ -98,20 +99,31 @@ export class MemberRotation {
     });
   }
 
+  async isDeletionAwaited(): Promise<boolean> {
+    return this.#ca.hasKey && this.#askVoters("GET");
+  }
+
   async confirmDeletion(): Promise<void> {
-    const { member, client, log } = this.#deps;
     this.#controller.stop();
-    const request = { method: "POST", path: ROUTES.keyDeleted.path, timeoutMs: CONFIRM_TIMEOUT_MS } as const;
-    const tell = async ({ peerUrls }: { readonly peerUrls: readonly string[] }): Promise<void> => {
-      const answer = await client.http.request(
-        peerUrls,
-        request,
-        ({ status }) => ({ kind: "answered", status }) as const,
+    if (!(await this.#askVoters("POST")))
+      this.#deps.log.warn("no voter has recorded that this member has deleted the CA key");
+  }
+
+  /** Calls the route `keyDeleted` of all other voters. Resolves with true as soon as one agrees. */
+  #askVoters(method: "GET" | "POST"): Promise<boolean> {
+    const { id, clusterId } = this.#host;
+    const headers = { "X-Server-From": id, "X-Etcd-Cluster-ID": clusterId };
+    const request = { method, path: ROUTES.keyDeleted.path, headers, timeoutMs: CONFIRM_TIMEOUT_MS };
+    const others = this.#host.members().filter((each) => each.id !== id && !each.isLearner);
+    const answers = others.map(async ({ peerUrls }) => {
+      const answer = await this.#deps.client.http.request(peerUrls, request, ({ status }) =>
+        status === 200 ? ({ kind: "answered" } as const) : null,
       );
-      if (answer.kind !== "answered" || answer.status !== 200) throw new Error("not recorded");
-    };
-    await Promise.any(member.state.membership.voters().map(tell)).catch(() =>
-      log.warn("no voter has recorded that this member has deleted the CA key"),
+      if (answer.kind !== "answered") throw new Error(answer.message);
+    });
+    return Promise.any(answers).then(
+      () => true,
+      () => false,
     );
   }
 
@@ -130,7 +142,12 @@ export class MemberRotation {
     return {
       caKey: (call) => this.#sendKey(call),
       keyDeleted: ({ request, respond }) => {
-        this.#controller.confirmDeletion(this.#callerOf(request).key).then(
+        const { key } = this.#callerOf(request);
+        if (request.method === "GET") {
+          const isAwaited = this.#controller.awaitsDeletion(headerOf(request.headers, "x-server-from"), key);
+          return respond(text(isAwaited ? 200 : 409, ""));
+        }
+        this.#controller.confirmDeletion(key).then(
           () => respond(text(200, "")),
           () => respond(text(503, "")),
         );

@@ -13,6 +13,11 @@ export interface ProcessRotation {
   /** Returns the handlers of its routes on the peer port. */
   handlers(): RouteHandlers;
   /**
+   * Resolves with true if a voter of this cluster says that this member was removed a moment ago, and so should delete the
+   * CA key. Never rejects.
+   */
+  isDeletionAwaited(): Promise<boolean>;
+  /**
    * Call when this member has been removed, and has deleted the CA key. Resolves when a voter has recorded that, or when
    * none has responded in time. Never rejects.
    */
@@ -34,6 +39,7 @@ export function rotationOf(
     start: (intervals) => rotation.start(intervals),
     report: () => ({}),
     handlers: () => ({}),
+    isDeletionAwaited: async () => false,
     confirmDeletion: async () => {},
   };
 }

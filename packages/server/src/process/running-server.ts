@@ -376,7 +376,9 @@ export class RunningServer {
     // expect this member under another ID. So ask the peers first, unless the member's own Raft log contains its
     // removal.
     if (!this.isRemoved) await Promise.all([this.#recovery.askOthers(), this.#opened.identityMonitor.settled()]);
-    if (!this.#isStopping && this.isRemoved) await this.#deleteCaKey();
+    const mustDelete =
+      !this.#isStopping && (this.isRemoved || (await this.#opened.rotation?.isDeletionAwaited()) === true);
+    if (mustDelete && !this.#isStopping) await this.#deleteCaKey();
     this.#interrupt({ kind: "removed" });
   }
 
