@@ -78,6 +78,8 @@ export interface BackupsReport {
   readonly failure?: { readonly cause: string; readonly ageMs: number };
   /** Why the member could not delete expired backups after its latest backup. */
   readonly removalProblem?: string;
+  /** The member's own latest backup, if that should carry the built-in CA and does not. */
+  readonly withoutCa?: { readonly name: string; readonly cause: string };
   /**
    * The time until this member resumes its paused backups. If a member is killed during a backup while memory is low,
    * that member pauses its backups, and so do the other members that have little memory.

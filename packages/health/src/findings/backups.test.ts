@@ -103,3 +103,11 @@ test("members that differ in --backup-encrypt-to are reported", () => {
   assert.equal(health, "degraded");
   assert.match(sentencesOf(findings[0]!), /^m1 has no --backup-encrypt-to, although m2 encrypts its backups/);
 });
+
+test("a backup without the CA is reported until there is a later backup", () => {
+  const lacking = { ...last(1), withoutCa: { name: "b1", cause: "it does not have the CA key" } };
+  const { health, findings } = diagnoseMembers(members(lacking));
+  assert.equal(health, "degraded");
+  assert.match(sentencesOf(findings[0]!), /^The last backup has all data, but m1 could not add the CA: it does not/);
+  assert.deepEqual(kinds(diagnoseMembers(members(lacking, last(0)))), []);
+});

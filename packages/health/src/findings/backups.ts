@@ -23,6 +23,7 @@ export function backupFindings(members: readonly ReportedMember[]): Finding[] {
     ...encryptionFindings(backupMembers),
     ...backupMembers.flatMap((backupMember) => [
       ...failureFindings(backupMember, last),
+      ...missingCaFindings(backupMember, last),
       ...removalFindings(backupMember),
     ]),
     ...[...new Set(backupMembers.map(({ place: destination }) => destination))].flatMap((destination) =>
@@ -117,6 +118,14 @@ function failureFindings(
     ? "Another member made the backup instead. This member retries when the next backup is due."
     : `${remedy} The members retry automatically while a backup is due.`;
   return [finding(isCovered ? "note" : "degraded", "backup-fails", title, { advice, memberId: id, ownCommands: LIST })];
+}
+
+/** Reports that the cluster's last backup lacks the built-in CA, if this member made that backup. */
+function missingCaFindings({ id, name, withoutCa }: BackupMember, last: LastBackup | undefined): Finding[] {
+  if (last === undefined || withoutCa?.name !== last.name) return [];
+  const title = `The last backup has all data, but ${name} could not add the CA: ${withoutCa.cause}.`;
+  const advice = `After a restore of that backup on new machines, every client would need a new file. Check the directory "authority" in the data directory of ${name}. Another member makes the next backup, if one can.`;
+  return [finding("degraded", "backup-lacks-ca", title, { advice, memberId: id })];
 }
 
 /**

@@ -9,6 +9,7 @@ export type FindingKind =
   | "audit-log"
   | "audit-log-gap"
   | "backup-fails"
+  | "backup-lacks-ca"
   | "backup-overdue"
   | "backup-recipients-differ"
   | "backup-unencrypted"

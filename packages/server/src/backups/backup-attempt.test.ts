@@ -7,6 +7,7 @@ import { silentLog } from "@quorate/platform";
 import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import { parseRetention } from "../config/backups.ts";
 import { type AttemptResult, attemptBackup } from "./backup-attempt.ts";
+import { NO_CA } from "./carried-ca.ts";
 import { expiredOf } from "./retention.ts";
 import type { CallWorker, WorkerCommands } from "./worker-process.ts";
 
@@ -45,7 +46,7 @@ function attempt(
       serverSideEncryption: null,
       settings: { to: "" },
     },
-    caState: () => null,
+    carriedCa: () => NO_CA,
     scratch,
     callWorker: callWorker as CallWorker,
     log: silentLog,

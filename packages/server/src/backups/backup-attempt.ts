@@ -14,7 +14,7 @@ import type { BackupSeries } from "@quorate/health";
 import { type Log, throwIfBroken } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
-import type { ExportedCa } from "../offline-tools/encrypted-snapshot.ts";
+import { type CarriedCa, NO_CA } from "./carried-ca.ts";
 import type { ClusterPosition } from "./retention.ts";
 import type { Capture } from "./snapshot-capture.ts";
 import type { CallWorker } from "./worker-process.ts";
@@ -39,8 +39,8 @@ export interface AttemptDeps {
    * Takes a snapshot into `path`. For an encrypted backup, takes it into the file that the worker inherited instead.
    */
   capture(path: string): Promise<Capture>;
-  /** Returns the current state of the built-in CA, or null if this member has no CA key. */
-  caState(): ExportedCa | null;
+  /** Returns the current state of the built-in CA. */
+  carriedCa(): CarriedCa;
 }
 
 export interface AttemptResult {
@@ -49,6 +49,8 @@ export interface AttemptResult {
   readonly listed: readonly Backup[];
   /** The error that prevented deleting expired backups, or null if they were deleted. */
   readonly removalProblem: string | null;
+  /** Why the backup lacks the built-in CA that it should carry, or null. */
+  readonly caProblem: string | null;
 }
 
 /** The timeout for listing or deleting backups. */
@@ -77,11 +79,11 @@ export async function attemptBackup(deps: AttemptDeps): Promise<AttemptResult> {
   await mkdir(scratch, { recursive: true, mode: 0o700 });
   const directory = await mkdtemp(join(scratch, "attempt-"));
   try {
-    const { path, snapshot, timeoutMs } = await verifiedSnapshot(deps, directory);
+    const { path, snapshot, timeoutMs, caProblem } = await verifiedSnapshot(deps, directory);
     const backup = await claimedBackup(deps, path, snapshot, left);
     await callWorker(timeoutMs, "put", config.destination, path, backup.name, true, config.serverSideEncryption);
     const after = await removeExpired(deps, [...left.filter(({ name }) => name !== backup.name), backup]);
-    return { backup, listed: after.left, removalProblem: after.problem };
+    return { backup, listed: after.left, removalProblem: after.problem, caProblem };
   } finally {
     // A failure to remove the directory is ignored, because the whole scratch directory is removed when the member
     // stops or starts.
@@ -92,21 +94,22 @@ export async function attemptBackup(deps: AttemptDeps): Promise<AttemptResult> {
 async function verifiedSnapshot(
   deps: AttemptDeps,
   directory: string,
-): Promise<{ path: string; snapshot: Omit<Backup, "name" | "series">; timeoutMs: number }> {
+): Promise<{ path: string; snapshot: Omit<Backup, "name" | "series">; timeoutMs: number; caProblem: string | null }> {
   const { encryption } = deps.config;
   const path = join(directory, encryption === null ? "snapshot.db" : "snapshot.db.age");
   for (let count = 0; count < CAPTURES_MAX; count++) {
     const { clusterId, nowMs } = deps.position();
     const { revision, sizeBytes, expected } = await deps.capture(path).catch(failedAt("no snapshot could be taken"));
     const timeoutMs = LONG_TIMEOUT_MS + 1000 * Math.ceil(sizeBytes / SLOWEST_BYTES_PER_SECOND);
-    const ca = encryption?.carriesCa ? deps.caState() : null;
+    const { state: ca, problem: caProblem } = encryption?.carriesCa ? deps.carriedCa() : NO_CA;
     const verdict = await (encryption === null
       ? deps.callWorker(timeoutMs, "try", path, expected).catch(failedAt("the test restore of the snapshot failed"))
       : deps
           .callWorker(timeoutMs, "encrypt", { to: path, recipients: encryption.recipients, ca, expected })
           .catch(failedAt("the snapshot could not be verified and encrypted")));
     if (verdict === "same") {
-      return { path, snapshot: { timeMs: nowMs, revision, clusterId, sizeBytes: (await stat(path)).size }, timeoutMs };
+      const snapshot = { timeMs: nowMs, revision, clusterId, sizeBytes: (await stat(path)).size };
+      return { path, snapshot, timeoutMs, caProblem };
     }
     await rm(path, { force: true });
   }

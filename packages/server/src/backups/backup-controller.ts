@@ -34,6 +34,7 @@ import { freeMemory } from "../system/free-memory.ts";
 import { openUnlinked } from "../system/unlinked-file.ts";
 import { type AttemptResult, attemptBackup, SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
 import { isRecorded, type Review, review } from "./backup-ownership.ts";
+import { carriedCaOf } from "./carried-ca.ts";
 import { Ledger, locationOf } from "./ledger.ts";
 import {
   attemptBytes,
@@ -90,6 +91,7 @@ export class BackupController {
   #last: { readonly backup: Omit<LastBackup, "ageMs">; readonly atMs: number } | null = null;
   #failure: { readonly cause: string; readonly count: number; readonly atMs: number } | null = null;
   #removalProblem: string | null = null;
+  #withoutCa: BackupsReport["withoutCa"];
   /** The latest listing of the destination. */
   #lastListing: { readonly listed: readonly Backup[]; readonly kept: Review["kept"]; readonly atMs: number } | null =
     null;
@@ -199,6 +201,7 @@ export class BackupController {
       ...(last === null ? {} : { last: { ...last.backup, ageMs: nowMs - last.atMs } }),
       ...(failure === null ? {} : { failure: { cause: failure.cause, ageMs: nowMs - failure.atMs } }),
       ...(this.#removalProblem === null ? {} : { removalProblem: this.#removalProblem }),
+      ...(this.#withoutCa === undefined ? {} : { withoutCa: this.#withoutCa }),
       ...(nowMs < this.#kills.pauseUntilMs ? { killPauseMs: this.#kills.pauseUntilMs - nowMs } : {}),
       series: this.#ledger.records,
       ...(seen === null
@@ -320,7 +323,7 @@ export class BackupController {
     const beganMs = this.#nowMs();
     const attempt = (): Promise<AttemptResult> => this.#attempt(neededBytes);
     const killCount = this.#kills.count;
-    const { backup, listed, removalProblem } = await (isTight
+    const { backup, listed, removalProblem, caProblem } = await (isTight
       ? withKillMarker(this.#killMarkerPath(), killCount, attempt)
       : attempt());
     const tookMs = this.#nowMs() - beganMs;
@@ -334,6 +337,9 @@ export class BackupController {
     this.#failure = null;
     this.#kills = { count: 0, pauseUntilMs: 0 };
     this.#removalProblem = removalProblem?.slice(0, CAUSE_LENGTH_MAX) ?? null;
+    this.#withoutCa =
+      caProblem === null ? undefined : { name: backup.name, cause: caProblem.slice(0, CAUSE_LENGTH_MAX) };
+    if (caProblem !== null) log.warn("this backup lacks the CA", { name: backup.name, error: caProblem });
     log.info("made a backup", {
       place: config.destination,
       name: backup.name,
@@ -371,16 +377,10 @@ export class BackupController {
           expired: (listed) => this.#review(listed).expired,
           record: (snapshot, listed) => this.#ledger.add(snapshot, config, listed, this.#hasAllReports),
           capture: (path) => capture(member, plaintext ?? path, config.settings, signal),
-          caState: () => this.#caState(),
+          carriedCa: () => carriedCaOf(this.#ca),
         }),
       plaintext?.descriptor,
     );
-  }
-
-  #caState(): Record<string, string> | null {
-    if (this.#ca.hasKey) return this.#ca.exportState();
-    if (this.#ca.exists) this.#options.log.warn("this backup lacks the CA, because this member does not have its key");
-    return null;
   }
 
   #withWorker<Result>(

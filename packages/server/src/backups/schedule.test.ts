@@ -39,6 +39,12 @@ test("members wait for a peer's running backup, but not forever", () => {
   assert.equal(nextMemberOf({}, { isReady: false, workingMs: HOUR_MS }), "a");
 });
 
+test("a member whose backup lacked the CA makes the next one only if no other can", () => {
+  const lacking = { withoutCa: { name: "n", cause: "no key" } };
+  assert.equal(nextMemberOf(lacking, {}, {}), "b");
+  assert.equal(nextMemberOf(failed(HOUR_MS), lacking), "b");
+});
+
 test("failing members take turns, after those that have not tried", () => {
   assert.equal(nextMemberOf(failed(10), {}, {}), "b");
   assert.equal(nextMemberOf(failed(10), failed(30), failed(20)), "b");

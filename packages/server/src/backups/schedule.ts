@@ -63,10 +63,10 @@ export function plaintextObstacle(others: readonly Candidate[], hasAllReports: b
 /**
  * Returns a member's priority for making the next backup; lower goes first. A member whose attempt failed before the
  * last successful backup goes first, to test whether it has recovered. Members that have failed since that backup go
- * last, with the most recent failure at the very end.
+ * last, with the most recent failure at the very end. A member whose latest backup lacked the CA goes just before them.
  */
-function rankOf({ failure }: BackupsReport, lastAgeMs: number): number {
-  if (failure === undefined) return 1;
+function rankOf({ failure, withoutCa }: BackupsReport, lastAgeMs: number): number {
+  if (failure === undefined) return withoutCa === undefined ? 1 : 2;
   return failure.ageMs > lastAgeMs ? 0 : 2 + 1 / (1 + failure.ageMs);
 }
 

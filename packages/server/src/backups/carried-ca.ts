@@ -1,0 +1,30 @@
+/** Reads the built-in CA for an encrypted backup to carry. recovery/backup-ca.ts takes it out again. */
+import { throwIfBroken } from "@quorate/platform";
+import type { ExportedCa } from "../offline-tools/encrypted-snapshot.ts";
+import type { BuiltInCa } from "../pki/built-in-ca.ts";
+import { parseCaState } from "../pki/ca-state.ts";
+
+export interface CarriedCa {
+  /** Null if the backup carries no CA. */
+  readonly state: ExportedCa | null;
+  /** Why the backup lacks the CA, as a clause. Null if it has the CA, or the member does not use the built-in CA. */
+  readonly problem: string | null;
+}
+
+export const NO_CA: CarriedCa = { state: null, problem: null };
+
+/**
+ * Exports the CA, and validates it as a restore does. An unusable CA is left out instead of failing the backup, because
+ * the data needs a backup all the same.
+ */
+export function carriedCaOf(ca: BuiltInCa): CarriedCa {
+  if (!ca.hasKey) return ca.exists ? { state: null, problem: "it does not have the CA key" } : NO_CA;
+  try {
+    const state = ca.exportState();
+    parseCaState(state);
+    return { state, problem: null };
+  } catch (error) {
+    throwIfBroken(error);
+    return { state: null, problem: (error as Error).message };
+  }
+}
