@@ -100,7 +100,7 @@ test("the CA is unreadable without an identity", async () => {
   const payload = await encryptCa(state, RECIPIENTS);
   assert.ok(!Buffer.from(payload).includes("the private key"));
   assert.deepEqual(await decryptCa("b.db", payload, [KEY]), state);
-  await assert.rejects(decryptCa("b.db", payload, [OTHER_KEY]), /the CA in b.db is not encrypted to any key/);
+  await assert.rejects(decryptCa("b.db", payload, [OTHER_KEY]), /original recipients.*leave out --identity$/);
 });
 
 test("identity files may have comments, CRLF, a byte order mark, UTF-16 and several keys", () => {

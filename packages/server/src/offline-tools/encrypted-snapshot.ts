@@ -18,6 +18,10 @@ import { availableBytesIn } from "./gzipped-snapshot.ts";
 /** The result of `BuiltInCa.exportState`: the CA's files and the certificate registry, as text by file name. */
 export type ExportedCa = Readonly<Record<string, string>>;
 
+/** How to restore a backup whose CA cannot be used. */
+export const WITHOUT_CA_ADVICE =
+  'to restore only the data, decrypt the backup with "age -d" if it is encrypted, and leave out --identity';
+
 const READ_BYTES = 256 * 1024;
 /** The limit on a file's header, which the library reads into memory. Sixteen post-quantum recipients need 25 KiB. */
 const HEADER_BYTES_MAX = 1024 * 1024;
@@ -88,16 +92,26 @@ export async function decryptCa(path: string, payload: Uint8Array, identities: r
   try {
     const state: ExportedCa = JSON.parse(await decrypter.decrypt(payload, "text"));
     if (Object.values(state).every((text) => typeof text === "string")) return state;
-  } catch (error) {
-    throw explained(`the CA in ${path}`, error as Error);
+  } catch (cause) {
+    if (isForOthers(cause as Error)) {
+      throw new RefusedError(
+        `the CA in ${path} is encrypted to the backup's original recipients, for which --identity has no key: ${WITHOUT_CA_ADVICE}`,
+        { cause },
+      );
+    }
   }
-  throw damaged(`the CA in ${path}`);
+  throw new RefusedError(`the CA in ${path} is corrupt: ${WITHOUT_CA_ADVICE}`);
 }
 
-/** Converts an error of the library into a sentence. The library's errors differ only in their messages. */
+/** True if no identity fits. The library's errors differ only in their messages. */
+function isForOthers({ message }: Error): boolean {
+  return message.startsWith("no identity matched");
+}
+
+/** Converts an error of the library into a sentence. */
 function explained(subject: string, cause: Error): Error {
   if (cause instanceof RefusedError) return cause;
-  if (!cause.message.startsWith("no identity matched")) return damaged(subject, cause);
+  if (!isForOthers(cause)) return damaged(subject, cause);
   return new RefusedError(`${subject} is not encrypted to any key in --identity`, { cause });
 }
 

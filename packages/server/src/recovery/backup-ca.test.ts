@@ -18,5 +18,8 @@ test("a backup can show a CA's fingerprint only if it has that CA's key", (t) =>
     new BackupCa("b", { ...planted.exportState(), "authority.pem": pem });
   assert.deepEqual(new BackupCa("b", real.exportState()).fingerprint, real.fingerprint);
   assert.deepEqual(withCertificates(planted.certificatePem + real.certificatePem).fingerprint, planted.fingerprint);
-  assert.throws(() => withCertificates(real.certificatePem + planted.certificatePem), /it is not the key of the CA/);
+  assert.throws(
+    () => withCertificates(real.certificatePem + planted.certificatePem),
+    /it is not the key of the CA; to restore only the data/,
+  );
 });

@@ -10,7 +10,7 @@ import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
 import type { CaFiles } from "@quorate/lifecycle/pki/recovered-ca";
 import { throwIfBroken } from "@quorate/platform";
-import type { ExportedCa } from "../offline-tools/encrypted-snapshot.ts";
+import { type ExportedCa, WITHOUT_CA_ADVICE } from "../offline-tools/encrypted-snapshot.ts";
 import { parseCaState } from "../pki/ca-state.ts";
 
 export class BackupCa implements CaFiles {
@@ -26,7 +26,9 @@ export class BackupCa implements CaFiles {
       parseCaState(state);
     } catch (error) {
       throwIfBroken(error);
-      throw new RefusedError(`cannot restore ${path}: ${(error as Error).message}`, { cause: error });
+      throw new RefusedError(`cannot restore ${path}: ${(error as Error).message}; ${WITHOUT_CA_ADVICE}`, {
+        cause: error,
+      });
     }
     this.fingerprint = fingerprintOf(new X509Certificate(state["authority.pem"]!).publicKey);
     this.state = state;
