@@ -10,6 +10,7 @@ import { ask } from "./commands.ts";
 import type { Credential, CredentialOracle } from "./credential-oracle.ts";
 import { ObserverHost } from "./observer-pki.ts";
 import type { PkiCluster } from "./pki-cluster.ts";
+import type { PkiFaults } from "./pki-faults.ts";
 import type { Host } from "./pki-process.ts";
 
 /** One attempt to revoke a client name or an observer address. */
@@ -26,9 +27,11 @@ const CREDENTIALS_MAX = 30;
 export class CredentialWorkload {
   readonly #cluster: PkiCluster;
   readonly #oracle: CredentialOracle;
+  readonly #faults: PkiFaults;
   readonly #nameRevocations: NameRevocation[] = [];
 
-  constructor(cluster: PkiCluster, oracle: CredentialOracle) {
+  constructor(cluster: PkiCluster, oracle: CredentialOracle, faults: PkiFaults) {
+    this.#faults = faults;
     this.#cluster = cluster;
     this.#oracle = oracle;
   }
@@ -80,6 +83,7 @@ export class CredentialWorkload {
     sim.count(`revoked ${target.kind}`.replace(/ ./, (letter) => letter[1]!.toUpperCase()));
     for (const { confirmedBy } of [attempt, ...covered]) for (const host of hosts) confirmedBy.add(host);
     this.#oracle.acknowledged(at, covered);
+    this.#faults.strikeHolders(hosts, rng);
   }
 
   /** Issues a credential from a voter's directory, whether or not its member runs. */

@@ -22,7 +22,7 @@ export function createPkiActors(deployment: Deployment): Actor[] {
   const cluster = new PkiCluster(deployment, rotations);
   const oracle = new CredentialOracle(cluster, rotations);
   const faults = new PkiFaults(cluster);
-  const workload = new CredentialWorkload(cluster, oracle);
+  const workload = new CredentialWorkload(cluster, oracle, faults);
   const operator = new ClusterOperator(cluster, rotations, oracle, faults);
 
   const upgrade = (): void => {

@@ -48,6 +48,22 @@ export class PkiFaults implements Actor {
     return this.#pauseCounts.losses === 0 && this.#cluster.members.every(({ files }) => files.load().loss === null);
   }
 
+  /**
+   * Call when a revocation is acknowledged although some voters lack it. Sometimes all `holders` then lose power, and the
+   * only one that returns soon, if any does, has lost its registry. The other members start at once.
+   */
+  strikeHolders(holders: readonly Host[], rng: Prng): void {
+    const { sim, members } = this.#cluster;
+    const others = members.filter((each) => !holders.includes(each));
+    if (others.length === 0 || sim.phase !== "faults" || this.#pauseCounts.all > 0 || rng.oneIn(2)) return;
+    sim.count("holdersStruck");
+    const victim = rng.pickIfAny(members.filter((each) => holders.includes(each)));
+    if (victim !== null && this.#loseRegistry(victim, rng)) sim.count("registriesLost");
+    for (const each of holders) this.#end(each, rng, rng.between(3000, 7000));
+    for (const undo of this.#undos) undo();
+    for (const { machine } of others) machine.powerOn();
+  }
+
   heal(): void {
     const { hosts, observers, deployment } = this.#cluster;
     for (const undo of this.#undos) undo();

@@ -3,7 +3,6 @@
  * majority has its key, and in the end every host uses the newest CA and has no other key.
  */
 import type { Registry } from "@quorate/lifecycle/pki/registry";
-import { encodeRegistry } from "@quorate/lifecycle/pki/registry-codec";
 import { compareCas, Phase, type RotationPlan, successionOf } from "@quorate/lifecycle/pki/rotation";
 import type { CaSigner } from "@quorate/lifecycle/pki/rotation-controller";
 import { fakeSigner } from "@quorate/lifecycle/testing/fake-ca";
@@ -32,8 +31,8 @@ export class RotationOracle implements KeyEvents {
   readonly signer: CaSigner;
   readonly cas: Map<string, RotatedCa> = new Map();
   readonly #sim: SimRun;
-  /** The encodings of each registry, as members and as observers store it. */
-  readonly #encodings = new WeakMap<Registry, readonly string[]>();
+  /** For each registry, the one with which it was last found to agree. */
+  readonly #agreed = new WeakMap<Registry, Registry>();
 
   constructor(sim: SimRun) {
     this.#sim = sim;
@@ -85,17 +84,20 @@ export class RotationOracle implements KeyEvents {
     const unsynced = unmet("every host syncs its registry", hosts, ({ running }) => running?.service.isSynced === true);
     if (unsynced !== null) return unsynced;
     const { stored } = members[0]!.running!.service;
-    const encoded = (registry: Registry, host: Host): string => {
-      if (!this.#encodings.has(registry))
-        this.#encodings.set(registry, [registry, registry.withoutIssued()].map(encodeRegistry));
-      return this.#encodings.get(registry)![members.includes(host) ? 0 : 1]!;
+    const agrees = (own: Registry, isMember: boolean): boolean => {
+      if (this.#agreed.get(own) === stored) return true;
+      // An observer may keep what it has pulled from a voter that lost it before any other voter had it.
+      if (isMember ? !own.includes(stored) || !stored.includes(own) : !own.includes(stored.withoutIssued()))
+        return false;
+      this.#agreed.set(own, stored);
+      return true;
     };
     const latest = successionOf(stored.rotation, FIRST_CA)?.latest;
     const ca = latest?.fingerprint ?? FIRST_CA;
     return (
       unmet("registries converge", hosts, (host) => {
         const { loss, current, stored: own } = host.running!.service;
-        return loss === null && own === current && encoded(own, host) === encoded(stored, host);
+        return loss === null && own === current && agrees(own, members.includes(host));
       }) ??
       unmet("every rotation finishes", members, () => latest === undefined || latest.phase >= Phase.Retired) ??
       unmet("every voter has the newest CA's key", members, ({ files }) => files.keys.includes(ca)) ??
