@@ -86,6 +86,7 @@ export class ClusterOperator {
       return;
     this.#beginCount++;
     await ask(cluster, at, "BEGIN A ROTATION", () => admin.begin(pins));
+    this.#faults.strikeInitiator(at.host);
     this.#beginCount--;
   }
 

@@ -64,6 +64,13 @@ export class PkiFaults implements Actor {
     for (const { machine } of others) machine.powerOn();
   }
 
+  /** Call when a voter has begun a rotation. Sometimes cuts it off before the others have the new key. */
+  strikeInitiator(host: Host): void {
+    const { sim } = this.#cluster;
+    const rng = sim.phase === "faults" && this.#pauseCounts.all === 0 ? sim.step("initiators") : null;
+    if (rng?.oneIn(3) === true && this.#partition(host, rng)) sim.count("initiatorsCutOff");
+  }
+
   heal(): void {
     const { hosts, observers, deployment } = this.#cluster;
     for (const undo of this.#undos) undo();
