@@ -93,6 +93,16 @@ export const PKI_BUGS: readonly KnownBug[] = [
     "if ((voters.length - behind.length) * 2 <= voters.length) return;",
     "",
   ),
+  {
+    ...mutant(
+      "pki-rotation-ahead-of-disk",
+      "A sole voter switches to the new CA before it has stored the rotation, and a crash leaves no record of the old CA.",
+      "rotation-controller.ts",
+      "await registry.update((same) => same);",
+      "",
+    ),
+    found: "p111:30s",
+  },
   mutant(
     "pki-old-clients-dropped-early",
     "Retiring the old CA rejects its clients, although the operator has not dropped them.",

@@ -53,6 +53,18 @@ test("no voter deletes the old key while only a minority has the new one", async
   assert.deepEqual([a.admin.status()!.phase, a.store.keys], [Phase.Trust, [FIRST_CA, "ca1"]]);
 });
 
+test("a sole voter keeps the old CA until it has stored the rotation", async () => {
+  const cluster = new RotatingCluster(1);
+  const voter = cluster.voters[0]!;
+  voter.isDiskFull = true;
+  await assert.rejects(voter.rotate(), /no space/);
+  await cluster.settle();
+  assert.deepEqual([voter.store.issuer(), voter.store.keys], [FIRST_CA, [FIRST_CA, "ca1"]]);
+  voter.isDiskFull = false;
+  await cluster.settle();
+  assert.deepEqual([voter.admin.status()!.phase, voter.store.keys], [Phase.Retired, ["ca1"]]);
+});
+
 test("running the command again resumes a rotation, until its outcome has been shown", async () => {
   const [cluster, a, b] = await clusterOfThree();
   await a.rotate();

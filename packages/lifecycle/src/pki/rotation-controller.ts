@@ -206,6 +206,9 @@ export class RotationController {
     if (this.#completed.id !== id) this.#completed = { id, sinceMs: clock.monotonicMs() };
     const isPatient = clock.monotonicMs() - this.#completed.sinceMs < STRAGGLER_WAIT_MS;
     if (isPatient && behind.some((each) => host.isConnected(each.id))) return;
+    // The next phase changes the CA files at once, so the rotation itself must be durable first. A sole voter gets here
+    // while its first write is still pending.
+    await registry.update((same) => same);
     await this.recordIn(latest, { phase: latest.phase + 1 });
     const message = latest.phase === Phase.Trust ? "the new CA issues certificates" : "the old CA is retired";
     log.info(message, { ca: latest.fingerprint, without: behind.map(({ name }) => name) });

@@ -16,6 +16,8 @@ export class RotatingVoter {
   readonly keys: MemberKeys = new MemberKeys({ read: () => null, write: () => {} });
   registry: Registry = Registry.EMPTY;
   isUp = true;
+  /** While true, a change of the registry takes effect in memory, but is reported as not stored. */
+  isDiskFull = false;
   controller: RotationController;
   admin: RotationAdmin;
   readonly #cluster: RotatingCluster;
@@ -60,6 +62,7 @@ export class RotatingVoter {
         isSynced: true,
         update: async (change: (registry: Registry) => Registry) => {
           this.registry = change(this.registry);
+          if (this.isDiskFull) throw new Error("no space left on device");
         },
         refresh: async () => {},
         confirm: async () => ({ hasQuorum: true, holders: [] }),
