@@ -45,6 +45,8 @@ export class CredentialOracle {
   readonly #cluster: PkiCluster;
   readonly #rotations: RotationOracle;
   readonly #ofHosts = new Map<Host, Credential>();
+  /** When each process was last seen with a lost registry or a full disk, with which it passes nothing on. */
+  readonly #impairedMs = new WeakMap<PkiProcess, number>();
   /** The verdicts of each process, for as long as the parts of its state that decide them stay the same. */
   readonly #verdicts = new WeakMap<PkiProcess, { state: unknown[]; known: Map<Certificate, string | null> }>();
 
@@ -93,6 +95,7 @@ export class CredentialOracle {
   #check(at: PkiProcess): void {
     if (at.isLastRelease || at.process.isEnded) return;
     const { time, verdict } = this.#cluster.sim;
+    if (at.service.loss !== null || at.host.files.isFull) this.#impairedMs.set(at, time.nowMs);
     const dueUntilMs = this.#isConnected(at) ? Math.max(at.startedMs, time.nowMs - WITHIN_MS) : at.startedMs;
     const isDue = (ms: number | null | undefined): boolean => typeof ms === "number" && ms < dueUntilMs;
     const rejectionOf = this.#verdictsOf(at);
@@ -149,11 +152,10 @@ export class CredentialOracle {
   /** True if the process has had streams to a majority of voters for {@link WITHIN_MS}, or to such a member. */
   #isConnected(at: PkiProcess): boolean {
     const sinceMs = this.#cluster.sim.time.nowMs - WITHIN_MS;
-    const isSource = ({ isLastRelease, service, process }: PkiProcess): boolean =>
-      !isLastRelease && service.loss === null && !process.isEnded;
+    const isSource = (each: PkiProcess): boolean =>
+      !each.isLastRelease && !each.process.isEnded && (this.#impairedMs.get(each) ?? -WITHIN_MS) <= sinceMs;
     const linked = [...at.links].flatMap(([other, ms]) => (ms <= sinceMs && isSource(other) ? other : []));
-    if (at.certificate.kind === "observer")
-      return linked.some((each) => this.#isConnected(each) && each.service.stored === each.service.current);
+    if (at.certificate.kind === "observer") return linked.some((each) => this.#isConnected(each));
     const listed = at.members().map(({ id }) => id);
     const voters = [at, ...linked].filter((each) => isSource(each) && listed.includes(each.selfId()) && each.isVoter);
     return voters.length >= majorityOf(Math.max(listed.length, this.#cluster.members.length));
