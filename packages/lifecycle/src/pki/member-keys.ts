@@ -13,37 +13,42 @@ export interface KeysFile {
   write(text: string): void;
 }
 
+interface SeenKey {
+  readonly key: string;
+  /** True if the member presented another key when it was last dialed. A rotation that pinned `key` would lock it out. */
+  readonly hasChanged: boolean;
+}
+
 export class MemberKeys {
   readonly #file: KeysFile;
-  #keys: ReadonlyMap<string, string>;
-  /** The members that presented another key than the stored one when they were last dialed. */
-  readonly #changed = new Set<string>();
+  #keys: ReadonlyMap<string, SeenKey>;
 
   /** A corrupt file counts as empty, so the keys are recorded again as the members are dialed. */
   constructor(file: KeysFile) {
     this.#file = file;
-    const lines = (file.read() ?? "").matchAll(/^\s*([0-9a-f]{1,16}) ([0-9a-f]{32})\s*$/gm);
-    this.#keys = new Map([...lines].map(([, id, key]) => [id!, key!]));
+    const lines = (file.read() ?? "").matchAll(/^\s*([0-9a-f]{1,16}) ([0-9a-f]{32})( changed)?\s*$/gm);
+    this.#keys = new Map([...lines].map(([, id, key, mark]) => [id!, { key: key!, hasChanged: mark !== undefined }]));
   }
 
   /** Returns the fingerprint of the member's key; empty if it is unknown. */
   keyOf(id: string): string {
-    return this.#keys.get(id) ?? "";
+    return this.#keys.get(id)?.key ?? "";
   }
 
   hasChanged(id: string): boolean {
-    return this.#changed.has(id);
+    return this.#keys.get(id)?.hasChanged === true;
   }
 
   /** Records the key that a member presented, and forgets the keys of removed members. */
-  record(id: string, key: string, isRemoved: (id: string) => boolean): void {
+  record(id: string, presented: string, isRemoved: (id: string) => boolean): void {
     const known = this.#keys.get(id);
-    if (known === key) this.#changed.delete(id);
-    else if (known !== undefined) this.#changed.add(id);
-    else {
-      const keys = new Map([...this.#keys].filter(([each]) => !isRemoved(each))).set(id, key);
-      this.#file.write([...keys].map((entry) => `${entry.join(" ")}\n`).join(""));
-      this.#keys = keys;
-    }
+    const key = known?.key ?? presented;
+    const hasChanged = key !== presented;
+    if (known?.hasChanged === hasChanged) return;
+    const keys = new Map([...this.#keys].filter(([each]) => !isRemoved(each))).set(id, { key, hasChanged });
+    this.#file.write(
+      [...keys].map(([each, seen]) => `${each} ${seen.key}${seen.hasChanged ? " changed" : ""}\n`).join(""),
+    );
+    this.#keys = keys;
   }
 }
