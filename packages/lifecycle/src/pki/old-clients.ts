@@ -15,7 +15,7 @@ export interface OldClient {
 /** The maximum number of sightings that a member keeps. Beyond it, the oldest are dropped. */
 const SIGHTINGS_MAX = 1000;
 
-/** The old clients that have connected to this member since it started, one for each name and address. */
+/** The old clients that have connected to this member or observer, one for each name and address. */
 export class Sightings {
   readonly #byClient = new Map<string, OldClient & { readonly presented: Presented }>();
 
@@ -32,6 +32,10 @@ export class Sightings {
     return [...this.#byClient.values()]
       .filter(({ presented }) => isOldClient(registry, presented))
       .map(({ name, seenAtMs, address }) => ({ name, seenAtMs, address }));
+  }
+
+  clear(): void {
+    this.#byClient.clear();
   }
 }
 

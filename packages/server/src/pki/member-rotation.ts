@@ -12,6 +12,7 @@ import { MemberKeys } from "@quorate/lifecycle/pki/member-keys";
 import { type OldClient, oldClientsOf, Sightings } from "@quorate/lifecycle/pki/old-clients";
 import { type Pins, RotationAdmin } from "@quorate/lifecycle/pki/rotation-admin";
 import { ROTATION_TICK_MS, RotationController, type RotationHost } from "@quorate/lifecycle/pki/rotation-controller";
+import { presentedOf } from "@quorate/lifecycle/pki/verdict";
 import type { Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { type Clock, type Intervals, type Log, plainAddress, throwIfBroken } from "@quorate/platform";
@@ -202,9 +203,13 @@ export class MemberRotation {
       registry.service.refresh().catch(throwIfBroken),
     ]);
     const sightings = [...this.#ownSightings(), ...answers.flatMap((each) => each ?? [])];
+    const { current } = registry.service;
     return {
-      clients: oldClientsOf(registry.service.current, sightings, clock.wallMs()),
+      clients: oldClientsOf(current, sightings, clock.wallMs()),
       silentMembers: others.filter((_, at) => answers[at] === null).map(({ id, name }) => name || id),
+      hasObservers: current.issued.some(
+        (each) => each.kind === "observer" && registry.verdict(presentedOf(each)) === null,
+      ),
     };
   }
 

@@ -1,7 +1,9 @@
-/** An observer's part in a CA rotation: it trusts the CAs that the registry names, and renews its certificate. */
+/** An observer's part in a CA rotation: it trusts the CAs that the registry names, renews its certificate, and logs its old clients. */
 import { CaInstaller } from "@quorate/lifecycle/pki/ca-installer";
+import { Sightings } from "@quorate/lifecycle/pki/old-clients";
 import { ROTATION_TICK_MS } from "@quorate/lifecycle/pki/rotation-controller";
-import type { Intervals, Log } from "@quorate/platform";
+import type { Presented } from "@quorate/lifecycle/pki/verdict";
+import { type Clock, type Intervals, type Log, plainAddress } from "@quorate/platform";
 import type { PortCredentials } from "../tls/credentials.ts";
 import { BuiltInCa } from "./built-in-ca.ts";
 import { caStoreOf } from "./ca-store.ts";
@@ -14,11 +16,15 @@ interface ObserverRotationDeps {
   readonly tls: PortCredentials;
   /** Makes one attempt to renew the certificate if that is due. Never rejects. */
   readonly renew: () => Promise<void>;
+  readonly clock: Clock;
   readonly log: Log;
 }
 
 /** The number of ticks after a change of CA in which renewal is attempted, before the slower periodic renewal takes over. */
 const EAGER_TICKS = 10;
+const OLD_CLIENTS_EVERY_MS = 60_000;
+/** The maximum number of old clients that one log line names. */
+const OLD_CLIENTS_LOGGED_MAX = 50;
 
 export class ObserverRotation {
   readonly #deps: ObserverRotationDeps;
@@ -46,5 +52,30 @@ export class ObserverRotation {
       this.#eagerTicksLeft--;
       void renew().then(reload);
     });
+    logOldClients(this.#deps, intervals);
   }
+}
+
+/**
+ * Logs once a minute the clients that have used a certificate of an old CA in that minute, if there are any. The members
+ * cannot list them, because they never dial an observer.
+ */
+export function logOldClients(
+  { registry, clock, log }: Pick<ObserverRotationDeps, "registry" | "clock" | "log">,
+  intervals: Intervals,
+): void {
+  const sightings = new Sightings();
+  const record = (presented: Presented, address: string): void =>
+    sightings.record(registry.service.current, presented, plainAddress(address), clock.wallMs());
+  registry.onSeen(record);
+  intervals.every(OLD_CLIENTS_EVERY_MS, () => {
+    for (const [{ remoteAddress = "" }, presented] of registry.gate.connections) record(presented, remoteAddress);
+    const clients = sightings.list(registry.service.current).map(({ name, address }) => `${name} from ${address}`);
+    sightings.clear();
+    if (clients.length === 0) return;
+    log.warn("clients still use the old CA", {
+      count: clients.length,
+      clients: clients.slice(0, OLD_CLIENTS_LOGGED_MAX),
+    });
+  });
 }

@@ -15,6 +15,8 @@ export interface OldClientList {
   readonly clients: readonly OldClient[];
   /** The names of the members that did not say which clients have connected to them. */
   readonly silentMembers: readonly string[];
+  /** True if the cluster has observers, whose clients the members do not see. */
+  readonly hasObservers: boolean;
 }
 
 export interface DropOutcome {

@@ -37,7 +37,7 @@ export function waitingText({ waitingMembers, waitingObservers }: RotationStatus
   ].filter((line) => line !== false);
 }
 
-export function oldClientsText({ clients, silentMembers }: OldClientList): string {
+export function oldClientsText({ clients, silentMembers, hasObservers }: OldClientList): string {
   const rows = clients.map(({ name, seenAtMs, address }) =>
     seenAtMs === null
       ? [name, "issued, not renewed, and not seen since the rotation"]
@@ -49,7 +49,10 @@ export function oldClientsText({ clients, silentMembers }: OldClientList): strin
     rows.length === 0
       ? "No client is known to use the old CA."
       : `Clients that still use the old CA:\n${tableOf(rows)}`;
-  return list + unasked;
+  const atObservers = hasObservers
+    ? '\nNot counted: connections to observers. While an observer has old clients, it logs "clients still use the old CA" once a minute.'
+    : "";
+  return list + unasked + atObservers;
 }
 
 function tableOf(rows: readonly (readonly string[])[]): string {
