@@ -37,10 +37,13 @@ const PROGRAMS: Readonly<Record<string, Program>> = {
 
 /** The other pages that list flags. */
 const PAGES: readonly (readonly string[])[] =
-  "up status start stop add remove invite client certificates replace resize rescue restore merge rejoin roll"
+  "up status start stop add remove invite client certificates revoke replace resize rescue restore merge rejoin roll"
     .split(" ")
     .map((command) => ["cluster", command, "--help"])
-    .concat([["gateway", "start", "--help"]]);
+    .concat([
+      ["gateway", "start", "--help"],
+      ["console", "--help"],
+    ]);
 
 /** Invocations of `quorate utl` that exit immediately and have no side effects. */
 const UTL_RUNS: readonly (readonly string[])[] = [
