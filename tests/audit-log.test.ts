@@ -396,6 +396,23 @@ describe("the audit log", { skip: without("openssl"), timeout: 300_000 }, () => 
     });
   }
 
+  it("says whether a conditional write took effect", async () => {
+    const [voter] = members as [AuditedMember];
+    const send = async (verb: string, condition: object, status: number, fields: Line = {}): Promise<number> => {
+      const headers = { authorization: `Bearer ${tokens.get("root")}`, ...condition };
+      const seen = await voter.plain.http(verb, "/kv/app/conditional", headers, verb === "PUT" ? SECRET : "");
+      const result = status === 412 ? { outcome: "failed" } : { outcome: "ok", revision: seen.revision };
+      voter.expect(`${verb} ${JSON.stringify(condition)}`, { status, ...result, ...fields });
+      return seen.revision;
+    };
+    const created = await send("PUT", { "if-none-match": "*" }, 201);
+    await send("PUT", { "if-none-match": "*" }, 412);
+    const changed = await send("PUT", { "if-match": `"${created}"` }, 204);
+    for (const verb of ["PUT", "DELETE"]) await send(verb, { "if-match": `"${created}"` }, 412);
+    await send("DELETE", { "if-match": `"${changed}"` }, 204, { deleted: 1 });
+    await voter.check();
+  });
+
   it("has a line for each denial before any method", async () => {
     const [voter] = members as [AuditedMember];
     await voter.plain.http("POST", "/v3/kv/put", { origin: "http://localhost:1" }, "{}");

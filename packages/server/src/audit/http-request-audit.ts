@@ -141,9 +141,10 @@ export class AuditedExchange implements HttpExchange, ExchangeOwner, RequestAudi
     this.#isApplied = this.#target.kind === "write";
   }
 
-  /** A conditional PUT or DELETE is a transaction with the write in its success branch. */
-  txnExecuted({ revision, succeeded, responses }: TxnResult): void {
-    if (succeeded && responses.length > 0) this.executed(revision, responses[0]!.responseDeleteRange?.deleted);
+  /** A conditional PUT or DELETE is a transaction with the write in either branch, and a read in the other. */
+  txnExecuted({ revision, responses: [response] }: TxnResult): void {
+    if (response?.responsePut || response?.responseDeleteRange)
+      this.executed(revision, response.responseDeleteRange?.deleted);
   }
 
   watchDecided(_key: Uint8Array, _rangeEnd: Uint8Array, cancelReason: string): void {
