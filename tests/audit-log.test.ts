@@ -3,7 +3,9 @@
  * correct audit line for each request. The methods come from the API's table, so a new method is covered at once.
  */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { connect, constants } from "node:http2";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -470,6 +472,30 @@ describe("the audit log", { skip: without("openssl"), timeout: 300_000 }, () => 
     waiter[Symbol.dispose]();
     await until("the line is written", () => linesOf(voter.path).at(-1)!.method === "Election/Campaign");
     voter.expect("campaign", { user: "root", ...ELECTION, outcome: "unknown" });
+    await voter.check();
+  });
+
+  it("has the user and outcome of a write whose client hangs up during its login", async () => {
+    const [voter] = members as [AuditedMember];
+    // This hash of the password has the cost 9, so that a login takes long enough to hang up during it.
+    const hashedPassword = btoa("$2b$09$OQiedE3QKBJ4TDnJFC22Z.NaFOy.kvSG.eGJ0elZCzuFjn74N2vHy");
+    await voter.plain.grpc(ROWS.get("Auth/UserChangePassword")!, { name: "carol", hashedPassword }, tokens.get("root"));
+    await voter.newLines();
+    const session = connect(`http://127.0.0.1:${voter.server.ports.client}`);
+    await once(session, "connect");
+    for (const [password, line] of [
+      [`wrong ${SECRET}`, { user: null, name: "carol", outcome: "denied" }],
+      [SECRET, { user: "carol", outcome: "ok" }],
+    ] as const) {
+      const key = `app/${line.outcome}`;
+      const authorization = `Basic ${btoa(`carol:${password}`)}`;
+      const stream = session.request({ ":method": "DELETE", ":path": `/kv/${key}`, authorization });
+      await new Promise((resolve) => session.ping(resolve));
+      stream.close(constants.NGHTTP2_CANCEL);
+      await linesUpTo(voter.path, key);
+      voter.expect(key, { key, ...line });
+    }
+    session.destroy();
     await voter.check();
   });
 

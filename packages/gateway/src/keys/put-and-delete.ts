@@ -121,6 +121,7 @@ class Write {
   }
 
   begin(ttl: number | null): void {
+    this.#request.exchange.outlivesClient?.();
     if (ttl === null) return this.#put();
     this.#services.unary(this.#request, GRANT, { TTL: ttl }, (failure, granted) => {
       if (failure !== null) return this.#reject(problemOf(failure, this.#request));
@@ -201,6 +202,7 @@ export function remove({ services }: GatewayContext, request: KeyRequest): void 
     if (deleted > 0) exchange.respond(204, headers, "");
     else exchange.respond(200, { ...headers, "content-type": "text/plain" }, NOTHING);
   };
+  exchange.outlivesClient?.();
   if (!isConditional(condition)) {
     // Use a plain DeleteRange, because a transaction would also require read permission.
     services.unary(request, DELETE, { key }, (failure, response) => {

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ERRORS, PutView, StatusCode } from "@quorate/api";
-import { PutRequest, RangeRequest, TxnRequest } from "@quorate/api/messages";
+import { PutRequest, RangeRequest, TxnRequest, UnlockRequest } from "@quorate/api/messages";
 import type { TxnResult } from "@quorate/mvcc";
-import type { ObservedCall } from "@quorate/rpc";
+import type { ObservedCall, ServerCall } from "@quorate/rpc";
 import { type AuditEvent, AuditTrail } from "./audit-trail.ts";
 import { CallAuditor } from "./call-auditor.ts";
 import { AuditedConnection, type CallRecord } from "./call-record.ts";
@@ -23,6 +23,7 @@ class Fixture {
   readonly queue = new LineQueue(() => {});
   readonly trail: AuditTrail;
   readonly store = { revision: 7 };
+  readonly auth = { isEnabled: false, rolesOf: () => [] };
   readonly #auditor: CallAuditor;
 
   constructor(reads: AuditedReads = "none", isRequired = false) {
@@ -36,7 +37,7 @@ class Fixture {
       queue: this.queue,
       isOutputFailing: () => false,
     });
-    const member = { options: { maxTxnOps: 1000 }, state: { store: this.store, auth: { isEnabled: false } } };
+    const member = { options: { maxTxnOps: 1000 }, state: { store: this.store, auth: this.auth } };
     this.#auditor = new CallAuditor(this.trail, member as never, () => new AuditedConnection(WRITE.remote), {});
   }
 
@@ -53,14 +54,15 @@ class Fixture {
     });
   }
 
-  /** Runs one call of the KV service, and returns its lines. */
+  /** Runs one call, by default of the KV service, and returns its lines. */
   call(
     name: string,
     request: Uint8Array,
     status = { code: 0, message: "" },
     run?: (record: CallRecord) => void,
   ): Line[] {
-    const call = { path: `/etcdserverpb.KV/${name}`, connection: {} } as ObservedCall;
+    const path = name.startsWith("/") ? name : `/etcdserverpb.KV/${name}`;
+    const call = { path, connection: {}, owner: null, state: "nobody", metadata: () => "" } as unknown as ObservedCall;
     this.#auditor.callStarted(call);
     this.#auditor.messageReceived(call.path, request.length, call, request, 0);
     run?.(call.audit as CallRecord);
@@ -142,6 +144,24 @@ test("a write that timed out or was canceled has an unknown outcome, unless it w
   assert.equal(
     outcomeOf(canceled, (record) => record.executed(3)),
     "ok",
+  );
+});
+
+test("an Unlock whose client hangs up while its token is being checked has a line with its user", () => {
+  const fixture = new Fixture();
+  fixture.auth.isEnabled = true;
+  const inner = { isOpen: true } as ServerCall;
+  let record!: CallRecord;
+  const canceled = { code: StatusCode.Canceled, message: "" };
+  const early = fixture.call("/v3lockpb.Lock/Unlock", UnlockRequest.encode({ key: bytes("k") }), canceled, (each) => {
+    record = each;
+    record.innerCallStarted(inner);
+  });
+  inner.state = { user: "alice" };
+  record.innerCallEnded(inner, StatusCode.Ok, "");
+  assert.deepEqual(
+    [...early, ...fixture.lines()].map(({ user, outcome }) => [user, outcome]),
+    [["alice", "unknown"]],
   );
 });
 

@@ -81,6 +81,8 @@ export class CallRecord implements RequestAudit {
   #revision = 0;
   /** The in-process call that identifies the caller of a lock or election. */
   #inner: ServerCall | null = null;
+  /** The status of a call that has ended while `#inner` goes on, and has not identified the caller yet. */
+  #earlyEnd: { readonly code: number; readonly message: string } | null = null;
   #leases: Set<bigint> | null = null;
 
   constructor(
@@ -142,7 +144,10 @@ export class CallRecord implements RequestAudit {
 
   /** Logs the call's line if one is due. */
   ended(code: number, message: string): void {
-    if (code !== StatusCode.Ok) this.#failed(code, message);
+    // Only a call with an owner abandons its inner call. An Unlock, for example, is executed without its client.
+    const isGoingOn = this.#inner?.isOpen === true && this.#call.owner === null;
+    if (isGoingOn && userOf(this.#inner!) === null && this.#state.isAuthEnabled()) this.#earlyEnd = { code, message };
+    else if (code !== StatusCode.Ok) this.#failed(code, message);
     else if (this.#isSelected && !this.#hasLine && this.method.row.kind !== "bidi") this.#log(OK);
   }
 
@@ -183,7 +188,12 @@ export class CallRecord implements RequestAudit {
     if (this.#inner === null || userOf(this.#inner) === null) this.#inner = call;
   }
 
-  innerCallEnded(): void {}
+  innerCallEnded(_call: ServerCall, code: number, message: string): void {
+    if (this.#earlyEnd === null) return;
+    const status = code === StatusCode.Ok ? this.#earlyEnd : { code, message };
+    this.#earlyEnd = null;
+    this.#failed(status.code, status.message);
+  }
 
   /** Reads a request whose field 1 is its key. As in the method's own decoder, the last of repeated fields counts. */
   #readRange(isPut: boolean, buffer: Uint8Array, start: number, end: number): void {

@@ -73,6 +73,11 @@ export interface HttpExchange {
   /** The audit log's state for this request, which the calls made for it inherit; undefined without an audit log. */
   readonly audit?: unknown;
   /**
+   * Tells the audit log that the request is carried out even if its client disconnects. The handler must then call
+   * `respond` in any case. Undefined without an audit log.
+   */
+  outlivesClient?(): void;
+  /**
    * Extra response headers, which are sent in addition to the headers passed to `respond` or `begin`. Initially empty.
    */
   commonHeaders: HeaderFields;

@@ -98,6 +98,7 @@ export class AuditedExchange implements HttpExchange, ExchangeOwner, RequestAudi
   #deleted: number | undefined = undefined;
   /** True once the write of a PUT or DELETE has taken effect. */
   #isApplied = false;
+  #outlivesClient = false;
 
   constructor(exchange: HttpExchange, remote: Remote, trail: AuditTrail, state: AuditedState) {
     this.request = exchange.request;
@@ -127,6 +128,11 @@ export class AuditedExchange implements HttpExchange, ExchangeOwner, RequestAudi
   /** Marks the coming response as a denial, although its status does not say so. */
   deny(): void {
     this.#isDenied = true;
+  }
+
+  /** Makes the line wait for the outcome. When the client hangs up, its password may not have been checked yet. */
+  outlivesClient(): void {
+    this.#outlivesClient = true;
   }
 
   handOver(): Via {
@@ -178,9 +184,10 @@ export class AuditedExchange implements HttpExchange, ExchangeOwner, RequestAudi
   #verdictOf(status: number | null): Verdict {
     if (this.#isApplied) return { outcome: "ok" };
     const user = this.#inner === null ? null : userOf(this.#inner);
+    const isAuthEnabled = this.#state.isAuthEnabled();
     const circumstances = {
-      mayHaveEffect: this.#target.kind === "write" && this.#inner !== null,
-      isStranger: this.#state.isAuthEnabled() && (user === null || !this.#state.hasUser(user)),
+      mayHaveEffect: this.#target.kind === "write" && this.#inner !== null && !(isAuthEnabled && user === null),
+      isStranger: isAuthEnabled && (user === null || !this.#state.hasUser(user)),
     };
     if (status === null) return verdictOf(StatusCode.Canceled, "", circumstances);
     const failure = this.#failure && verdictOf(this.#failure.code, this.#failure.message, circumstances);
@@ -247,7 +254,7 @@ export class AuditedExchange implements HttpExchange, ExchangeOwner, RequestAudi
   }
 
   cancelled(): void {
-    this.#log(null);
+    if (!this.#outlivesClient) this.#log(null);
     this.owner?.cancelled();
   }
 
