@@ -391,6 +391,8 @@ describe("the audit log", { skip: without("openssl"), timeout: 300_000 }, () => 
             outcome: status === 200 ? "ok" : "failed",
           });
         }
+        await client.http("OPTIONS", "/ui/log-in", headers);
+        at.expect(label, { ...common, method: "OPTIONS /ui/", kind: "read" });
         await client.http("GET", `/${SECRET}`, headers);
         at.expect(label, { ...common, method: "GET (other)", status: 404, outcome: "failed" });
       }

@@ -228,6 +228,16 @@ test("a flood of denials is counted, and hides neither writes nor another host's
   assert.deepEqual(summary!.hosts, { "10.0.0.1": 30_000 - lines.length });
 });
 
+test("while auth is on, the lines of reads that need no login are limited like denials", () => {
+  const fixture = new Fixture("all");
+  while (fixture.trail.suppressedCount === 0) fixture.trail.record(DENIAL);
+  fixture.lines();
+  const check = () => fixture.call("/grpc.health.v1.Health/Check", bytes("")).length;
+  assert.equal(check(), 1);
+  fixture.auth.isEnabled = true;
+  assert.equal(check(), 0);
+});
+
 test("a lagging output drops reads before writes, and the gap is recorded", () => {
   const { trail, queue } = new Fixture("all");
   const large = { fieldsText: `,"key":"${"k".repeat(100_000)}"` };

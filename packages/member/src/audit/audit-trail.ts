@@ -60,6 +60,8 @@ export interface AuditEvent extends AuditSubject, Verdict {
   readonly revision?: number | undefined;
   /** True if the request would have been refused, had a required log been failing. Default false. */
   readonly needsLine?: boolean | undefined;
+  /** True if auth is on and no user was identified. Default false. */
+  readonly isStranger?: boolean | undefined;
 }
 
 export interface AuditTrailOptions {
@@ -251,9 +253,13 @@ function writeDecimal(bytes: Buffer, at: number, value: number): number {
   return end;
 }
 
-/** True for the lines that a caller without any credential can cause: rejections, monitoring, and an abandoned join. */
-function canBeFlooded({ outcome, via }: AuditEvent): boolean {
-  return outcome === "denied" || outcome === "failed" || via === "http" || (via === "peer" && outcome === "unknown");
+/**
+ * True for the lines that a caller without any credential can cause: rejections, monitoring, reads that need no login,
+ * and an abandoned join.
+ */
+function canBeFlooded({ outcome, via, kind, isStranger }: AuditEvent): boolean {
+  if (outcome === "denied" || outcome === "failed" || via === "http") return true;
+  return (kind === "read" && isStranger === true) || (via === "peer" && outcome === "unknown");
 }
 
 function hostOf({ address }: Remote): string {

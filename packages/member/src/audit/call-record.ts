@@ -277,6 +277,7 @@ export class CallRecord implements RequestAudit {
       error,
       revision: outcome === "ok" ? revision : undefined,
       needsLine: this.needsLine,
+      isStranger: user === null && this.#state.isAuthEnabled(),
     });
   }
 }

@@ -55,7 +55,8 @@ const CONSOLE_PATH = /^\/ui(?:\/cluster\.json$|\/|$)/;
 
 function targetOf(request: HttpRequest): Target {
   const path = request.target.replace(/\?.*$/s, "");
-  if (path === "/ui/log-in") return { via: "console", kind: "login", method: AUDITED_METHODS.get(AUTHENTICATE)!.name };
+  if (path === "/ui/log-in" && request.method !== "OPTIONS")
+    return { via: "console", kind: "login", method: AUDITED_METHODS.get(AUTHENTICATE)!.name };
   const operation = operationOf(request);
   const via = path.startsWith("/kv/")
     ? "kv"
@@ -221,6 +222,7 @@ export class AuditedExchange implements HttpExchange, ExchangeOwner, RequestAudi
       },
       revision: verdict.outcome === "ok" ? this.#revision || this.#state.revision() : undefined,
       needsLine: this.needsLine,
+      isStranger: user === null && this.#state.isAuthEnabled(),
     });
   }
 
