@@ -214,6 +214,18 @@ test("a transaction lists the branches that ran, and reads do not push out its w
   assert.deepEqual([ops.length, line!.ops_omitted, line!.succeeded, line!.revision], [OPS_MAX, 2, true, 9]);
 });
 
+test("a transaction keeps its own copy of its keys, and escapes only those that its line lists", (t) => {
+  const stringify = t.mock.method(JSON, "stringify");
+  const key = "\x7f".repeat(1024);
+  const request = TxnRequest.encode({
+    success: Array(500).fill({ requestDeleteRange: { key: bytes(key), rangeEnd: bytes("z") } }),
+  });
+  const [line] = new Fixture().call("Txn", request, ERRORS.UserEmpty, () => request.fill(0));
+  const ops = line!.ops as Line[];
+  assert.deepEqual(ops[0], { op: "delete", key, range_end: "z", branch: "success" });
+  assert.equal(stringify.mock.callCount(), ops.length);
+});
+
 test("a flood of denials is counted, and hides neither writes nor another host's denials", () => {
   const fixture = new Fixture();
   for (let i = 0; i < 30_000; i++) fixture.trail.record(DENIAL);

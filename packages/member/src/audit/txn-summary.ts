@@ -17,8 +17,27 @@ interface Level {
   readonly failure: Step[];
 }
 
-/** An operation is a JSON object without its closing brace. */
-type Step = { readonly isWrite: boolean; readonly text: string } | Level;
+/**
+ * An operation, with copies of its keys. Only the listed operations are formatted, because escaping all keys of a large
+ * request would block the event loop, even for a caller who is then denied.
+ */
+interface Operation {
+  readonly op: "compare" | "range" | "put" | "delete" | "none";
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+  readonly lease: bigint;
+}
+
+type Step = Operation | Level;
+
+function operationOf(op: Operation["op"], key: Uint8Array, rangeEnd: Uint8Array, lease = 0n): Operation {
+  return { op, key: Buffer.from(key), rangeEnd: rangeEnd.length === 0 ? NO_BYTES : Buffer.from(rangeEnd), lease };
+}
+
+function textOf({ op, key, rangeEnd, lease }: Operation, branch: string): string {
+  const keys = op === "none" ? "" : rangeFields(key, rangeEnd);
+  return `{"op":"${op}"${keys}${lease === 0n ? "" : `,"lease":"${hex(lease)}"`}${branch}}`;
+}
 
 export class TxnSummary {
   /** True if any branch has a write. */
@@ -30,24 +49,21 @@ export class TxnSummary {
   /** `txn` is borrowed until return. Nesting is handled without recursion, because it can be deeper than the stack. */
   constructor(txn: TxnRequest, reads: ReadSelection) {
     const levels: [TxnRequest, Level][] = [[txn, this.#root]];
-    const read = (op: string, { key, rangeEnd }: { key: Uint8Array; rangeEnd: Uint8Array }): Step => {
+    const read = (op: "compare" | "range", { key, rangeEnd }: { key: Uint8Array; rangeEnd: Uint8Array }): Step => {
       this.hasSelectedRead ||= reads.includes(key, rangeEnd);
-      return { isWrite: false, text: `{"op":"${op}"${rangeFields(key, rangeEnd)}` };
+      return operationOf(op, key, rangeEnd);
     };
     const stepOf = (op: RequestOp): Step => {
       if (op.kind === "range") return read("range", op.request);
-      if (op.kind === "none") return { isWrite: false, text: '{"op":"none"' };
+      if (op.kind === "none") return operationOf("none", NO_BYTES, NO_BYTES);
       if (op.kind === "txn") {
         const level: Level = { compares: [], success: [], failure: [] };
         levels.push([op.request, level]);
         return level;
       }
       this.hasWrite = true;
-      if (op.kind === "deleteRange")
-        return { isWrite: true, text: `{"op":"delete"${rangeFields(op.request.key, op.request.rangeEnd)}` };
-      const { key, lease } = op.request;
-      const leaseText = lease === 0n ? "" : `,"lease":"${hex(lease)}"`;
-      return { isWrite: true, text: `{"op":"put"${rangeFields(key, NO_BYTES)}${leaseText}` };
+      if (op.kind === "deleteRange") return operationOf("delete", op.request.key, op.request.rangeEnd);
+      return operationOf("put", op.request.key, NO_BYTES, op.request.lease);
     };
     for (const [{ compare, success, failure }, level] of levels) {
       for (const each of compare) level.compares.push(read("compare", each));
@@ -61,13 +77,13 @@ export class TxnSummary {
    * Without one, both branches are listed, and each operation names its outermost branch.
    */
   text(result: TxnResult | null): string {
-    const writes: string[] = [];
-    const reads: string[] = [];
+    const writes: [Operation, branch: string][] = [];
+    const reads: [Operation, branch: string][] = [];
     const levels: [Level, TxnResult | null, string][] = [[this.#root, result, ""]];
     const list = (steps: readonly Step[], ran: TxnResult | null, branch: string): void => {
       for (let i = 0; i < steps.length; i++) {
         const step = steps[i]!;
-        if ("text" in step) (step.isWrite ? writes : reads).push(`${step.text}${branch}}`);
+        if ("op" in step) (step.op === "put" || step.op === "delete" ? writes : reads).push([step, branch]);
         else levels.push([step, ran?.responses[i]?.responseTxn ?? null, branch]);
       }
     };
@@ -81,12 +97,13 @@ export class TxnSummary {
     }
     const all = writes.concat(reads);
     let count = 0;
-    for (let bytes = 0; count < Math.min(all.length, OPS_MAX) && bytes < OPS_BYTES_MAX; count++) {
-      bytes += all[count]!.length;
+    let ops = "";
+    for (; count < Math.min(all.length, OPS_MAX) && ops.length < OPS_BYTES_MAX; count++) {
+      const [operation, branch] = all[count]!;
+      ops += (count === 0 ? "" : ",") + textOf(operation, branch);
     }
     const succeeded = result === null ? "" : `,"succeeded":${result.succeeded}`;
     const omitted = count === all.length ? "" : `,"ops_omitted":${all.length - count}`;
-    all.length = count;
-    return `${succeeded},"ops":[${all.join(",")}]${omitted}`;
+    return `${succeeded},"ops":[${ops}]${omitted}`;
   }
 }
