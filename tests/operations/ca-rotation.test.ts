@@ -12,6 +12,7 @@ import { connect, type Store } from "@quorate/client";
 import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { crossSigned, newCa, newKeys, pemOf } from "../../packages/server/src/pki/ca-certificates.ts";
 import { MachineClock } from "../../packages/server/src/system/clock.ts";
+import { linesOf } from "../audit-log/lines.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { RunningCommand, sleep, until } from "../harness/processes.ts";
 import { pathOf, without } from "../harness/programs.ts";
@@ -102,7 +103,7 @@ describe("a rotation of the built-in CA", { skip: withoutNamespaces(), timeout: 
       await machines.add(),
     ];
     await machines.during(async () => {
-      await a.serve(["--address", a.address]).untilLogged(READY);
+      await a.serve(["--address", a.address, "--audit-log", file("audit.log")]).untilLogged(READY);
       const invite = (): string => caOf(a).invite([`https://${a.address}:${PEER_PORT}`], Date.now() + 3_600_000);
       for (const each of [b, sleeper])
         await each.serve(["--address", each.address, "--join", invite()]).untilLogged(VOTES);
@@ -143,6 +144,18 @@ describe("a rotation of the built-in CA", { skip: withoutNamespaces(), timeout: 
     }
     const status = await a.run("cluster status", 1);
     assert.match(status, /rotation of the CA is unfinished on (.|\n)*certificates --drop-old-clients/);
+    const logged = () => linesOf(file("audit.log")).filter(({ method }) => method === "POST /admin/rotate-ca");
+    await until("the rotation is in the audit log", () => logged().length >= 3);
+    assert.deepEqual(
+      logged()
+        .slice(0, 3)
+        .map((line) => [line.action, line.ca, typeof line.local_user, line.outcome]),
+      [
+        ["plan", undefined, "string", "ok"],
+        ["begin", undefined, "string", "ok"],
+        ["finish", caOf(a).fingerprint.toString("hex"), "string", "ok"],
+      ],
+    );
   });
 
   scene(

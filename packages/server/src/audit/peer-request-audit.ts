@@ -46,7 +46,7 @@ export function peerAuditOf(trail: AuditTrail): PeerAudit {
     const log = (status: number | null): void => {
       const outcome =
         note.outcome ?? (status === null ? "unknown" : status === 403 ? "denied" : status < 400 ? "ok" : "failed");
-      if (hasLine || (isRoutine && outcome !== "denied")) return;
+      if (hasLine || ((note.isRoutine ?? isRoutine) && outcome !== "denied")) return;
       hasLine = true;
       const route = name === null ? null : ROUTES[name];
       const from = String(headers["x-server-from"]);

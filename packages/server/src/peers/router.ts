@@ -32,6 +32,8 @@ export interface AuditNote {
   readonly fields?: AuditFields;
   /** Default: the outcome follows from the HTTP status. */
   readonly outcome?: Outcome;
+  /** True for a status poll, which gets no line unless it is denied. Default: as the route's other requests. */
+  readonly isRoutine?: boolean;
 }
 
 /** Starts the audit line of a request, and returns the function that adds to it (audit/peer-request-audit.ts). */

@@ -155,7 +155,10 @@ export class MemberRotation {
       },
       oldClients: ({ respond }) => respond(json(200, JSON.stringify(this.#ownSightings()))),
       rotateCa: jsonRoute((request, { audit }) => {
-        audit?.({ fields: { action: String(request.action).slice(0, 20) } });
+        const [action, ca, user] = [request.action, request.ca, request.user].map((value) =>
+          typeof value === "string" ? value : undefined,
+        );
+        audit?.({ fields: { action, ca, local_user: user }, isRoutine: action === "status" });
         return this.#answer(request);
       }),
     };

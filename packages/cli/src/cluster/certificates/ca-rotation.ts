@@ -17,6 +17,7 @@ import { signingDirectory } from "../connection/member-on-this-host.ts";
 import type { OptionValues } from "../option-parser.ts";
 import { ownCommand } from "../suggested-commands.ts";
 import { oldClientsText, pinsText, waitingText } from "./ca-rotation-text.ts";
+import { operatorName } from "./registry-client.ts";
 
 const REQUEST_TIMEOUT_MS = 30_000;
 const REPORT_TIMEOUT_MS = 8000;
@@ -37,7 +38,8 @@ type Ask = <Response>(request: RotationRequest) => Promise<Response>;
 /** Resolves with the exit code. Rejects with {@link CommandFailure} or UsageError. */
 export async function rotationCommand(values: OptionValues): Promise<number> {
   const directory = voterDirectory(values);
-  const ask: Ask = (request) => askOwnMember(directory, ROUTES.rotateCa.path, request, REQUEST_TIMEOUT_MS);
+  const ask: Ask = (request) =>
+    askOwnMember(directory, ROUTES.rotateCa.path, { ...request, user: operatorName() }, REQUEST_TIMEOUT_MS);
   const drops = values["drop-old-clients"] === true;
   try {
     if (values["rotate-ca"] === true && !(await rotate(ask, values, drops))) return 0;

@@ -55,7 +55,7 @@ export function ownMemberClient(directory: string): RegistryClient {
 }
 
 /** Returns the login name of whoever runs this command, also under sudo. */
-function operatorName(): string {
+export function operatorName(): string {
   try {
     return process.env.SUDO_USER || userInfo().username;
   } catch {
