@@ -22,7 +22,7 @@ class Fixture {
   nowMs = 0;
   readonly queue = new LineQueue(() => {});
   readonly trail: AuditTrail;
-  readonly store = { revision: 7 };
+  readonly store = { revision: 77 };
   readonly auth = { isEnabled: false, rolesOf: () => [] };
   readonly #auditor: CallAuditor;
 
@@ -38,7 +38,8 @@ class Fixture {
       isOutputFailing: () => false,
     });
     const member = { options: { maxTxnOps: 1000 }, state: { store: this.store, auth: this.auth } };
-    this.#auditor = new CallAuditor(this.trail, member as never, () => new AuditedConnection(WRITE.remote), {});
+    const connection = new AuditedConnection(WRITE.remote);
+    this.#auditor = new CallAuditor(this.trail, member as never, () => connection, {});
   }
 
   /** Removes the queued lines, as the writer does, and checks that they are printable ASCII. */
@@ -99,11 +100,17 @@ test("any key is read back from its line, and no line holds the value", () => {
 
 test("the fast path writes the same line as the general one", () => {
   const fixture = new Fixture();
-  for (const revision of [1, 9, 10, 999_999_999, 1e9, 2 ** 31 - 1, 2 ** 31, 2 ** 53 - 1]) {
+  const compare = (key: string, revision: number): void => {
     fixture.store.revision = revision;
-    const fast = fixture.call("Put", PutRequest.encode({ key: bytes("k") }));
-    fixture.trail.record({ ...WRITE, fields: { key: "k" }, revision });
+    const fast = fixture.call("Put", PutRequest.encode({ key: bytes(key) }));
+    fixture.trail.record({ ...WRITE, fields: { key: bytes(key) }, revision });
     assert.equal(JSON.stringify(fast), JSON.stringify(fixture.lines()));
+  };
+  for (const revision of [1, 9, 10, 999_999_999, 1e9, 2 ** 31 - 1, 2 ** 31, 2 ** 53 - 1, 11]) compare("k", revision);
+  for (let length = 130; length > 0; length--) compare("~".repeat(length), 250 - length);
+  for (let i = 0; i < 256 * 5; i++) {
+    fixture.nowMs = i >> 2;
+    compare(`${" ".repeat(i % 5)}${String.fromCharCode(i / 5)}`.padEnd(5, "~"), i + 1);
   }
 });
 

@@ -11,9 +11,10 @@
 import type { Clock, Timers } from "@quorate/platform";
 import type { AuditKind } from "./audited-methods.ts";
 import { type AuditFields, fieldsText, quoted } from "./json-fields.ts";
-import { KEY_OFFSET, type KeySlots } from "./key-slots.ts";
+import type { KeySlots } from "./key-slots.ts";
 import type { LineQueue } from "./line-queue.ts";
 import type { Verdict } from "./outcomes.ts";
+import { PLAIN_REVISION_MIN, PlainLines } from "./plain-lines.ts";
 import { type AuditedReads, ReadSelection } from "./read-selection.ts";
 import { RejectionLimiter } from "./rejection-limiter.ts";
 
@@ -89,6 +90,7 @@ export class AuditTrail {
   lastDroppedMs = 0;
   readonly #options: AuditTrailOptions;
   readonly #queue: LineQueue;
+  readonly #plainLines: PlainLines;
   readonly #clock: AuditTrailOptions["clock"];
   readonly #backlogBytesMax: number;
   readonly #memberText: string;
@@ -109,6 +111,7 @@ export class AuditTrail {
   constructor(options: AuditTrailOptions) {
     this.#options = options;
     this.#queue = options.queue;
+    this.#plainLines = new PlainLines(options.queue);
     this.#clock = options.clock;
     this.reads = new ReadSelection(options.reads);
     this.isRequired = options.isRequired;
@@ -142,28 +145,15 @@ export class AuditTrail {
 
   /**
    * Logs a successful request for the key in `slot`, as {@link record} would. `subject` holds the bytes of
-   * {@link subjectText}, followed by `,"key":"`. Returns false, and logs nothing, if the output lags.
+   * {@link subjectText}, followed by `,"key":"`. Returns false, and logs nothing, if the output lags or the
+   * revision is below {@link PLAIN_REVISION_MIN}.
    *
    * Hot path: bench/audit-log.ts. The lines of one event-loop turn share a reading of the clock.
    */
   recordPlain(subject: Uint8Array, slots: KeySlots, slot: number, revision: number): boolean {
-    const queue = this.#queue;
-    if (queue.backlogBytes >= MINOR_BACKLOG_BYTES) return false;
+    if (this.#queue.backlogBytes >= MINOR_BACKLOG_BYTES || revision < PLAIN_REVISION_MIN) return false;
     if (this.#timeUsesLeft-- <= 0) this.#shareTime();
-    const time = this.#timeBytes;
-    const keyLength = slots.keyLength(slot);
-    queue.reserve(time.length + subject.length + keyLength + OK_TAIL_BYTES + REVISION_BYTES_MAX);
-    const { bytes, view } = queue;
-    let at = queue.used;
-    bytes.set(time, at);
-    at += time.length;
-    bytes.set(subject, at);
-    at = copyWords(slots.view, slot + KEY_OFFSET, keyLength, view, at + subject.length);
-    at = copyWords(OK_TAIL, 0, OK_TAIL_BYTES, view, at);
-    at = writeDecimal(bytes, at, revision);
-    bytes[at] = 0x7d;
-    bytes[at + 1] = 0x0a;
-    queue.used = at + 2;
+    this.#plainLines.add(this.#timeBytes, subject, slots, slot, revision);
     this.lineCount++;
     return true;
   }
@@ -228,29 +218,6 @@ export function subjectText({ remote: { address, certificate }, via, user, auth,
   const who = `,"user":${typeof user === "string" ? quoted(user) : null}${auth === undefined ? "" : `,"auth":"${auth}"`}`;
   const presented = certificate === null ? "" : `,"certificate":{${fieldsText(certificate).slice(1)}}`;
   return `${who}${presented},"address":${quoted(address)},"via":"${via}","kind":"${kind}","method":${quoted(method)}`;
-}
-
-const OK_TAIL = new DataView(new TextEncoder().encode('","outcome":"ok","revision":').buffer);
-const OK_TAIL_BYTES = OK_TAIL.byteLength;
-/** The digits of 2^53, the closing brace and the line feed. */
-const REVISION_BYTES_MAX = 18;
-
-/** Copies `length` bytes, and up to three more, which the caller overwrites. Returns the offset after the `length`. */
-function copyWords(from: DataView, start: number, length: number, to: DataView, at: number): number {
-  for (let i = 0; i < length; i += 4) to.setInt32(at + i, from.getInt32(start + i, true), true);
-  return at + length;
-}
-
-function writeDecimal(bytes: Buffer, at: number, value: number): number {
-  if (value > 0x7fff_ffff) return at + bytes.write(String(value), at, "latin1");
-  let end = at + 1;
-  for (let bound = 10; bound <= value; bound *= 10) end++;
-  for (let i = end - 1, rest = value | 0; i >= at; i--) {
-    const tens = (rest / 10) | 0;
-    bytes[i] = 0x30 + rest - tens * 10;
-    rest = tens;
-  }
-  return end;
 }
 
 /**

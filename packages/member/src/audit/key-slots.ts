@@ -18,7 +18,7 @@ export const NO_SLOT = -1;
 
 export class KeySlots {
   /** The spare bytes at the end allow a key to be copied in whole words. */
-  readonly bytes: Uint8Array = new Uint8Array(SLOTS * SLOT_BYTES + 4);
+  readonly bytes: Uint8Array = new Uint8Array(SLOTS * SLOT_BYTES + 8);
   readonly view: DataView = new DataView(this.bytes.buffer);
   readonly #free = Int32Array.from({ length: SLOTS }, (_, i) => (SLOTS - 1 - i) * SLOT_BYTES);
   #freeCount = SLOTS;
@@ -33,10 +33,17 @@ export class KeySlots {
     const keyEnd = start + KEY_OFFSET + length;
     if (length > SLOT_BYTES - KEY_OFFSET || !hasPlainRest(isPut, buffer, keyEnd, end)) return NO_SLOT;
     const slot = this.#free[this.#freeCount - 1]!;
-    const { bytes } = this;
+    const { bytes, view } = this;
     bytes[slot] = KEY_TAG;
     bytes[slot + 1] = length;
-    for (let from = start + KEY_OFFSET, to = slot + KEY_OFFSET; from < keyEnd; from++, to++) {
+    let from = start + KEY_OFFSET;
+    let to = slot + KEY_OFFSET;
+    for (; from + 4 <= keyEnd; from += 4, to += 4) {
+      const word = buffer[from]! | (buffer[from + 1]! << 8) | (buffer[from + 2]! << 16) | (buffer[from + 3]! << 24);
+      if (!isPlainWord(word)) return NO_SLOT;
+      view.setInt32(to, word, true);
+    }
+    for (; from < keyEnd; from++, to++) {
       const byte = buffer[from]!;
       if (!isPlainByte(byte)) return NO_SLOT;
       bytes[to] = byte;
@@ -52,6 +59,16 @@ export class KeySlots {
   release(slot: number): void {
     this.#free[this.#freeCount++] = slot;
   }
+}
+
+/**
+ * True if {@link isPlainByte} holds for all four bytes. A term sets the top bit of a byte that is below 0x20, above
+ * 0x7e, a quote or a backslash. Only such a byte causes a carry into its neighbor.
+ */
+function isPlainWord(word: number): boolean {
+  const outOfRange = (word - 0x20202020) | (word + 0x01010101) | word;
+  const escaped = ((word ^ 0x22222222) - 0x01010101) | ((word ^ 0x5c5c5c5c) - 0x01010101);
+  return ((outOfRange | escaped) & 0x80808080) === 0;
 }
 
 /** True if `buffer[start, end)` holds only a put's value and one-byte options: no second key, range end or lease. */

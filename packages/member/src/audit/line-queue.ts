@@ -61,6 +61,11 @@ export class LineQueue {
   /** Removes and returns the lines so far, oldest first. They count as backlog until {@link release}. */
   take(): Batch[] {
     this.#seal();
+    return this.takeFull();
+  }
+
+  /** Like {@link take}, but leaves the lines of the buffer that is being filled. */
+  takeFull(): Batch[] {
     return this.#full.splice(0);
   }
 
