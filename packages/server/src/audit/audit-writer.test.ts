@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import type { Timers } from "@quorate/platform";
-import { AuditWriter, BATCH_MS, RENAME_GRACE_MS, RETRY_MS, STALL_MS } from "./audit-writer.ts";
+import { AuditWriter, BATCH_MS, BUSY_CHECK_MS, RENAME_GRACE_MS, RETRY_MS, STALL_MS } from "./audit-writer.ts";
 import type { AuditOutput } from "./outputs.ts";
 
 /** A writer with a simulated clock, and files on a simulated disk. */
@@ -77,6 +77,21 @@ test("a renamed file gets the lines of a short grace period, and a new file the 
   fixture.writer.queue.add("two\n");
   await fixture.pass(RENAME_GRACE_MS);
   assert.deepEqual(fixture.files, ["one\n", "two\n"]);
+});
+
+test("under load, the path is still checked, and the lines behind a full buffer follow it", async () => {
+  const fixture = Object.assign(new Fixture(), { isRenamed: true });
+  const line = `${"x".repeat(300_000)}\n`;
+  let count = 0;
+  fixture.writer.queue.add(line);
+  for (; fixture.files.length === 1; count++) {
+    assert.ok(fixture.nowMs <= RENAME_GRACE_MS + 2 * BUSY_CHECK_MS);
+    fixture.writer.queue.add(line);
+    await fixture.pass(BATCH_MS - 1);
+  }
+  assert.equal(fixture.files.join("").length, count * line.length);
+  await fixture.pass(BATCH_MS);
+  assert.equal(fixture.files.join("").length, (count + 1) * line.length);
 });
 
 test("an output that hangs is reported, and does not hold up the shutdown", async () => {

@@ -28,6 +28,8 @@ export const STALL_MS = 3000;
  * reports an error if one is there already.
  */
 export const RENAME_GRACE_MS = 1000;
+/** How often the path is checked for a rotation while full buffers are being written. */
+export const BUSY_CHECK_MS = 200;
 const LINE_FEED = 0x0a;
 
 export class AuditWriter {
@@ -45,6 +47,7 @@ export class AuditWriter {
   #running: Promise<void> | null = null;
   #progressMs = 0;
   #timer: Timer | null = null;
+  #checkedMs = Number.NEGATIVE_INFINITY;
   #renamedMs: number | null = null;
   #mustReopen = false;
   #isClosed = false;
@@ -126,11 +129,14 @@ export class AuditWriter {
 
   async #attempt(): Promise<void> {
     try {
-      if (this.#output !== null && (await this.#isRotated(this.#output))) await this.#closeOutput();
+      // Under load, a full buffer costs one system call: no check of the path, and no write of the few lines behind it.
+      const isBusy = this.queue.hasFullBatch && !this.#isClosed && !this.#mustReopen;
+      const skipsCheck = isBusy && this.#deps.clock.monotonicMs() - this.#checkedMs < BUSY_CHECK_MS;
+      if (this.#output !== null && !skipsCheck && (await this.#isRotated(this.#output))) await this.#closeOutput();
       this.#output ??= await this.#deps.open();
       // After an error the same lines are tried again. Taking more would start a buffer for each attempt.
       if (this.#batches.length > 0) await this.#writeBatches(this.#output);
-      this.#batches.push(...this.queue.take());
+      this.#batches.push(...(isBusy ? this.queue.takeFull() : this.queue.take()));
       await this.#writeBatches(this.#output);
       this.#error = null;
     } catch (error) {
@@ -146,6 +152,7 @@ export class AuditWriter {
     this.#mustReopen = false;
     const placement = await output.placement();
     const nowMs = this.#deps.clock.monotonicMs();
+    this.#checkedMs = nowMs;
     this.#renamedMs = placement === "renamed" ? (this.#renamedMs ?? nowMs) : null;
     if (this.#renamedMs === null) return placement === "replaced";
     return isAsked || nowMs - this.#renamedMs >= RENAME_GRACE_MS;
