@@ -472,7 +472,7 @@ describe("the audit log", { skip: without("openssl"), timeout: 300_000 }, () => 
       (await members[1]!.plain.http("GET", "/kv/app/vote/79")).status === 200;
     await until("the candidate is queued", isQueued);
     waiter[Symbol.dispose]();
-    await until("the line is written", () => linesOf(voter.path).at(-1)!.method === "Election/Campaign");
+    await until("the line is written", () => linesOf(voter.path).some(({ lease, key }) => lease === "79" && key));
     voter.expect("campaign", { user: "root", ...ELECTION, outcome: "unknown" });
     await voter.check();
   });
