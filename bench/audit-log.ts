@@ -1,9 +1,10 @@
 /**
  * Measures what --audit-log costs the put benchmark, by throughput and by CPU time per put. Two members run side by
  * side, one with the audit log on its data disk, and take turns under load. The result is the median ratio of
- * neighboring turns, so that a machine's drift cancels out. Each round starts new members.
+ * neighboring turns, so that a machine's drift cancels out. Each round starts new members, in alternating order,
+ * because two processes of one build can differ by more than the audit log costs.
  *
- *   node build/build.js && node bench/audit-log.ts      BENCH_ROUNDS (default 3) rounds of 10 pairs of turns
+ *   node build/build.js && node bench/audit-log.ts      BENCH_ROUNDS (default 6) rounds of 6 pairs of turns
  */
 import { mkdtempSync, rmSync, truncateSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,8 +14,8 @@ import { figure, median } from "./load/compare.ts";
 import { randomPut as next } from "./load/requests.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
 
-const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3);
-const PAIRS = 10;
+const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 6);
+const PAIRS = 6;
 const TURN_MS = Number(process.env.BENCH_MEASURE_MS ?? 1500);
 
 type Turn = Awaited<ReturnType<typeof closedLoop>>;
@@ -34,6 +35,7 @@ function turnOf(server: MeasuredServer, warmupMs: number): Promise<Turn> {
 
 const directory = mkdtempSync(join(process.env.BENCH_DIR ?? tmpdir(), "quorate-bench-audit-"));
 const path = join(directory, "audit.log");
+const audited = { flags: [`--audit-log=${path}`] };
 const pairs: { readonly off: Turn; readonly on: Turn }[] = [];
 
 async function measure(off: MeasuredServer, on: MeasuredServer): Promise<void> {
@@ -48,9 +50,8 @@ async function measure(off: MeasuredServer, on: MeasuredServer): Promise<void> {
 
 try {
   for (let round = 0; round < ROUNDS; round++) {
-    await withServer("quorate", (off) =>
-      withServer("quorate", (on) => measure(off, on), { flags: [`--audit-log=${path}`] }),
-    );
+    if (round % 2 === 0) await withServer("quorate", (off) => withServer("quorate", (on) => measure(off, on), audited));
+    else await withServer("quorate", (on) => withServer("quorate", (off) => measure(off, on)), audited);
   }
 } finally {
   rmSync(directory, { recursive: true });
