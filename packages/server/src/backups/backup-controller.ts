@@ -28,7 +28,7 @@ import { assert, formatDuration, Intervals, type Log, throwIfBroken } from "@quo
 import { NO_NODE } from "@quorate/raft";
 import { type Backup, isEncryptedName } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
-import type { PeerClient } from "../peers/peer-client.ts";
+import type { PeerClient, ReportOutcome } from "../peers/peer-client.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
 import { freeMemory } from "../system/free-memory.ts";
 import { openUnlinked } from "../system/unlinked-file.ts";
@@ -95,7 +95,9 @@ export class BackupController {
   /** The latest listing of the destination. */
   #lastListing: { readonly listed: readonly Backup[]; readonly kept: Review["kept"]; readonly atMs: number } | null =
     null;
-  /** True if every other member responded to the latest request for its status report. */
+  /** The result of the latest request for each other member's status report. */
+  #reportOutcomes: readonly (ReportOutcome["kind"] | undefined)[] = [];
+  /** True if every other member responded to that request with its report. */
   #hasAllReports = false;
   /** Why this member must not make unencrypted backups, as of the latest poll. */
   #plaintextObstacle: string | null = null;
@@ -247,7 +249,7 @@ export class BackupController {
   }
 
   #notePlaintextObstacle(others: readonly Candidate[]): void {
-    const reason = plaintextObstacle(others, this.#hasAllReports, this.#last?.backup.name);
+    const reason = plaintextObstacle(others, this.#reportOutcomes, this.#last?.backup.name);
     if (reason !== null && reason !== this.#plaintextObstacle)
       this.#options.log.warn("this member makes no backups", { reason });
     this.#plaintextObstacle = reason;
@@ -292,7 +294,8 @@ export class BackupController {
       const { id, backups } = answer.report;
       return isValidReport(backups) ? [{ id, backups }] : [];
     });
-    this.#hasAllReports = others.every((other) => answers.get(other)?.kind === "reported");
+    this.#reportOutcomes = others.map((other) => answers.get(other)?.kind);
+    this.#hasAllReports = this.#reportOutcomes.every((kind) => kind === "reported");
     const pauseMs = cautionMs(this.#respondingIds, candidates, config.everyMs);
     this.#cautiousUntilMs = Math.max(this.#cautiousUntilMs, this.#nowMs() + pauseMs);
     this.#respondingIds = candidates.map(({ id }) => id);

@@ -77,8 +77,12 @@ test("members that are low on memory wait for a peer that has stopped responding
 test("a member without --backup-encrypt-to makes no backup while another member encrypts, or might", () => {
   const backups = { place: "/b", everyMs: HOUR_MS, watchedMs: 0, isReady: false };
   const encrypting = { id: "b", backups: { ...backups, settings: { to: "/b", encryptTo: "age1" } } };
-  assert.match(plaintextObstacle([encrypting], true, "n.db")!, /another member encrypts/);
-  assert.match(plaintextObstacle([], false, "n.db.age")!, /does not respond/);
-  assert.equal(plaintextObstacle([{ id: "b", backups }], true, "n.db.age"), null);
-  assert.equal(plaintextObstacle([], false, "n.db"), null);
+  assert.match(plaintextObstacle([encrypting], ["reported"], "n.db")!, /another member encrypts/);
+  assert.match(plaintextObstacle([], ["foreign", "unreachable"], "n.db.age")!, /does not respond.* or is removed/);
+  assert.equal(plaintextObstacle([{ id: "b", backups }], ["reported"], "n.db.age"), null);
+  assert.equal(plaintextObstacle([], ["unreachable"], "n.db"), null);
+});
+
+test("a member that runs etcd does not keep backups from resuming when encryption is turned off", () => {
+  assert.equal(plaintextObstacle([], ["reported", "foreign"], "n.db.age"), null);
 });

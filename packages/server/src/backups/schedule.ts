@@ -9,6 +9,7 @@
 import type { BackupsReport } from "@quorate/health";
 import { Backoff } from "@quorate/platform";
 import { isEncryptedName } from "../config/backup-names.ts";
+import type { ReportOutcome } from "../peers/peer-client.ts";
 
 /** A reachable member that has --backup-to. */
 export interface Candidate {
@@ -51,13 +52,18 @@ export function encrypts({ backups }: Candidate): boolean {
 
 /**
  * Returns why a member without --backup-encrypt-to must not make a backup, or null if it may. It may not while another
- * member encrypts backups, or might do so: one has not responded (`hasAllReports` is false), and the cluster's last
- * backup is encrypted.
+ * member encrypts backups, or might do so: one has not responded, and the cluster's last backup is encrypted.
+ * `outcomes` has the result of asking each other member for its report. A member that runs etcd responds without a
+ * report, and encrypts nothing.
  */
-export function plaintextObstacle(others: readonly Candidate[], hasAllReports: boolean, lastName = ""): string | null {
+export function plaintextObstacle(
+  others: readonly Candidate[],
+  outcomes: readonly (ReportOutcome["kind"] | undefined)[],
+  lastName = "",
+): string | null {
   if (others.some(encrypts)) return "it has no --backup-encrypt-to, and another member encrypts backups";
-  if (hasAllReports || !isEncryptedName(lastName)) return null;
-  return "it has no --backup-encrypt-to, the last backup is encrypted, and a member that might encrypt does not respond";
+  if (outcomes.every((kind) => kind === "reported" || kind === "foreign") || !isEncryptedName(lastName)) return null;
+  return "it has no --backup-encrypt-to, the last backup is encrypted, and a member that might encrypt does not respond (backups resume when that member responds or is removed)";
 }
 
 /**
