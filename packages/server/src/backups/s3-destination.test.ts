@@ -286,6 +286,11 @@ test("errors name their cause, and contain no credentials that the server echoes
     [400, "ExpiredToken", "400 ExpiredToken: the session token has expired"],
     [403, "AccessDenied", "403 AccessDenied: the request needs s3:ListBucket"],
     [404, "NoSuchBucket", "404 NoSuchBucket: there is no such bucket"],
+    [
+      404,
+      "kms:KeyNotFound",
+      "404 kms:KeyNotFound: there is no such KMS key; for an upload, check --backup-s3-sse-kms-key-id",
+    ],
     [301, "PermanentRedirect", "301 PermanentRedirect: set AWS_REGION to the bucket's region"],
     [
       403,

@@ -26,6 +26,7 @@ export interface SdkError extends NodeJS.ErrnoException {
 const VIRTUAL = "the server wants the bucket in the host name: set AWS_S3_ADDRESSING_STYLE=virtual";
 const EXPIRED = "the session token has expired";
 const BAD_TOKEN = "the session token does not belong to the key";
+const NO_KMS_KEY = "there is no such KMS key; for an upload, check --backup-s3-sse-kms-key-id";
 
 const CAUSES: Readonly<Record<string, string>> = {
   InvalidAccessKeyId: "it does not know the access key id",
@@ -37,6 +38,8 @@ const CAUSES: Readonly<Record<string, string>> = {
   RequestTimeTooSkewed: "the clock of this machine differs from the server's",
   NoSuchBucket: "there is no such bucket",
   NoSuchKey: "there is no such object",
+  "KMS.NotFoundException": NO_KMS_KEY,
+  "kms:KeyNotFound": NO_KMS_KEY,
   SecondLevelDomainForbidden: VIRTUAL,
   PathStyleDomainForbidden: VIRTUAL,
   VirtualHostDomainRequired: VIRTUAL,
@@ -80,7 +83,7 @@ function causeOf(error: SdkError, permission: string, secrets: ReadonlySet<strin
 }
 
 function codeOf({ Code }: SdkError): string | null {
-  return typeof Code === "string" && /^[\w.]{1,64}$/.test(Code) ? Code : null;
+  return typeof Code === "string" && /^[\w.:]{1,64}$/.test(Code) ? Code : null;
 }
 
 /**
