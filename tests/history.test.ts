@@ -199,6 +199,7 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     await ok(`snapshot save ${join(folder, `quorate-20261224T190000Z-rev${since + 3}-${clusterId.toString(16)}.db`)}`);
     const tooNew = await run(`undelete c/ --since ${since} --yes --from ${folder}`);
     assert.equal(tooNew.code, 1);
+    assert.match(tooNew.stdout, /is in no backup of this cluster\. A backup from before a restore .* --from names/);
     assert.match(
       tooNew.stderr,
       RegExp(`up to revision ${since + 2}, if any, are not back: this cluster has no backup before`),

@@ -79,7 +79,7 @@ async function compactionLines(reader: HistoryReader, { bounds, backups }: Plan)
       : [
           uncovered.lacksAuthors
             ? `The backups do not record who made each deletion up to revision ${uncovered.revision}.`
-            : `What was deleted up to revision ${uncovered.revision} is in no backup.`,
+            : `What was deleted up to revision ${uncovered.revision} is in no backup of this cluster. A backup from before a restore or rescue is read only if --from names its file.`,
         ]),
     ...caveats.slice(read.some(({ keyCount }) => keyCount > 0) ? 0 : 1),
   ];
