@@ -8,6 +8,15 @@ export function majorityOf(voterCount: number): number {
 }
 
 /**
+ * Like {@link knowsAllRevocations}, but a majority of the voters must also have responded. Half of an even number is not
+ * enough, because a revocation may have been acknowledged before a voter that stored it was removed.
+ */
+export function hasHeardMajority(states: readonly PullState[]): boolean {
+  const respondedCount = states.filter((state) => state !== "unreachable" && state !== "rejected").length;
+  return knowsAllRevocations(states) && respondedCount >= majorityOf(states.length);
+}
+
+/**
  * Returns true if merging the voters' registries has yielded every acknowledged revocation that still exists. `states`
  * has one item for each voter, including this machine if it is one.
  *

@@ -284,3 +284,13 @@ test("a revocation that only one connected voter has, as after a rescue, is know
   await cluster.pass(1000);
   assert.ok(cluster.at("a").service!.isSynced && cluster.at("a").knows("app"));
 });
+
+test("one of two voters does not sync alone, because a removed third may have helped to acknowledge a revocation", async () => {
+  const cluster = new Cluster("b", "c");
+  const revocation = { id: "1", kind: "name", value: "app", by: "", revokedAtMs: 0, cas: [] } as const;
+  cluster.at("b").file = encodeRegistry(Registry.EMPTY.with({ revocations: [revocation] }));
+  await cluster.start("c");
+  assert.ok(!cluster.at("c").service!.isSynced);
+  await cluster.start("b");
+  assert.ok(cluster.at("c").service!.isSynced && cluster.at("c").knows("app"));
+});

@@ -15,7 +15,7 @@ import type { Registry, Revocation, RevocationTarget } from "./registry.ts";
 import type { RegistryDeps, RegistryMember, RegistryRequest, RegistryResponse } from "./registry-deps.ts";
 import { type RegistryCaller, RegistryFeed } from "./registry-feed.ts";
 import { RegistryPuller } from "./registry-puller.ts";
-import { knowsAllRevocations, majorityOf, type PullState } from "./registry-quorum.ts";
+import { hasHeardMajority, majorityOf, type PullState } from "./registry-quorum.ts";
 import { RegistryReplica } from "./registry-replica.ts";
 import { planRevocation, RegistryRefusal } from "./revocation.ts";
 
@@ -143,10 +143,7 @@ export class RegistryService {
    * responds.
    */
   async refresh(): Promise<void> {
-    const hasMajority = (states: readonly PullState[]): boolean =>
-      knowsAllRevocations(states) &&
-      states.filter((state) => state !== "unreachable" && state !== "rejected").length >= majorityOf(states.length);
-    const [, isEnough] = await Promise.all([this.#mergeSpool(), this.#pullUntil(hasMajority)]);
+    const [, isEnough] = await Promise.all([this.#mergeSpool(), this.#pullUntil(hasHeardMajority)]);
     if (isEnough) return;
     throw new RegistryRefusal(
       this.loss ?? "most voters do not respond, so the list of certificates and revocations may be incomplete",
@@ -275,7 +272,7 @@ export class RegistryService {
     this.#isAttemptingSync = true;
     const isEnough = await this.#pullUntil(
       // After a rescue or a promotion, a revocation may be on fewer than a majority, so no connected voter is left out.
-      (states, pending) => knowsAllRevocations(states) && pending.every(({ activeSinceMs }) => activeSinceMs === null),
+      (states, pending) => hasHeardMajority(states) && pending.every(({ activeSinceMs }) => activeSinceMs === null),
     );
     this.#isAttemptingSync = false;
     if (!isEnough || this.#phase !== "syncing") return;
