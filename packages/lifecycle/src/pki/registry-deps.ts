@@ -56,6 +56,8 @@ export interface RegistryRequest {
   readonly digest: string;
   /** True if the responder may hold the request for {@link HOLD_MS}, until its registry has another digest. */
   readonly waits: boolean;
+  /** True if the responder should first merge the registries of a majority of the voters. Default: false. */
+  readonly needsMajority?: boolean;
 }
 
 export interface RegistryResponse {
@@ -64,6 +66,8 @@ export interface RegistryResponse {
   readonly encoded: string | null;
   /** True if the responder has lost its stored registry, and so may lack revocations that it had confirmed. */
   readonly isLost: boolean;
+  /** True if the responder has done what {@link RegistryRequest.needsMajority} asks. Default: false. */
+  readonly hasMajority?: boolean;
 }
 
 export type FetchOutcome =

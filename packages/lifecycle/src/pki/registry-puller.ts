@@ -74,6 +74,12 @@ export class RegistryPuller {
     return this.#take(await this.#deps.fetch(this.#member, { digest: this.#digest, waits: false })).state;
   }
 
+  /** Like {@link pull}, but has the member ask a majority of the voters first. Resolves with true if it could. */
+  async pullFromMajority(): Promise<boolean> {
+    const outcome = await this.#deps.fetch(this.#member, { digest: this.#digest, waits: false, needsMajority: true });
+    return this.#take(outcome).state === "intact" && outcome.kind === "registry" && outcome.hasMajority === true;
+  }
+
   async #poll(): Promise<void> {
     for (let waits = false; ; waits = true) {
       const loop = new AbortController();

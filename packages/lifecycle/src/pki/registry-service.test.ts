@@ -17,6 +17,8 @@ class Machine {
   isLost = false;
   isDiskFull = false;
   isCutOff = false;
+  /** The machines that a firewall keeps this one from. */
+  blocked: readonly Machine[] = [];
   isEarlierRelease = false;
   isRejected = false;
   activeSinceMs = 0;
@@ -81,7 +83,8 @@ class Cluster {
   }
 
   #serviceOf(id: string, machine: Machine): RegistryService {
-    const reaches = (other: Machine): boolean => other.service !== null && !other.isCutOff && !machine.isCutOff;
+    const reaches = (other: Machine): boolean =>
+      other.service !== null && !other.isCutOff && !machine.isCutOff && !machine.blocked.includes(other);
     const others = (isObserver: boolean) => [...this.#machines].filter(([each]) => each.startsWith("o") === isObserver);
     return new RegistryService({
       storage: {
@@ -293,4 +296,25 @@ test("one of two voters does not sync alone, because a removed third may have he
   assert.ok(!cluster.at("c").service!.isSynced);
   await cluster.start("b");
   assert.ok(cluster.at("c").service!.isSynced && cluster.at("c").knows("app"));
+});
+
+test("an observer that reaches only one voter syncs once that voter has asked a majority", async () => {
+  const cluster = await new Cluster("a", "b", "c", "o").start("a", "b", "c");
+  cluster.at("o").blocked = [cluster.at("a"), cluster.at("b")];
+  cluster.at("c").isCutOff = true;
+  await cluster.revoke("app");
+  Object.assign(cluster.at("c"), { isCutOff: false, blocked: cluster.at("o").blocked });
+  await cluster.start("o");
+  assert.ok(!cluster.at("o").service!.isSynced);
+  cluster.at("c").blocked = [];
+  await cluster.pass(250);
+  assert.ok(cluster.at("o").service!.isSynced && cluster.at("o").knows("app"));
+});
+
+test("an observer that reaches only one voter, of an earlier release, serves", async () => {
+  const cluster = new Cluster("a", "b", "c", "o");
+  for (const id of ["a", "b", "c"]) cluster.at(id).isEarlierRelease = true;
+  cluster.at("o").blocked = [cluster.at("a"), cluster.at("b")];
+  await cluster.start();
+  assert.ok(cluster.at("o").service!.isSynced);
 });

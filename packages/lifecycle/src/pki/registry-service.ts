@@ -8,7 +8,7 @@
  * Invariants:
  * - A revocation is reported as held by a quorum only when a majority of the voters have stored it.
  * - {@link RegistryService.isSynced} becomes true only when the replica has every revocation that was acknowledged
- *   before the member caught up with its cluster (registry-quorum.ts).
+ *   before the member caught up with its cluster (registry-quorum.ts), or when only voters of an earlier release respond.
  */
 import { Intervals } from "@quorate/platform";
 import type { Registry, Revocation, RevocationTarget } from "./registry.ts";
@@ -133,6 +133,7 @@ export class RegistryService {
 
   /** Serves a request of another machine's puller; see {@link RegistryFeed.answer}. */
   answer(caller: RegistryCaller, request: RegistryRequest, respond: (response: RegistryResponse) => void): () => void {
+    if (request.needsMajority === true && this.isSynced) return this.#answerForMajority(caller, request, respond);
     const cancel = this.#feed.answer(caller, request, respond);
     this.#checkWaiters();
     return cancel;
@@ -218,6 +219,23 @@ export class RegistryService {
     });
   }
 
+  #answerForMajority(
+    caller: RegistryCaller,
+    { digest }: RegistryRequest,
+    respond: (response: RegistryResponse) => void,
+  ): () => void {
+    let isCancelled = false;
+    void this.#pullUntil(hasHeardMajority).then(async (isEnough) => {
+      // The feed serves only what is stored.
+      const hasMajority = isEnough && (await this.#replica.save());
+      if (isCancelled || this.#phase === "stopped") return;
+      this.#feed.answer(caller, { digest, waits: false }, (response) => respond({ ...response, hasMajority }));
+    });
+    return () => {
+      isCancelled = true;
+    };
+  }
+
   #holders(isIn: (held: Registry | null) => boolean): (Holder & { readonly isConnected: boolean })[] {
     const { cluster } = this.#deps;
     const stateOf = (held: Registry | null, isUnsupported: boolean): Holder["state"] =>
@@ -270,10 +288,11 @@ export class RegistryService {
   async #attemptSync(): Promise<void> {
     if (this.#isAttemptingSync) return;
     this.#isAttemptingSync = true;
-    const isEnough = await this.#pullUntil(
+    const hasMajority = await this.#pullUntil(
       // After a rescue or a promotion, a revocation may be on fewer than a majority, so no connected voter is left out.
       (states, pending) => hasHeardMajority(states) && pending.every(({ activeSinceMs }) => activeSinceMs === null),
     );
+    const isEnough = hasMajority || (this.#phase === "syncing" && (await this.#pullThroughVoter()));
     this.#isAttemptingSync = false;
     if (!isEnough || this.#phase !== "syncing") return;
     if (this.loss !== null) {
@@ -282,6 +301,20 @@ export class RegistryService {
     }
     this.#phase = "synced";
     this.#changed();
+  }
+
+  /**
+   * Has a connected voter ask the majority that this machine cannot reach, as when a firewall lets an observer through to
+   * only one. Resolves with true if this machine may serve.
+   */
+  async #pullThroughVoter(): Promise<boolean> {
+    const connected = this.#voters().flatMap(({ id, activeSinceMs }) =>
+      activeSinceMs === null ? [] : (this.#pullers.get(id) ?? []),
+    );
+    for (const puller of connected) if (puller.state === "intact" && (await puller.pullFromMajority())) return true;
+    // Observers are upgraded first. A voter of an earlier release cannot ask, and admits revoked certificates itself.
+    const states = [...this.#pullers.values()].map(({ state }) => state);
+    return this.loss === null && !states.includes("intact") && connected.some(({ state }) => state === "unsupported");
   }
 
   /** Pulls from all voters. Resolves with true as soon as `isEnough` says so, or with false when all requests have ended. */

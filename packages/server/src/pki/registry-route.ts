@@ -1,11 +1,13 @@
 /**
  * Both ends of the peer route by which members and observers pull the certificate registry:
  *
- *   GET /members/registry[?wait]   If-None-Match: the digest that the caller has stored
+ *   GET /members/registry[?wait|?majority]   If-None-Match: the digest that the caller has stored
  *   200   the registry (lifecycle/src/pki/registry-codec.ts)
  *   304   it has that digest; with ?wait, only after a minute without a change
  *   403   the caller is an observer whose certificate is rejected, and the body says why
  *   404   the member runs a release without a registry
+ *
+ * With ?majority, the member first merges the registries of a majority of the voters, and a header says that it has.
  */
 import type { Socket } from "node:net";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
@@ -19,6 +21,7 @@ import type { PeerCall } from "../peers/router.ts";
 import { ROUTES } from "../peers/routes.ts";
 
 const LOST_HEADER = "x-quorate-registry-lost";
+const MAJORITY_HEADER = "x-quorate-registry-majority";
 const MEMBER_HEADER = "x-server-from";
 /** The start of the body with which a member rejects a certificate (tls/acceptor.ts). */
 const REFUSED = "certificate refused: ";
@@ -38,11 +41,11 @@ export interface RegistryFetch extends RegistryRequest {
 export async function fetchRegistry(
   http: HttpClient,
   { id, peerUrls }: { readonly id: string; readonly peerUrls: readonly string[] },
-  { clusterId, selfId, digest, waits, timeoutMs, signal, responded }: RegistryFetch,
+  { clusterId, selfId, digest, waits, needsMajority, timeoutMs, signal, responded }: RegistryFetch,
 ): Promise<FetchOutcome> {
   const spec = {
     method: "GET",
-    path: `${ROUTES.registry.path}${waits ? "?wait" : ""}`,
+    path: `${ROUTES.registry.path}${waits ? "?wait" : needsMajority === true ? "?majority" : ""}`,
     headers: { "X-Etcd-Cluster-ID": clusterId, [MEMBER_HEADER]: selfId, "If-None-Match": `"${digest}"` },
     timeoutMs: timeoutMs + (waits ? HOLD_MS : 0),
     signal,
@@ -69,7 +72,8 @@ function outcomeOf({ status, headers, body }: BufferedResponse, memberId: string
   }
   // Another member may have taken over the address, and must not count twice toward a quorum.
   if ((status !== 200 && status !== 304) || headerOf(headers, MEMBER_HEADER) !== memberId) return null;
-  return { kind: "registry", encoded: status === 304 ? null : body.toString("utf8"), isLost: LOST_HEADER in headers };
+  const encoded = status === 304 ? null : body.toString("utf8");
+  return { kind: "registry", encoded, isLost: LOST_HEADER in headers, hasMajority: MAJORITY_HEADER in headers };
 }
 
 /** Handles a request to the route. `selfId` is this member's ID, in hexadecimal. */
@@ -77,10 +81,15 @@ export function serveRegistry(service: RegistryService, selfId: string, isObserv
   const { request, response, respond } = call;
   const caller = { id: headerOf(request.headers, MEMBER_HEADER).slice(0, 16), isObserver };
   const digest = headerOf(request.headers, "if-none-match").replaceAll('"', "");
-  const cancel = service.answer(caller, { digest, waits: request.url!.endsWith("?wait") }, ({ encoded, isLost }) =>
+  const asked = { digest, waits: request.url!.endsWith("?wait"), needsMajority: request.url!.endsWith("?majority") };
+  const cancel = service.answer(caller, asked, ({ encoded, isLost, hasMajority }) =>
     respond({
       status: encoded === null ? 304 : 200,
-      headers: { [MEMBER_HEADER]: selfId, ...(isLost ? { [LOST_HEADER]: "true" } : {}) },
+      headers: {
+        [MEMBER_HEADER]: selfId,
+        ...(isLost ? { [LOST_HEADER]: "true" } : {}),
+        ...(hasMajority === true ? { [MAJORITY_HEADER]: "true" } : {}),
+      },
       body: encoded ?? "",
     }),
   );
