@@ -135,7 +135,7 @@ export interface JoinRegistry {
   unsyncedReason(): string | null;
   /** Checks a join token, without verifying it. Throws BadJoinToken. */
   checkToken(token: string): string | null;
-  /** Checks a certificate that one of the cluster's CAs has signed, given as PEM. */
+  /** Checks a certificate that one of the cluster's CAs has signed, given as PEM, and records it if it passes. */
   checkCertificate(certificate: string): string | null;
   /**
    * Checks a certificate that was just signed, whose key may be revoked, and records it if it passes. `token` is the join

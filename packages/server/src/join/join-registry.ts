@@ -20,7 +20,10 @@ export function joinRegistryOf(registry: RegistryController, ca: BuiltInCa): Joi
     checkCertificate: (pem) => {
       const presented = presentedIn(pem);
       const { rotation } = registry.service.current;
-      return registry.verdict(presented) ?? renewalVerdict(rotation, presented, ca.fingerprint.toString("hex"));
+      const reason = registry.verdict(presented) ?? renewalVerdict(rotation, presented, ca.fingerprint.toString("hex"));
+      // Otherwise an observer that is not on record could shed the address by which its operator knows it.
+      if (reason === null) registry.recordIssued(presented, { isDiscovered: true });
+      return reason;
     },
     admitIssued: (pem, token) => {
       const presented = presentedIn(pem);
