@@ -145,6 +145,13 @@ test("an address means the observer that has it, not one that had it earlier", a
   assert.deepEqual(await voterWith(EDGE, moved).targets("10.0.0.7"), [`key ${EDGE.id}`, "address 10.0.0.7"]);
 });
 
+test("with its kind, an address is revoked even if an observer elsewhere has it as a name or a further host", async () => {
+  for (const claim of [{ name: "10.0.0.9" }, { hosts: ["10.0.0.7", "10.0.0.9"] }]) {
+    const targets = await voterWith({ ...EDGE, ...claim }).targets("10.0.0.9", "observer");
+    assert.deepEqual(targets, [`key ${EDGE.id}`, "address 10.0.0.9"]);
+  }
+});
+
 test("an ambiguous name is refused with its meanings, and a kind or an ID selects one", async () => {
   const voter = voterWith(APP, { ...EDGE, name: "app" }, record("observer", "3", { name: "app", hosts: ["\n"] }));
   await voter.refuses(

@@ -109,7 +109,9 @@ function observersNamed(name: string, takesAll: boolean, all: readonly Issued[],
   const candidates = observers
     .filter((each) => isDirect(each) || (!isSettled && isIndirect(each)))
     .map((each): Candidate => {
-      const target = addressOf(each) === host ? { target: addressTarget(host) } : {};
+      // An observer that is not on record may have the address, and must not hide behind one that merely claims it.
+      const isAddress = addressOf(each) === host || (takesAll && (isIP(host) !== 0 || isIndirect(each)));
+      const target = isAddress ? { target: addressTarget(host) } : {};
       return { kind: "observer", records: [each], ...target };
     });
   const isRevoked = candidates.length === 0 && view.registry.liveRevocations("address", host).length > 0;
