@@ -12,6 +12,7 @@ test("every certificate of a PEM file is found, whatever its encoding and whites
     ["as openssl writes them", both],
     ["comments and empty lines", `# ours\n\n${one}\n\nof the others:\n${two}\n# end`],
     ["Windows' line ends", both.replaceAll("\n", "\r\n")],
+    ["carriage returns alone", both.replaceAll("\n", "\r")],
     ["a mark in front", `${MARK}${both}`],
     ["two files with marks, joined", `${MARK}${one}${MARK}${two}`],
     ["UTF-16", Buffer.from(`${MARK}${both}`, "utf16le")],

@@ -4,10 +4,10 @@ import type { X509Certificate } from "node:crypto";
 /**
  * Decodes a PEM file to text, and removes byte order marks (U+FEFF) and whitespace from the start of each line.
  * Otherwise a BEGIN line could be missed, and its certificate silently dropped. Windows tools save UTF-16 with a byte
- * order mark, and concatenated files have marks in the middle too.
+ * order mark, and concatenated files have marks in the middle too. A carriage return alone becomes a line feed.
  */
 export function pemText(file: Uint8Array | string): string {
-  return (typeof file === "string" ? file : decoded(file)).replace(/^[\ufeff \t]+/gm, "");
+  return (typeof file === "string" ? file : decoded(file)).replace(/\r(?!\n)/g, "\n").replace(/^[\ufeff \t]+/gm, "");
 }
 
 function decoded(bytes: Uint8Array): string {
