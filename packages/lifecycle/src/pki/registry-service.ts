@@ -8,7 +8,8 @@
  * Invariants:
  * - A revocation is reported as held by a quorum only when a majority of the voters have stored it.
  * - {@link RegistryService.isSynced} becomes true only when the replica has every revocation that was acknowledged
- *   before the member caught up with its cluster (registry-quorum.ts), or when only voters of an earlier release respond.
+ *   before the member caught up with its cluster (registry-quorum.ts), or on an observer that reaches only
+ *   voters of an earlier release.
  */
 import { Intervals } from "@quorate/platform";
 import type { Registry, Revocation, RevocationTarget } from "./registry.ts";
@@ -313,8 +314,13 @@ export class RegistryService {
     );
     for (const puller of connected) if (puller.state === "intact" && (await puller.pullFromMajority())) return true;
     // Observers are upgraded first. A voter of an earlier release cannot ask, and admits revoked certificates itself.
-    const states = [...this.#pullers.values()].map(({ state }) => state);
-    return this.loss === null && !states.includes("intact") && connected.some(({ state }) => state === "unsupported");
+    const { cluster } = this.#deps;
+    return (
+      this.loss === null &&
+      !cluster.members().some(({ id }) => id === cluster.selfId()) &&
+      connected.some(({ state }) => state === "unsupported") &&
+      [...this.#pullers.values()].every(({ state }) => state === "unsupported" || state === "unreachable")
+    );
   }
 
   /** Pulls from all voters. Resolves with true as soon as `isEnough` says so, or with false when all requests have ended. */

@@ -47,6 +47,9 @@ export class CredentialOracle {
   readonly #ofHosts = new Map<Host, Credential>();
   /** When each process was last seen with a lost registry or a full disk, with which it passes nothing on. */
   readonly #impairedMs = new WeakMap<PkiProcess, number>();
+  /** The observers that followed a member of the last release until their sync, which may then lack revocations. */
+  readonly #startedUnchecked = new WeakSet<PkiProcess>();
+  readonly #seenSynced = new WeakSet<PkiProcess>();
   /** The verdicts of each process, for as long as the parts of its state that decide them stay the same. */
   readonly #verdicts = new WeakMap<PkiProcess, { state: unknown[]; known: Map<Certificate, string | null> }>();
 
@@ -96,7 +99,12 @@ export class CredentialOracle {
     if (at.isLastRelease || at.process.isEnded) return;
     const { time, verdict } = this.#cluster.sim;
     if (at.service.loss !== null || at.host.files.isFull) this.#impairedMs.set(at, time.nowMs);
-    const dueUntilMs = this.#isConnected(at) ? Math.max(at.startedMs, time.nowMs - WITHIN_MS) : at.startedMs;
+    const followsLastRelease =
+      at.certificate.kind === "observer" && [...at.links.keys()].some((each) => each.isLastRelease);
+    if (followsLastRelease && !this.#seenSynced.has(at)) this.#startedUnchecked.add(at);
+    if (at.service.isSynced) this.#seenSynced.add(at);
+    const knownUntilMs = this.#startedUnchecked.has(at) ? 0 : at.startedMs;
+    const dueUntilMs = this.#isConnected(at) ? Math.max(knownUntilMs, time.nowMs - WITHIN_MS) : knownUntilMs;
     const isDue = (ms: number | null | undefined): boolean => typeof ms === "number" && ms < dueUntilMs;
     const rejectionOf = this.#verdictsOf(at);
     const all = [...this.#cluster.hosts.map((host) => this.of(host)), ...this.credentials];
