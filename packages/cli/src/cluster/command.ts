@@ -57,7 +57,7 @@ const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
   },
   certificates: {
     operands: " [--renew] [FILE...] [flags]",
-    does: "Show when the certificates of members and clients expire, or renew them.",
+    does: "Show when certificates expire and which are revoked, renew them, or rotate the CA.",
     load: async () => (await import("./certificates/certificates-command.ts")).certificatesCommand,
   },
   revoke: {
