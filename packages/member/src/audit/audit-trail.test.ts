@@ -109,7 +109,7 @@ test("the fast path writes the same line as the general one", () => {
   for (const revision of [1, 9, 10, 999_999_999, 1e9, 2 ** 31 - 1, 2 ** 31, 2 ** 53 - 1, 11]) compare("k", revision);
   for (let length = 130; length > 0; length--) compare("~".repeat(length), 250 - length);
   for (let i = 0; i < 256 * 5; i++) {
-    fixture.nowMs = i >> 2;
+    fixture.nowMs = 1.7e12 + 7 * (i >> 1);
     compare(`${" ".repeat(i % 5)}${String.fromCharCode(i / 5)}`.padEnd(5, "~"), i + 1);
   }
 });

@@ -100,18 +100,19 @@ export class AuditTrail {
   #gap: { readonly fromMs: number; lines: number; changes: number } | null = null;
   /** The start of a line, for the millisecond `#timeMs`. */
   #timeText = "";
-  #timeBytes: Uint8Array = new Uint8Array(0);
   #timeMs = Number.NaN;
-  /** How many more plain lines may use `#timeBytes`. The next event-loop turn resets it. */
+  /** How many more plain lines may use the last reading of the clock. The next event-loop turn resets it. */
   #timeUsesLeft = 0;
+  #isExpiryScheduled = false;
   readonly #expireTime = (): void => {
     this.#timeUsesLeft = 0;
+    this.#isExpiryScheduled = false;
   };
 
   constructor(options: AuditTrailOptions) {
     this.#options = options;
     this.#queue = options.queue;
-    this.#plainLines = new PlainLines(options.queue);
+    this.#plainLines = new PlainLines(options.queue, (timeMs) => this.#startOf(timeMs));
     this.#clock = options.clock;
     this.reads = new ReadSelection(options.reads);
     this.isRequired = options.isRequired;
@@ -153,7 +154,7 @@ export class AuditTrail {
   recordPlain(subject: Uint8Array, slots: KeySlots, slot: number, revision: number): boolean {
     if (this.#queue.backlogBytes >= MINOR_BACKLOG_BYTES || revision < PLAIN_REVISION_MIN) return false;
     if (this.#timeUsesLeft-- <= 0) this.#shareTime();
-    this.#plainLines.add(this.#timeBytes, subject, slots, slot, revision);
+    this.#plainLines.add(subject, slots, slot, revision);
     this.lineCount++;
     return true;
   }
@@ -199,8 +200,10 @@ export class AuditTrail {
   }
 
   #shareTime(): void {
-    this.#updateTime();
+    this.#plainLines.setTime(Math.floor(this.#clock.wallMs()));
     this.#timeUsesLeft = LINES_PER_TIME - 1;
+    if (this.#isExpiryScheduled) return;
+    this.#isExpiryScheduled = true;
     this.#options.timers.nextTurn(this.#expireTime);
   }
 
@@ -208,8 +211,11 @@ export class AuditTrail {
     const timeMs = Math.floor(this.#clock.wallMs());
     if (timeMs === this.#timeMs) return;
     this.#timeMs = timeMs;
-    this.#timeText = `{"time":"${isoTime(timeMs)}"${this.#memberText}`;
-    this.#timeBytes = Buffer.from(this.#timeText, "latin1");
+    this.#timeText = this.#startOf(timeMs);
+  }
+
+  #startOf(timeMs: number): string {
+    return `{"time":"${isoTime(timeMs)}"${this.#memberText}`;
   }
 }
 

@@ -1,6 +1,6 @@
 /**
  * Writes the lines of successful plain requests (key-slots.ts) without allocating. Consecutive lines differ only in
- * their key and in the last two digits of their revision, so the rest is kept formatted:
+ * their milliseconds, their key and the last two digits of their revision, so the rest is kept formatted:
  *
  *   {"time":"…","member":"…",…,"key":"   app/k   ","outcome":"ok","revision":123   45}\n
  *   └────────────── head ────────────┘   └ key ┘ └─────────── tail ────────────┘
@@ -18,11 +18,18 @@ const TAIL_START = '","outcome":"ok","revision":';
 const TAIL_BYTES_MAX = 56;
 /** The characters "00}\n" as a little-endian word. */
 const LINE_END = 0x0a7d3030;
+/** The characters "000Z" as a little-endian word, and their offset in a line. */
+const MILLISECONDS = 0x5a303030;
+const MILLISECONDS_OFFSET = '{"time":"2000-01-01T00:00:00.'.length;
 
 export class PlainLines {
   readonly #queue: LineQueue;
-  /** The last line's time and subject, and their concatenation. `#head` is null until a second line shares them. */
-  #time: Uint8Array = NO_BYTES;
+  readonly #startOf: (timeMs: number) => string;
+  /** The start of a line for the whole second `#second`, and the word that replaces its milliseconds. */
+  #start: Uint8Array = NO_BYTES;
+  #second = Number.NaN;
+  #milliseconds = MILLISECONDS;
+  /** The last line's subject. `#head` is `#start` and that subject, or null until a second line shares them. */
   #subject: Uint8Array = NO_BYTES;
   #head: Uint8Array | null = null;
   readonly #tail = Buffer.alloc(TAIL_BYTES_MAX, TAIL_START);
@@ -31,27 +38,41 @@ export class PlainLines {
   /** The revision that `#tail` stands for, with zeros as its last two digits. */
   #tailRevision = 0;
 
-  constructor(queue: LineQueue) {
+  /** `startOf` returns the text of a line up to its subject, for a wall time. */
+  constructor(queue: LineQueue, startOf: (timeMs: number) => string) {
     this.#queue = queue;
+    this.#startOf = startOf;
   }
 
-  /** Queues a line. `time` and `subject` are kept, and must never change. */
-  add(time: Uint8Array, subject: Uint8Array, slots: KeySlots, slot: number, revision: number): void {
+  /** Sets the wall time of the following lines, in whole milliseconds. */
+  setTime(timeMs: number): void {
+    const second = Math.floor(timeMs / 1000);
+    const rest = (timeMs - second * 1000) | 0;
+    this.#milliseconds = MILLISECONDS + ((rest / 100) | 0) + ((((rest / 10) | 0) % 10) << 8) + ((rest % 10) << 16);
+    if (second === this.#second) return;
+    this.#second = second;
+    this.#start = Buffer.from(this.#startOf(timeMs), "latin1");
+    this.#head = null;
+  }
+
+  /** Queues a line. `subject` is kept, and must never change. */
+  add(subject: Uint8Array, slots: KeySlots, slot: number, revision: number): void {
     const queue = this.#queue;
+    const start = this.#start;
     const keyLength = slots.keyLength(slot);
-    const headLength = time.length + subject.length;
+    const headLength = start.length + subject.length;
     queue.reserve(headLength + keyLength + TAIL_BYTES_MAX);
     const { bytes, view, used } = queue;
-    if (time === this.#time && subject === this.#subject) {
-      this.#head ??= Buffer.concat([time, subject]);
+    if (subject === this.#subject) {
+      this.#head ??= Buffer.concat([start, subject]);
       bytes.set(this.#head, used);
     } else {
-      this.#time = time;
       this.#subject = subject;
       this.#head = null;
-      bytes.set(time, used);
-      bytes.set(subject, used + time.length);
+      bytes.set(start, used);
+      bytes.set(subject, used + start.length);
     }
+    view.setInt32(used + MILLISECONDS_OFFSET, this.#milliseconds, true);
     if (revision < this.#tailRevision || revision >= this.#tailRevision + 100) this.#formatTail(revision);
     let at = copyWords(slots.view, slot + KEY_OFFSET, keyLength, view, used + headLength);
     at = copyWords(this.#tailView, 0, this.#tailLength, view, at);
