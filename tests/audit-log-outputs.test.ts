@@ -52,7 +52,7 @@ describe("the audit log's output", { timeout: 240_000 }, () => {
     };
     await calls.put("first");
     await until("the line is written", () => readFileSync(path, "utf8").endsWith('"revision":2}\n'));
-    // The line that an earlier crash has cut stays on a line of its own.
+    // The partial line from an earlier crash stays on a line of its own.
     const text = readFileSync(path, "utf8");
     assert.deepEqual(
       linesIn(text.replace(`${cut}\n`, "")).map(({ method }) => method),

@@ -98,7 +98,7 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
     assert.equal(await isAdmitted(file), true);
   });
 
-  it("ends a revoked client's watch with an error, and the command line reports the same", async () => {
+  it("closes a revoked client's watch with an error, and the command line reports the same", async () => {
     await using store = connect({ file: join(directory, "app.pem"), timeout: "60s" });
     const { revision } = await store.put("a", "1");
     const changes = store.watch("a", { from: revision })[Symbol.asyncIterator]();
@@ -200,7 +200,7 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
     );
   });
 
-  it("leaves the revocations, the joins and the connections that they end in the audit log", async () => {
+  it("records the joins, the revocations and the closed connections in the audit log", async () => {
     await voter.end("SIGTERM");
     const lines = linesOf(join(directory, "audit.log"));
     const has = (method: string, outcome: string, text: RegExp): void =>

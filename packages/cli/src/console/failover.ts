@@ -39,7 +39,10 @@ const READS: ReadonlySet<string> = new Set(
 );
 /** The methods that act on the member that receives them, and so must not go to another one. */
 const MEMBER_SPECIFIC = /^\/v3\/maintenance\/(?:defragment|transfer-leadership)$/;
-/** How often a request is sent at most. Each attempt after the first goes to a member that has just passed a check. */
+/**
+ * The maximum number of attempts per request. Each attempt after the first goes to a member that has just passed a
+ * check.
+ */
 const ATTEMPTS_MAX = 3;
 
 export class Failover {

@@ -45,7 +45,7 @@ export class MemberClient {
   readonly #pool: Agent = this.#newPool(["http/1.1"]);
   /** The connections for requests as the certificate's user. A member of an earlier release selects "http/1.1". */
   readonly #userPool: Agent = this.#newPool([CONSOLE_PROTOCOL, "http/1.1"]);
-  /** The sockets that have connected and, with TLS, verified the member. No byte of a request leaves any other. */
+  /** The sockets that have connected and, with TLS, verified the member. Requests are sent on no other socket. */
   readonly #established = new WeakSet<Socket>();
 
   constructor(address: Address, dialer: Pick<TlsDialer, "connect">) {

@@ -117,7 +117,7 @@ test("nothing reaches a member without the secret, under a foreign host name, or
   assert.deepEqual(first.requests, []);
 });
 
-test("the near end of an SSH tunnel may have another port", async (context) => {
+test("the browser may use another port than the proxy's, as through an SSH tunnel", async (context) => {
   const { send, root } = await scene(context);
   const headers = { host: "localhost:8080", origin: "http://localhost:8080" };
   assert.equal((await send(`${root}/kv/a`, { method: "PUT", headers })).status, 200);

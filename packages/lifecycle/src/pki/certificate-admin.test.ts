@@ -152,7 +152,7 @@ test("with its kind, an address is revoked even if an observer elsewhere has it 
   }
 });
 
-test("an ambiguous name is refused with its meanings, and a kind or an ID selects one", async () => {
+test("an ambiguous name is refused with a list of its matches, and a kind or an ID selects one", async () => {
   const voter = voterWith(APP, { ...EDGE, name: "app" }, record("observer", "3", { name: "app", hosts: ["\n"] }));
   await voter.refuses(
     "app",
@@ -184,7 +184,7 @@ test("a join token is revoked by its text, however it was pasted, and no respons
   assert.ok(!JSON.stringify(responses).includes(text.slice(50, 70)));
 });
 
-test("a join token that is cut short, or is another cluster's, is refused without being repeated", async () => {
+test("a truncated join token, or another cluster's, is refused with an error that does not quote it", async () => {
   const voter = voterWith();
   const text = tokenFor(0xe1n);
   for (const name of [text.slice(0, 40), text.slice(0, -3), tokenFor(0xe1n, Buffer.from("other"))])

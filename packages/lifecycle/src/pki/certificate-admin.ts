@@ -1,5 +1,5 @@
 /**
- * Lists and revokes credentials for an operator. Both ways into a member end here: the service quorate.Certificates on
+ * Lists and revokes credentials for an operator. It has two callers: the service quorate.Certificates on
  * the client port, and the peer port routes for commands that hold the member's own key.
  */
 import {

@@ -18,8 +18,8 @@ export function recordIdOf({ kind, key, serial }: Presented): string {
 
 /**
  * Returns the record to merge for a certificate, or null if the registry needs none. An earlier record of the same key
- * passes on what the new certificate does not say. A certificate that was merely seen never displaces the record of a
- * valid one.
+ * passes on what the new certificate does not say. A certificate that was only seen on a connection never
+ * displaces the record of a valid one.
  */
 export function recordFor(registry: Registry, presented: Presented, facts: HolderFacts, nowMs: number): Issued | null {
   const { kind, serial, key, ca, expiresAtMs, issuedAfter } = presented;

@@ -12,7 +12,7 @@ export interface OldClient {
   readonly address: string;
 }
 
-/** The maximum number of sightings that a member keeps. Beyond it, the oldest are dropped. */
+/** The maximum number of old clients whose connections a member remembers. Beyond it, the oldest are dropped. */
 const SIGHTINGS_MAX = 1000;
 
 /** The old clients that have connected to this member or observer, one for each name and address. */

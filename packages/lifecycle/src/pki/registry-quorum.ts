@@ -22,7 +22,8 @@ export function hasHeardMajority(states: readonly PullState[]): boolean {
  *
  * A revocation is acknowledged when a majority has stored it, so the voters that were not heard must be fewer than a
  * majority. A voter that has lost its registry counts as not heard. A voter of an earlier release counts as heard,
- * because it never confirms a revocation. If all voters have responded, one intact registry is the best there is.
+ * because it never confirms a revocation. If all voters have responded, one intact registry suffices, because no
+ * other exists.
  */
 export function knowsAllRevocations(states: readonly PullState[]): boolean {
   const count = (...wanted: PullState[]): number => states.filter((state) => wanted.includes(state)).length;

@@ -224,7 +224,7 @@ test("a member with a full disk enforces a revocation at once, and confirms it o
   await assert.rejects(cluster.revoke("other"), /cannot store the change \(no space left\)/);
 });
 
-test("a member that has lost its registry vouches for nothing, and stores nothing, until it has fetched it again", async () => {
+test("a member that has lost its registry counts toward no quorum, and stores nothing, until it has fetched it again", async () => {
   const cluster = await new Cluster("a", "b", "c").start();
   await cluster.stop("c");
   await cluster.revoke("app");

@@ -52,7 +52,7 @@ test("an observer is revoked by its key whatever its hosts, and by its own addre
   assert.ok(isAdmitted(byAddress, { ...OBSERVER, kind: "member" }));
 });
 
-test("a full list sheds only what it must, refuses if nothing has expired, and a fast clock un-revokes nothing", () => {
+test("a full list evicts as few expired revocations as it can, or refuses, and a fast clock un-revokes nothing", () => {
   const revocations = Array.from({ length: REVOCATIONS_MAX }, (_, at) => {
     const about = { id: `s${at}`, revokedAtMs: 0, by: "", cas: ["ca"] };
     return { ...about, kind: "serial", value: `s${at}`, expiresAtMs: 1000 + at } as const;

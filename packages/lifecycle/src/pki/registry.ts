@@ -6,8 +6,8 @@
  * converge in whatever order they exchange registries, and merging an older copy never takes anything back.
  *
  * Invariants:
- * - A credential that one registry rejects is rejected by every registry that has merged it. A revocation is shed only
- *   when another rule covers its credential: {@link Registry.shedUntilMs}, or the drop of its CA.
+ * - A credential that one registry rejects is rejected by every registry that has merged it. A revocation is evicted
+ *   ("shed") only when another rule covers its credential: {@link Registry.shedUntilMs}, or the drop of its CA.
  * - Records and fields of later releases pass through unchanged.
  *
  * All IDs and fingerprints are lower-case hexadecimal. All times are in milliseconds since 1970.
@@ -129,7 +129,7 @@ export class Registry implements RegistryParts {
     this.unknown = unknown;
   }
 
-  /** Returns the least registry that includes both. Returns this very object if `other` adds nothing. */
+  /** Returns the union of both registries. Returns this very object if `other` adds nothing. */
   merge(other: RegistryParts): Registry {
     const rotation = mergeRotations(this.rotation, other.rotation);
     const shedUntilMs = Math.max(this.shedUntilMs, other.shedUntilMs);

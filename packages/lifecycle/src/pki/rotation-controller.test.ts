@@ -116,7 +116,7 @@ test("the new key goes only to pinned current voters, and to voters with a certi
   assert.deepEqual(a.controller.removedHolders(), [], "it never had the new key");
 });
 
-test("old join tokens end when a rotation begins, and old clients and unpinned observers when they are dropped", async () => {
+test("old join tokens are rejected once a rotation begins, and old clients and unpinned observers when they are dropped", async () => {
   const [cluster, a] = await clusterOfThree();
   a.registry = a.registry.with({ issued: [issued("observer", "known")] });
   await a.rotate();
@@ -208,7 +208,7 @@ test("old clients are those that were not renewed, and those that still connect 
   ]);
 });
 
-test("rotations begun on any voters, amid restarts and stale registries, end with one CA that all issuers lead to", async () => {
+test("concurrent rotations, amid restarts and stale registries, converge on one CA that chains to every earlier issuer", async () => {
   for (let seed = 1; seed <= 40; seed++) {
     const random = new SeededRandom(seed);
     let count = 0;

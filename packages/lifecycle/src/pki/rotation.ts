@@ -112,7 +112,7 @@ export interface CaSuccession {
   readonly earlier: readonly (Ca | NewCa)[];
   /** The CA that issues certificates: `latest` from {@link Phase.Reissue} on, and `earlier[0]` until then. */
   readonly issuer: Ca | NewCa;
-  /** The newest CA whose rotation has reached {@link Phase.Retired}, or the first CA. Older keys vouch for no new CA. */
+  /** The newest CA whose rotation has reached {@link Phase.Retired}, or the first CA. No older key may sign a new CA. */
   readonly settled: Ca | NewCa;
 }
 

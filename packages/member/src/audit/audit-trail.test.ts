@@ -124,7 +124,7 @@ test("of two key fields, the line has the one that is written", () => {
   assert.equal(new Fixture().call("Put", request)[0]!.key, "real");
 });
 
-test("a request that is cut anywhere still gets one line", () => {
+test("a request that is truncated at any byte still gets one line", () => {
   const put = { key: bytes("k"), value: bytes("v"), lease: 5n };
   const malformed = { code: StatusCode.Internal, message: "grpc: error unmarshalling request: secret" };
   const requests = { Put: PutRequest.encode(put), Txn: TxnRequest.encode({ success: [{ requestPut: put }] }) };

@@ -24,7 +24,7 @@ const REFUSING_BACKLOG_BYTES = 8 * MEBIBYTE;
 const BACKLOG_BYTES_MAX = 16 * MEBIBYTE;
 /** A required log keeps the lines of the requests that it has admitted. This covers the limit on pending proposals. */
 const REQUIRED_BACKLOG_BYTES_MAX = 256 * MEBIBYTE;
-/** The number of plain lines that may share one reading of the clock. */
+/** The number of fast-path lines (key-slots.ts) that may share one reading of the clock. */
 const LINES_PER_TIME = 256;
 const SUMMARY_MS = 1000;
 

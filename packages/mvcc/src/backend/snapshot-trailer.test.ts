@@ -86,7 +86,7 @@ test("a truncated section is corruption", () => {
   assert.throws(() => readTrailerSection("f", file, "stamps"), SnapshotCorruptError);
 });
 
-test("damaged revision metadata is rejected as corruption, or is still decodable", () => {
+test("modified revision metadata is rejected as corrupt, or is still decodable", () => {
   const check = (at: number, byte: number, cutBytes: number): void => {
     const payload = Buffer.from(ROWS)
       .fill(byte, at, at + 1)

@@ -47,7 +47,7 @@ const CLOSE_MS = 3000;
 const LOSS_REPORTED_MS = 10 * 60_000;
 /** SIGHUP is not among these signals, because it stops a member. */
 const REOPEN_SIGNALS = ["SIGUSR1", "SIGUSR2"] as const;
-/** The errors at startup that pass without a change of configuration: a full or failing disk, a FIFO without a reader. */
+/** The errors at startup that may be transient: a full or failing disk, a FIFO without a reader. */
 const TRANSIENT_CODES: readonly unknown[] = ["ENOSPC", "EDQUOT", "EIO", "ENXIO"];
 const REASONS: Readonly<Record<string, string>> = {
   ENOENT: "its directory does not exist",
@@ -67,7 +67,7 @@ export class AuditLog implements AuditView {
   readonly #connections = new WeakMap<ServerPeer, AuditedConnection>();
   readonly #reopen = (): void => this.#writer.reopen();
   readonly #writeAtExit = (): void => this.#writer.writeAtExit();
-  /** The number of dropped lines when the current trouble was logged; null while there is none. */
+  /** The number of dropped lines when the current failure or lag was logged; null while there is none. */
   #droppedBefore: number | null = null;
   #droppedAtCheck = 0;
   #closed: Promise<void> | null = null;

@@ -56,7 +56,7 @@ class Fixture {
   }
 }
 
-test("wherever a full disk cuts the lines, each is written once and whole", async () => {
+test("at whatever byte the disk fills up, each line is written once and in full", async () => {
   for (let freeBytes = 0; freeBytes < 8; freeBytes++) {
     const fixture = Object.assign(new Fixture(), { freeBytes });
     fixture.writer.queue.add("one\ntwo\n");

@@ -5,7 +5,7 @@
  *                                                   │ no                      │ error
  *                                                   └─▶ reopen ◀── 500 ms ── keep the lines, close
  *
- * Invariants: lines are written in order, and none twice. A line that an error has cut is written again from its start.
+ * Invariants: lines are written in order, and none twice. A line that was only partly written is written again in full.
  */
 import { type Batch, LineQueue } from "@quorate/member/audit";
 import type { Clock, Timer, Timers } from "@quorate/platform";
@@ -176,7 +176,7 @@ export class AuditWriter {
     const lineStart = this.#batches[0]!.bytes.lastIndexOf(LINE_FEED, this.#offset - 1) + 1;
     const cutBytes = this.#offset - lineStart;
     this.#offset = lineStart;
-    // If this fails, the cut line stays, and is terminated when the file is opened again.
+    // If this fails, the partial line stays, and is terminated when the file is opened again.
     if (cutBytes > 0) await this.#output?.retract(cutBytes).catch(() => {});
   }
 

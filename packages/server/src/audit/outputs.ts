@@ -1,4 +1,4 @@
-/** The places that the audit log writes to: a file, a FIFO or standard output. No write blocks the event loop. */
+/** The outputs of the audit log: a file, a FIFO or standard output. No write blocks the event loop. */
 import { constants, fstatSync, open as openDescriptor, type Stats, write, writeSync } from "node:fs";
 import { type FileHandle, open, stat } from "node:fs/promises";
 import { Socket } from "node:net";
@@ -13,7 +13,7 @@ export interface AuditOutput {
   write(bytes: Buffer, start: number, end: number): Promise<number>;
   /** Says whether the path still names this output, nothing, or another file. A deleted file counts as replaced. */
   placement(): Promise<"in place" | "renamed" | "replaced">;
-  /** Removes the last `sizeBytes`, the start of a line that a failed write has cut, if that is possible. */
+  /** Removes the last `sizeBytes`, a partial line that a failed write has left, if that is possible. */
   retract(sizeBytes: number): Promise<void>;
   /** Writes synchronously as the process exits. Only a regular file does that, because other outputs could block. */
   writeAtExit(bytes: Buffer, start: number, end: number): void;
@@ -137,7 +137,10 @@ class StandardOutput implements AuditOutput {
     return "in place";
   }
 
-  /** The file belongs to whoever redirected standard output, so the cut line stays, and the next write terminates it. */
+  /**
+   * The file belongs to whoever redirected standard output, so the partial line stays, and the next write terminates
+   * it.
+   */
   async retract(): Promise<void> {
     this.#isCut = true;
   }

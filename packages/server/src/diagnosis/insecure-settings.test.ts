@@ -140,7 +140,7 @@ const CASES: readonly (readonly [id: string, cause: Setup, ...remedies: Setup[]]
 const OF_OTHER_PROGRAMS = ["peer-urls", "inspect"];
 
 for (const [id, cause, ...remedies] of CASES) {
-  test(`${id} is reported, and its remedy ends it without causing another insecure setting`, () => {
+  test(`${id} is reported, and its remedy fixes it without causing another insecure setting`, () => {
     const before = found(cause);
     const setting = before.find((each) => each.id === id);
     assert.ok(setting, String(idsOf(cause)));
@@ -181,7 +181,7 @@ test("a plaintext peer port on loopback is reported once it is a way around auth
   assert.deepEqual(idsOf({}, {}), ["peer-plaintext"]);
 });
 
-test("an observer is not blamed for a peer port that it does not open, but for its join token", () => {
+test("an observer's join token in the arguments is reported, but not the peer port that it does not open", () => {
   const flags = { ...peerUrls("http://10.0.0.1:2380"), ...without(peerKeys, peerCa) };
   assert.deepEqual(idsOf({ flags, isObserver: true, hasPeerPort: false }), []);
   assert.deepEqual(idsOf({ secretArguments: ["join"] }), []);

@@ -21,7 +21,7 @@ export function joinRegistryOf(registry: RegistryController, ca: BuiltInCa): Joi
       const presented = presentedIn(pem);
       const { rotation } = registry.service.current;
       const reason = registry.verdict(presented) ?? renewalVerdict(rotation, presented, ca.fingerprint.toString("hex"));
-      // Otherwise an observer that is not on record could shed the address by which its operator knows it.
+      // Otherwise an observer that is not on record could drop the address by which its operator knows it.
       if (reason === null) registry.recordIssued(presented, { isDiscovered: true });
       return reason;
     },

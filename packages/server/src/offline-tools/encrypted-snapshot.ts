@@ -115,7 +115,7 @@ function explained(subject: string, cause: Error): Error {
   return new RefusedError(`${subject} is not encrypted to any key in --identity`, { cause });
 }
 
-/** Authenticated encryption cannot tell a missing end from changed bytes. */
+/** Authenticated encryption cannot tell a truncated file from a modified one. */
 function damaged(subject: string, cause?: Error): RefusedError {
   return new RefusedError(`${subject} is truncated or corrupt: copy it again, or use another backup`, { cause });
 }

@@ -1,4 +1,7 @@
-/** Reads from certificates and join tokens what the certificate registry decides by (lifecycle/src/pki/verdict.ts). */
+/**
+ * Extracts the fields of certificates and join tokens that the certificate registry checks
+ * (lifecycle/src/pki/verdict.ts).
+ */
 import type { X509Certificate } from "node:crypto";
 import { decodeJoinToken, FOR_OBSERVERS, presentedToken } from "@quorate/lifecycle/join/join-token";
 import { recordFor } from "@quorate/lifecycle/pki/issuance-records";

@@ -161,7 +161,10 @@ export class RegistryController {
     return this.service.stop();
   }
 
-  /** Returns the handler of the registry's route, and wraps that of replication streams to learn who observes. */
+  /**
+   * Returns the handler of the registry's route, and wraps that of replication streams to learn which observers
+   * connect.
+   */
   handlers({ observe }: RouteHandlers): RouteHandlers {
     const { member } = this.#running!;
     return {

@@ -29,7 +29,7 @@ const APP = { key: appPem, cert: appPem };
 const MEMBER = { key: readFileSync(pathOf("member.key")), cert: readFileSync(pathOf("member.pem")) };
 const OBSERVER = { ...MEMBER, cert: ca.certifyObserver(createPublicKey(ca.memberKey()), ["10.0.0.9"], clock) };
 
-/** Opens a port that says "admitted" or the reason for a rejection. The result's fields steer its gate. */
+/** Opens a port that says "admitted" or the reason for a rejection. The result's fields control its gate. */
 async function openPort(t: TestContext, gateWait: GateWait) {
   const state = { isRevoked: false, isSynced: true };
   const timers = new ManualPlatform();
@@ -98,7 +98,7 @@ test("before the registry is synced, connections wait and then get the verdict o
   assert.deepEqual([await member.said, timers.timerCount], ["admitted", 0]);
 });
 
-test("on the peer port members never wait, and an observer is turned away if syncing takes too long", async (t) => {
+test("on the peer port members never wait, and an observer is rejected if syncing takes too long", async (t) => {
   const { state, timers, dial } = await openPort(t, "all but members");
   state.isSynced = false;
   assert.equal(await dial(MEMBER).said, "admitted");

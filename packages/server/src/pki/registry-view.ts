@@ -1,4 +1,4 @@
-/** Gives the listing and revocation of credentials (lifecycle/src/pki/certificate-admin.ts) this machine's facts. */
+/** Reads the members, certificates and stored registry that lifecycle/src/pki/certificate-admin.ts needs. */
 import { X509Certificate } from "node:crypto";
 import { listingOf } from "@quorate/lifecycle/pki/certificate-admin";
 import type { ListedMember } from "@quorate/lifecycle/pki/credential-listing";

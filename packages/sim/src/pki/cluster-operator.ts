@@ -57,7 +57,7 @@ export class ClusterOperator {
     await Promise.all([...chosen].map((at) => this.rotateAt(at)));
   }
 
-  /** Begins a rotation, or finishes one whose old CA is retired. The operator declines a plan that lists strangers. */
+  /** Begins a rotation, or finishes one whose old CA is retired. The operator declines a plan with unknown machines. */
   async rotateAt(at: MemberPki): Promise<void> {
     const cluster = this.#cluster;
     const { admin } = at;

@@ -64,7 +64,7 @@ export class PkiFaults implements Actor {
     for (const { machine } of others) machine.powerOn();
   }
 
-  /** Call when a voter has begun a rotation. Sometimes cuts it off before the others have the new key. */
+  /** Call when a voter has begun a rotation. Sometimes partitions it before the others have the new key. */
   strikeInitiator(host: Host): void {
     const { sim } = this.#cluster;
     const rng = sim.phase === "faults" && this.#pauseCounts.all === 0 ? sim.step("initiators") : null;
@@ -103,7 +103,7 @@ export class PkiFaults implements Actor {
     return true;
   }
 
-  /** Cuts off some hosts from all others, or from only one. */
+  /** Partitions some hosts from all others, or from only one. */
   #partition(host: Host, rng: Prng): boolean {
     const cluster = this.#cluster;
     const { sim, hosts, deployment } = cluster;

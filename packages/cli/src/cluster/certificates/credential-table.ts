@@ -10,7 +10,7 @@ import type { Listing } from "./registry-client.ts";
 
 const NAME_LENGTH_SHOWN = 64;
 
-/** Returns text from the cluster as one harmless word: unchanged if it is plain, and otherwise quoted and escaped. */
+/** Formats a name from the cluster for a terminal: unchanged if it is plain, and otherwise quoted and escaped. */
 export function shownName(text: string): string {
   const short = text.length > NAME_LENGTH_SHOWN ? `${text.slice(0, NAME_LENGTH_SHOWN)}...` : text;
   return /^[\w.@:-]*$/.test(short) ? short : quoted(short);

@@ -131,7 +131,7 @@ export function isRejectedAsRevoked(failure: Error): boolean {
   return statusOf(failure)?.code === StatusCode.Unauthenticated && failure.message.includes("revoked");
 }
 
-/** `isFinal` is false if another endpoint may do better. */
+/** `isFinal` is false if the call may succeed at another endpoint. */
 function failureOf(endpoint: string, cause: Error): { readonly failure: CommandFailure; readonly isFinal: boolean } {
   const { message } = cause;
   const refusal = (text: string, isFinal: boolean) => ({ failure: new CommandFailure(text, { cause }), isFinal });

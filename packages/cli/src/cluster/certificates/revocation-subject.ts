@@ -33,7 +33,7 @@ export function subjectOf(argument: string, kind: string): Subject {
   try {
     return statSync(name).isFile() ? subjectIn(name) : byName;
   } catch {
-    // A name, such as that of a program, may happen to be an unrelated file's too.
+    // An unrelated file, such as a program, may have the same name as a client.
     return byName;
   }
 }

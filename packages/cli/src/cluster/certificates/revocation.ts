@@ -34,7 +34,7 @@ import type { Subject } from "./revocation-subject.ts";
 
 /** After this command has revoked its own certificate: how long it waits for a member to reject that certificate. */
 const FIRST_REJECTION_TIMEOUT_MS = 30_000;
-/** How long the other members get once the first has rejected it. */
+/** How long the command waits for the other members, once one member has rejected its certificate. */
 const OTHER_REJECTIONS_TIMEOUT_MS = 4000;
 const POLL_INTERVAL_MS = 200;
 const OWN_CERTIFICATES = "with your own certificates, revoke by --client-crl-file and --peer-crl-file";
