@@ -171,3 +171,15 @@ test("CORS headers are given to allowed origins only", () => {
   );
   assert.equal(ask("/version", {}, { headers: { origin: "http://b" } }).headers["access-control-allow-origin"], "*");
 });
+
+test("/readyz fails while the certificate registry is lost, and /livez does not", () => {
+  const endpoints = new Endpoints(healthy, new Access({ cors: [], hostWhitelist: [] }), null, null, () => true);
+  const responses: HttpResponse[] = [];
+  for (const target of ["/readyz", "/livez"])
+    endpoints.handle(requestOf({ target }), true, (each) => responses.push(each));
+  assert.deepEqual(
+    responses.map(({ status }) => status),
+    [503, 200],
+  );
+  assert.match(String(responses[0]!.body), /^\[-\]certificate_registry failed/m);
+});

@@ -12,7 +12,13 @@ import type { DebugRoutes } from "./debug-routes.ts";
 import { Compression, type HttpResponse, json, text } from "./responses.ts";
 
 type Respond = (response: HttpResponse) => void;
-type CheckName = "data_corruption" | "serializable_read" | "linearizable_read" | "non_learner" | "rollout";
+type CheckName =
+  | "data_corruption"
+  | "serializable_read"
+  | "linearizable_read"
+  | "non_learner"
+  | "rollout"
+  | "certificate_registry";
 /** Resolves with the reason why this pod must pause its StatefulSet's rollout, or with null. */
 type RolloutCheck = () => Promise<string | null>;
 
@@ -29,6 +35,7 @@ export class Endpoints {
   readonly #access: Access;
   readonly #debug: DebugRoutes | null;
   readonly #rollout: RolloutCheck | null;
+  readonly #hasLostRegistry: () => boolean;
   readonly #readyzChecks: readonly CheckName[];
   readonly #compression = new Compression();
 
@@ -37,11 +44,13 @@ export class Endpoints {
     access: Access,
     debug: DebugRoutes | null = null,
     rollout: RolloutCheck | null = null,
+    hasLostRegistry: () => boolean = () => false,
   ) {
     this.#condition = condition;
     this.#access = access;
     this.#debug = debug;
     this.#rollout = rollout;
+    this.#hasLostRegistry = hasLostRegistry;
     this.#readyzChecks = rollout === null ? READYZ_CHECKS : [...READYZ_CHECKS, "rollout"];
   }
 
@@ -93,7 +102,11 @@ export class Endpoints {
     else if (path === "/health") this.#health(query, respond);
     else if (path.startsWith("/livez"))
       this.#checks("livez", LIVEZ_CHECKS, path.slice("/livez".length), query, respond);
-    else this.#checks("readyz", this.#readyzChecks, path.slice("/readyz".length), query, respond);
+    else {
+      // The check is listed only while it fails, so that a healthy member's response has etcd's lines.
+      const lost: CheckName[] = this.#hasLostRegistry() ? ["certificate_registry"] : [];
+      this.#checks("readyz", [...this.#readyzChecks, ...lost], path.slice("/readyz".length), query, respond);
+    }
   }
 
   /** Checks for alarms, then for a leader, then whether a key can be read, and responds with the first failure. */
@@ -158,6 +171,8 @@ export class Endpoints {
         return this.#condition.probeRead(false, done);
       case "rollout":
         return void this.#rollout!().then(done);
+      case "certificate_registry":
+        return done("the certificate registry is lost, so no client certificate is admitted");
       default:
         return name satisfies never;
     }

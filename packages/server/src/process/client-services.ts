@@ -76,6 +76,7 @@ export function servicesOf(deps: ServiceDeps): Services {
     access,
     debugRoutesOf(member, config, platform),
     rollout,
+    () => deps.registry !== null && deps.registry.service.loss !== null,
   );
   const observingHooks = combineHooks(combineHooks(metrics.hooks, tracing?.calls), hooks.calls);
   const audit = deps.audit?.clientsOf(member, observingHooks);
