@@ -3,7 +3,7 @@
  *
  *   prepare the destination ─▶ snapshot and hash the database ─▶ test restore ─▶ claim a name ─▶ upload, read back ─▶ delete expired backups
  *
- * An encrypted backup is verified and encrypted in place of the test restore (backup-encryption.ts).
+ * An encrypted backup is verified and encrypted instead of test-restored (backup-encryption.ts).
  *
  * The destination is prepared first, so that no snapshot is wasted on an unusable one. Expired backups are also deleted
  * at that point, so that shortening --backup-keep frees space in a full destination.

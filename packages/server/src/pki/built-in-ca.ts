@@ -1,5 +1,5 @@
 /**
- * The cluster's built-in CA, which issues certificates and join tokens, and this member's own certificate. Beside the
+ * The cluster's built-in CA, which issues certificates and join tokens, and this member's own certificate. Besides the
  * CA's files (ca-files.ts) there are:
  *
  *   <data-dir>/authority/member.pem      this member's certificate, followed by the CA certificate or the cross-certificates
