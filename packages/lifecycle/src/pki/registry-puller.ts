@@ -22,6 +22,8 @@ const WHILE_DISCONNECTED = new Backoff({ minMs: 500, maxMs: 10_000 });
 
 export class RegistryPuller {
   state: PullState = "unreachable";
+  /** True once a request has ended, whatever its outcome. */
+  hasAsked = false;
   /** The reason for the state "rejected". */
   rejection = "";
   /** True if the member's last response, however long ago, showed a release without a registry. */
@@ -121,6 +123,7 @@ export class RegistryPuller {
       digest = null;
     }
     this.state = state;
+    this.hasAsked = true;
     if (state !== "unreachable") this.isUnsupported = state === "unsupported";
     this.#answered();
     return { state, digest };

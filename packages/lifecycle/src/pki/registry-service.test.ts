@@ -318,3 +318,22 @@ test("an observer that reaches only one voter, of an earlier release, serves", a
   await cluster.start();
   assert.ok(cluster.at("o").service!.isSynced);
 });
+
+test("a starting member has asked the voters when a majority has responded, or when no request is left", async () => {
+  const cluster = await new Cluster("a", "b", "c").start();
+  await cluster.stop("c");
+  await cluster.revoke("app");
+  const c = cluster.at("c");
+  cluster.at("a").delayMs = 3000;
+  cluster.at("b").delayMs = 60_000;
+  await cluster.start("c");
+  const knew: boolean[] = [];
+  c.service!.afterAskingVoters(() => knew.push(c.knows("app")));
+  assert.deepEqual([c.service!.hasAskedVoters, knew], [false, []]);
+  await cluster.pass(3000);
+  assert.deepEqual([c.service!.hasAskedVoters, knew], [true, [true]]);
+  await cluster.stop("c");
+  c.isCutOff = true;
+  await cluster.start("c");
+  assert.ok(c.service!.hasAskedVoters, "members that it does not know may be the only ones left");
+});

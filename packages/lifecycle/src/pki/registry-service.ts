@@ -49,10 +49,11 @@ export class RegistryService {
   readonly #intervals: Intervals;
   readonly #pullers = new Map<string, RegistryPuller>();
   readonly #listeners: (() => void)[] = [];
-  /** The checks of the pending {@link confirm} calls. */
+  /** The checks of the pending {@link confirm} and {@link afterAskingVoters} calls. */
   readonly #waiters = new Set<() => void>();
   #phase: "created" | "pulling" | "syncing" | "synced" | "stopped" = "created";
   #hasCaughtUp = false;
+  #hasAskedVoters = false;
   #isAttemptingSync = false;
   #isSaving = false;
   #spoolRead: Promise<void> = Promise.resolve();
@@ -79,6 +80,30 @@ export class RegistryService {
   /** False until this machine knows all revocations. Until then it must admit no client, observer or join request. */
   get isSynced(): boolean {
     return this.#phase === "synced";
+  }
+
+  /**
+   * False from the start until a majority of the listed voters have sent their registries, or a request to each has
+   * ended. Unlike {@link isSynced} it needs no Raft, so Raft can wait for it. It stays true.
+   */
+  get hasAskedVoters(): boolean {
+    if (this.#hasAskedVoters || this.#phase === "created") return this.#hasAskedVoters;
+    const own = { hasAsked: true, state: this.loss === null ? "intact" : "lost" };
+    const voters = this.#voters().map(({ id }) => (id === this.#deps.cluster.selfId() ? own : this.#pullers.get(id)));
+    const heard = voters.filter((each) => each?.state === "intact" || each?.state === "unsupported");
+    this.#hasAskedVoters = heard.length >= majorityOf(voters.length) || voters.every((each) => each?.hasAsked);
+    return this.#hasAskedVoters;
+  }
+
+  /** Calls `then` once {@link hasAskedVoters} is true, and the fetched registries are enforced; or when stopping. */
+  afterAskingVoters(then: () => void): void {
+    const check = (): void => {
+      if (this.#phase !== "stopped" && !this.hasAskedVoters) return;
+      this.#waiters.delete(check);
+      then();
+    };
+    this.#waiters.add(check);
+    check();
   }
 
   /** Says why this machine's stored registry is lost; null if it is intact or has been fetched again. */

@@ -4,6 +4,7 @@
  * whose issuer left no record.
  */
 import { randomBytes } from "node:crypto";
+import type { RequestListener } from "node:http";
 import { dirname } from "node:path";
 import { headerOf, type ReceivedHeaders } from "@quorate/lifecycle/identity/compatibility";
 import { formerCasOf } from "@quorate/lifecycle/pki/ca-trust";
@@ -30,6 +31,7 @@ import { certificateOperationsOf, certificateRoutes } from "./certificate-operat
 import { lossAdvice, RegistryFile } from "./registry-file.ts";
 import { RegistryGate } from "./registry-gate.ts";
 import { fetchRegistry, serveRegistry } from "./registry-route.ts";
+import { heldWhileStarting } from "./starting-peer-port.ts";
 
 interface RegistryControllerDeps {
   readonly clock: Clock;
@@ -179,6 +181,11 @@ export class RegistryController {
         observe!(call);
       },
     };
+  }
+
+  /** Wraps the peer port's router; see {@link heldWhileStarting}. */
+  guarded(router: RequestListener): RequestListener {
+    return heldWhileStarting(this.service, router);
   }
 
   /** Returns null once the registry is synced. Until then, says why not, and whether waiting is futile. */

@@ -385,7 +385,7 @@ export async function openServer(
     };
     const handlers = trafficHandlers(
       config,
-      { rpc, http, monitoring, peers, observersLimiter: limiters.client },
+      { rpc, http, monitoring, peers: registry?.guarded(peers) ?? peers, observersLimiter: limiters.client },
       idText(clusterId),
     );
 

@@ -1,0 +1,25 @@
+/**
+ * Holds the requests to a starting member's peer port until it has asked the voters for their certificate registries.
+ *
+ * While the member was down, the CA may have been rotated, or a removed member revoked. It would still admit their
+ * certificates, and send them its database or take their Raft messages. Merging a voter's registry closes those
+ * connections, so their requests never reach a handler.
+ */
+import type { RequestListener } from "node:http";
+import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
+import { ROUTES } from "../peers/routes.ts";
+
+/** Wraps the peer port's router. Requests for the registry pass, because members that start together ask each other. */
+export function heldWhileStarting(
+  registry: Pick<RegistryService, "hasAskedVoters" | "afterAskingVoters">,
+  router: RequestListener,
+): RequestListener {
+  return (request, response) => {
+    if (registry.hasAskedVoters || request.url?.split("?")[0] === ROUTES.registry.path)
+      return router(request, response);
+    registry.afterAskingVoters(() => {
+      if (registry.hasAskedVoters && !request.socket.destroyed) router(request, response);
+      else request.socket.destroy();
+    });
+  };
+}
