@@ -5,8 +5,12 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { Registry } from "@quorate/lifecycle/pki/registry";
+import { encodeRegistry } from "@quorate/lifecycle/pki/registry-codec";
+import { NO_ROTATION, Phase } from "@quorate/lifecycle/pki/rotation";
+import { signedTextOf } from "@quorate/lifecycle/pki/rotation-admission";
 import type { HttpClient } from "../peers/http-client.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
+import { caSignerOf } from "../pki/ca-store.ts";
 import { readRegistry, spool } from "../pki/registry-file.ts";
 import { MachineClock } from "../system/clock.ts";
 import { collectRegistry, keepRegistry } from "./registry-recovery.ts";
@@ -57,4 +61,29 @@ test("a lost registry is replaced only if another voter's was read", async () =>
   assert.throws(() => readRegistry(directory), /cannot be read/);
   keepRegistry(own.path, await collected(own, voter(2n, "b", own)));
   assert.equal(readRegistry(directory).revocations.length, 2);
+});
+
+/** Returns a client to which the member 2 sends this registry. */
+function sending(registry: Registry): HttpClient {
+  const response = { status: 200, headers: { "x-server-from": "2" }, body: Buffer.from(encodeRegistry(registry)) };
+  return { download: async () => response } as unknown as HttpClient;
+}
+
+test("a recovery takes a rotation from a running member only if the cluster's CA has signed the new one", async () => {
+  const own = voter(1n, "a");
+  const files = new BuiltInCa(join(own.path, "authority"));
+  const origin = { fingerprint: files.fingerprint.toString("hex"), certificate: files.certificatePem };
+  const signer = caSignerOf(new MachineClock());
+  const { key, ...ca } = signer.create();
+  const pins = { clusterId: "7", members: [], observers: [] };
+  const plan = { ...pins, generation: 1, certificate: ca.certificate, origin, startedAtMs: 0 };
+  const takenWith = async (signerKey: string): Promise<string[]> => {
+    const crossCertificates = { [origin.fingerprint]: signer.crossSign(ca, origin, signerKey) };
+    const signature = signer.sign(signedTextOf(plan), key);
+    const rotations = { [ca.fingerprint]: { plan, signature, crossCertificates, phase: Phase.Dropped, progress: {} } };
+    const http = sending(Registry.EMPTY.with({ rotation: { ...NO_ROTATION, rotations } }));
+    const found = await collectRegistry({ dataDirectory: own.path, copies: [], old: own.roster }, http);
+    return Object.keys(found!.registry.rotation?.rotations ?? {});
+  };
+  assert.deepEqual([await takenWith(files.keyPem), await takenWith(key)], [[ca.fingerprint], []]);
 });

@@ -3,13 +3,15 @@
  * revocation may: the registries of all directories that were read, and of all members that still run, are merged.
  */
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
-import { Registry } from "@quorate/lifecycle/pki/registry";
+import { Registry, type RegistryParts } from "@quorate/lifecycle/pki/registry";
 import { CorruptRegistry, decodeRegistry } from "@quorate/lifecycle/pki/registry-codec";
 import { knowsAllRevocations, type PullState } from "@quorate/lifecycle/pki/registry-quorum";
 import { mergeRotations, successionOf } from "@quorate/lifecycle/pki/rotation";
+import { admitRotations } from "@quorate/lifecycle/pki/rotation-admission";
 import { idText } from "@quorate/membership";
 import type { HttpClient } from "../peers/http-client.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
+import { ROTATION_VERIFIER } from "../pki/ca-certificates.ts";
 import { isSameLineage } from "../pki/ca-state.ts";
 import { acceptLoss, RegistryFile, spool } from "../pki/registry-file.ts";
 import { fetchRegistry } from "../pki/registry-route.ts";
@@ -45,7 +47,7 @@ export async function collectRegistry(sources: RegistrySources, http: HttpClient
   if (directories.length === 0) return null;
   let registry = Registry.EMPTY;
   const states = new Map<bigint | undefined, PullState>();
-  const add = (id: bigint | undefined, found: Registry, isLost: boolean): void => {
+  const add = (id: bigint | undefined, found: RegistryParts, isLost: boolean): void => {
     registry = registry.merge(found);
     if (states.get(id) !== "intact") states.set(id, isLost ? "lost" : "intact");
   };
@@ -62,7 +64,10 @@ export async function collectRegistry(sources: RegistrySources, http: HttpClient
     if (outcome.kind === "unsupported" && !states.has(id)) states.set(id, "unsupported");
     if (outcome.kind !== "registry" || outcome.encoded === null) return;
     try {
-      add(id, decodeRegistry(outcome.encoded), outcome.isLost);
+      // Whoever has an old CA's key may respond at the address of a lost member.
+      const fetched = decodeRegistry(outcome.encoded);
+      const rotation = admitRotations(registry.rotation, fetched.rotation, directories[0]!.cas[0]!, ROTATION_VERIFIER);
+      add(id, { ...fetched, rotation }, outcome.isLost);
     } catch (error) {
       if (!(error instanceof CorruptRegistry)) throw error;
     }
