@@ -14,6 +14,7 @@ import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import { REGISTRY_BYTES_MAX } from "@quorate/lifecycle/pki/registry-codec";
 import { type FetchOutcome, HOLD_MS, type RegistryRequest } from "@quorate/lifecycle/pki/registry-deps";
 import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
+import { isTls } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
 import { urlsOf } from "../peers/dialer.ts";
 import { type BufferedResponse, type HttpClient, readResponse, textOf } from "../peers/http-client.ts";
@@ -57,7 +58,8 @@ export async function fetchRegistry(
         return readResponse(head, REGISTRY_BYTES_MAX);
       });
       const outcome = outcomeOf(response, id);
-      if (outcome !== null) return outcome;
+      // Any root client can add a member with a plaintext URL, at which no certificate proves who responds.
+      if (outcome !== null && (isTls(url) || outcome.kind === "unsupported")) return outcome;
     } catch (error) {
       throwIfBroken(error);
     }
