@@ -113,7 +113,22 @@ test("the new key goes only to pinned current voters, and to voters with a certi
   assert.equal(a.controller.keyFor("ca1", { signer: FIRST_CA, key: c.key }), null);
   await cluster.settle();
   assert.match(verdictAt(a, issued("member", c.key))!, /revoked by a rotation/);
-  assert.deepEqual(a.controller.removedHolders(), [], "it never had the new key");
+  assert.deepEqual(a.controller.removedHolders(), [{ id: "3", name: "m3", key: c.key }], "it has fetched the new key");
+});
+
+test("a voter that slept through a rotation is reported after its removal only if a recovery has kept its pin", async () => {
+  for (const isRecovered of [false, true]) {
+    const [cluster, a, , c] = await clusterOfThree();
+    c.isUp = false;
+    await a.rotate();
+    await cluster.settle();
+    cluster.remove(c);
+    if (isRecovered) cluster.id = "recovered";
+    a.restart();
+    await a.tick();
+    assert.equal(verdictAt(a, issued("member", c.key)) === null, isRecovered);
+    assert.deepEqual(a.controller.removedHolders(), isRecovered ? [{ id: "3", name: "m3", key: c.key }] : []);
+  }
 });
 
 test("old join tokens are rejected once a rotation begins, and old clients and unpinned observers when they are dropped", async () => {

@@ -227,7 +227,12 @@ export class RotationController {
     // A voter that has been down since the rotation began never had the new key.
     const holders = latest === undefined ? voters : connected;
     if (voters.length > 1) await this.record(withHolders(this.#state, this.installer.latestCaIn(this.#state), holders));
-    if (latest?.plan.clusterId !== host.clusterId) return;
+    if (latest === undefined) return;
+    if (latest.plan.clusterId !== host.clusterId) {
+      // A disaster recovery removes all IDs, so no pin is voided. Only a rotation shuts out a machine that does not return.
+      const pinned = latest.plan.members.filter(({ id }) => latest.progress[id] !== Progress.Removed);
+      return this.record(withHolders(this.#state, latest.fingerprint, pinned));
+    }
     const removed = latest.plan.members.filter(({ id }) => host.isRemoved(id));
     await this.recordIn(latest, { progress: Object.fromEntries(removed.map(({ id }) => [id, Progress.Removed])) });
   }
@@ -243,8 +248,11 @@ export class RotationController {
     if (hasLeft(this.#state, ca, caller.key, this.#keyedMembers(), (id) => host.isRemoved(id))) return null;
     const isVoter = ({ id }: { readonly id: string }): boolean =>
       this.#voters().some((voter) => voter.id === id || this.#keyed(voter).key === caller.key);
-    const isPinned = latest?.fingerprint === ca && pinsOf(latest, caller.key).some(isVoter);
-    return caller.signer === ca || isPinned ? store.keyOf(ca) : null;
+    const pins = latest?.fingerprint === ca ? pinsOf(latest, caller.key).filter(isVoter) : [];
+    const key = caller.signer === ca || pins.length > 0 ? store.keyOf(ca) : null;
+    // Whoever has the disk of a stopped voter can fetch the key without ever being connected.
+    if (key !== null) this.record(withHolders(this.#state, ca, pins)).catch((error: unknown) => this.#warn(error));
+    return key;
   }
 
   /**

@@ -70,7 +70,7 @@ export class RotatingVoter {
       host: {
         id: this.id,
         key: this.key,
-        clusterId: "c",
+        clusterId: cluster.id,
         members: () => cluster.members,
         isRemoved: (id: string) => !cluster.members.some((each) => each.id === id),
         isConnected: (id: string) => id === this.id || cluster.up.some((each) => each.id === id),
@@ -92,6 +92,8 @@ export class RotatingVoter {
 }
 
 export class RotatingCluster {
+  /** The cluster ID, which a voter reads when it starts. */
+  id = "c";
   nowMs = 0;
   members: ListedMember[];
   readonly clock: Clock = { wallMs: () => this.nowMs, monotonicMs: () => this.nowMs };
