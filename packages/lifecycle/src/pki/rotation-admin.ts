@@ -4,6 +4,7 @@
  *
  * Every method that rejects does so with {@link RegistryRefusal}, whose message is one sentence for the operator.
  */
+import { throwIfBroken } from "@quorate/platform";
 import { CROSS_CERTIFICATES_MAX } from "./ca-trust.ts";
 import type { Issued, Registry } from "./registry.ts";
 import { RegistryRefusal } from "./revocation.ts";
@@ -137,7 +138,14 @@ export class RotationAdmin {
       progress: { [host.id]: Progress.Trusts },
     };
     // The key is durable first, so that a crash cannot leave a rotation whose key no one has.
-    store.saveKey(ca.fingerprint, key);
+    try {
+      store.saveKey(ca.fingerprint, key);
+    } catch (error) {
+      throwIfBroken(error);
+      throw new RegistryRefusal(
+        `no rotation has begun, because this member cannot store the new CA's key (${(error as Error).message})`,
+      );
+    }
     await this.#controller.record({ ...NO_ROTATION, rotations: { [ca.fingerprint]: rotation } });
     log.info("began a rotation of the CA", { from: issuer.fingerprint, to: ca.fingerprint });
   }

@@ -65,6 +65,15 @@ test("a sole voter keeps the old CA until it has stored the rotation", async () 
   assert.deepEqual([voter.admin.status()!.phase, voter.store.keys], [Phase.Retired, ["ca1"]]);
 });
 
+test("a voter that cannot store the new key says that no rotation has begun", async () => {
+  const [, a] = await clusterOfThree();
+  a.store.saveKey = () => {
+    throw new Error("no space left on device");
+  };
+  await assert.rejects(a.rotate(), /no rotation has begun, because .* \(no space left on device\)/);
+  assert.equal(a.admin.status(), null);
+});
+
 test("running the command again resumes a rotation, until its outcome has been shown", async () => {
   const [cluster, a, b] = await clusterOfThree();
   await a.rotate();
