@@ -18,7 +18,8 @@ export function caRotationFindings(members: readonly ReportedMember[]): Finding[
   const found: Finding[] = removedKeyHolders.length === 0 ? [] : [keyLeftFinding(removedKeyHolders)];
   if (waitingMembers.length > 0) {
     const title = `The rotation of the CA is unfinished on ${waitingMembers.join(", ")}, where the old CA key is still stored.`;
-    const advice = "A member completes it by itself when it starts. If it does not, its log output says why.";
+    const advice =
+      "A member completes it by itself when it starts. If it does not, its log output says why, or that of the other members if they reject its certificate.";
     found.push(finding("note", "ca-rotation", title, { advice }));
   }
   if (phase === "retired") {
