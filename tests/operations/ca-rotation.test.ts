@@ -102,6 +102,8 @@ describe("a rotation of the built-in CA", { skip: withoutNamespaces(), timeout: 
       await machines.add(),
       await machines.add(),
     ];
+    // The leader never stops here, and an election that a stalled machine causes would fail the write in flight.
+    for (const each of [a, b, sleeper, observer]) each.settings = { ...each.settings, ETCD_ELECTION_TIMEOUT: "10000" };
     await machines.during(async () => {
       await a.serve(["--address", a.address, "--audit-log", file("audit.log")]).untilLogged(READY);
       const invite = (): string => caOf(a).invite([`https://${a.address}:${PEER_PORT}`], Date.now() + 3_600_000);

@@ -26,6 +26,8 @@ export class Machine {
   member: MemberProcess = new MemberProcess("nobody");
   /** The command that starts the member. */
   server: readonly string[] = QUORATE;
+  /** The environment variables that the member gets besides this process's. */
+  settings: Readonly<Record<string, string>> = SETTINGS;
   /** The flags of the most recent start. */
   flags: readonly string[] = [];
   readonly #commands: RunningCommand[] = [];
@@ -55,7 +57,7 @@ export class Machine {
     this.flags = flags;
     this.member = new MemberProcess(this.address, { keptLogCharacters: 300_000 });
     const [program, args] = this.host.command(this.server[0]!, [...this.server.slice(1), ...flags]);
-    this.member.launch({ program, args, directory: this.directory, environment: { ...process.env, ...SETTINGS } });
+    this.member.launch({ program, args, directory: this.directory, environment: { ...process.env, ...this.settings } });
     return this;
   }
 
