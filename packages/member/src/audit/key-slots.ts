@@ -3,12 +3,16 @@
  * short and needs no escaping. Such a call stores only its slot's offset, a small integer. An object for each call would
  * cost the put benchmark several percent, in cache misses and garbage collection (bench/audit-log.ts).
  *
- * A slot holds its key as an encoded request: the byte 0x0a, the length, and the key.
+ * A slot holds its key as an encoded request: the byte 0x0a, the length, and the key. Slots are packed into pages in
+ * their order of arrival, which is mostly the order in which they are read again, so that the CPU prefetches them. A
+ * page is reused once all its slots are released.
  */
 import { isPlainByte } from "./json-fields.ts";
 
-const SLOT_BYTES = 128;
-const SLOTS = 8192;
+const SLOT_BYTES_MAX = 128;
+const PAGE_SHIFT = 12;
+const PAGE_BYTES = 1 << PAGE_SHIFT;
+const PAGES = 256;
 const KEY_TAG = 0x0a;
 const VALUE_TAG = 0x12;
 const LEASE_TAG = 0x18;
@@ -18,21 +22,26 @@ export const NO_SLOT = -1;
 
 export class KeySlots {
   /** The spare bytes at the end allow a key to be copied in whole words. */
-  readonly bytes: Uint8Array = new Uint8Array(SLOTS * SLOT_BYTES + 8);
+  readonly bytes: Uint8Array = new Uint8Array(PAGES * PAGE_BYTES + 8);
   readonly view: DataView = new DataView(this.bytes.buffer);
-  readonly #free = Int32Array.from({ length: SLOTS }, (_, i) => (SLOTS - 1 - i) * SLOT_BYTES);
-  #freeCount = SLOTS;
+  /** The number of slots in use in each page. */
+  readonly #counts = new Int32Array(PAGES);
+  readonly #freePages: number[] = Array.from({ length: PAGES - 1 }, (_, i) => PAGES - 1 - i);
+  /** The page that is being filled, and the offset in `bytes` of its next slot. */
+  #page = 0;
+  #nextSlot = 0;
 
   /**
    * Copies the key of the PutRequest or RangeRequest in `buffer[start, end)`, and returns its slot. Returns
    * {@link NO_SLOT} if the request is not plain or no slot is free.
    */
   take(isPut: boolean, buffer: Uint8Array, start: number, end: number): number {
-    if (this.#freeCount === 0 || end - start <= KEY_OFFSET || buffer[start] !== KEY_TAG) return NO_SLOT;
+    if (end - start <= KEY_OFFSET || buffer[start] !== KEY_TAG) return NO_SLOT;
     const length = buffer[start + 1]!;
     const keyEnd = start + KEY_OFFSET + length;
-    if (length > SLOT_BYTES - KEY_OFFSET || !hasPlainRest(isPut, buffer, keyEnd, end)) return NO_SLOT;
-    const slot = this.#free[this.#freeCount - 1]!;
+    if (length > SLOT_BYTES_MAX - KEY_OFFSET || !hasPlainRest(isPut, buffer, keyEnd, end)) return NO_SLOT;
+    if (this.#nextSlot + SLOT_BYTES_MAX > (this.#page + 1) << PAGE_SHIFT && !this.#turnPage()) return NO_SLOT;
+    const slot = this.#nextSlot;
     const { bytes, view } = this;
     bytes[slot] = KEY_TAG;
     bytes[slot + 1] = length;
@@ -48,7 +57,8 @@ export class KeySlots {
       if (!isPlainByte(byte)) return NO_SLOT;
       bytes[to] = byte;
     }
-    this.#freeCount--;
+    this.#nextSlot = to;
+    this.#counts[this.#page]!++;
     return slot;
   }
 
@@ -57,7 +67,17 @@ export class KeySlots {
   }
 
   release(slot: number): void {
-    this.#free[this.#freeCount++] = slot;
+    const page = slot >> PAGE_SHIFT;
+    if (--this.#counts[page]! === 0 && page !== this.#page) this.#freePages.push(page);
+  }
+
+  /** Starts to fill an empty page. Returns false if there is none. */
+  #turnPage(): boolean {
+    const page = this.#counts[this.#page] === 0 ? this.#page : this.#freePages.pop();
+    if (page === undefined) return false;
+    this.#page = page;
+    this.#nextSlot = page << PAGE_SHIFT;
+    return true;
   }
 }
 
