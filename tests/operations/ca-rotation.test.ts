@@ -232,7 +232,9 @@ describe("a rotation of the built-in CA", { skip: withoutNamespaces(), timeout: 
       pemOf(caOf(sleeper).memberKey()) + readFileSync(join(caOf(sleeper).directory, "member.pem"), "latin1");
     assert.ok([0, 403].includes(await statusOf(a, PEER_PORT, "/members", removed)));
     // A voter that runs when it is removed confirms the deletion.
-    assert.doesNotMatch(await a.run(`cluster remove ${b.address} --yes`), /CA key/);
+    const removal = await a.run(`cluster remove ${b.address} --yes`);
+    assert.doesNotMatch(removal, /CA key/);
+    assert.match(removal, new RegExp(`The certificate of ${b.address} still gives full access`));
     assert.equal(caOf(b).hasKey, false);
   });
 });

@@ -174,7 +174,7 @@ export class ChangeExecutor {
     return true;
   }
 
-  /** Recommends a rotation of the built-in CA if a voter that was just removed has not deleted the CA key. */
+  /** Says what the members that were just removed still hold, and recommends a rotation if that is the CA key. */
   async #adviseRotation(before: StatusReport, after: StatusReport): Promise<void> {
     const removed = before.members.filter(({ id }) => !after.members.some((each) => each.id === id));
     const holdersIn = ({ members }: StatusReport): typeof removed =>
@@ -184,6 +184,10 @@ export class ChangeExecutor {
     while (holders.some(({ report }) => report?.ca !== undefined) && performance.now() < deadlineMs) {
       await sleep(KEY_DELETION_POLL_MS);
       holders = await this.fetchStatus().then(holdersIn, () => holders);
+    }
+    for (const each of hasOwnCa(after.members) ? removed : []) {
+      if (holders.includes(each)) continue;
+      printLine(`The certificate of ${nameOf(each)} still gives full access: wipe its data directory, or revoke it.`);
     }
     if (holders.length === 0) return;
     const advice = keyLeftFinding(holders.map(nameOf));
