@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { test } from "node:test";
 import { heldWhileStarting } from "./starting-peer-port.ts";
 
-test("a starting member serves only its registry, and later only the connections that the voters' registries admit", () => {
+test("a starting member serves only its registry and identity, and later only the connections that the voters' registries admit", () => {
   const waiting: (() => void)[] = [];
   const registry = { hasAskedVoters: false, afterAskingVoters: (then: () => void) => void waiting.push(then) };
   const served: string[] = [];
@@ -12,11 +12,12 @@ test("a starting member serves only its registry, and later only the connections
   const call = (url: string, socket: object): void => port({ url, socket } as IncomingMessage, {} as ServerResponse);
   call("/raft", member);
   call("/members/registry?wait", member);
+  call("/members/identity", member);
   call("/members/database?/members/registry", revoked);
-  assert.deepEqual(served, ["/members/registry?wait"]);
+  assert.deepEqual(served, ["/members/registry?wait", "/members/identity"]);
   revoked.destroyed = true;
   registry.hasAskedVoters = true;
   for (const then of waiting) then();
   call("/version", member);
-  assert.deepEqual(served, ["/members/registry?wait", "/raft", "/version"]);
+  assert.deepEqual(served, ["/members/registry?wait", "/members/identity", "/raft", "/version"]);
 });

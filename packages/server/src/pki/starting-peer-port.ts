@@ -9,14 +9,19 @@ import type { RequestListener } from "node:http";
 import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
 import { ROUTES } from "../peers/routes.ts";
 
-/** Wraps the peer port's router. Requests for the registry pass, because members that start together ask each other. */
+/**
+ * Members that start together ask each other for the registry. Members that have moved ask each other for their identity
+ * before they start.
+ */
+const NEVER_HELD: readonly string[] = [ROUTES.registry.path, ROUTES.identity.path];
+
+/** Wraps the peer port's router. */
 export function heldWhileStarting(
   registry: Pick<RegistryService, "hasAskedVoters" | "afterAskingVoters">,
   router: RequestListener,
 ): RequestListener {
   return (request, response) => {
-    if (registry.hasAskedVoters || request.url?.split("?")[0] === ROUTES.registry.path)
-      return router(request, response);
+    if (registry.hasAskedVoters || NEVER_HELD.includes(request.url!.split("?")[0]!)) return router(request, response);
     registry.afterAskingVoters(() => {
       if (registry.hasAskedVoters && !request.socket.destroyed) router(request, response);
       else request.socket.destroy();
