@@ -25,3 +25,12 @@ test("a member at another URL than its listed one does not issue itself a join t
   const views = [1n, 2n, 3n].map((id) => ({ id, isLearner: false, hasLeader: id !== 1n }));
   assert.deepEqual([whenToRejoin(1n, views), whenToRejoin(1n, views, true)], ["now", "never"]);
 });
+
+test("a member that has missed a rotation of the CA does not issue itself a join token", () => {
+  const withOldKeyAt = (stale: bigint): string =>
+    whenToRejoin(
+      1n,
+      [1n, 2n, 3n].map((id) => ({ id, isLearner: false, hasLeader: id !== 1n, hasOldCaKey: id === stale })),
+    );
+  assert.deepEqual([withOldKeyAt(1n), withOldKeyAt(2n)], ["never", "now"]);
+});

@@ -9,6 +9,8 @@ export interface PeerView {
   readonly isLearner: boolean;
   /** True if the peer has responded and reported a leader. */
   readonly hasLeader: boolean;
+  /** True if a peer reports that this member has not completed a rotation of the CA. Default: false. */
+  readonly hasOldCaKey?: boolean;
 }
 
 /**
@@ -16,7 +18,8 @@ export interface PeerView {
  * operator:
  * - "now": a quorum of the voters reports a leader.
  * - "later": the other voters are enough for a quorum, but too few of them report a leader yet.
- * - "never": waiting cannot help, because the member was removed, or the other voters are too few for a quorum.
+ * - "never": waiting cannot help, because the member was removed, the other voters are too few for a quorum, or the
+ *   member has only an old CA's key, whose join tokens the cluster rejects.
  *
  * `members` is the member list from a peer, or else the last list that this member knew. `isElsewhere` is true if this
  * member runs at a different URL than that list has for it. The result is then "never", because this machine may be a
@@ -29,6 +32,7 @@ export function whenToRejoin(
 ): "now" | "later" | "never" {
   const own = members.find(({ id }) => id === memberId);
   if (own === undefined || isElsewhere) return "never";
+  if (own.hasOldCaKey === true) return "never";
   assert(!own.hasLeader, "a member that rejoins takes no part in its cluster");
   const voters = members.filter(({ isLearner }) => !isLearner);
   const quorum = Math.floor(voters.length / 2) + 1;

@@ -9,7 +9,7 @@ import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { isAwaitedReplacement, readmit } from "@quorate/lifecycle/repair/readmission";
 import { BootstrapError, fanOut, type Platform } from "@quorate/member";
-import type { Member } from "@quorate/membership";
+import { idText, type Member } from "@quorate/membership";
 import { type Config, electionMsOf } from "../config/config.ts";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { rescueCommandFor } from "../data-directory/salvage-advice.ts";
@@ -139,9 +139,13 @@ async function issueOwnJoinToken(
   );
   const asked = list.kind === "answered" ? list.members.filter(({ id }) => id !== cached.memberId) : [];
   const { answers } = await fanOut(asked, (member) => client.report(member, cached.clusterId, RESPONSE_TIMEOUT_MS));
+  const withOldCaKey = [...answers.values()].flatMap((each) =>
+    each.kind === "reported" ? (each.report.ca?.waitingMembers ?? []) : [],
+  );
   const memberStates = (list.kind === "answered" ? list : cached).members.map((member) => {
     const outcome = answers.get(member);
-    return { ...member, hasLeader: outcome?.kind === "reported" && outcome.report.leader !== null };
+    const hasLeader = outcome?.kind === "reported" && outcome.report.leader !== null;
+    return { ...member, hasLeader, hasOldCaKey: withOldCaKey.includes(member.name || idText(member.id)) };
   });
   const listed = memberStates.find(({ id }) => id === cached.memberId)?.peerUrls ?? [];
   const when = whenToRejoin(cached.memberId, memberStates, !listed.includes(config.advertisePeerUrls[0]!));
