@@ -2,9 +2,11 @@
  * Keeps a member's or observer's CA files in step with the state of CA rotation. It is the part of a rotation that
  * needs no other machine; rotation-controller.ts does the rest.
  */
+
 import { type Log, throwIfBroken } from "@quorate/platform";
 import { type CaTrust, trustOf } from "./ca-trust.ts";
-import { type CaSuccession, type Rotation, sortedJson, successionOf } from "./rotation.ts";
+import { canonicalJson } from "./canonical-json.ts";
+import { type CaSuccession, type Rotation, successionOf } from "./rotation.ts";
 
 /** A machine's CA files. Each write is atomic and durable. Any member may throw a system error. */
 export interface CaStore {
@@ -61,7 +63,7 @@ export class CaInstaller {
     const { latest } = succession;
     const trust = trustOf(state, latest.fingerprint === this.#ownCa ? { ...succession, issuer: latest } : succession);
     const { issuer, trusted, former, chain } = trust;
-    const json = sortedJson([chain, [[issuer], trusted, former].map((cas) => cas.map((ca) => ca.fingerprint))]);
+    const json = canonicalJson([chain, [[issuer], trusted, former].map((cas) => cas.map((ca) => ca.fingerprint))]);
     if (json === this.#installed && !isForced) return true;
     this.#installed = "";
     try {

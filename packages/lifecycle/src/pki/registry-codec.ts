@@ -6,8 +6,10 @@
  *
  * Equal registries have equal encodings, so the checksum also serves as the digest by which machines compare them.
  */
+
 import { createHash } from "node:crypto";
-import { canonicalJson, type Issued, Registry, type Revocation } from "./registry.ts";
+import { canonicalJson } from "./canonical-json.ts";
+import { type Issued, Registry, type Revocation } from "./registry.ts";
 import { parseRotation } from "./rotation.ts";
 
 /** The text is not an intact registry. */

@@ -12,6 +12,7 @@
  *
  * All IDs and fingerprints are lower-case hexadecimal. All times are in milliseconds since 1970.
  */
+import { canonicalJson } from "./canonical-json.ts";
 import { isCaDropped, mergeRotations, type Rotation } from "./rotation.ts";
 
 export type CredentialKind = "client" | "observer" | "member" | "joinToken" | "observerToken";
@@ -181,15 +182,6 @@ export class Registry implements RegistryParts {
   liveRevocationIds(kind: RevocationTarget["kind"], value: string): string[] {
     return this.liveRevocations(kind, value).map(({ id }) => id);
   }
-}
-
-/** Encodes a JSON value with sorted object keys, so that equal values give equal text. */
-export function canonicalJson(value: unknown): string {
-  return JSON.stringify(value, (_key, each: unknown) =>
-    typeof each === "object" && each !== null && !Array.isArray(each)
-      ? Object.fromEntries(Object.entries(each).sort(([a], [b]) => compareText(a, b)))
-      : each,
-  );
 }
 
 function mergeIssued(own: readonly Issued[], others: readonly Issued[]): Issued[] {

@@ -6,9 +6,10 @@
  */
 import { throwIfBroken } from "@quorate/platform";
 import { CROSS_CERTIFICATES_MAX } from "./ca-trust.ts";
+import { canonicalJson } from "./canonical-json.ts";
 import type { Issued, Registry } from "./registry.ts";
 import { RegistryRefusal } from "./revocation.ts";
-import { type Ca, isCaDropped, type MemberPin, NO_ROTATION, Phase, Progress, pinsOf, sortedJson } from "./rotation.ts";
+import { type Ca, isCaDropped, type MemberPin, NO_ROTATION, Phase, Progress, pinsOf } from "./rotation.ts";
 import { ROTATIONS_MAX, signedTextOf } from "./rotation-admission.ts";
 import type { RotationController, RotationDeps } from "./rotation-controller.ts";
 import { presentedOf, revocationOf } from "./verdict.ts";
@@ -113,7 +114,7 @@ export class RotationAdmin {
     if (this.#isResumable()) return;
     const pins = this.#pins();
     const keysIn = ({ members, observers }: Pins): string =>
-      sortedJson([...members, ...observers].map(({ key }) => key));
+      canonicalJson([...members, ...observers].map(({ key }) => key));
     if (keysIn(pins) !== keysIn(confirmed))
       throw new RegistryRefusal(
         "the members or observers have changed since the plan was shown: run the command again",

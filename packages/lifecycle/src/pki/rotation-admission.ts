@@ -8,6 +8,7 @@
  * - A rotation's plan, with its pins, is accepted only if the new CA's key has signed it.
  * - Once a rotation is known to have reached {@link Phase.Retired}, no older key can introduce a CA that replaces it.
  */
+import { canonicalJson } from "./canonical-json.ts";
 import {
   type Ca,
   type CaRotation,
@@ -17,7 +18,6 @@ import {
   type Rotation,
   type RotationPlan,
   rotationsOf,
-  sortedJson,
   successionOf,
 } from "./rotation.ts";
 
@@ -36,7 +36,7 @@ export interface RotationVerifier {
 
 /** Returns the text that the new CA's key signs. */
 export function signedTextOf(plan: RotationPlan): string {
-  return `quorate CA rotation ${sortedJson(plan)}`;
+  return `quorate CA rotation ${canonicalJson(plan)}`;
 }
 
 /**

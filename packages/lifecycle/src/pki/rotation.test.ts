@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { FAKE_VERIFIER, fakeCa, fakeSigner } from "../testing/fake-ca.ts";
 import { trustOf } from "./ca-trust.ts";
+import { canonicalJson } from "./canonical-json.ts";
 import {
   type CaRotation,
   isCaDropped,
@@ -11,7 +12,6 @@ import {
   Phase,
   parseRotation,
   type Rotation,
-  sortedJson,
   successionOf,
 } from "./rotation.ts";
 import { admitRotations, signedTextOf } from "./rotation-admission.ts";
@@ -52,8 +52,8 @@ test("the merge is commutative, associative and idempotent, also for fields of l
   for (let round = 0; round < 1000; round++) {
     const [a, b, c] = [randomState(random), randomState(random), randomState(random)];
     const merged = mergeRotations(a, b);
-    assert.equal(sortedJson(merged), sortedJson(mergeRotations(b, a)));
-    assert.equal(sortedJson(mergeRotations(merged, c)), sortedJson(mergeRotations(a, mergeRotations(b, c))));
+    assert.equal(canonicalJson(merged), canonicalJson(mergeRotations(b, a)));
+    assert.equal(canonicalJson(mergeRotations(merged, c)), canonicalJson(mergeRotations(a, mergeRotations(b, c))));
     assert.equal(mergeRotations(merged, structuredClone(a)), merged);
     assert.notEqual(parseRotation(merged), null);
     assert.ok(!isCaDropped(a, "first") || isCaDropped(merged, "first"));

@@ -8,6 +8,7 @@
  *
  * Invariant: every field only grows in a merge, so no phase moves backwards and no removed member's pin comes back.
  */
+import { canonicalJson } from "./canonical-json.ts";
 
 /** The fields of a credential that matter to a rotation; verdict.ts describes them. */
 interface Presented {
@@ -136,14 +137,7 @@ function join(a: unknown, b: unknown): unknown {
   if (typeof a === "number" && typeof b === "number") return Math.max(a, b);
   const rankOf = (value: unknown): number => (isObject(value) ? 2 : typeof value === "number" ? 1 : 0);
   if (rankOf(a) !== rankOf(b)) return rankOf(a) > rankOf(b) ? a : b;
-  return sortedJson(a) >= sortedJson(b) ? a : b;
-}
-
-/** Encodes a value with sorted object keys, so that equal values give equal text. */
-export function sortedJson(value: unknown): string {
-  const sorted = (each: object): object =>
-    Object.fromEntries(Object.entries(each).sort(([a], [b]) => (a < b ? -1 : 1)));
-  return JSON.stringify(value, (_name, each: unknown) => (isObject(each) ? sorted(each) : each));
+  return canonicalJson(a) >= canonicalJson(b) ? a : b;
 }
 
 /** Validates a decoded state. Returns null if it is malformed. */
