@@ -2,6 +2,7 @@
  * The backup section of the health report of a member that runs with --backup-to. Ages are measured on the member's
  * monotonic clock, at the time of the report.
  */
+import { shellQuote } from "./shell-quoting.ts";
 
 /** The values of the --backup-* flags, in command-line syntax. Earlier releases recorded only --backup-to. */
 export interface BackupSettings {
@@ -50,12 +51,8 @@ export function backupSettingsIn(json: string): BackupSettings | undefined {
 /** Formats the settings as shell-quoted flags, each preceded by a space; "" without settings. */
 export function backupFlags(settings: BackupSettings | undefined): string {
   return SETTING_NAMES.map((name) =>
-    settings?.[name] === undefined ? "" : ` ${FLAG_PREFIXES[name]}${shellWord(settings[name])}`,
+    settings?.[name] === undefined ? "" : ` ${FLAG_PREFIXES[name]}${shellQuote(settings[name])}`,
   ).join("");
-}
-
-function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 export interface BackupsReport {

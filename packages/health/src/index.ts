@@ -71,6 +71,7 @@ export {
   type WriteTimes,
 } from "./report.ts";
 export type { CaReport, InsecureSetting, SecurityReport } from "./security-reports.ts";
+export { shellQuote } from "./shell-quoting.ts";
 export {
   type Fullness,
   fullnessOf,

@@ -2,9 +2,10 @@
  * Builds the command lines that the CLI suggests to the user. They include how this program is invoked and which
  * cluster is meant, so that they work when pasted.
  */
+
 import { existsSync, realpathSync } from "node:fs";
 import { delimiter, dirname, join, relative, resolve } from "node:path";
-import { shellQuote } from "@quorate/platform";
+import { shellQuote } from "@quorate/health";
 import { type OptionValues, textOf } from "./option-parser.ts";
 
 export { shellQuote };

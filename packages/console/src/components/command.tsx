@@ -2,7 +2,7 @@
  * Builds shell commands for the operator to copy. The commands get a CA flag if the members use TLS, and a user flag if
  * authentication is enabled. Words in capitals are placeholders that the operator must fill in.
  */
-import { hasOwnCa, isLocalCommand, type ReportedMember } from "@quorate/health";
+import { hasOwnCa, isLocalCommand, type ReportedMember, shellQuote } from "@quorate/health";
 import type { LoginState } from "../member/api-client.ts";
 import { CERTIFICATE_TOKEN } from "../member/local-proxy.ts";
 
@@ -24,8 +24,8 @@ function accessFlags(members: readonly ReportedMember[], user: string | null): s
   // Omit --cacert if the cluster uses Quorate's built-in CA. On a member's machine, the command then finds both the CA
   // and a client certificate automatically. With --cacert alone it would have no client certificate, and be rejected.
   const caFlag = urls.some(isSecure) && !hasOwnCa(members) ? " --cacert=CA-FILE" : "";
-  const caller = user === null ? "" : ` --user=${quoted(user)}`;
-  return `--endpoints=${urls.map(quoted).join(",")}${caFlag}${caller}`;
+  const caller = user === null ? "" : ` --user=${shellQuote(user)}`;
+  return `--endpoints=${urls.map(shellQuote).join(",")}${caFlag}${caller}`;
 }
 
 /**
@@ -37,14 +37,14 @@ export function clusterCommand(members: readonly ReportedMember[], words: string
   const urls = members.flatMap(({ clientUrls, isLearner, kind }) =>
     isLearner || kind === "silent" ? [] : clientUrls.slice(0, 1),
   );
-  const caller = user === null ? "" : ` --user=${quoted(user)} --password=PASSWORD`;
-  return `quorate cluster ${words} --endpoints=${urls.map(quoted).join(",")}${caller}`;
+  const caller = user === null ? "" : ` --user=${shellQuote(user)} --password=PASSWORD`;
+  return `quorate cluster ${words} --endpoints=${urls.map(shellQuote).join(",")}${caller}`;
 }
 
 /** Builds a curl command. `flags` are curl's own flags, such as "-T FILE". */
 export function curl(flags: string, url: string, user: string | null): string {
   const caFlag = isSecure(url) ? " --cacert CA-FILE" : "";
-  const caller = user === null ? "" : ` -u ${quoted(user)}`;
+  const caller = user === null ? "" : ` -u ${shellQuote(user)}`;
   return `curl${caFlag}${caller} ${flags} ${url}`;
 }
 
@@ -58,11 +58,6 @@ export function userOfCommands({ isAuthenticationOn, lastUser, session }: LoginS
 
 function isSecure(url: string): boolean {
   return url.startsWith("https:");
-}
-
-/** Quotes the text as one shell word. */
-function quoted(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 /**

@@ -3,6 +3,7 @@
  * removed, or has lost its data. Names and URLs come from configurations, including those of other members, so each is
  * shell-quoted.
  */
+import { shellQuote } from "@quorate/health";
 import { idText, type Member } from "@quorate/membership";
 import type { ClusterMember } from "./initial-cluster.ts";
 
@@ -61,7 +62,7 @@ export function addAdvice(own: ClusterMember, members: readonly Member[]): strin
   // for such a member, so use its ID.
   const nameOf = (member: Member): string => (isOwn(member) ? own.name : member.name || idText(member.id));
   const list = members.flatMap((member) => member.peerUrls.map((url) => `${nameOf(member)}=${url}`)).join(",");
-  return `the cluster's members are --initial-cluster=${word(list)}`;
+  return `the cluster's members are --initial-cluster=${shellQuote(list)}`;
 }
 
 /**
@@ -107,8 +108,8 @@ export function learnerAdvice(own: ClusterMember, others: readonly Member[], for
 function addCommand({ name, peerUrls }: ClusterMember, others: readonly Member[], isLearner: boolean): string {
   const learner = isLearner ? " --learner" : "";
   // After "--", a name that begins with a dash is not parsed as a flag.
-  const named = `${name.startsWith("-") ? "-- " : ""}${word(name)}`;
-  return `${ctl(others)} member add${learner} --peer-urls=${word(peerUrls.join(","))} ${named}`;
+  const named = `${name.startsWith("-") ? "-- " : ""}${shellQuote(name)}`;
+  return `${ctl(others)} member add${learner} --peer-urls=${shellQuote(peerUrls.join(","))} ${named}`;
 }
 
 function ctl(members: readonly Member[]): string {
@@ -121,17 +122,12 @@ function ctl(members: readonly Member[]): string {
  */
 function endpoints(members: readonly Member[]): string {
   const urls = members.flatMap((each) => each.clientUrls);
-  return `--endpoints=${urls.length === 0 ? "ANOTHER-MEMBER:2379" : word(urls.join(","))}`;
+  return `--endpoints=${urls.length === 0 ? "ANOTHER-MEMBER:2379" : shellQuote(urls.join(","))}`;
 }
 
 function tlsNote(members: readonly Member[]): string {
   const isSecure = members.some(({ clientUrls }) => clientUrls.some((url) => url.startsWith("https:")));
   return isSecure ? " (these commands need the cluster's --cacert, and perhaps --cert, --key and --user)" : "";
-}
-
-/** Returns `text` as a single shell word, quoted if necessary. */
-function word(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
 /**

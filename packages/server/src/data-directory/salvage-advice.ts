@@ -1,7 +1,7 @@
 /** The advice that error messages give for salvaging data from a corrupt data directory. */
 
+import { shellQuote } from "@quorate/health";
 import { hasWalElsewhere, type MemberPaths, stagedIn } from "@quorate/lifecycle";
-import { shellQuote } from "@quorate/platform";
 import { NodeDisk } from "../system/disk.ts";
 
 /**

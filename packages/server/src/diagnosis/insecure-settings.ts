@@ -7,7 +7,7 @@
  * none, because it gives nobody access.
  */
 import { resolve } from "node:path";
-import type { InsecureSetting } from "@quorate/health";
+import { type InsecureSetting, shellQuote } from "@quorate/health";
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import type { Config } from "../config/config.ts";
 import { environmentName } from "../config/flags.ts";
@@ -286,7 +286,7 @@ function* host(config: Config, state: SecurityState): Iterable<InsecureSetting> 
     yield {
       id: "data-directory-permissions",
       risk: `The permissions of ${directories.join(" and ")} do not keep other users of this machine away from the data.`,
-      remedy: `Run "chmod 700 ${directories.map(shellWord).join(" ")}".`,
+      remedy: `Run "chmod 700 ${directories.map(quotedAbsolutePath).join(" ")}".`,
     };
   }
   const keys = openToOthers([
@@ -299,7 +299,7 @@ function* host(config: Config, state: SecurityState): Iterable<InsecureSetting> 
     yield {
       id: "key-file-permissions",
       risk: `The permissions of ${keys.join(" and ")} do not keep other users of this machine away from a private key.`,
-      remedy: `Run "chmod o-rwx ${keys.map(shellWord).join(" ")}".`,
+      remedy: `Run "chmod o-rwx ${keys.map(quotedAbsolutePath).join(" ")}".`,
     };
   }
   if (!config.isSynced) {
@@ -354,7 +354,6 @@ function listOf(urls: readonly ServiceUrl[]): string {
 }
 
 /** Returns the path as one word for a POSIX shell, absolute so that the command works in any directory. */
-function shellWord(path: string): string {
-  const absolute = resolve(path);
-  return /^[\w./@:+=,-]+$/.test(absolute) ? absolute : `'${absolute.replaceAll("'", "'\\''")}'`;
+function quotedAbsolutePath(path: string): string {
+  return shellQuote(resolve(path));
 }

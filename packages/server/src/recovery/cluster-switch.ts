@@ -13,6 +13,7 @@
 
 import { chownSync, cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
+import { shellQuote } from "@quorate/health";
 import { markerPath } from "@quorate/lifecycle";
 import { askForJoinToken } from "@quorate/lifecycle/bootstrap/secret-discovery";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
@@ -28,7 +29,7 @@ import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { isOwnCa } from "@quorate/lifecycle/pki/recovered-ca";
 import { BootstrapError, fanOut, type Platform } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
-import { shellQuote, silentLog, throwIfBroken } from "@quorate/platform";
+import { silentLog, throwIfBroken } from "@quorate/platform";
 import { Handshakes } from "../bootstrap/discovery-handshake.ts";
 import { type Config, electionMsOf } from "../config/config.ts";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
