@@ -1,7 +1,9 @@
 /** Formats the plan and the outcome of a CA rotation. Names and addresses come from certificates, so they are escaped. */
+
 import { timeText } from "@quorate/health";
-import { quoted } from "@quorate/platform";
 import type { ObserverPin, OldClientList, Pins, RotationStatus } from "@quorate/server/rotation-requests";
+import { shownText } from "./credential-table.ts";
+import { alignedText } from "./expiry-report.ts";
 
 /** `program` is what the user types to run `quorate`. */
 export function pinsText({ members, observers, downIds }: Pins, program: string): string {
@@ -17,7 +19,7 @@ export function pinsText({ members, observers, downIds }: Pins, program: string)
   ];
   return [
     "Only these machines get certificates of the new CA:",
-    tableOf(rows),
+    indentedTable(rows),
     ...(downIds.length === 0
       ? []
       : [`If a member's disk is not in your hands, first run:  ${program} cluster remove NAME`]),
@@ -28,7 +30,7 @@ export function pinsText({ members, observers, downIds }: Pins, program: string)
 /** Returns a line for the members, and one for the observers, that still have certificates of the old CA. */
 export function waitingText({ waitingMembers, waitingObservers }: RotationStatus): string[] {
   const nameOf = ({ name, address }: ObserverPin): string => name || address;
-  const listOf = (names: readonly string[]): string => names.map(printable).join(", ");
+  const listOf = (names: readonly string[]): string => names.map(shownText).join(", ");
   return [
     waitingMembers.length > 0 &&
       `Members that get their certificate, and delete the old key, when they start: ${listOf(waitingMembers)}`,
@@ -44,25 +46,18 @@ export function oldClientsText({ clients, silentMembers, hasObservers }: OldClie
       : [name, `connected ${timeText(seenAtMs)} from ${address}`],
   );
   const unasked =
-    silentMembers.length === 0 ? "" : `\nNot counted: connections to ${silentMembers.map(printable).join(", ")}.`;
+    silentMembers.length === 0 ? "" : `\nNot counted: connections to ${silentMembers.map(shownText).join(", ")}.`;
   const list =
     rows.length === 0
       ? "No client is known to use the old CA."
-      : `Clients that still use the old CA:\n${tableOf(rows)}`;
+      : `Clients that still use the old CA:\n${indentedTable(rows)}`;
   const atObservers = hasObservers
     ? '\nNot counted: connections to observers. While an observer has old clients, it logs "clients still use the old CA" once a minute.'
     : "";
   return list + unasked + atObservers;
 }
 
-function tableOf(rows: readonly (readonly string[])[]): string {
-  const cells = rows.map((row) => row.map(printable));
-  const widths = (cells[0] ?? []).map((_, column) => Math.max(...cells.map((row) => row[column]!.length)));
-  return cells
-    .map((row) => `  ${row.map((cell, column) => cell.padEnd(widths[column]!)).join("  ")}`.trimEnd())
-    .join("\n");
-}
-
-function printable(text: string): string {
-  return quoted(text).slice(1, -1);
+function indentedTable(rows: readonly (readonly string[])[]): string {
+  // The empty first column indents each row by the gap between columns.
+  return alignedText(rows.map((row) => ["", ...row.map(shownText)]));
 }

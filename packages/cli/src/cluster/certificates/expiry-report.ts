@@ -308,7 +308,7 @@ function tableOf(rows: readonly Row[], nowMs: number): string {
 
 /** Formats rows of equally many cells as left-aligned columns. */
 export function alignedText(lines: readonly (readonly string[])[]): string {
-  const widths = lines[0]!.map((_, i) => Math.max(...lines.map((line) => line[i]!.length)));
+  const widths = (lines[0] ?? []).map((_, i) => Math.max(...lines.map((line) => line[i]!.length)));
   return lines
     .map((line) =>
       line
