@@ -1,7 +1,7 @@
 /** An HTTP/1.1 client for one member's client port. Its errors say whether the member may have executed the request. */
 import { Agent, type IncomingMessage, type OutgoingHttpHeaders, request as startRequest } from "node:http";
 import { connect, type Socket } from "node:net";
-import { CONSOLE_PROTOCOL } from "@quorate/api";
+import { CERTIFICATE_REFUSED, CONSOLE_PROTOCOL } from "@quorate/api";
 import { UnusableClientFile } from "@quorate/client/client-file";
 import type { TlsDialer } from "@quorate/client/machine";
 import { type Address, addressText, problemOf } from "../cluster/connection/endpoint-client.ts";
@@ -161,7 +161,8 @@ async function reasonIn(response: IncomingMessage): Promise<string> {
   if (text.includes("asks for a client certificate")) {
     return "it requires a client certificate: give --client-file, or --cert and --key";
   }
-  return `it rejects the client certificate: ${text.replace(/^certificate refused: /, "").slice(0, REASON_LENGTH_MAX)}`;
+  const reason = text.startsWith(CERTIFICATE_REFUSED) ? text.slice(CERTIFICATE_REFUSED.length) : text;
+  return `it rejects the client certificate: ${reason.slice(0, REASON_LENGTH_MAX)}`;
 }
 
 const CLAUSES: Readonly<Record<string, string>> = {

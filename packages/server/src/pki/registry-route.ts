@@ -9,7 +9,9 @@
  *
  * With ?majority, the member first merges the registries of a majority of the voters, and a header says that it has.
  */
+
 import type { Socket } from "node:net";
+import { CERTIFICATE_REFUSED } from "@quorate/api";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import { REGISTRY_BYTES_MAX } from "@quorate/lifecycle/pki/registry-codec";
 import { type FetchOutcome, HOLD_MS, type RegistryRequest } from "@quorate/lifecycle/pki/registry-deps";
@@ -24,8 +26,6 @@ import { ROUTES } from "../peers/routes.ts";
 const LOST_HEADER = "x-quorate-registry-lost";
 const MAJORITY_HEADER = "x-quorate-registry-majority";
 const MEMBER_HEADER = "x-server-from";
-/** The start of the body with which a member rejects a certificate (tls/acceptor.ts). */
-const REFUSED = "certificate refused: ";
 
 export interface RegistryFetch extends RegistryRequest {
   /** The cluster ID and the caller's own ID, in hexadecimal. */
@@ -69,8 +69,8 @@ export async function fetchRegistry(
 
 function outcomeOf({ status, headers, body }: BufferedResponse, memberId: string): FetchOutcome | null {
   if (status === 404) return { kind: "unsupported" };
-  if (status === 403 && textOf(body).startsWith(REFUSED)) {
-    return { kind: "rejected", why: textOf(body).slice(REFUSED.length) };
+  if (status === 403 && textOf(body).startsWith(CERTIFICATE_REFUSED)) {
+    return { kind: "rejected", why: textOf(body).slice(CERTIFICATE_REFUSED.length) };
   }
   // Another member may have taken over the address, and must not count twice toward a quorum.
   if ((status !== 200 && status !== 304) || headerOf(headers, MEMBER_HEADER) !== memberId) return null;

@@ -2,8 +2,10 @@
  * A gRPC client for a single endpoint, with a timeout for each call. `cluster status` creates one for every endpoint
  * that it is given or discovers.
  */
+
 import { connect } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { CERTIFICATE_REFUSED } from "@quorate/api";
 import { AuthenticateRequest, AuthenticateResponse, type Init, type MessageType } from "@quorate/api/messages";
 import { CLIENT_PORT_CLOSED } from "@quorate/health";
 import type { Clock, Timers } from "@quorate/platform";
@@ -38,7 +40,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
     "Open its client port to this machine: check the firewall, and its --listen-client-urls and --advertise-client-urls",
   ],
   [
-    /certificate refused: .*revoked/,
+    new RegExp(`${CERTIFICATE_REFUSED}.*revoked`),
     'On the machine of a voter, "quorate cluster client NAME" issues a new client file',
   ],
   [/user name is empty/, "The cluster requires authentication: give --user NAME:PASSWORD"],
