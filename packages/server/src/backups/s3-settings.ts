@@ -3,11 +3,13 @@
  * The SDK can do this too, but it does not clean up values, and its default addressing style fails with most
  * S3-compatible servers.
  */
+
 import { readFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { externalDataInterceptor, parseKnownFiles } from "@smithy/core/config";
+import { decodeText } from "../system/text-decoding.ts";
 
 /** The non-empty AWS_* environment variables, each passed through {@link cleanValue}, and HOME. */
 export type Variables = Readonly<Partial<Record<string, string>>>;
@@ -56,8 +58,7 @@ export function variablesOf(environment: NodeJS.ProcessEnv): Variables {
 
 /** Reads a text file in UTF-8, or in the UTF-16 that Windows PowerShell writes. Throws file system errors. */
 export function readText(path: string): string {
-  const bytes = readFileSync(path);
-  return bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf16le" : "utf8");
+  return decodeText(readFileSync(path));
 }
 
 /**

@@ -3,8 +3,10 @@
  * ignored. Likely mistakes are logged. Some values that etcd rejects are accepted because they are unambiguous, such as
  * a number for a name or a string for a list.
  */
+
 import { readFileSync } from "node:fs";
 import { type Log, parseDurationMs } from "@quorate/platform";
+import { decodeText } from "../system/text-decoding.ts";
 import { FLAGS, type Flag, SETTING_BY_NAME } from "./flags.ts";
 import { ConfigError, type Settings, valueProblem } from "./settings.ts";
 import type { FileDocument, FileMap, FileScalar, FileValue, FileWarning } from "./yaml.ts";
@@ -318,15 +320,7 @@ function editDistance(a: string, b: string, enough: number): number {
  */
 export function textOf(bytes: Buffer): string {
   // Concatenated files can also have byte order marks in the middle.
-  return decoded(bytes)
+  return decodeText(bytes)
     .replace(/\r\n|[\r\u0085\u2028\u2029]/g, "\n")
     .replace(/^\ufeff+/gm, "");
-}
-
-function decoded(bytes: Buffer): string {
-  const mark = bytes.length < 2 ? 0 : bytes.readUInt16BE(0);
-  if (mark !== 0xfffe && mark !== 0xfeff) return bytes.toString("utf8");
-  const whole = bytes.subarray(0, bytes.length & ~1);
-  const text = (mark === 0xfffe ? whole : Buffer.from(whole).swap16()).toString("utf16le").toWellFormed();
-  return whole.length === bytes.length ? text : `${text}\ufffd`;
 }

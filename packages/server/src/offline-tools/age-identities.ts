@@ -1,8 +1,10 @@
 /** Reads the files that --identity names: age private keys, one per line, as `age-keygen` writes them. */
+
 import { closeSync, openSync, readSync } from "node:fs";
 import { homedir } from "node:os";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { hasPrivateKey, isIdentity } from "../config/age-keys.ts";
+import { decodeText } from "../system/text-decoding.ts";
 import { FileError } from "./errors.ts";
 import { isAge } from "./file-type-detection.ts";
 
@@ -67,5 +69,5 @@ function readText(path: string): string {
   }
   if (sizeBytes > FILE_BYTES_MAX)
     throw new RefusedError(`the identity file ${path} is larger than 1 MiB, so it is another kind of file`);
-  return bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf16le" : "utf8", 0, sizeBytes);
+  return decodeText(bytes.subarray(0, sizeBytes));
 }

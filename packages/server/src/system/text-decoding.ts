@@ -1,0 +1,13 @@
+/** Decodes text files in the encodings that common editors and Windows PowerShell write. */
+
+/**
+ * Decodes UTF-16 if the bytes begin with its byte order mark, in either byte order, and otherwise UTF-8. A byte order
+ * mark stays in the text as U+FEFF. Invalid bytes become U+FFFD. Does not modify `bytes`.
+ */
+export function decodeText(bytes: Buffer): string {
+  const mark = bytes.length < 2 ? 0 : bytes.readUInt16BE(0);
+  if (mark !== 0xfffe && mark !== 0xfeff) return bytes.toString("utf8");
+  const whole = bytes.subarray(0, bytes.length & ~1);
+  const text = (mark === 0xfffe ? whole : Buffer.from(whole).swap16()).toString("utf16le").toWellFormed();
+  return whole.length === bytes.length ? text : `${text}\ufffd`;
+}
