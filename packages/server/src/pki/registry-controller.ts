@@ -167,13 +167,12 @@ export class RegistryController {
    * Returns the handler of the registry's route, and wraps that of replication streams to learn which observers
    * connect.
    */
-  handlers({ observe }: RouteHandlers): RouteHandlers {
-    const { member } = this.#running!;
+  handlers(member: Member, { observe }: RouteHandlers): RouteHandlers {
     return {
       ...certificateRoutes(this.operationsOn(member), member),
       registry: (call) => {
         const isMember = this.gate.presentedOn(call.request.socket)?.kind === "member";
-        serveRegistry(this.service, idText(this.#running!.member.id), !isMember, call);
+        serveRegistry(this.service, idText(member.id), !isMember, call);
       },
       observe: (call) => {
         const presented = this.gate.presentedOn(call.request.socket);

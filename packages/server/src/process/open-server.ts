@@ -361,7 +361,7 @@ export async function openServer(
           ...port.handlers,
           ...joinController?.handlers(),
           ...rotation?.handlers(),
-          ...registry?.handlers(port.handlers),
+          ...registry?.handlers(member, port.handlers),
           ...(guard && {
             stopState: ({ respond }) => guard.report((state) => respond(text(200, `${idText(member.id)} ${state}`))),
           }),

@@ -1,0 +1,19 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import type { Member } from "@quorate/member";
+import { silentLog } from "@quorate/platform";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { BuiltInCa } from "./built-in-ca.ts";
+import { RegistryController } from "./registry-controller.ts";
+
+test("the routes can be built before the start, when a moved member already answers identity requests", (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "registry-controller-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const clock = new MachineClock();
+  new BuiltInCa(directory).create(clock);
+  const controller = new RegistryController(directory, { clock, timers: new MachineTimers(), log: silentLog });
+  assert.equal(typeof controller.handlers({} as Member, {}).registry, "function");
+});
