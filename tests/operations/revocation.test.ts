@@ -97,6 +97,8 @@ describe("revocation in a cluster of three voters and an observer", {
 
   scenario("shuts an observer out of both ports and of renewal, and its token out of joining", async () => {
     const identity = observer.certificates.tls as Identity;
+    // A voter waits only briefly for a restarted member to which it has not reconnected.
+    for (const each of [a, b]) await until("all confirm", async () => (await revoke(each, "second")).length === 0);
     assert.deepEqual(await revoke(b, "edge"), []);
     assert.match(await observer.untilExited(), /the observer's certificate has been revoked: to run an observer here/);
     await assertRejects(a, identity);
