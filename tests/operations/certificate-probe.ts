@@ -3,6 +3,7 @@ import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { json, text } from "node:stream/consumers";
+import { connect, type SecureVersion } from "node:tls";
 import { issueClientCertificate } from "../../packages/server/src/pki/local-ca.ts";
 import { readRegistry } from "../../packages/server/src/pki/registry-file.ts";
 import { until } from "../harness/processes.ts";
@@ -49,6 +50,22 @@ export function verdictAt({ address }: Machine, identity: Identity): Promise<str
       return null;
     }
   });
+}
+
+/** Makes one request over this TLS version, and offers `session` for resumption. Rejects with the connection's error. */
+export async function requestOver(
+  maxVersion: SecureVersion,
+  { address }: Machine,
+  identity: Identity,
+  session?: Buffer,
+): Promise<{ readonly said: string; readonly isResumed: boolean; readonly session: Buffer | undefined }> {
+  const socket = connect({ host: address, port: 2379, maxVersion, ...identity, ...(session && { session }) });
+  const tickets: Buffer[] = [];
+  socket.on("session", (ticket: Buffer) => tickets.push(ticket));
+  await once(socket, "secureConnect");
+  const isResumed = socket.isSessionReused();
+  socket.write(`GET /version HTTP/1.1\r\nHost: ${address}\r\nConnection: close\r\n\r\n`);
+  return { said: await text(socket), isResumed, session: tickets.at(-1) };
 }
 
 /** Revokes through the route that `cluster revoke` calls, and resolves with the names of those who have not confirmed. */

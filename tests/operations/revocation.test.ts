@@ -9,7 +9,7 @@ import { signatureOf } from "../../packages/server/src/join/observer-certificate
 import { invite, inviteObservers } from "../../packages/server/src/pki/local-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
-import { clientOf, type Identity, isOnRecord, post, revoke, verdictAt } from "./certificate-probe.ts";
+import { clientOf, type Identity, isOnRecord, post, requestOver, revoke, verdictAt } from "./certificate-probe.ts";
 import { type Machine, Machines } from "./simulated-machines.ts";
 
 const READY = /ready to serve client requests/;
@@ -82,6 +82,24 @@ describe("revocation in a cluster of three voters and an observer", {
       assert.deepEqual(await hashesOf(machine), hashes);
     }
     assert.equal(await verdictAt(observer, clientOf(a, "first")), "admitted");
+  });
+
+  scenario("applies to a resumed session of TLS 1.2 and 1.3, on a member and on an observer", async () => {
+    const identity = clientOf(a, "resuming");
+    const resumptions = [];
+    for (const machine of [b, observer]) {
+      for (const version of ["TLSv1.2", "TLSv1.3"] as const) {
+        // A reload of the certificate files between the two connections invalidates the ticket.
+        const session = await until(`a session of ${version} is resumed`, async () => {
+          const { session } = await requestOver(version, machine, identity);
+          const { isResumed, said } = await requestOver(version, machine, identity, session);
+          return isResumed && said.includes("etcdserver") ? session : null;
+        });
+        resumptions.push(() => requestOver(version, machine, identity, session));
+      }
+    }
+    assert.deepEqual(await revoke(a, "resuming"), []);
+    for (const resume of resumptions) assert.match((await resume()).said, /certificate refused: .*has been revoked/);
   });
 
   scenario(
