@@ -307,7 +307,7 @@ test("an observer that reaches only one voter syncs once that voter has asked a 
   await cluster.start("o");
   assert.ok(!cluster.at("o").service!.isSynced);
   cluster.at("c").blocked = [];
-  await cluster.pass(250);
+  await cluster.pass(750);
   assert.ok(cluster.at("o").service!.isSynced && cluster.at("o").knows("app"));
 });
 
@@ -336,4 +336,14 @@ test("a starting member has asked the voters when a majority has responded, or w
   c.isCutOff = true;
   await cluster.start("c");
   assert.ok(c.service!.hasAskedVoters, "members that it does not know may be the only ones left");
+});
+
+test("a voter asks the others once for any number of requests for a majority", async () => {
+  const cluster = await new Cluster("a", "b", "c").start();
+  const [countBefore, responses] = [cluster.requestCount, [] as unknown[]];
+  const request = { digest: "", waits: false, needsMajority: true };
+  for (let i = 0; i < 100; i++)
+    cluster.at("a").service!.answer({ id: "o", isObserver: true }, request, (each) => responses.push(each.hasMajority));
+  await cluster.pass(250);
+  assert.deepEqual([cluster.requestCount - countBefore, responses], [2, Array(100).fill(true)]);
 });

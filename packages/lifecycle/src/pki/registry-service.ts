@@ -51,10 +51,13 @@ export class RegistryService {
   readonly #listeners: (() => void)[] = [];
   /** The checks of the pending {@link confirm} and {@link afterAskingVoters} calls. */
   readonly #waiters = new Set<() => void>();
+  /** The responders of the pending requests with {@link RegistryRequest.needsMajority}. */
+  readonly #majorityRequests = new Set<(hasMajority: boolean) => void>();
   #phase: "created" | "pulling" | "syncing" | "synced" | "stopped" = "created";
   #hasCaughtUp = false;
   #hasAskedVoters = false;
   #isAttemptingSync = false;
+  #isAskingMajority = false;
   #isSaving = false;
   #spoolRead: Promise<void> = Promise.resolve();
 
@@ -250,16 +253,25 @@ export class RegistryService {
     { digest }: RegistryRequest,
     respond: (response: RegistryResponse) => void,
   ): () => void {
-    let isCancelled = false;
-    void this.#pullUntil(hasHeardMajority).then(async (isEnough) => {
-      // The feed serves only what is stored.
-      const hasMajority = isEnough && (await this.#replica.save());
-      if (isCancelled || this.#phase === "stopped") return;
-      this.#feed.answer(caller, { digest, waits: false }, (response) => respond({ ...response, hasMajority }));
-    });
-    return () => {
-      isCancelled = true;
-    };
+    const answer = (hasMajority: boolean): void =>
+      void this.#feed.answer(caller, { digest, waits: false }, (response) => respond({ ...response, hasMajority }));
+    this.#majorityRequests.add(answer);
+    return () => void this.#majorityRequests.delete(answer);
+  }
+
+  /**
+   * Asks a majority once for all requests that have arrived, so that no number of requests multiplies the load on the
+   * voters. A request that arrives meanwhile waits for the next round, because this one may miss a later revocation.
+   */
+  async #askMajority(): Promise<void> {
+    if (this.#isAskingMajority || this.#majorityRequests.size === 0) return;
+    this.#isAskingMajority = true;
+    const answers = [...this.#majorityRequests];
+    // The feed serves only what is stored.
+    const hasMajority = (await this.#pullUntil(hasHeardMajority)) && (await this.#replica.save());
+    this.#isAskingMajority = false;
+    if (this.#phase === "stopped") return;
+    for (const answer of answers) if (this.#majorityRequests.delete(answer)) answer(hasMajority);
   }
 
   #holders(isIn: (held: Registry | null) => boolean): (Holder & { readonly isConnected: boolean })[] {
@@ -282,6 +294,7 @@ export class RegistryService {
   #tick(): void {
     this.#followMembers();
     if (this.#phase === "syncing") void this.#attemptSync();
+    void this.#askMajority();
     this.#checkWaiters();
     if (this.#isSaving || !this.#replica.isDirty) return;
     this.#isSaving = true;
