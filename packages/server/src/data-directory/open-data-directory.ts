@@ -54,6 +54,7 @@ import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
 import { DatabaseDirectories, hasDatabase } from "./database-directories.ts";
+import { warnOfMissedRevocations } from "./missed-revocations.ts";
 import { rescueCommandFor } from "./salvage-advice.ts";
 
 export interface OpenedMember {
@@ -122,8 +123,10 @@ export async function openDataDirectory(
     await databases.convert(onConverting);
     const storages = databases.open();
     const options = { settings: config, storages, databases, memberDirectory, platform, created, findSurvivors };
-    const onForcing = (forcing: ForceNewClusterPlan): void =>
+    const onForcing = (forcing: ForceNewClusterPlan): void => {
       recordForcedStart(forcing, config.advertisePeerUrls, config.dataDirectory, platform);
+      if (config.builtInCa !== null) warnOfMissedRevocations(forcing, platform.log);
+    };
     return { parts: await openMember({ ...options, identify: discover, onForcing }), locks };
   } catch (error) {
     for (const lock of locks) lock.release();
