@@ -148,4 +148,11 @@ describe("revocation in a cluster of three voters and an observer", {
     await b.run("cluster restore older.db --yes");
     await assertRejects(b, first, second, third);
   });
+
+  scenario("is not forgotten by a sole member that loses its registry, which `cluster status` reports", async () => {
+    await b.kill();
+    writeFileSync(fileOf(b, "registry"), "rotten");
+    await b.serve().untilLogged(READY);
+    assert.match(await b.run("cluster status", 1), /Degraded: .* refuses every client certificate, because its/);
+  });
 });

@@ -7,6 +7,7 @@
 import { auditLogFindings } from "./findings/audit-log.ts";
 import { backupFindings } from "./findings/backups.ts";
 import { caRotationFindings } from "./findings/ca-rotation.ts";
+import { registryFindings } from "./findings/certificate-registry.ts";
 import { certificateFindings } from "./findings/certificates.ts";
 import { clusterSetupFindings } from "./findings/cluster-setup.ts";
 import { alarmFinding, corruptionFindings, revisionMismatchFindings } from "./findings/data-integrity.ts";
@@ -94,6 +95,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...resourceFindings(members),
     ...heavyHitterFindings(members),
     ...certificateFindings(members, nowMs),
+    ...registryFindings(report),
     ...caRotationFindings(members),
     ...backupFindings(members),
     ...auditLogFindings(members),

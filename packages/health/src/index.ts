@@ -70,7 +70,7 @@ export {
   type UnmergedWrites,
   type WriteTimes,
 } from "./report.ts";
-export type { CaReport, InsecureSetting, SecurityReport } from "./security-reports.ts";
+export type { CaReport, InsecureSetting, RegistryProblem, SecurityReport } from "./security-reports.ts";
 export { shellQuote } from "./shell-quoting.ts";
 export {
   type Fullness,

@@ -6,7 +6,7 @@
 
 import type { BackupSettings, BackupsReport } from "./backup-reports.ts";
 import type { ObserversReport, UpstreamReport } from "./observer-reports.ts";
-import type { CaReport, SecurityReport } from "./security-reports.ts";
+import type { CaReport, RegistryProblem, SecurityReport } from "./security-reports.ts";
 import type { SpaceReport, VolumeReport } from "./space-usage.ts";
 
 export interface ClusterReport {
@@ -124,6 +124,8 @@ export interface SelfReport {
   readonly security?: SecurityReport;
   /** The state of the built-in CA. Absent without one, on an observer, and in an older Quorate release. */
   readonly ca?: CaReport;
+  /** Present only while the certificate registry keeps this process from admitting client certificates. */
+  readonly registryProblem?: RegistryProblem;
   /**
    * True if the reporting process is an observer (read replica). An observer runs either outside the member list, or in
    * it as a learner that must not be promoted.

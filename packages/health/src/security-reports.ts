@@ -26,3 +26,10 @@ export interface CaReport {
   /** The names of the removed voters that have not confirmed the deletion of the current CA key. */
   readonly removedKeyHolders: readonly string[];
 }
+
+/** Why a member or observer refuses every client certificate of the built-in CA. */
+export type RegistryProblem =
+  /** Its stored certificate registry is corrupt or missing. `path` names that file. */
+  | { readonly state: "lost"; readonly path: string }
+  /** It has not fetched the revocations from most voters, for longer than a connection waits for that. */
+  | { readonly state: "unsynced" };

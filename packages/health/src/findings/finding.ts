@@ -50,6 +50,8 @@ export type FindingKind =
   | "observer-gone"
   | "observer-silent"
   | "peer-url-differs"
+  | "registry-lost"
+  | "registry-unsynced"
   | "relayed"
   | "round-trip"
   | "silent-endpoint"

@@ -6,6 +6,7 @@
 import { randomBytes } from "node:crypto";
 import type { RequestListener } from "node:http";
 import { dirname } from "node:path";
+import type { RegistryProblem } from "@quorate/health";
 import { headerOf, type ReceivedHeaders } from "@quorate/lifecycle/identity/compatibility";
 import { formerCasOf } from "@quorate/lifecycle/pki/ca-trust";
 import { type HolderFacts, recordFor, recordIdOf } from "@quorate/lifecycle/pki/issuance-records";
@@ -28,8 +29,8 @@ import type { RouteHandlers } from "../peers/router.ts";
 import { BuiltInCa } from "./built-in-ca.ts";
 import { ROTATION_VERIFIER } from "./ca-certificates.ts";
 import { certificateOperationsOf, certificateRoutes } from "./certificate-operations.ts";
-import { lossAdvice, RegistryFile } from "./registry-file.ts";
-import { RegistryGate } from "./registry-gate.ts";
+import { lossAdvice, REGISTRY_FILE, RegistryFile } from "./registry-file.ts";
+import { RegistryGate, WAIT_MS } from "./registry-gate.ts";
 import { fetchRegistry, serveRegistry } from "./registry-route.ts";
 import { heldWhileStarting } from "./starting-peer-port.ts";
 
@@ -63,6 +64,7 @@ export class RegistryController {
   /** By observer ID, with the most recent one last. */
   readonly #observers = new Map<string, ObserverStream>();
   #hasUnnamedObservers = false;
+  #startedMs = Number.POSITIVE_INFINITY;
   /** The certificates to record in the next tick, by the ID of their record. */
   readonly #seen = new Map<string, { readonly presented: Presented; readonly facts: HolderFacts }>();
   readonly #seenListeners: ((presented: Presented, remoteAddress: string) => void)[] = [];
@@ -139,6 +141,7 @@ export class RegistryController {
    */
   start(member: Member, client: PeerClient, rejected: (error: Error) => void): void {
     this.#running = { member, client };
+    this.#startedMs = this.#deps.clock.monotonicMs();
     this.service.start();
     const { loss } = this.service;
     if (loss !== null) {
@@ -194,6 +197,14 @@ export class RegistryController {
     if (loss === null) return { why: "it has not heard from most voters since it started", isLasting: false };
     const isAlone = this.#members().length === 1 && this.#running?.member.upstream === null;
     return { why: "it has lost its certificate registry, and its log output says what to do", isLasting: isAlone };
+  }
+
+  /** Returns the registry's part of the health report. A sync that clients can still wait for is no problem. */
+  report(): { readonly registryProblem?: RegistryProblem } {
+    const { isSynced, loss } = this.service;
+    if (loss !== null) return { registryProblem: { state: "lost", path: `${this.#ca.directory}/${REGISTRY_FILE}` } };
+    const isOverdue = !isSynced && this.#deps.clock.monotonicMs() - this.#startedMs > WAIT_MS;
+    return isOverdue ? { registryProblem: { state: "unsynced" } } : {};
   }
 
   #members(): RegistryMember[] {

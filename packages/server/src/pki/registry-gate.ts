@@ -28,7 +28,7 @@ export interface RegistryGateDeps {
 }
 
 /** How long a connection waits for the registry to be synced. */
-const WAIT_MS = 10_000;
+export const WAIT_MS = 10_000;
 const BUILT_IN_CA = /^O=quorate\nCN=quorate [0-9a-f]{8}$/;
 
 export class RegistryGate implements CertificateGate {

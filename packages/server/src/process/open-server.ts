@@ -234,6 +234,7 @@ export async function openServer(
       ...(unmerged.dismissed.length === 0 ? {} : { dismissedWrites: unmerged.dismissed }),
       security: securityReportOf(config, member),
       ...(audit && { audit: audit.report() }),
+      ...registry?.report(),
       ...(!member.isStopping && rotation?.report()),
       rescuedFrom: member.isStopping ? undefined : rescuePointOf(lineageOf(member.state)),
       ...(backups === null
