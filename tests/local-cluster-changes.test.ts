@@ -200,7 +200,7 @@ test("remove does not fall back to another cluster if the local one is stopped o
   assert.match(await failure("remove", "10.0.0.4"), /ECONNREFUSED/);
 });
 
-test("remove, replace and resize reject a --data-dir whose member belongs to another cluster than the one that responds", async (t) => {
+test("remove, replace, resize and status reject a --data-dir whose member belongs to another cluster than the one that responds", async (t) => {
   const { cwd, up, does, refuses } = place(t);
   await up("--members=2");
   mkdirSync(join(cwd, "other/member"), { recursive: true });
@@ -210,6 +210,7 @@ test("remove, replace and resize reject a --data-dir whose member belongs to ano
   for (const command of ["replace", "resize"]) {
     assert.match(await refuses(1, command, "m2", "--data-dir=other", "--yes"), /belongs to cluster abc, but /);
   }
+  assert.match(await refuses(2, "status", "--security", "--data-dir=other"), /belongs to cluster abc, but /);
   assert.match(await refuses(1, "resize", "m2", "--data-dir=typo", "--yes"), /there is no cluster in \S+typo/);
   assert.match(await does("remove", "m2", "--data-dir=quorate-cluster.etcd/m1", "--dry-run"), /remove m2: after/);
 });

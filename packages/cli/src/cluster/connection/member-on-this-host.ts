@@ -4,6 +4,7 @@
  */
 import { type Member, MemberListRequest, MemberListResponse } from "@quorate/api/messages";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
+import { idText } from "@quorate/membership";
 import { directoryWithCa, unreadableDirectory } from "@quorate/server/local-ca";
 import { type OptionTable, type OptionValues, UsageError } from "../option-parser.ts";
 import { addressOf, CONNECTION_OPTIONS, credentialsOf, givenDirectory } from "./connection-options.ts";
@@ -90,6 +91,20 @@ async function listMembersAt(address: Address, values: OptionValues): Promise<re
   } finally {
     endpoint.close();
   }
+}
+
+/** The remedy for a {@link clusterMismatch}. */
+export const NAME_ENDPOINTS = "Name the endpoints of that member's cluster with --endpoints";
+
+/**
+ * Says that the member in `directory` belongs to another cluster than the one that has responded, whose ID is given in
+ * hexadecimal. Resolves with null if it does not, or if that is unknown. A data directory does not select the endpoints,
+ * and another cluster may have members of the same names.
+ */
+export async function clusterMismatch(directory: string | undefined, clusterId: string): Promise<string | null> {
+  const cached = directory === undefined ? null : await cachedMembersIn(directory);
+  if (cached === null || idText(cached.clusterId) === clusterId) return null;
+  return `the member in ${directory} belongs to cluster ${idText(cached.clusterId)}, but cluster ${clusterId} responded`;
 }
 
 async function cachedMembersIn(directory: string): Promise<CachedMemberList | null> {

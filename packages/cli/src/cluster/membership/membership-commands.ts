@@ -15,7 +15,7 @@ import {
   planOf,
   sentencesOf,
 } from "@quorate/health";
-import { idText, parseUrl } from "@quorate/membership";
+import { parseUrl } from "@quorate/membership";
 import { invite, isBuiltInCaFile } from "@quorate/server/local-ca";
 import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation-prompt.ts";
 import {
@@ -24,7 +24,12 @@ import {
   resolveConnection,
   trustedCaOf,
 } from "../connection/connection-options.ts";
-import { HOST_MEMBER_OPTIONS, signingDirectory } from "../connection/member-on-this-host.ts";
+import {
+  clusterMismatch,
+  HOST_MEMBER_OPTIONS,
+  NAME_ENDPOINTS,
+  signingDirectory,
+} from "../connection/member-on-this-host.ts";
 import { connectToSupervisor } from "../local/control-api.ts";
 import { localRemoveChange, localReplaceChange, localResizeChange } from "../local/member-arguments.ts";
 import {
@@ -165,19 +170,6 @@ export async function removeCommand(args: readonly string[]): Promise<number> {
   return run(values, locally, (report) => removeChange(memberStatesIn(report), name));
 }
 
-/**
- * Rejects with {@link CommandFailure} if the member in `directory` belongs to another cluster than the one that has
- * responded. A data directory does not select the endpoints, and another cluster may have members of the same names.
- */
-async function requireSameCluster(directory: string, report: StatusReport): Promise<void> {
-  const cached = (await import("@quorate/server/recovery")).readCachedMemberList(directory);
-  if (cached === null || idText(cached.clusterId) === report.clusterId) return;
-  throw new CommandFailure(
-    `the member in ${directory} belongs to cluster ${idText(cached.clusterId)}, but cluster ${report.clusterId} responded; ` +
-      "nothing was changed. Name the endpoints of that member's cluster with --endpoints",
-  );
-}
-
 function help(text: string): number {
   process.stdout.write(text);
   return 0;
@@ -208,7 +200,8 @@ async function run(
   });
   // $ETCD_DATA_DIR may be set for the whole shell, so it does not count against endpoints that the user has named.
   const directory = connection.areGiven ? textOf(values, "data-dir") : givenDirectory(values);
-  if (directory !== undefined) await requireSameCluster(directory, report);
+  const mismatch = await clusterMismatch(directory, report.clusterId);
+  if (mismatch !== null) throw new CommandFailure(`${mismatch}; nothing was changed. ${NAME_ENDPOINTS}`);
   requireMajority(report);
   const change = changeOf(report);
   // Look for a member that advertises a different peer URL than the member list has. Such a member would make the

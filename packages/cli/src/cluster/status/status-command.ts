@@ -13,15 +13,17 @@ import {
   securityChecksOf,
   sentencesOf,
 } from "@quorate/health";
+import { divergedDirectory } from "@quorate/server/local-ca";
 import { escapeForTerminal } from "../../ctl/terminal.ts";
 import {
   CONNECTION_OPTIONS,
+  givenDirectory,
   resolveConnection,
   STATUS_TIMEOUTS,
   trustedCaOf,
 } from "../connection/connection-options.ts";
 import { type Address, addressText, parseAddress } from "../connection/endpoint-client.ts";
-import { HOST_MEMBER_OPTIONS } from "../connection/member-on-this-host.ts";
+import { clusterMismatch, HOST_MEMBER_OPTIONS, NAME_ENDPOINTS } from "../connection/member-on-this-host.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
 import { connectionFlags, ownCommand, shellQuote, suggestedCtlCommand } from "../suggested-commands.ts";
 import { trustedCaFindings } from "./ca-validity-check.ts";
@@ -75,7 +77,10 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
   if (format !== "table" && format !== "json") {
     throw new UsageError(`--write-out must be table or json, not ${JSON.stringify(format)}`);
   }
-  const { addresses, credentials, local } = await resolveConnection(values);
+  const { addresses, areGiven, credentials, local } = await resolveConnection(values);
+  // Beside named endpoints, a data directory supplies only certificates. A diverged member's names the other members.
+  const given = areGiven ? undefined : givenDirectory(values);
+  let uncheckedDirectory = given === undefined || divergedDirectory(given, process.cwd()) !== null ? undefined : given;
   const isWatching = values.watch === true;
   let others: readonly Address[] = [];
   let session: CollectedStatus["session"];
@@ -88,6 +93,12 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
       ...STATUS_TIMEOUTS,
     });
     const { report } = seen;
+    if (report !== null) {
+      const mismatch = await clusterMismatch(uncheckedDirectory, report.clusterId);
+      if (mismatch !== null) throw new UsageError(`${mismatch}. ${NAME_ENDPOINTS}`);
+      // A restore gives the cluster another ID, which must not end --watch.
+      uncheckedDirectory = undefined;
+    }
     session = seen.session;
     // With --watch, polling continues through the other members when the given endpoints are down. The suggested
     // commands must then use those members too.
