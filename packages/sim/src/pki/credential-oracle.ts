@@ -7,7 +7,7 @@
  * {@link WITHIN_MS} since.
  */
 import { majorityOf } from "@quorate/lifecycle/pki/registry-quorum";
-import { casOf } from "@quorate/lifecycle/pki/rotation";
+import { casOf, Phase, successionOf } from "@quorate/lifecycle/pki/rotation";
 import { revocationOf } from "@quorate/lifecycle/pki/verdict";
 import { anchorOf, type Certificate, describeCertificate, FIRST_CA, presentedAs } from "./certificates.ts";
 import type { PkiCluster } from "./pki-cluster.ts";
@@ -23,6 +23,8 @@ export class Credential {
   readonly confirmedBy: Set<Host> = new Set();
   /** When it was issued, if it does not list all earlier revocations of its name; otherwise null. */
   supersedesMs: number | null = null;
+  /** When the oracle first saw its host; null for the credentials of clients and for join tokens. */
+  joinedMs: number | null = null;
   /** For what the thief holds: when its voter was removed. Null for all other credentials. */
   stolenMs: number | null = null;
   readonly #source: Certificate | Host;
@@ -71,7 +73,11 @@ export class CredentialOracle {
 
   /** Returns the credential of a member or observer. */
   of(host: Host): Credential {
-    if (!this.#ofHosts.has(host)) this.#ofHosts.set(host, new Credential(host));
+    if (!this.#ofHosts.has(host)) {
+      const credential = new Credential(host);
+      credential.joinedMs = this.#cluster.sim.time.nowMs;
+      this.#ofHosts.set(host, credential);
+    }
     return this.#ofHosts.get(host)!;
   }
 
@@ -140,7 +146,14 @@ export class CredentialOracle {
       // A machine that has just joined trusts only the CA of its join token, until it has a registry.
       const isNew =
         !at.service.isSynced && casOf(at.service.current.rotation).length === 0 && !at.cas().includes(FIRST_CA);
-      if (rejection !== null && isKnown && !isAwaited && !isNew)
+      // A voter that was cut off at the start of a rotation may miss that the others have replaced that rotation with
+      // another. Until it syncs, it rejects the members that have joined since, which the abandoned plan does not pin.
+      const hasRival = (): boolean =>
+        ca !== undefined &&
+        certificate.kind === "member" &&
+        !isDue(credential.joinedMs) &&
+        successionOf(at.service.current.rotation, FIRST_CA)?.latest.phase === Phase.Trust;
+      if (rejection !== null && isKnown && !isAwaited && !isNew && !hasRival())
         violate(later.length > 0 || ca !== undefined ? "ca-rotation" : "revocation", "a valid credential is admitted");
       const isOlder = later.some(({ fingerprint }) => fingerprint === at.certificate.signer);
       if (certificate.kind === "client" && isOlder && anchorOf(at.certificate, [certificate.signer]) === null)
