@@ -174,14 +174,14 @@ export class RotationAdmin {
   }
 
   #isResumable(): boolean {
-    const { host, store } = this.#deps;
+    const { store } = this.#deps;
     const latest = this.#controller.succession?.latest;
     if (latest === undefined) return false;
     if (latest.phase >= Phase.Retired)
       return latest.isReported !== true && this.#controller.removedHolders().length === 0;
     if (latest.phase > Phase.Trust || store.keyOf(latest.fingerprint) !== null) return true;
     // If no connected voter has the new key, this rotation cannot continue, and a new one replaces it.
-    return host.members().some(({ id }) => id !== host.id && id in latest.progress && host.isConnected(id));
+    return this.#controller.canFetchKey(latest);
   }
 
   #pins(): Pins {

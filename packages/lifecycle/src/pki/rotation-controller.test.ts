@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { FIRST_CA, RotatingCluster, type RotatingVoter } from "../testing/rotating-cluster.ts";
 import { oldClientsOf, Sightings } from "./old-clients.ts";
-import type { Issued } from "./registry.ts";
+import { type Issued, Registry } from "./registry.ts";
 import { Phase } from "./rotation.ts";
 import { presentedOf, verdictOf } from "./verdict.ts";
 
@@ -105,6 +105,36 @@ test("a voter whose files are ahead of its registry after a crash keeps the new 
   a.restart();
   await a.tick();
   assert.deepEqual([a.store.issuer(), a.store.keys], ["ca1", ["ca1"]]);
+});
+
+test("a voter keeps the new key while it fetches its lost registry, first from a voter that lacks the rotation", async () => {
+  const [cluster, a, b, c] = await clusterOfThree();
+  await a.rotate();
+  await cluster.settle();
+  await a.admin.finish("ca1");
+  await a.rotate();
+  b.pull(a);
+  [a.registry, a.loss] = [Registry.EMPTY, "the registry is missing"];
+  a.restart();
+  a.pull(c);
+  await a.tick();
+  assert.deepEqual(a.store.keys, ["ca1", "ca2"]);
+  a.pull(b);
+  a.loss = null;
+  await cluster.settle();
+  for (const { store } of cluster.voters) assert.deepEqual(store.keys, ["ca2"]);
+});
+
+test("any voter can replace a rotation whose key the only voter that reported having it has lost", async () => {
+  const [cluster, a, b] = await clusterOfThree();
+  await a.rotate();
+  b.pull(a);
+  assert.equal(await b.admin.plan(), null, "the rotation is resumed until a fetch of its key has failed");
+  a.store.keys = [FIRST_CA];
+  await cluster.settle();
+  await b.rotate();
+  await cluster.settle();
+  for (const { store } of cluster.voters) assert.deepEqual(store.keys, ["ca2"]);
 });
 
 test("the new key goes only to pinned current voters, and to voters with a certificate of the new CA", async () => {

@@ -76,6 +76,8 @@ export interface RotationDeps {
     readonly current: Registry;
     /** True once the registries of a majority of voters have been merged. */
     readonly isSynced: boolean;
+    /** Why the stored registry is lost; null if it is intact or has been fetched again. */
+    readonly loss: string | null;
     /** Resolves when the change is durable on this member. */
     update(change: (registry: Registry) => Registry): Promise<void>;
   };
@@ -98,6 +100,8 @@ export class RotationController {
   #problem = "";
   /** The CA of the last rotation in which this member has taken all its steps. */
   #doneWith = "";
+  /** The last failed attempt to fetch a new CA's key, and the IDs of the asked voters that had reported having it. */
+  #failedFetch: { readonly ca: string; readonly ids: readonly string[] } = { ca: "", ids: [] };
   /** The phase that a majority has completed, and since when (monotonic). */
   #completed = { id: "", sinceMs: 0 };
   /** When each member was last seen connected (monotonic), by the fingerprint of its key. */
@@ -124,7 +128,7 @@ export class RotationController {
     if (this.#isStopped) return;
     const crossCertificates = this.#logged(() => this.#missingCrossCertificate());
     // Installing deletes the key that must sign the missing cross-certificate, so it waits until that is recorded.
-    if (crossCertificates === null) this.installer.install(this.#state);
+    if (crossCertificates === null) this.#install(false);
     this.#isDue = true;
     if (!this.#isRunning) void this.#run();
   }
@@ -132,6 +136,23 @@ export class RotationController {
   /** After this call, no file is written and no key is fetched. */
   stop(): void {
     this.#isStopped = true;
+  }
+
+  /**
+   * True if a connected voter has reported having the key of the CA `ca`, and has not just failed to send it. A report
+   * cannot be taken back, although its voter may have lost the key since.
+   */
+  canFetchKey({ fingerprint, progress }: NewCa): boolean {
+    const failedIds = this.#failedFetch.ca === fingerprint ? this.#failedFetch.ids : [];
+    return this.#donors().some(({ id }) => id in progress && !failedIds.includes(id));
+  }
+
+  /** Returns false if the CA files do not match the state afterwards. */
+  #install(isForced: boolean): boolean {
+    const { registry, store } = this.#deps;
+    // A lost registry that is only partly fetched may lack the latest rotation, whose key installing would delete.
+    if (registry.loss !== null && this.succession?.latest.fingerprint === store.issuer()) return false;
+    return this.installer.install(this.#state, isForced);
   }
 
   async #run(): Promise<void> {
@@ -159,20 +180,21 @@ export class RotationController {
     const crossCertificates = this.#missingCrossCertificate();
     if (crossCertificates !== null) return this.recordIn(wanted, { crossCertificates });
     if (fingerprint === this.#doneWith) return;
-    const voters = this.#voters();
-    if (!voters.some(({ id }) => id === host.id)) return;
+    if (!this.#voters().some(({ id }) => id === host.id)) return;
     if (store.keyOf(fingerprint) === null) {
-      const donors = voters.filter(({ id }) => id !== host.id && host.isConnected(id));
+      const donors = this.#donors();
       const key = await fetchKey(
         donors.flatMap(({ peerUrls }) => peerUrls),
         fingerprint,
       );
+      if (key === null)
+        this.#failedFetch = { ca: fingerprint, ids: donors.map(({ id }) => id).filter((id) => id in wanted.progress) };
       if (key === null || this.#isStopped || this.succession?.latest.fingerprint !== fingerprint) return;
       store.saveKey(fingerprint, key);
       log.info("received the key of the new CA", { ca: fingerprint });
     }
     const { latest } = this.succession!;
-    if (this.#missingCrossCertificate() !== null || !this.installer.install(this.#state, true)) return;
+    if (this.#missingCrossCertificate() !== null || !this.#install(true)) return;
     assert(latest.fingerprint === fingerprint, "a member reports progress only in the latest rotation");
     const isReissued = store.ownSigner() === fingerprint;
     // Nobody waits for a member that has joined after the rotation.
@@ -296,6 +318,12 @@ export class RotationController {
 
   #voters(): ListedMember[] {
     return this.#deps.host.members().filter(({ isLearner }) => !isLearner);
+  }
+
+  /** Returns the other connected voters, which are asked for a new CA's key. */
+  #donors(): ListedMember[] {
+    const { host } = this.#deps;
+    return this.#voters().filter(({ id }) => id !== host.id && host.isConnected(id));
   }
 
   #keyedMembers(): KeyedMember[] {

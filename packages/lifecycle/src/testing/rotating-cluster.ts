@@ -15,6 +15,8 @@ export class RotatingVoter {
   readonly store: FakeCaStore = new FakeCaStore(FIRST_CA);
   readonly keys: MemberKeys = new MemberKeys({ read: () => null, write: () => {} });
   registry: Registry = Registry.EMPTY;
+  /** Why the registry is lost; null if it is not. */
+  loss: string | null = null;
   isUp = true;
   /** While true, a change of the registry takes effect in memory, but is reported as not stored. */
   isDiskFull = false;
@@ -58,6 +60,9 @@ export class RotatingVoter {
       registry: {
         get current() {
           return self.registry;
+        },
+        get loss() {
+          return self.loss;
         },
         isSynced: true,
         update: async (change: (registry: Registry) => Registry) => {
