@@ -89,6 +89,6 @@ export class RegistryFeed {
   #responseTo({ isObserver }: RegistryCaller, digest: string): RegistryResponse {
     const replica = this.#replica;
     const encoded = digest === replica.digest(isObserver) ? null : replica.encoded(isObserver);
-    return { kind: "registry", encoded, isLost: replica.loss !== null };
+    return { kind: "registry", encoded, isLost: replica.isStoredLost };
   }
 }

@@ -48,6 +48,11 @@ export class RegistryReplica {
     return this.#loss;
   }
 
+  /** True while `stored` may lack what the lost file had: until the write that follows {@link recovered} is durable. */
+  get isStoredLost(): boolean {
+    return this.#loss !== null || this.#mustReplace;
+  }
+
   /** True if {@link save} has something to write, and may do so. */
   get isDirty(): boolean {
     return this.#loss === null && (this.#mustReplace || this.#stored !== this.#current);

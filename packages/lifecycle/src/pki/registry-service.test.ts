@@ -238,6 +238,23 @@ test("a member that has lost its registry counts toward no quorum, and stores no
   assert.ok(!cluster.at("b").isLost);
 });
 
+test("a member that has fetched its lost registry counts toward no other machine's quorum until it has stored it", async () => {
+  const cluster = await new Cluster("a", "b", "c", "o").start("a", "b", "c");
+  await cluster.stop("c");
+  await cluster.revoke("app");
+  await cluster.stop("b");
+  Object.assign(cluster.at("b"), { isLost: true, isDiskFull: true });
+  cluster.at("c").isDiskFull = true;
+  await cluster.start("b", "c");
+  assert.ok(cluster.at("b").service!.isSynced);
+  await cluster.stop("a");
+  await cluster.start("o");
+  assert.ok(!cluster.at("o").service!.isSynced, "neither b nor c has stored the revocation");
+  cluster.at("b").isDiskFull = false;
+  await cluster.pass(1000);
+  assert.ok(cluster.at("o").service!.isSynced && cluster.at("o").knows("app"));
+});
+
 test("a sole member that has lost its registry never syncs", async () => {
   const cluster = new Cluster("a");
   cluster.at("a").isLost = true;
