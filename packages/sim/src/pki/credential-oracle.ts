@@ -23,8 +23,6 @@ export class Credential {
   readonly confirmedBy: Set<Host> = new Set();
   /** When it was issued, if it does not list all earlier revocations of its name; otherwise null. */
   supersedesMs: number | null = null;
-  /** When the oracle first saw its host; null for the credentials of clients and for join tokens. */
-  joinedMs: number | null = null;
   /** For what the thief holds: when its voter was removed. Null for all other credentials. */
   stolenMs: number | null = null;
   readonly #source: Certificate | Host;
@@ -73,11 +71,7 @@ export class CredentialOracle {
 
   /** Returns the credential of a member or observer. */
   of(host: Host): Credential {
-    if (!this.#ofHosts.has(host)) {
-      const credential = new Credential(host);
-      credential.joinedMs = this.#cluster.sim.time.nowMs;
-      this.#ofHosts.set(host, credential);
-    }
+    if (!this.#ofHosts.has(host)) this.#ofHosts.set(host, new Credential(host));
     return this.#ofHosts.get(host)!;
   }
 
@@ -146,14 +140,8 @@ export class CredentialOracle {
       // A machine that has just joined trusts only the CA of its join token, until it has a registry.
       const isNew =
         !at.service.isSynced && casOf(at.service.current.rotation).length === 0 && !at.cas().includes(FIRST_CA);
-      // A voter that was cut off at the start of a rotation may miss that the others have replaced that rotation with
-      // another. Until it syncs, it rejects the members that have joined since, which the abandoned plan does not pin.
-      const hasRival = (): boolean =>
-        ca !== undefined &&
-        certificate.kind === "member" &&
-        !isDue(credential.joinedMs) &&
-        successionOf(at.service.current.rotation, FIRST_CA)?.latest.phase === Phase.Trust;
-      if (rejection !== null && isKnown && !isAwaited && !isNew && !hasRival())
+      const mayMissCa = (): boolean => !isDue(ca?.issuesSinceMs) || (!at.service.isSynced && !this.#isConnected(at));
+      if (rejection !== null && isKnown && !isAwaited && !isNew && !(isOfUnknownRival(at, certificate) && mayMissCa()))
         violate(later.length > 0 || ca !== undefined ? "ca-rotation" : "revocation", "a valid credential is admitted");
       const isOlder = later.some(({ fingerprint }) => fingerprint === at.certificate.signer);
       if (certificate.kind === "client" && isOlder && anchorOf(at.certificate, [certificate.signer]) === null)
@@ -192,4 +180,23 @@ export class CredentialOracle {
       return known.get(certificate) as string | null;
     };
   }
+}
+
+/**
+ * True for the certificate of a member that joined after a rival rotation, if `at` knows only the rotation that lost.
+ *
+ * To `at`, that certificate comes from an unknown CA that the old key has cross-signed, and has no pinned key. The thief
+ * of the old key can forge exactly that, so `at` must reject it until it has pulled the rival from a pinned member.
+ */
+function isOfUnknownRival(at: PkiProcess, certificate: Certificate): boolean {
+  const { rotation } = at.service.current;
+  const latest = successionOf(rotation, FIRST_CA)?.latest;
+  if (certificate.kind !== "member" || latest?.phase !== Phase.Trust) return false;
+  const anchor = anchorOf(certificate, at.cas());
+  return (
+    !casOf(rotation).includes(certificate.signer) &&
+    anchor !== null &&
+    anchor !== latest.fingerprint &&
+    !latest.plan.members.some(({ key }) => key === certificate.key)
+  );
 }
