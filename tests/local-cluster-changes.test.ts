@@ -211,6 +211,12 @@ test("remove, replace, resize and status reject a --data-dir whose member belong
     assert.match(await refuses(1, command, "m2", "--data-dir=other", "--yes"), /belongs to cluster abc, but /);
   }
   assert.match(await refuses(2, "status", "--security", "--data-dir=other"), /belongs to cluster abc, but /);
+  const warned = await runQuorate(["cluster", "status", "-w", "json"], {
+    cwd,
+    environment: { ETCD_DATA_DIR: "other" },
+  });
+  assert.match(warned.stderr, /\$ETCD_DATA_DIR is set, and .* belongs to cluster abc, but /);
+  assert.equal(JSON.parse(warned.stdout).members.length, 2);
   assert.match(await refuses(1, "resize", "m2", "--data-dir=typo", "--yes"), /there is no cluster in \S+typo/);
   assert.match(await does("remove", "m2", "--data-dir=quorate-cluster.etcd/m1", "--dry-run"), /remove m2: after/);
 });

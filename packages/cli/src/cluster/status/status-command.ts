@@ -95,7 +95,11 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
     const { report } = seen;
     if (report !== null) {
       const mismatch = await clusterMismatch(uncheckedDirectory, report.clusterId);
-      if (mismatch !== null) throw new UsageError(`${mismatch}. ${NAME_ENDPOINTS}`);
+      if (mismatch !== null) {
+        if (values["data-dir"] !== undefined) throw new UsageError(`${mismatch}. ${NAME_ENDPOINTS}`);
+        // $ETCD_DATA_DIR may be set for the whole shell, so it must not change the report or the exit code.
+        process.stderr.write(`quorate cluster status: $ETCD_DATA_DIR is set, and ${mismatch}. ${NAME_ENDPOINTS}\n`);
+      }
       // A restore gives the cluster another ID, which must not end --watch.
       uncheckedDirectory = undefined;
     }
