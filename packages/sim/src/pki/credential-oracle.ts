@@ -134,6 +134,7 @@ export class CredentialOracle {
           violate("ca-rotation", "a replaced CA vouches for no join token and no unpinned member");
       }
       if (credential.mayBeRevoked || stolenMs !== null || this.#mayBeRetired(certificate)) continue;
+      if (rejection !== null && this.#isOfForgottenCa(at, certificate)) continue;
       const ca = this.#rotations.cas.get(certificate.signer);
       const isKnown = ca === undefined || certificate.chain.length > 0 || isDue(ca.issuesSinceMs);
       const isAwaited = credential.supersedesMs !== null && !isDue(credential.supersedesMs);
@@ -156,6 +157,20 @@ export class CredentialOracle {
     if (kind.endsWith("Token")) return later.length > 0;
     const isDroppable = kind === "client" || (kind === "observer" && this.#rotations.isUnpinned(certificate));
     return isDroppable && later.some(({ isDropRequested }) => isDropRequested);
+  }
+
+  /**
+   * True for a client certificate of a CA that a later rotation overtook, if every voter on which that CA
+   * issued was destroyed before `at` heard of it. Nothing that remains shows that the CA has issued (decision 0016).
+   */
+  #isOfForgottenCa(at: PkiProcess, { kind, signer }: Certificate): boolean {
+    const ca = this.#rotations.cas.get(signer);
+    if (ca === undefined || kind !== "client") return false;
+    return (
+      at.service.current.rotation?.rotations[signer]?.phase === Phase.Trust &&
+      this.#rotations.after(signer).length > 0 &&
+      !this.#cluster.members.some((each) => ca.issuers.has(each))
+    );
   }
 
   /** True if the process has had streams to a majority of voters for {@link WITHIN_MS}, or to such a member. */

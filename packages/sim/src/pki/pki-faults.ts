@@ -137,9 +137,20 @@ export class PkiFaults implements Actor {
     const { members, sim } = this.#cluster;
     // The operator of a sole voter has to restore its registry by hand.
     const isRecoverable = members.filter(({ running }) => running?.isVoter && !running.isLastRelease).length > 1;
-    if (!isRecoverable || !this.mayLoseDisk() || !this.#end(host, rng, rng.between(1, 2000))) return false;
+    if (!isRecoverable || !this.mayLoseDisk() || this.#hasLastCopy(host)) return false;
+    if (!this.#end(host, rng, rng.between(1, 2000))) return false;
     sim.trace.line(host.name, () => "LOSES ITS REGISTRY");
     return host.files.loseRegistry(rng);
+  }
+
+  /**
+   * True if no other member has stored the rotation to the CA that issues on this member, as after the removal of the only
+   * other voter that took part. No protocol survives the loss of the last copy (decision 0016).
+   */
+  #hasLastCopy(host: Host): boolean {
+    const { issuer } = host.files.trust;
+    const holders = this.#cluster.members.filter(({ files }) => files.load().registry.rotation?.rotations[issuer]);
+    return holders.length === 1 && holders[0] === host;
   }
 
   #fillDisk({ name, files }: Host, rng: Prng): boolean {

@@ -19,6 +19,8 @@ export interface RotatedCa {
   readonly createdMs: number;
   /** The machines that have ever stored its key. */
   readonly holders: Set<Host>;
+  /** The machines whose files have ever made it the issuing CA. */
+  readonly issuers: Set<Host>;
   /** When it first issued on any member; null if it has not. */
   issuesSinceMs: number | null;
   /** True once the operator has asked to drop the clients of the earlier CAs. */
@@ -42,8 +44,9 @@ export class RotationOracle implements KeyEvents {
       const plan = JSON.parse(text.slice(text.indexOf("{"))) as RotationPlan;
       if ([...this.cas.values()].some((each) => each.plan.generation === plan.generation)) sim.count("rivalRotations");
       if (plan.generation > 1) sim.count("laterRotations");
-      const unused = { holders: new Set<Host>(), issuesSinceMs: null, isDropRequested: false, droppedMs: null };
-      this.cas.set(fingerprint, { fingerprint, plan, createdMs: sim.time.nowMs, ...unused });
+      const unused = { issuesSinceMs: null, isDropRequested: false, droppedMs: null };
+      const hosts = { holders: new Set<Host>(), issuers: new Set<Host>() };
+      this.cas.set(fingerprint, { fingerprint, plan, createdMs: sim.time.nowMs, ...hosts, ...unused });
       return signer.sign(text, key);
     };
     this.signer = { ...signer, sign };
@@ -66,6 +69,7 @@ export class RotationOracle implements KeyEvents {
 
   issues(member: MemberPki, fingerprint: string): void {
     const ca = this.cas.get(fingerprint);
+    ca?.issuers.add(member.host);
     if (ca === undefined || ca.issuesSinceMs !== null) return;
     ca.issuesSinceMs = this.#sim.time.nowMs;
     const voterCount = Math.min(ca.plan.members.length, member.members().filter(({ isVoter }) => isVoter).length);
