@@ -8,6 +8,7 @@ import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
+import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { parse } from "yaml";
 import {
   alternativeNames,
@@ -19,6 +20,7 @@ import { type ClusterReport, diagnose } from "../packages/health/src/index.ts";
 import {
   allocateMembers,
   type CommandResult,
+  freePorts,
   MAIN,
   NODE,
   RunningCommand,
@@ -191,7 +193,20 @@ describe("three members", () => {
     t.after(() => backingUp.dispose());
     const observer = await ServerProcess.quorate({ name: "o1", cluster: [backingUp], flags: ["--observer"] });
     t.after(() => observer.dispose());
-    const text = `${await metrics()}${await metrics(backingUp)}${await metrics(observer)}`;
+    const ports = await freePorts();
+    const [clientUrl, peerUrl] = [`http://127.0.0.1:${ports.client}`, `https://127.0.0.1:${ports.peer}`];
+    const withCa = new MemberProcess("with-ca", { keptLogCharacters: 100_000 });
+    t.after(() => withCa.end("SIGKILL"));
+    const args = [
+      ...[MAIN, "serve", "--address=127.0.0.1", `--data-dir=${fileOf("with-ca")}`, "--unsafe-no-fsync"],
+      ...[`--listen-client-urls=${clientUrl}`, `--advertise-client-urls=${clientUrl}`],
+      ...[`--listen-peer-urls=${peerUrl}`, `--initial-advertise-peer-urls=${peerUrl}`],
+      `--audit-log=${fileOf("audit.log")}`,
+    ];
+    withCa.launch({ program: NODE, args });
+    await until("the member with a CA is ready", () => withCa.log.includes("ready to serve client requests"));
+    const ofWithCa = await (await fetch(`${clientUrl}/metrics`)).text();
+    const text = `${await metrics()}${await metrics(backingUp)}${await metrics(observer)}${ofWithCa}`;
     const served = new Set(text.match(/^\w+/gm));
     assert.deepEqual(
       [...named].filter((name) => !served.has(name)),

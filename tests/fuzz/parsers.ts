@@ -25,6 +25,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   "tls-hello": "server/src/tls/client-hello.test.ts",
   jwt: "server/src/auth/jwt-tokens.property.test.ts",
   invitations: "lifecycle/src/join/join-token.test.ts",
+  "certificate-registry": "lifecycle/src/pki/registry.test.ts",
   identities: "lifecycle/src/identity/member-identity.test.ts",
   summaries: "lifecycle/src/identity/split-brain-detector.test.ts",
   // Bytes from disks.
