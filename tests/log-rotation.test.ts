@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { ServerProcess } from "./harness/processes.ts";
+import { ServerProcess, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 
 const MEGABYTE = 1024 * 1024;
@@ -22,6 +22,9 @@ for (const [program, start, skip] of members) {
     const flags = [`--log-outputs=${path}`, "--enable-log-rotation", '--log-rotation-config-json={"maxsize": 1}'];
     const server = await start({ flags });
     try {
+      // etcd serves clients a moment before it handles signals, and notifies its supervisor after both.
+      const isHandlingSignals = (): boolean => readFileSync(path, "utf8").includes("notifying init daemon");
+      if (program === "etcd") await until("etcd handles signals", isHandlingSignals);
       await server.kill("SIGTERM");
       const [old, ...others] = readdirSync(directory).sort();
       assert.match(old!, /^etcd-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}\.log$/);

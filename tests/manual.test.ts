@@ -52,6 +52,10 @@ function isForReaders(step: Step): boolean {
   return step.kind !== "command" || !FOR_DEVELOPERS.test(step.text);
 }
 
+function addsUser(step: Step): boolean {
+  return step.kind === "command" && step.text.includes("user add");
+}
+
 test("the README has commands to try", () => {
   assert.equal(pages[0]!.name, "README.md");
 });
@@ -64,6 +68,8 @@ describe("the documentation", { skip: withoutOwnMachines() }, () => {
     test(`${name} works as documented`, { skip: withoutProgramsOf(steps) }, async () => {
       const terminal = new Terminal(checkout);
       try {
+        // Members hash passwords at a low priority, which on a busy machine takes longer than a command's timeout.
+        if (steps.some(addsUser)) await terminal.run("export ETCD_BCRYPT_COST=4", []);
         for (const step of steps) await take(step, terminal);
       } finally {
         await terminal.dispose();

@@ -113,10 +113,12 @@ export class Terminal {
   readonly #joinTokens: Map<string, string> = new Map();
 
   constructor(checkout: Checkout) {
+    // In a terminal, curl shows no progress meter. Here the meter would be mixed into the lines of a stream.
+    writeFileSync(join(this.#outputs, ".curlrc"), "no-progress-meter\n");
     this.#shell = spawn("unshare", [...OWN_MACHINE, "bash", "--norc"], {
       cwd: checkout.directory,
       stdio: ["pipe", "pipe", "inherit"],
-      env: { ...process.env, npm_config_update_notifier: "false", npm_config_audit: "false" },
+      env: { ...process.env, CURL_HOME: this.#outputs, npm_config_update_notifier: "false", npm_config_audit: "false" },
     });
     this.#answers = createInterface({ input: this.#shell.stdout! });
     this.#shell.stdin!.write(PREPARE);
