@@ -1,10 +1,11 @@
 /**
- * Measures what --audit-log costs the put benchmark, by throughput and by CPU time per put. Two members run side by
+ * Measures what --audit-log costs the put benchmark, by throughput and by CPU time per put. Two clusters run side by
  * side, one with the audit log on its data disk, and take turns under load. The result is the median ratio of
- * neighboring turns, so that a machine's drift cancels out. Each round starts new members, in alternating order,
+ * neighboring turns, so that a machine's drift cancels out. Each round starts new clusters, in alternating order,
  * because two processes of one build can differ by more than the audit log costs.
  *
  *   node build/build.js && node bench/audit-log.ts      BENCH_ROUNDS (default 6) rounds of 6 pairs of turns
+ *   node bench/audit-log.ts --three                     with three members instead of one; the leader takes the load
  */
 import { mkdtempSync, rmSync, truncateSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -12,13 +13,19 @@ import { join } from "node:path";
 import { closedLoop } from "./load/closed-loop.ts";
 import { figure, median } from "./load/compare.ts";
 import { randomPut as next } from "./load/requests.ts";
-import { type MeasuredServer, withServer } from "./load/servers.ts";
+import { MeasuredCluster, type MeasuredServer, type ServerOptions, withServer } from "./load/servers.ts";
 
 const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 6);
 const PAIRS = 6;
 const TURN_MS = Number(process.env.BENCH_MEASURE_MS ?? 1500);
 
 type Turn = Awaited<ReturnType<typeof closedLoop>>;
+
+/** Runs `use` with the member that takes the load. Followers log none of its puts, so all members can share one path. */
+function withTarget(options: ServerOptions, use: (server: MeasuredServer) => Promise<void>): Promise<void> {
+  if (!process.argv.includes("--three")) return withServer("quorate", use, options);
+  return MeasuredCluster.with("quorate", async (cluster) => use(await cluster.leader()), options);
+}
 
 function turnOf(server: MeasuredServer, warmupMs: number): Promise<Turn> {
   return closedLoop({
@@ -50,8 +57,8 @@ async function measure(off: MeasuredServer, on: MeasuredServer): Promise<void> {
 
 try {
   for (let round = 0; round < ROUNDS; round++) {
-    if (round % 2 === 0) await withServer("quorate", (off) => withServer("quorate", (on) => measure(off, on), audited));
-    else await withServer("quorate", (on) => withServer("quorate", (off) => measure(off, on)), audited);
+    if (round % 2 === 0) await withTarget({}, (off) => withTarget(audited, (on) => measure(off, on)));
+    else await withTarget(audited, (on) => withTarget({}, (off) => measure(off, on)));
   }
 } finally {
   rmSync(directory, { recursive: true });
