@@ -82,7 +82,7 @@ describe("a rotation of the built-in CA", { skip: withoutNamespaces(), timeout: 
   const scene = (name: string, play: () => Promise<void>, skip: string | false = false): unknown =>
     it(name, { skip }, () => machines.during(play));
 
-  /** Returns a key and a certificate of each kind, as whoever has the key of `ca` can issue them for a voter's host. */
+  /** Returns a key and a certificate of each kind, as an attacker with the key of `ca` can issue them for a voter's host. */
   const issuedBy = (ca: BuiltInCa, chain = ""): Record<"member" | "observer" | "client", string> => {
     const { privateKey } = newKeys();
     const publicKey = createPublicKey(privateKey);

@@ -151,7 +151,7 @@ describe("revocation in a cluster of three voters and an observer", {
 
   scenario("is not forgotten by a sole member that loses its registry, which `cluster status` reports", async () => {
     await b.kill();
-    writeFileSync(fileOf(b, "registry"), "rotten");
+    writeFileSync(fileOf(b, "registry"), "corrupt");
     await b.serve().untilLogged(READY);
     assert.match(await b.run("cluster status", 1), /Degraded: .* refuses every client certificate, because its/);
   });

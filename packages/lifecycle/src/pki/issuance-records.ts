@@ -2,7 +2,7 @@
 import { ISSUED_MAX, type Issued, type Registry } from "./registry.ts";
 import type { Presented } from "./verdict.ts";
 
-/** What is known about a certificate's holder, beyond what the certificate says. */
+/** The fields of an issuance record that cannot be read from the certificate itself. */
 export type HolderFacts = Pick<Partial<Issued>, "name" | "token" | "memberId" | "isDiscovered">;
 
 /** The maximum number of an observer's former addresses. The oldest are kept, so renewing cannot push them out. */

@@ -2,7 +2,7 @@
  * The public key of each member, as this member saw it when it dialed that member's peer URL. A rotation pins these
  * keys. They are stored, because a member may be down when a rotation begins.
  *
- * Invariant: the first key seen for a member ID is never replaced. Whoever has the old CA key and takes over the address
+ * Invariant: the first key seen for a member ID is never replaced. An attacker with the old CA key who takes over the address
  * of a stopped member can present a valid certificate there, but not with that member's key.
  */
 

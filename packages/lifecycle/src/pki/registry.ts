@@ -77,7 +77,7 @@ export interface Revocation extends RevocationTarget {
   readonly id: string;
   /** For display only. */
   readonly revokedAtMs: number;
-  /** Who revoked it, for display only. */
+  /** The user who revoked the credential, for display only. */
   readonly by: string;
   /**
    * The CAs that may have issued a covered credential. The revocation is shed when all of them are dropped, unless it

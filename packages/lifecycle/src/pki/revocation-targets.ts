@@ -139,7 +139,7 @@ function withId(name: string, all: readonly Issued[]): Candidate[] {
   const digits = name.toLowerCase().replace(/^(serial=|0x)|:/g, "");
   if (digits.length < ID_DIGITS_MIN || !/^[0-9a-f]+$/.test(digits)) return [];
   const found = all.filter(({ id, serial }) => id.startsWith(digits) || serial?.startsWith(digits));
-  // An earlier release made no record of its tokens, but whoever joins with one is recorded with the token's ID.
+  // An earlier release made no record of its tokens, but a machine that joins with one is recorded with the token's ID.
   const joined = found.length === 0 ? all.find(({ token }) => token?.startsWith(digits)) : undefined;
   if (joined !== undefined)
     return [{ kind: "token", records: [], target: { kind: "token", value: joined.token!, label: "join token" } }];

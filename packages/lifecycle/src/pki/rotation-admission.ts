@@ -1,7 +1,7 @@
 /**
  * Checks the rotation state of a fetched registry before it is merged.
  *
- * A member that was down during a rotation still trusts the old CA, and may still list a removed voter. So whoever has
+ * A member that was down during a rotation still trusts the old CA, and may still list a removed voter. So an attacker with
  * that voter's disk can hand it a forged rotation, and the other members then fetch the forgery from it.
  *
  * Invariants:

@@ -272,7 +272,7 @@ export class RotationController {
       this.#voters().some((voter) => voter.id === id || this.#keyed(voter).key === caller.key);
     const pins = latest?.fingerprint === ca ? pinsOf(latest, caller.key).filter(isVoter) : [];
     const key = caller.signer === ca || pins.length > 0 ? store.keyOf(ca) : null;
-    // Whoever has the disk of a stopped voter can fetch the key without ever being connected.
+    // An attacker with the disk of a stopped voter can fetch the key without ever being connected.
     if (key !== null) this.record(withHolders(this.#state, ca, pins)).catch((error: unknown) => this.#warn(error));
     return key;
   }

@@ -2,7 +2,7 @@
  * The state of CA rotation, which is one part of the certificate registry (registry.ts), and its part of the verdict on
  * a credential. docs/internals/decisions/0016-ca-rotation.md explains the design.
  *
- * Whoever has an old CA's key can issue any certificate of that CA. So from the start of a rotation, an old CA vouches
+ * An attacker with an old CA's key can issue any certificate of that CA. So from the start of a rotation, an old CA vouches
  * only for clients, until they are dropped. Members and observers with old certificates are recognized by their pinned
  * public keys instead.
  *

@@ -214,7 +214,7 @@ export class WriteBehind {
   }
 
   /**
-   * Does periodic upkeep, as far as it is due: saves the key index, releases WAL segments early, and starts a flush.
+   * Runs the periodic tasks that are due: saves the key index, releases WAL segments early, and starts a flush.
    * Call about twice a second.
    */
   useSpareTime(): void {

@@ -138,7 +138,7 @@ class StandardOutput implements AuditOutput {
   }
 
   /**
-   * The file belongs to whoever redirected standard output, so the partial line stays, and the next write terminates
+   * The file belongs to the process that redirected standard output, so the partial line stays, and the next write terminates
    * it.
    */
   async retract(): Promise<void> {

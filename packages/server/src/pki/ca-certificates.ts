@@ -31,7 +31,7 @@ export function selfSigned(ca: Issuer, clock: Clock): string {
 }
 
 /**
- * Creates a cross-certificate, as PEM: the name and key of `ca`, signed by `signer`. With it, whoever trusts only
+ * Creates a cross-certificate, as PEM: the name and key of `ca`, signed by `signer`. With it, a client that trusts only
  * `signer` can verify the certificates that `ca` issues.
  */
 export function crossSigned(ca: Ca, signer: Issuer, clock: Clock): string {

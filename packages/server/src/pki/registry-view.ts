@@ -58,7 +58,7 @@ export function storedListing(dataDirectory: string, certificates: readonly stri
 
 /**
  * True if an old CA has signed the client certificate, and the registry neither recorded its issuance nor saw it before
- * the rotation. Whoever has the old CA key may then have made it. Throws a user-facing Error if the registry is lost.
+ * the rotation. An attacker with the old CA key may then have issued it. Throws a user-facing Error if the registry is lost.
  */
 export function mayBeForged(dataDirectory: string, certificate: X509Certificate): boolean {
   const ca = new BuiltInCa(`${dataDirectory}/authority`);

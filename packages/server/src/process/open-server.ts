@@ -89,7 +89,7 @@ export interface OpenedServer {
   readonly probeListeners: () => Listeners;
   readonly handlers: TrafficHandlers;
   readonly tracing: Tracing | null;
-  /** Null without --audit-log. Whoever opened the server closes it. */
+  /** Null without --audit-log. The caller of openServer closes it. */
   readonly audit: AuditLog | null;
   readonly member: Member;
   /** True if the member's WAL had entries before this start. */

@@ -56,7 +56,7 @@ test("a recovery knows all revocations only if it reads two of three voters, and
 test("a lost registry is replaced only if another voter's was read", async () => {
   const own = voter(1n, "a");
   const directory = join(own.path, "authority");
-  writeFileSync(join(directory, "registry"), "rotten");
+  writeFileSync(join(directory, "registry"), "corrupt");
   keepRegistry(own.path, await collected(own));
   assert.throws(() => readRegistry(directory), /cannot be read/);
   keepRegistry(own.path, await collected(own, voter(2n, "b", own)));

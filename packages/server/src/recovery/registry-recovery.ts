@@ -64,7 +64,7 @@ export async function collectRegistry(sources: RegistrySources, http: HttpClient
     if (outcome.kind === "unsupported" && !states.has(id)) states.set(id, "unsupported");
     if (outcome.kind !== "registry" || outcome.encoded === null) return;
     try {
-      // Whoever has an old CA's key may respond at the address of a lost member.
+      // An attacker with an old CA's key may respond at the address of a lost member.
       const fetched = decodeRegistry(outcome.encoded);
       const rotation = admitRotations(registry.rotation, fetched.rotation, directories[0]!.cas[0]!, ROTATION_VERIFIER);
       add(id, { ...fetched, rotation }, outcome.isLost);

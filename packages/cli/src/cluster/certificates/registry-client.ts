@@ -54,7 +54,7 @@ export function ownMemberClient(directory: string): RegistryClient {
   };
 }
 
-/** Returns the login name of whoever runs this command, also under sudo. */
+/** Returns the login name of the user who runs this command, also under sudo. */
 export function operatorName(): string {
   try {
     return process.env.SUDO_USER || userInfo().username;

@@ -221,7 +221,7 @@ test("a caller can set the high-water mark of a stream's responses", () => {
 
 test("a reader must state whether its permissions are rechecked, so a misspelled property does not compile", () => {
   const misspelled = { requiresRights: true, received: () => {}, ended: () => {} };
-  // @ts-expect-error: The type checker is the test.
+  // @ts-expect-error: A reader with a misspelled `requiresPermissions` must not compile.
   misspelled satisfies StreamReader;
 });
 
