@@ -142,8 +142,11 @@ export interface JoinRegistry {
    * token with which it was requested, or null for a renewal.
    */
   admitIssued(certificate: string, token: string | null): string | null;
-  /** Returns the IDs of the revocations that a new certificate for an observer at this address is issued after. */
-  revocationIdsOf(address: string): readonly string[];
+  /**
+   * Returns the IDs of the revocations that a new certificate for an observer at this address is issued after. `previous`
+   * is the verified certificate that it renews, as PEM, or null.
+   */
+  revocationIdsOf(address: string, previous: string | null): readonly string[];
 }
 
 export interface JoinServiceOptions {

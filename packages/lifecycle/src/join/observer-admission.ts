@@ -68,7 +68,7 @@ export function admitObserver(asked: ObserverRequest, admission: ObserverAdmissi
     if (typeof subject === "string") return { kind: "refused", why: subject };
     const revoked = "code" in proof ? registry?.checkToken(proof.code) : registry?.checkCertificate(proof.certificate);
     if (typeof revoked === "string") return { kind: "refused", why: revoked };
-    const issuedAfter = registry?.revocationIdsOf(hosts[0] ?? "") ?? [];
+    const issuedAfter = registry?.revocationIdsOf(hosts[0] ?? "", "code" in proof ? null : proof.certificate) ?? [];
     const certificate = authority.certifyObserver(subject.key, hosts, clock, subject.previous, issuedAfter);
     const revokedKey = registry?.admitIssued(certificate, "code" in proof ? proof.code : null);
     if (typeof revokedKey === "string") return { kind: "refused", why: revokedKey };

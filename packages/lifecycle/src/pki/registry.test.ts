@@ -6,7 +6,7 @@ import { recordFor } from "./issuance-records.ts";
 import { ISSUED_MAX, type Issued, Registry, type RevocationTarget } from "./registry.ts";
 import { CorruptRegistry, decodeRegistry, encodeRegistry } from "./registry-codec.ts";
 import { planRevocation, REVOCATIONS_MAX, RegistryRefusal } from "./revocation.ts";
-import { type Presented, verdictOf } from "./verdict.ts";
+import { observerIssuedAfter, type Presented, verdictOf } from "./verdict.ts";
 
 const APP: Presented = {
   kind: "client",
@@ -50,6 +50,18 @@ test("an observer is revoked by its key whatever its hosts, and by its own addre
   const byAddress = revoked(Registry.EMPTY, { kind: "address", value: "10.0.0.9" });
   assert.ok(!isAdmitted(byAddress, OBSERVER));
   assert.ok(isAdmitted(byAddress, { ...OBSERVER, kind: "member" }));
+});
+
+test("an observer at a reused address stays valid if a voter that lacks the revocation renews it", () => {
+  const address = OBSERVER.hosts[0]!;
+  const first = revoked(Registry.EMPTY, { kind: "address", value: address });
+  const admitted = { ...OBSERVER, issuedAfter: observerIssuedAfter(first, address, null) };
+  const renewed = { ...OBSERVER, issuedAfter: observerIssuedAfter(Registry.EMPTY, address, admitted) };
+  assert.ok(isAdmitted(first, renewed));
+  assert.ok(!isAdmitted(revoked(first, { kind: "address", value: address }), renewed));
+  // Renewing in a loop, for the same address or for others, does not lengthen the list.
+  assert.deepEqual(observerIssuedAfter(first, address, renewed), admitted.issuedAfter);
+  assert.deepEqual(observerIssuedAfter(first, "10.0.0.10", renewed), []);
 });
 
 test("a full list evicts as few expired revocations as it can, or refuses, and a fast clock un-revokes nothing", () => {

@@ -19,7 +19,7 @@ export interface Presented {
   /** The fingerprint of the CA's public key: the trust anchor of the verified chain, or the CA in the join token. */
   readonly ca: string;
   readonly expiresAtMs: number;
-  /** The IDs of the revocations of its name or address that its issuer knew. */
+  /** The IDs of the revocations of its name or address that its issuer knew, or that a renewal has kept. */
   readonly issuedAfter: readonly string[];
 }
 
@@ -45,6 +45,18 @@ export function revocationOf(registry: Registry, presented: Presented): Revocati
     ].filter(({ id }) => !issuedAfter.includes(id)),
   ];
   return covering[0] ?? null;
+}
+
+/**
+ * Returns the revocation IDs that a new certificate for an observer at this address lists. `previous` is the admitted
+ * certificate that it renews, or null.
+ *
+ * A renewal for the same address keeps the IDs of `previous`. The issuer may have shed those revocations, or may not have
+ * heard of them, and every machine that has one would reject a certificate without its ID.
+ */
+export function observerIssuedAfter(registry: Registry, address: string, previous: Presented | null): string[] {
+  const kept = previous?.hosts[0] === address ? previous.issuedAfter : [];
+  return [...new Set([...kept, ...registry.liveRevocationIds("address", address)])];
 }
 
 /** Returns the credential that a record describes, so that a listing can show its verdict. */

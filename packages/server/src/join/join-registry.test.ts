@@ -1,22 +1,31 @@
 import assert from "node:assert/strict";
-import { generateKeyPairSync } from "node:crypto";
+import { generateKeyPairSync, X509Certificate } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
+import { admitObserver } from "@quorate/lifecycle/join/observer-admission";
 import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
+import { presentedOf } from "../pki/certificate-facts.ts";
 import { RegistryController } from "../pki/registry-controller.ts";
 import { joinRegistryOf } from "./join-registry.ts";
+import { signatureOf, verifyRenewal } from "./observer-certificate-request.ts";
 
-test("an observer that is not on record keeps its former address when it renews for another", (t) => {
+const clock = { wallMs: () => Date.UTC(2026, 5, 1), monotonicMs: () => 0 };
+
+/** Returns the CA and the empty registry of a new voter. */
+function newVoter(t: TestContext) {
   const ca = new BuiltInCa(mkdtempSync(join(tmpdir(), "join-registry-")));
   t.after(() => rmSync(ca.directory, { recursive: true }));
-  const clock = { wallMs: () => Date.UTC(2026, 5, 1), monotonicMs: () => 0 };
   ca.create(clock);
   const controller = new RegistryController(ca.directory, { clock, timers: new ManualPlatform(), log: silentLog });
-  const registry = joinRegistryOf(controller, ca);
+  return { ca, controller, registry: joinRegistryOf(controller, ca) };
+}
+
+test("an observer that is not on record keeps its former address when it renews for another", (t) => {
+  const { ca, controller, registry } = newVoter(t);
   const { publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const certificateFor = (host: string): string => ca.certifyObserver(publicKey, [host], clock, null, []);
 
@@ -28,4 +37,21 @@ test("an observer that is not on record keeps its former address when it renews 
     records.map(({ hosts, formerAddresses }) => [hosts?.[0], formerAddresses]),
     [["10.0.0.8", ["10.0.0.7"]]],
   );
+});
+
+test("a renewal keeps the revocation IDs that the voter lacks, however the address is spelled", (t) => {
+  const { ca, registry } = newVoter(t);
+  const { publicKey, privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
+  const hosts = ["2001:db8:0:0:0:0:0:7"];
+  const certificate = ca.certifyObserver(publicKey, hosts, clock, null, ["0a1b"]);
+  const proof = { certificate, signature: signatureOf(hosts, privateKey) };
+  const host = { isRemoved: () => false, members: () => [] };
+
+  const answer = admitObserver(
+    { wants: "observer", hosts, proof, nowMs: clock.wallMs() },
+    { authority: ca, verifyRenewal, registry, host, clock, log: silentLog },
+  );
+
+  assert.ok(answer.kind === "observer");
+  assert.deepEqual(presentedOf(new X509Certificate(answer.certificate), "").issuedAfter, ["0a1b"]);
 });

@@ -4,7 +4,7 @@ import { addressBytes, addressText } from "@quorate/certificates";
 import type { JoinRegistry } from "@quorate/lifecycle/join/join-service";
 import { presentedToken, tokenIdOf } from "@quorate/lifecycle/join/join-token";
 import { renewalVerdict } from "@quorate/lifecycle/pki/rotation";
-import type { Presented } from "@quorate/lifecycle/pki/verdict";
+import { observerIssuedAfter, type Presented } from "@quorate/lifecycle/pki/verdict";
 import type { BuiltInCa } from "../pki/built-in-ca.ts";
 import { presentedOf } from "../pki/certificate-facts.ts";
 import type { RegistryController } from "../pki/registry-controller.ts";
@@ -34,10 +34,11 @@ export function joinRegistryOf(registry: RegistryController, ca: BuiltInCa): Joi
         registry.recordIssued(presented, token === null ? {} : { token: tokenIdOf(token) });
       return reason;
     },
-    revocationIdsOf: (host) => {
+    revocationIdsOf: (host, previous) => {
       // An IPv6 address has several spellings, and the verdict sees the canonical one.
       const bytes = addressBytes(host);
-      return registry.service.current.liveRevocationIds("address", bytes === null ? host : addressText(bytes));
+      const address = bytes === null ? host : addressText(bytes);
+      return observerIssuedAfter(registry.service.current, address, previous === null ? null : presentedIn(previous));
     },
   };
 }

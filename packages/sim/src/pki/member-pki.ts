@@ -18,6 +18,7 @@ import {
   RotationController,
   type RotationHost,
 } from "@quorate/lifecycle/pki/rotation-controller";
+import { observerIssuedAfter } from "@quorate/lifecycle/pki/verdict";
 import { fakeCa } from "@quorate/lifecycle/testing/fake-ca";
 import type { Member } from "@quorate/member/testing";
 import { idText } from "@quorate/membership";
@@ -166,7 +167,7 @@ export class MemberPki extends PkiProcess implements PeerRoutes {
     if (!isProven) return null;
     const previous = proof.kind === "observer" ? { notBeforeMs: 0, notAfterMs: proof.expiresAtMs } : null;
     const expiresAtMs = nextExpiryMs(previous, this.process.wallMs());
-    const issuedAfter = current.liveRevocationIds("address", address);
+    const issuedAfter = observerIssuedAfter(current, address, previous === null ? null : presentedAs(proof));
     const certificate = this.sign({ kind: "observer", key, hosts: [address], issuedAfter, expiresAtMs });
     if (this.rejectionOf(certificate) !== null) return null;
     this.record(certificate, {});
