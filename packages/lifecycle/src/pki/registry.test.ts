@@ -6,6 +6,7 @@ import { recordFor } from "./issuance-records.ts";
 import { ISSUED_MAX, type Issued, Registry, type RevocationTarget } from "./registry.ts";
 import { CorruptRegistry, decodeRegistry, encodeRegistry } from "./registry-codec.ts";
 import { planRevocation, REVOCATIONS_MAX, RegistryRefusal } from "./revocation.ts";
+import { type CaRotation, Phase } from "./rotation.ts";
 import { observerIssuedAfter, type Presented, verdictOf } from "./verdict.ts";
 
 const APP: Presented = {
@@ -62,6 +63,27 @@ test("an observer at a reused address stays valid if a voter that lacks the revo
   // Renewing in a loop, for the same address or for others, does not lengthen the list.
   assert.deepEqual(observerIssuedAfter(first, address, renewed), admitted.issuedAfter);
   assert.deepEqual(observerIssuedAfter(first, "10.0.0.10", renewed), []);
+});
+
+test("dropping a CA sheds its clients' revocations, but admits no revoked observer that the rotation has pinned", () => {
+  const origin = { fingerprint: "ca", certificate: "" };
+  const pins = { members: [], observers: [OBSERVER.key] };
+  const next: CaRotation = {
+    plan: { generation: 1, certificate: "", origin, clusterId: "1", startedAtMs: 0, ...pins },
+    signature: "",
+    crossCertificates: { ca: "" },
+    phase: Phase.Dropped,
+    progress: {},
+  };
+  const dropped = Registry.EMPTY.with({ rotation: { rotations: { next }, keyHolders: {} } });
+  assert.ok(isAdmitted(dropped, OBSERVER));
+  assert.deepEqual(revoked(Registry.EMPTY, { kind: "name", value: "app" }).merge(dropped).revocations, []);
+  const targets: RevocationTarget[] = [
+    { kind: "key", value: OBSERVER.key },
+    { kind: "address", value: OBSERVER.hosts[0]! },
+  ];
+  for (const target of targets)
+    assert.ok(!isAdmitted(revoked(Registry.EMPTY, target).merge(dropped), OBSERVER), target.kind);
 });
 
 test("a full list evicts as few expired revocations as it can, or refuses, and a fast clock un-revokes nothing", () => {

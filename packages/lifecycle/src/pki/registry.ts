@@ -81,7 +81,7 @@ export interface Revocation extends RevocationTarget {
   readonly by: string;
   /**
    * The CAs that may have issued a covered credential. The revocation is shed when all of them are dropped, unless it
-   * names a key, which a rotation may have pinned.
+   * names a key or an address, because a rotation may have pinned that machine.
    */
   readonly cas: readonly string[];
   /** The IDs of earlier revocations of the same name or address, which cover nothing that this one does not. */
@@ -136,7 +136,7 @@ export class Registry implements RegistryParts {
     const shedUntilMs = Math.max(this.shedUntilMs, other.shedUntilMs);
     const isNeeded = ({ kind, expiresAtMs, cas }: Revocation): boolean =>
       (expiresAtMs === undefined || expiresAtMs > shedUntilMs) &&
-      (kind === "key" || cas.length === 0 || !cas.every((ca) => isCaDropped(rotation, ca)));
+      (kind === "key" || kind === "address" || cas.length === 0 || !cas.every((ca) => isCaDropped(rotation, ca)));
     const issued = mergeIssued(this.issued, other.issued);
     const revocations = mergeRevocations(this.revocations.filter(isNeeded), other.revocations.filter(isNeeded));
     const unknown = mergeUnknown(this.unknown, other.unknown);

@@ -51,8 +51,8 @@ export function revocationOf(registry: Registry, presented: Presented): Revocati
  * Returns the revocation IDs that a new certificate for an observer at this address lists. `previous` is the admitted
  * certificate that it renews, or null.
  *
- * A renewal for the same address keeps the IDs of `previous`. The issuer may have shed those revocations, or may not have
- * heard of them, and every machine that has one would reject a certificate without its ID.
+ * A renewal for the same address keeps the IDs of `previous`. The issuer may not have heard of those revocations, and
+ * every machine that has one would reject a certificate without its ID.
  */
 export function observerIssuedAfter(registry: Registry, address: string, previous: Presented | null): string[] {
   const kept = previous?.hosts[0] === address ? previous.issuedAfter : [];
