@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { createPublicKey } from "node:crypto";
-import { copyFileSync, cpSync, existsSync, readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -232,10 +232,26 @@ describe("a rotation of the built-in CA", { skip: withoutNamespaces(), timeout: 
       pemOf(caOf(sleeper).memberKey()) + readFileSync(join(caOf(sleeper).directory, "member.pem"), "latin1");
     assert.ok([0, 403].includes(await statusOf(a, PEER_PORT, "/members", removed)));
     // A voter that runs when it is removed confirms the deletion.
-    const removal = await a.run(`cluster remove ${b.address} --yes`);
-    assert.doesNotMatch(removal, /CA key/);
-    assert.match(removal, new RegExp(`The certificate of ${b.address} still gives full access`));
-    assert.equal(caOf(b).hasKey, false);
+    const removal = await b.run(`cluster remove ${b.address} --yes`);
+    assert.doesNotMatch(removal, /CA key|full access/);
+    assert.doesNotMatch(await b.untilExited(), /cannot use a changed TLS file/);
+    const files = readdirSync(b.dataDirectory, { recursive: true, withFileTypes: true }).filter((each) =>
+      each.isFile(),
+    );
+    const withKeys = files.filter(({ parentPath, name }) =>
+      readFileSync(join(parentPath, name)).includes("PRIVATE KEY"),
+    );
+    assert.deepEqual(withKeys, []);
+  });
+
+  scene("tells a removed voter that has deleted its keys how to rejoin, and admits it with a new token", async () => {
+    // The command line has the used join token, so the member generates a key with which it tries to rejoin.
+    assert.match(
+      await b.serve().untilExited(),
+      /has deleted its keys; to let it in again, run \\"quorate cluster invite/,
+    );
+    assert.equal((await b.member.ended()).code, 0);
+    await (await b.serveWithPrintedCommand(a.type("cluster", "invite"))).untilLogged(VOTES);
   });
 });
 

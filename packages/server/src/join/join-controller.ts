@@ -68,6 +68,12 @@ class ForeignToken extends BootstrapError {
   readonly hasForeignToken = true;
 }
 
+/** The member has deleted its keys on its removal, so it can only rejoin as a new member. */
+class RemovedMember extends BootstrapError {
+  readonly wasRemoved = true;
+  readonly hasDeletedKeys = true;
+}
+
 export class JoinController {
   readonly #ca: BuiltInCa;
   readonly #config: BuiltInCaConfig;
@@ -125,6 +131,10 @@ export class JoinController {
       throw new ForeignToken(
         `the join token is for a different cluster than that of the member in ${dirname(config.directory)}: start it without --join, ` +
           "or give the new member another --data-dir",
+      );
+    } else if (hasWal && ca.hasDeletedKeys && !ca.hasKey) {
+      throw new RemovedMember(
+        `this member was removed from its cluster, and has deleted its keys; to let it in again, ${JOIN_TOKEN_ADVICE}`,
       );
     } else if (plan.kind === "rejectLostData") {
       throw new BootstrapError(
@@ -253,9 +263,9 @@ export class JoinController {
     if (!this.#ca.hasKey || this.#ca.invitation !== null) void this.#becomeVoter(member, client, knowsRevocations);
   }
 
-  /** Call when the member applies its own removal from the Raft log. Deletes the CA key. */
+  /** Call when the member applies its own removal from the Raft log. Deletes the CA key and its own key. */
   removed(): void {
-    this.#ca.deleteKey();
+    this.#ca.deleteAllKeys();
   }
 
   /** Returns the handlers of the peer port routes that require the built-in CA. */

@@ -68,6 +68,21 @@ test("a member certificate is renewed after half of its lifetime or for a new ad
   assert.equal(createPublicKey(ca.memberKey()).export({ type: "spki", format: "pem" }), key);
 });
 
+test("a removed member keeps no key, and gets a certificate for a new one if a rescue brings the CA key back", () => {
+  const [ca, voter] = [begun(), begun()];
+  voter.adopt(ca);
+  const { publicKey } = ca.ownCertificate!;
+  ca.deleteAllKeys();
+  assert.deepEqual(readdirSync(ca.directory), ["authority.pem", "member.pem", "removed.pem"]);
+  ca.memberKey();
+  assert.equal(ca.renew(HOST, at(START_MS)), "no key");
+  assert.equal(ca.hasDeletedKeys, true);
+  ca.adopt(voter);
+  assert.equal(ca.renew(HOST, at(START_MS)), "renewed");
+  assert.equal(ca.hasDeletedKeys, false);
+  assert.ok(ca.ownCertificate!.checkPrivateKey(ca.memberKey()) && !ca.ownCertificate!.publicKey.equals(publicKey));
+});
+
 test("only the owner can read the CA files", () => {
   const { directory } = begun();
   assert.deepEqual(readdirSync(directory), ["authority.key", "authority.pem", "member.key", "member.pem"]);

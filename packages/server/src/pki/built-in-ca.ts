@@ -4,6 +4,7 @@
  *
  *   <data-dir>/authority/member.pem      this member's certificate, followed by the CA certificate or the cross-certificates
  *                        member.key
+ *                        removed.pem     a copy of member.pem, if a removed member has deleted that certificate's key
  *                        invitation      the join token of a member that is not a voter yet
  *                        has-run         marks that a member has run here, so a start without its data does not bootstrap a new cluster
  *
@@ -37,6 +38,7 @@ import {
 } from "@quorate/lifecycle/pki/renewal";
 import type { Clock } from "@quorate/platform";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
+import { syncDirectory } from "../system/private-file.ts";
 import { type Issuer, issue, KeyUsage, Purpose } from "../tls/certificate-issuer.ts";
 import { commonNameOf } from "../tls/certificate-verification.ts";
 import { keyFingerprintOf, nameIn, newCa, newKeys, ORGANIZATION, pemOf, selfSigned } from "./ca-certificates.ts";
@@ -56,6 +58,26 @@ export class BuiltInCa extends CaFiles {
   /** This machine's certificate; null if it has none yet. */
   get ownCertificate(): X509Certificate | null {
     return this.hasMemberCertificate ? new X509Certificate(this.read("member.pem")) : null;
+  }
+
+  /**
+   * True from {@link deleteAllKeys} until this machine has another certificate. A member.key that exists meanwhile was
+   * generated for an attempt to rejoin, and has no certificate.
+   */
+  get hasDeletedKeys(): boolean {
+    return this.has("removed.pem") && this.hasMemberCertificate && this.read("removed.pem") === this.read("member.pem");
+  }
+
+  /**
+   * Deletes the CA keys and this member's own key, so that the disk of a removed member gives no access to the cluster.
+   * The certificate stays, because commands recognize the data directory by it.
+   */
+  deleteAllKeys(): void {
+    this.deleteKey();
+    // The marker comes first, so that a start after a crash can tell why the key is missing.
+    if (this.hasMemberCertificate) this.write("removed.pem", this.read("member.pem"));
+    this.remove("member.key");
+    syncDirectory(this.directory);
   }
 
   /** The HMAC key that authenticates join tokens. It is derived from the CA key, so all voters share it. */
@@ -273,8 +295,8 @@ export class BuiltInCa extends CaFiles {
   }
 
   /**
-   * Reissues this member's certificate if there is a {@link renewalReason}, or if `isDue` forces it. A CA certificate
-   * from an earlier release is reissued first. Does nothing without the CA key.
+   * Reissues this member's certificate if there is a {@link renewalReason}, if its key was deleted, or if `isDue`
+   * forces it. A CA certificate from an earlier release is reissued first. Does nothing without the CA key.
    */
   renew(
     host: string,
@@ -284,7 +306,8 @@ export class BuiltInCa extends CaFiles {
   ): "renewed" | "still valid" | "no key" {
     const hosts = [host, ...names];
     const ca = this.hasKey ? validityOf(new X509Certificate(this.certificatePem)) : null;
-    const plan = planRenewal({ ca, isRequested: isDue, reason: () => this.renewalReason(hosts, clock) });
+    const isRequested = isDue || this.hasDeletedKeys;
+    const plan = planRenewal({ ca, isRequested, reason: () => this.renewalReason(hosts, clock) });
     if (plan === "none") return "still valid";
     if (plan === "noKey") return "no key";
     if (plan === "caAndLeaf") this.setIssuer(this.#currentCertificatePem(clock));

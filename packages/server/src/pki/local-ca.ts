@@ -138,13 +138,22 @@ export function hasMember(directory: string): boolean {
   return existsSync(`${directory}/member`);
 }
 
+/** True if the member in this directory has deleted its keys on its removal. False if the files cannot be read. */
+export function hasDeletedKeys(dataDirectory: string): boolean {
+  try {
+    return new BuiltInCa(`${dataDirectory}/authority`).hasDeletedKeys;
+  } catch {
+    return false;
+  }
+}
+
 function hasCa(directory: string): boolean {
   return existsSync(`${directory}/authority/authority.pem`);
 }
 
 /**
  * Returns the paths of the local member's certificate files, for authenticating to the other members. Returns null if
- * the current user cannot read the key.
+ * the current user cannot read the key, or the member has deleted it on its removal.
  */
 export function ownCertificates(dataDirectory: string): { caFile: string; certFile: string; keyFile: string } | null {
   const [caFile, certFile, keyFile] = ["authority.pem", "member.pem", "member.key"].map(
@@ -152,7 +161,7 @@ export function ownCertificates(dataDirectory: string): { caFile: string; certFi
   ) as [string, string, string];
   try {
     accessSync(keyFile, constants.R_OK);
-    return { caFile, certFile, keyFile };
+    return hasDeletedKeys(dataDirectory) ? null : { caFile, certFile, keyFile };
   } catch {
     return null;
   }

@@ -106,6 +106,7 @@ export class MemberRotation {
 
   async confirmDeletion(): Promise<void> {
     this.#controller.stop();
+    for (const each of [this.#deps.tls.client, this.#deps.tls.peer]) each.stopWatching();
     if (!(await this.#askVoters("POST")))
       this.#deps.log.warn("no voter has recorded that this member has deleted the CA key");
   }

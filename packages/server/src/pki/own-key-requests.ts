@@ -17,7 +17,7 @@ import { type BufferedResponse, textOf } from "../peers/http-client.ts";
 import { PeerClient } from "../peers/peer-client.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { Credentials } from "../tls/credentials.ts";
-import { ownCertificates } from "./local-ca.ts";
+import { hasDeletedKeys, ownCertificates } from "./local-ca.ts";
 
 export { ROUTES } from "../peers/routes.ts";
 
@@ -80,7 +80,9 @@ export async function askOwnMember<Response>(
 export function peerClientOf(dataDirectory: string, timeoutMs: number): PeerClient {
   const files = ownCertificates(dataDirectory);
   if (files === null) {
-    const why = `only the member's own user can do that, and you have no permission to read its key in ${dataDirectory}`;
+    const why = hasDeletedKeys(dataDirectory)
+      ? `the member in ${dataDirectory} was removed from its cluster`
+      : `only the member's own user can do that, and you have no permission to read its key in ${dataDirectory}`;
     throw new OwnMemberError("unusable", why);
   }
   const { caFile, certFile, keyFile } = files;

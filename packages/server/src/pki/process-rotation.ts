@@ -18,7 +18,7 @@ export interface ProcessRotation {
    */
   isDeletionAwaited(): Promise<boolean>;
   /**
-   * Call when this member has been removed, and has deleted the CA key. Resolves when a voter has recorded that, or when
+   * Call when this member has been removed, and has deleted its keys. Resolves when a voter has recorded that, or when
    * none has responded in time. Never rejects.
    */
   confirmDeletion(): Promise<void>;

@@ -297,7 +297,7 @@ export class RunningServer {
     const { joinController, log } = this.#opened;
     if (this.#isStopping || joinController === null || !(await joinController.leave())) return;
     log.info("this member has left the cluster");
-    await this.#deleteCaKey();
+    await this.#deleteKeys();
     this.#interrupt({ kind: "removed" });
   }
 
@@ -378,11 +378,11 @@ export class RunningServer {
     if (!this.isRemoved) await Promise.all([this.#recovery.askOthers(), this.#opened.identityMonitor.settled()]);
     const mustDelete =
       !this.#isStopping && (this.isRemoved || (await this.#opened.rotation?.isDeletionAwaited()) === true);
-    if (mustDelete && !this.#isStopping) await this.#deleteCaKey();
+    if (mustDelete && !this.#isStopping) await this.#deleteKeys();
     this.#interrupt({ kind: "removed" });
   }
 
-  async #deleteCaKey(): Promise<void> {
+  async #deleteKeys(): Promise<void> {
     this.#opened.joinController?.removed();
     await this.#opened.rotation?.confirmDeletion();
   }

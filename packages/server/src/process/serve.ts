@@ -26,6 +26,9 @@ import type { ServerHooks } from "./server-hooks.ts";
 import type { ServerExit, ServerListener, SupervisedServer } from "./supervised-server.ts";
 import { exitOnUncaught, withAdvice } from "./uncaught-errors.ts";
 
+/** etcd's message for a removed member. */
+const REMOVED = "the member has been permanently removed from the cluster";
+
 /**
  * Runs a member until the process should exit. Resolves with the exit code, or never if a signal terminates the
  * process. `hooks` observe all client and peer requests. `isNamedEtcd` is true if the program was invoked as `etcd`,
@@ -186,6 +189,12 @@ class ProcessLifecycle implements ServerListener {
   async #startFailed(error: unknown): Promise<void> {
     if (error instanceof BrokenInvariant) throw error;
     if (this.#phase === "serving") this.failed(withAdvice(error as Error));
+    if ((error as { hasDeletedKeys?: boolean }).hasDeletedKeys === true) {
+      // A removed member exits with 0, so that its service manager does not restart it.
+      this.#options.log.warn("server error", { error: REMOVED });
+      this.#options.log.warn((error as Error).message);
+      return this.#stop(() => this.#exit(0));
+    }
     const { logStartupError } = await import("./startup-errors.ts");
     logStartupError(error, this.#options.config, this.#options.log);
     this.#exit(1);
@@ -211,7 +220,7 @@ class ProcessLifecycle implements ServerListener {
 
   #logRemoval(): void {
     const { config, log } = this.#options;
-    log.warn("server error", { error: "the member has been permanently removed from the cluster" });
+    log.warn("server error", { error: REMOVED });
     const { otherMembers, isRemoved, config: bound } = this.#server.current;
     if (isRemoved) log.warn("data-dir used by this member must be removed", { "data-dir": config.dataDirectory });
     const own = { name: config.name, peerUrls: bound.advertisePeerUrls, isInvited: config.builtInCa !== null };

@@ -19,7 +19,12 @@ export function writePrivateFile(path: string, text: string, owner?: { uid: numb
     closeSync(file);
   }
   renameSync(`${path}.new`, path);
-  const directory = openSync(dirname(path), "r");
+  syncDirectory(dirname(path));
+}
+
+/** Makes the renames and deletions in a directory durable. Throws system errors. */
+export function syncDirectory(path: string): void {
+  const directory = openSync(path, "r");
   try {
     fsyncSync(directory);
   } finally {

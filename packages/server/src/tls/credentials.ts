@@ -110,6 +110,11 @@ export class Credentials {
     this.#recheck();
   }
 
+  /** Keeps the loaded files until the process stops using them, for a caller that has deleted the key on purpose. */
+  stopWatching(): void {
+    this.#checkedMs = Number.POSITIVE_INFINITY;
+  }
+
   #formerCas(): string {
     const { trustedCaFile } = this.config;
     return trustedCaFile === null ? "" : (this.gate?.formerCas(trustedCaFile).join("") ?? "");

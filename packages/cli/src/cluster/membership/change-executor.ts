@@ -186,7 +186,9 @@ export class ChangeExecutor {
       holders = await this.fetchStatus().then(holdersIn, () => holders);
     }
     for (const each of hasOwnCa(after.members) ? removed : []) {
-      if (holders.includes(each)) continue;
+      // A running voter that reports on the CA deletes its own key with the CA key, and is a holder until it confirms that.
+      const isTracked = !each.isLearner && each.report?.ca !== undefined && caReportOf(after.members) !== undefined;
+      if (isTracked || holders.includes(each)) continue;
       printLine(`The certificate of ${nameOf(each)} still gives full access: wipe its data directory, or revoke it.`);
     }
     if (holders.length === 0) return;
