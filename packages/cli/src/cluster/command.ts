@@ -3,7 +3,7 @@
  * file.
  */
 import { COMPLETION_REQUEST } from "../subcommands.ts";
-import { CommandFailure, flushOutput } from "./confirmation-prompt.ts";
+import { CommandFailure, flushOutput, outliveReader } from "./confirmation-prompt.ts";
 import { UsageError } from "./option-parser.ts";
 import type { ClusterCommand } from "./shell-completion.ts";
 
@@ -114,6 +114,7 @@ ${Object.entries(COMMANDS)
 export async function cluster(args: readonly string[]): Promise<number> {
   const [command, ...rest] = args;
   const isKnown = command !== undefined && Object.hasOwn(COMMANDS, command);
+  outliveReader();
   try {
     if (isKnown) return await (await COMMANDS[command as ClusterCommand].load())(rest);
     switch (command) {

@@ -17,3 +17,16 @@ test("a long plan is fully delivered to a slow reader before the process exits",
   await once(child.stderr, "data");
   assert.equal((await text(child.stdout)).split("\n").length - 1, LINE_COUNT);
 });
+
+test("a command runs to its end, without a stack trace, if the reader of its output has left", async () => {
+  const program = `
+    const { cluster } = await import(${JSON.stringify(new URL("./command.ts", import.meta.url))});
+    for await (const _ of process.stdin);
+    await cluster(["help"]);
+    await new Promise((resolve) => process.stdout.write("a later step", resolve));
+    setImmediate(() => process.stderr.write("done"));`;
+  const child = spawn(process.execPath, ["--no-warnings", "--input-type=module", "--eval", program]);
+  await once(child.stdout.destroy(), "close");
+  child.stdin.end();
+  assert.equal(await text(child.stderr), "done");
+});

@@ -39,6 +39,16 @@ export function printLine(text: string): void {
 }
 
 /**
+ * Lets the command go on without output if the reader of standard output closes it, as `head` does, so that a change of
+ * several steps is not left half done. Any other write error stays uncaught, unless the command listens for it.
+ */
+export function outliveReader(): void {
+  process.stdout.on("error", (error: NodeJS.ErrnoException) => {
+    if (error.code !== "EPIPE" && process.stdout.listenerCount("error") === 1) throw error;
+  });
+}
+
+/**
  * Resolves when standard output is flushed or its reader has closed it. Exiting earlier would drop output that a slow
  * reader has not consumed.
  */
@@ -83,7 +93,11 @@ async function ask(input: NodeJS.ReadableStream, output: NodeJS.WritableStream):
   const { createInterface } = await import("node:readline/promises");
   const terminal = createInterface({ input, output });
   try {
-    const closed = new Promise<string>((resolve) => terminal.once("close", () => resolve("")));
+    const closed = new Promise<string>((resolve) => {
+      terminal.once("close", () => resolve(""));
+      // A question that cannot be shown counts as declined.
+      output.once("error", () => resolve(""));
+    });
     const answer = await Promise.race([terminal.question("Go on? [y/N] ").catch(() => ""), closed]);
     if (!/^y(es)?$/i.test(answer.trim())) throw new CommandFailure("nothing was changed");
   } finally {
