@@ -400,6 +400,16 @@ describe("the audit log", { skip: without("openssl"), timeout: 300_000 }, () => 
     });
   }
 
+  it("has one line for malformed JSON, over HTTP and on a WebSocket", async () => {
+    const [voter] = members as [AuditedMember];
+    const malformed = `{"key": ${SECRET}}`;
+    await voter.plain.http("POST", "/v3/kv/put", {}, malformed);
+    voter.expect("HTTP", { via: "json", method: "KV/Put", status: 400, outcome: "failed" });
+    await voter.plain.websocket("/v3/kv/put", malformed);
+    voter.expect("WebSocket", { via: "websocket", method: "KV/Put", status: undefined, outcome: "failed" });
+    await voter.check();
+  });
+
   it("says whether a conditional write took effect", async () => {
     const [voter] = members as [AuditedMember];
     const send = async (verb: string, condition: object, status: number, fields: Line = {}): Promise<number> => {

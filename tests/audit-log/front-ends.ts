@@ -115,7 +115,8 @@ export class FrontEnds implements Disposable {
     return seenInJson(text);
   }
 
-  async websocket(path: string, request: object, token?: string): Promise<Seen> {
+  /** A `request` that is a string is sent unchanged. */
+  async websocket(path: string, request: object | string, token?: string): Promise<Seen> {
     const headers = {
       connection: "upgrade",
       upgrade: "websocket",
@@ -123,7 +124,8 @@ export class FrontEnds implements Disposable {
       "sec-websocket-key": Buffer.alloc(16).toString("base64"),
       ...(token !== undefined && { "sec-websocket-protocol": `Bearer, ${token}` }),
     };
-    return seenInJson((await this.http("GET", path, headers, jsonOf(request))).text);
+    const message = typeof request === "string" ? request : jsonOf(request);
+    return seenInJson((await this.http("GET", path, headers, message)).text);
   }
 
   /** Resolves with the first line of the response. After an upgrade, `body` and the response are WebSocket messages. */

@@ -38,6 +38,8 @@ export class SocketExchange implements HttpExchange, FrameSink {
   readonly audit: unknown;
   owner: ExchangeOwner | null = null;
   commonHeaders: HeaderFields = {};
+  /** The HTTP request that was upgraded. */
+  readonly #outer: HttpExchange;
   readonly #socket: Duplex;
   readonly #timers: Timers;
   readonly #hasOneRequest: boolean;
@@ -84,6 +86,7 @@ export class SocketExchange implements HttpExchange, FrameSink {
     this.request = { method: "POST", target, host, isTls, version, header, names: () => [...headers.keys()] };
     this.connection = outer.connection;
     this.audit = outer.audit;
+    this.#outer = outer;
     this.#socket = socket;
     this.#hasOneRequest = hasOneRequest;
     this.#timers = timers;
@@ -186,7 +189,8 @@ export class SocketExchange implements HttpExchange, FrameSink {
   }
 
   /** A WebSocket cannot carry the status and headers, so only the body is sent. The body also describes any error. */
-  respond(_status: number, _headers: HeaderFields, body: string | Uint8Array): void {
+  respond(status: number, _headers: HeaderFields, body: string | Uint8Array): void {
+    this.#outer.respondedOnSocket?.(status);
     this.send(body);
     this.end();
   }

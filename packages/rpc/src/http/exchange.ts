@@ -73,6 +73,11 @@ export interface HttpExchange {
   /** The audit log's state for this request, which the calls made for it inherit; undefined without an audit log. */
   readonly audit?: unknown;
   /**
+   * Tells the audit log that the request was answered on the WebSocket to which it has switched. `status` is the one that
+   * the response would have had over HTTP. Undefined without an audit log.
+   */
+  respondedOnSocket?(status: number): void;
+  /**
    * Tells the audit log that the request is carried out even if its client disconnects. The handler must then call
    * `respond` in any case. Undefined without an audit log.
    */

@@ -208,7 +208,7 @@ export class AuditedExchange implements HttpExchange, ExchangeOwner, RequestAudi
     this.#trail.record({
       ...verdict,
       remote: this.#remote,
-      via,
+      via: this.#isWebSocket ? "websocket" : via,
       user,
       auth: user === null ? undefined : this.#authMethod(),
       kind,
@@ -218,7 +218,7 @@ export class AuditedExchange implements HttpExchange, ExchangeOwner, RequestAudi
         ...(isLoginDenied && claimedName(loginName, this.#state)),
         login: this.#hasLoggedIn || undefined,
         deleted: this.#deleted,
-        status: status ?? undefined,
+        status: this.#isWebSocket ? undefined : (status ?? undefined),
       },
       revision: verdict.outcome === "ok" ? this.#revision || this.#state.revision() : undefined,
       needsLine: this.needsLine,
@@ -242,6 +242,10 @@ export class AuditedExchange implements HttpExchange, ExchangeOwner, RequestAudi
     this.#revision ||= Number(headers["store-revision"] ?? 0);
     this.#log(status);
     this.#exchange.begin(status, headers);
+  }
+
+  respondedOnSocket(status: number): void {
+    this.#log(status);
   }
 
   cutOff(): void {
