@@ -26,7 +26,7 @@ export function caRotationFindings(members: readonly ReportedMember[]): Finding[
     found.push(
       finding("note", "ca-old-clients", "Client certificates of the old CA are still accepted.", {
         advice:
-          "Whoever has the old CA key can issue more of them. Renew the client files, and then run this on the machine of a voter, which lists the old clients before it asks.",
+          "A holder of the old CA key can issue more of them. Renew the client files, and then run this on the machine of a voter, which lists the old clients before it asks.",
         clusterCommand: "certificates --drop-old-clients",
       }),
     );
@@ -39,7 +39,7 @@ export function keyLeftFinding(names: readonly string[]): Finding {
   const who = names.length === 1 ? `The removed voter ${names[0]} has` : `The removed voters ${names.join(", ")} have`;
   return finding("note", "ca-key-left", `${who} not confirmed the deletion of the CA key.`, {
     advice:
-      "Whoever gets such a disk can issue certificates for this cluster. Rotate the CA, on the machine of a voter.",
+      "An attacker who gets such a disk can issue certificates for this cluster. Rotate the CA, on the machine of a voter.",
     clusterCommand: ROTATE,
   });
 }

@@ -119,7 +119,7 @@ async function printOldClients(ask: Ask): Promise<void> {
   const certificates = `${ownCommand()} cluster certificates`;
   printLine(oldClientsText(await ask<OldClientList>({ action: "oldClients" })));
   printLine(
-    "Until the old clients are dropped, whoever has the old CA key can still issue client certificates.\n" +
+    "Until the old clients are dropped, a holder of the old CA key can still issue client certificates.\n" +
       `Move a client file to the new CA:  ${certificates} --renew FILE\n` +
       `Then reject all old ones:          ${certificates} --drop-old-clients`,
   );

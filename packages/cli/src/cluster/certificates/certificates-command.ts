@@ -55,7 +55,7 @@ const HELP = `Usage:
     are client files or certificates. It also works when they have expired, and prints what to do. Each FILE is verified against the
     cluster's CA. The cluster is that of --endpoints or --client-file, else that of the member on this machine, else the first FILE's.
     With the built-in CA it also lists what was issued, to whom, until when, and what is revoked. If authentication is enabled, that
-    list is for root, and for whoever can read a voter's data directory.
+    list is for root, and for a local user who can read a voter's data directory.
 
   quorate cluster certificates --renew [FILE...] [flags]
     On the machine of a voter that was started with --address or --join: make all members renew their certificates now, or reissue the
