@@ -244,6 +244,14 @@ describe("a rotation of the built-in CA", { skip: withoutNamespaces(), timeout: 
     assert.deepEqual(withKeys, []);
   });
 
+  scene("refuses a recovery on the directory of a removed voter while a member of its cluster runs", async () => {
+    const refusal = new RegExp(`has deleted its keys, and ${a.address} at \\S+ runs: run this command on that machine`);
+    assert.match(await b.run(`cluster restore ${b.dataDirectory} --address ${b.address} --yes`, 1), refusal);
+    const files = ["--cacert authority.pem", "--cert member.pem", "--key member.key"];
+    const flags = files.map((each) => each.replace(" ", ` ${caOf(a).directory}/`)).join(" ");
+    assert.match(await b.run(`cluster rescue ${flags} --yes`, 1), refusal);
+  });
+
   scene("tells a removed voter that has deleted its keys how to rejoin, and admits it with a new token", async () => {
     // The command line has the used join token, so the member generates a key with which it tries to rejoin.
     assert.match(

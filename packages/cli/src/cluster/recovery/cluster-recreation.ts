@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { backupFlags, backupSettingsOf, placeOf, quorumText } from "@quorate/health";
 import { firstRevision, isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
 import type { Member } from "@quorate/membership";
+import { hasDeletedKeys } from "@quorate/server/local-ca";
 import type { CachedMemberList, Copy, NewClusterPlan, RecoveryTarget, RunningPeer } from "@quorate/server/recovery";
 import { CommandFailure, confirmPlan, printLine, sleep, stepsText } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
@@ -20,13 +21,29 @@ const SERVING_WITHIN_MS = 10 * 60_000;
 const POLL_INTERVAL_MS = 200;
 
 /**
- * Rejects with {@link CommandFailure} if a recovery of the `old` cluster is already running elsewhere. A second
+ * Rejects with {@link CommandFailure} if the local member has deleted its keys on its removal, and a member of the `old`
+ * cluster is running. Without a certificate, the local member can neither take that member along nor turn it away, so a
  * recovery would cause a split brain.
+ */
+export async function rejectIfRemoved(recoveryTarget: RecoveryTarget, old: CachedMemberList | null): Promise<void> {
+  if (old === null || !hasDeletedKeys(recoveryTarget.config.dataDirectory)) return;
+  const [running] = await recoveryTarget.findRunningMembers(old);
+  if (running === undefined) return;
+  throw new CommandFailure(
+    `the member here was removed and has deleted its keys, and ${memberName(running.member)} at ${running.url} runs: ` +
+      "run this command on that machine",
+  );
+}
+
+/**
+ * Rejects with {@link CommandFailure} if a recovery of the `old` cluster is already running elsewhere, or if
+ * {@link rejectIfRemoved} does. A second recovery would cause a split brain.
  */
 export async function rejectSecondRecovery(
   recoveryTarget: RecoveryTarget,
   old: CachedMemberList | null,
 ): Promise<void> {
+  await rejectIfRemoved(recoveryTarget, old);
   const url = old === null ? null : await recoveryTarget.replacementClusterOf(old);
   if (url === null) return;
   throw new CommandFailure(

@@ -14,7 +14,7 @@ import type { Member } from "@quorate/membership";
 import type { CachedMemberList, Copy, CorruptDirectory, RunningPeer, SalvagedCopy } from "@quorate/server/recovery";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
 import { directoryFlag, ownCommand } from "../suggested-commands.ts";
-import { planRecreation, recreateCluster, rejectSecondRecovery } from "./cluster-recreation.ts";
+import { planRecreation, recreateCluster, rejectIfRemoved, rejectSecondRecovery } from "./cluster-recreation.ts";
 import { type RecoveryContext, readCopyOrWarn } from "./recovery-context.ts";
 import {
   copyText,
@@ -38,6 +38,7 @@ const POLL_INTERVAL_MS = 200;
  */
 export async function rescue(context: RecoveryContext, paths: readonly string[]): Promise<void> {
   const { recoveryTarget } = context;
+  await rejectIfRemoved(recoveryTarget, context.cachedMembers);
   if (context.cachedMembers !== null && (await hasLeaderStill(context, context.cachedMembers))) return;
   const ownPath = resolve(recoveryTarget.config.dataDirectory);
   const localPaths = [...(context.local?.members.values() ?? [])]
@@ -122,6 +123,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
     const now = old === null ? [] : await recoveryTarget.findRunningMembers(old);
     if (old !== null && hasMajority(seatsOf(old, now)))
       throw new CommandFailure("most members run again, so nothing was changed");
+    await rejectIfRemoved(recoveryTarget, old);
     rejectIfNewerMemberRuns(now, best);
     // If the corruption destroyed the records of users and roles, root has been given a new password. Print it before
     // the new cluster is installed, so that a crash cannot leave a cluster with an unknown root password.
