@@ -3,7 +3,7 @@
  * file.
  */
 import { COMPLETION_REQUEST } from "../subcommands.ts";
-import { CommandFailure, flushOutput, outliveReader } from "./confirmation-prompt.ts";
+import { CommandFailure, outliveOutput } from "./confirmation-prompt.ts";
 import { UsageError } from "./option-parser.ts";
 import type { ClusterCommand } from "./shell-completion.ts";
 
@@ -112,9 +112,21 @@ ${Object.entries(COMMANDS)
 
 /** Runs a subcommand, and resolves with its exit code. Each subcommand's help explains its codes. */
 export async function cluster(args: readonly string[]): Promise<number> {
-  const [command, ...rest] = args;
+  const [command] = args;
+  const finishOutput = outliveOutput();
+  // These two commands must exit once their members have stopped, even if nothing reads their output.
+  if (command === "up" || command === "member") return run(args);
+  let failure = null as Error | null;
+  const code = await run(args).finally(async () => {
+    failure = await finishOutput();
+  });
+  if (failure === null) return code;
+  process.stderr.write(`quorate cluster: the command has run, but its output cannot be written: ${failure.message}\n`);
+  return code || 1;
+}
+
+async function run([command, ...rest]: readonly string[]): Promise<number> {
   const isKnown = command !== undefined && Object.hasOwn(COMMANDS, command);
-  outliveReader();
   try {
     if (isKnown) return await (await COMMANDS[command as ClusterCommand].load())(rest);
     switch (command) {
@@ -147,9 +159,5 @@ export async function cluster(args: readonly string[]): Promise<number> {
     if (error instanceof CommandFailure) return 1;
     process.stderr.write(isKnown ? `quorate cluster ${command} --help shows the flags\n` : `\n${USAGE}`);
     return 2;
-  } finally {
-    // Wait for standard output to be flushed, except for `cluster up`. Once its cluster has stopped, that command must
-    // exit even if nothing reads its output.
-    if (isKnown && command !== "up") await flushOutput();
   }
 }

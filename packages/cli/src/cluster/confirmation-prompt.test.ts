@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
+import { closeSync, openSync } from "node:fs";
+import { devNull } from "node:os";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 
@@ -29,4 +31,16 @@ test("a command runs to its end, without a stack trace, if the reader of its out
   await once(child.stdout.destroy(), "close");
   child.stdin.end();
   assert.equal(await text(child.stderr), "done");
+});
+
+test("a command whose output cannot be written says so, and exits with 1", () => {
+  const program = `
+    const { cluster } = await import(${JSON.stringify(new URL("./command.ts", import.meta.url))});
+    process.exit(await cluster(["help"]));`;
+  const readOnly = openSync(devNull, "r");
+  const args = ["--no-warnings", "--input-type=module", "--eval", program];
+  const { status, stderr } = spawnSync(process.execPath, args, { stdio: ["ignore", readOnly, "pipe"] });
+  closeSync(readOnly);
+  assert.match(String(stderr), /^quorate cluster: the command has run, but its output cannot be written: EBADF.*\n$/);
+  assert.equal(status, 1);
 });

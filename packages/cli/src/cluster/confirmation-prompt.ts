@@ -39,13 +39,21 @@ export function printLine(text: string): void {
 }
 
 /**
- * Lets the command go on without output if the reader of standard output closes it, as `head` does, so that a change of
- * several steps is not left half done. Any other write error stays uncaught, unless the command listens for it.
+ * Lets the command go on if standard output cannot be written, so that a change of several steps is not left half done.
+ * Returns a function that flushes the output, and resolves with the first write error, or with null. A reader that closes
+ * the pipe, as `head` does, causes no error.
  */
-export function outliveReader(): void {
+export function outliveOutput(): () => Promise<Error | null> {
+  let failure: Error | null = null;
   process.stdout.on("error", (error: NodeJS.ErrnoException) => {
-    if (error.code !== "EPIPE" && process.stdout.listenerCount("error") === 1) throw error;
+    if (error.code !== "EPIPE") failure ??= error;
   });
+  return async () => {
+    await flushOutput();
+    // A failed write to a file is reported only after the pending promises have run.
+    await new Promise(setImmediate);
+    return failure;
+  };
 }
 
 /**
