@@ -133,6 +133,7 @@ export class JoinController {
           "or give the new member another --data-dir",
       );
     } else if (hasWal && ca.hasDeletedKeys && !ca.hasKey) {
+      ca.finishKeyDeletion();
       throw new RemovedMember(
         `this member was removed from its cluster, and has deleted its keys; to let it in again, ${JOIN_TOKEN_ADVICE}`,
       );

@@ -83,6 +83,19 @@ test("a removed member keeps no key, and gets a certificate for a new one if a r
   assert.ok(ca.ownCertificate!.checkPrivateKey(ca.memberKey()) && !ca.ownCertificate!.publicKey.equals(publicKey));
 });
 
+test("an interrupted deletion of the member's key is completed, and a key for a rejoin is kept", () => {
+  const ca = begun();
+  const keyPath = join(ca.directory, "member.key");
+  const key = readFileSync(keyPath);
+  ca.deleteAllKeys();
+  writeFileSync(keyPath, key);
+  ca.finishKeyDeletion();
+  assert.deepEqual(readdirSync(ca.directory), ["authority.pem", "member.pem", "removed.pem"]);
+  const next = ca.memberKey();
+  ca.finishKeyDeletion();
+  assert.ok(ca.memberKey().equals(next));
+});
+
 test("only the owner can read the CA files", () => {
   const { directory } = begun();
   assert.deepEqual(readdirSync(directory), ["authority.key", "authority.pem", "member.key", "member.pem"]);

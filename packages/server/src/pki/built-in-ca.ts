@@ -80,6 +80,12 @@ export class BuiltInCa extends CaFiles {
     syncDirectory(this.directory);
   }
 
+  /** Completes a {@link deleteAllKeys} that a crash has interrupted. Keeps a key that was generated for a rejoin. */
+  finishKeyDeletion(): void {
+    if (this.hasDeletedKeys && this.has("member.key") && this.ownCertificate!.checkPrivateKey(this.memberKey()))
+      this.deleteAllKeys();
+  }
+
   /** The HMAC key that authenticates join tokens. It is derived from the CA key, so all voters share it. */
   get joinTokenSecret(): Buffer {
     const key = createPrivateKey(this.keyPem).export({ type: "pkcs8", format: "der" });
