@@ -1,77 +1,99 @@
 /**
  * Measures what --audit-log costs the put benchmark, by throughput and by CPU time per put. Two clusters run side by
- * side, one with the audit log on its data disk, and take turns under load. The result is the median ratio of
- * neighboring turns, so that a machine's drift cancels out. Each round starts new clusters, in alternating order,
- * because two processes of one build can differ by more than the audit log costs.
+ * side, one with the audit log on its data disk, and take short turns under load, so that the machine's drift affects
+ * both alike. Each round starts new clusters, in alternating order, because two processes of one build can differ by
+ * more than the audit log costs. The result is the mean of the rounds, with its 95 % confidence interval.
  *
- *   node build/build.js && node bench/audit-log.ts      BENCH_ROUNDS (default 6) rounds of 6 pairs of turns
+ *   node build/build.js && node bench/audit-log.ts      BENCH_ROUNDS (default 24) rounds of about 15 s
  *   node bench/audit-log.ts --three                     with three members instead of one; the leader takes the load
+ *   node bench/audit-log.ts --control                   without an audit log on either side, which must show no cost
  */
-import { mkdtempSync, rmSync, truncateSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { closedLoop } from "./load/closed-loop.ts";
-import { figure, median } from "./load/compare.ts";
+import { countedLoop, type LoadResult } from "./load/closed-loop.ts";
+import { figure, roundsOr } from "./load/compare.ts";
 import { randomPut as next } from "./load/requests.ts";
 import { MeasuredCluster, type MeasuredServer, type ServerOptions, withServer } from "./load/servers.ts";
 
-const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 6);
-const PAIRS = 6;
-const TURN_MS = Number(process.env.BENCH_MEASURE_MS ?? 1500);
+const ROUNDS = roundsOr(24);
+const PAIRS = 16;
+const WARM_UP_PUTS = 150_000;
+const TURN_PUTS = 20_000;
 
-type Turn = Awaited<ReturnType<typeof closedLoop>>;
+/** One side's figures over all its turns of a round. */
+type Totals = Pick<LoadResult, "perSecond" | "cpuMicrosPerCall">;
+interface Round {
+  readonly off: Totals;
+  readonly on: Totals;
+}
 
 /** Runs `use` with the member that takes the load. Followers log none of its puts, so all members can share one path. */
-function withTarget(options: ServerOptions, use: (server: MeasuredServer) => Promise<void>): Promise<void> {
+function withTarget<T>(options: ServerOptions, use: (server: MeasuredServer) => Promise<T>): Promise<T> {
   if (!process.argv.includes("--three")) return withServer("quorate", use, options);
   return MeasuredCluster.with("quorate", async (cluster) => use(await cluster.leader()), options);
 }
 
-function turnOf(server: MeasuredServer, warmupMs: number): Promise<Turn> {
-  return closedLoop({
-    port: server.port,
-    connections: 10,
-    inFlight: 100,
-    isTls: false,
-    warmupMs,
-    measureMs: TURN_MS,
-    server,
-    next,
-  });
+/** Makes `total` puts, and returns the seconds that they took. */
+async function secondsOf(server: MeasuredServer, total: number): Promise<number> {
+  const { perSecond } = await countedLoop({ port: server.port, connections: 10, inFlight: 100, total, next });
+  return total / perSecond;
 }
 
-const directory = mkdtempSync(join(process.env.BENCH_DIR ?? tmpdir(), "quorate-bench-audit-"));
-const path = join(directory, "audit.log");
-const audited = { flags: [`--audit-log=${path}`] };
-const pairs: { readonly off: Turn; readonly on: Turn }[] = [];
-
-async function measure(off: MeasuredServer, on: MeasuredServer): Promise<void> {
-  for (const server of [off, on]) await turnOf(server, 1500);
-  for (let i = 0; i < PAIRS; i++) {
-    const [first, second] = i % 2 === 0 ? [off, on] : [on, off];
-    const turns = [await turnOf(first, 300), await turnOf(second, 300)] as const;
-    pairs.push(first === off ? { off: turns[0], on: turns[1] } : { off: turns[1], on: turns[0] });
+/**
+ * Both servers get the same number of puts, so they do the same periodic work, such as flushes and checkpoints. The CPU
+ * time is taken over the whole round, so it includes what a server defers until after its turn.
+ */
+async function measure(off: MeasuredServer, on: MeasuredServer): Promise<Round> {
+  for (const server of [off, on]) await secondsOf(server, WARM_UP_PUTS);
+  const sides = [off, on].map((server) => ({ server, seconds: 0, cpuSecondsBefore: server.cpuSeconds() }));
+  for (let pair = 0; pair < PAIRS; pair++) {
+    for (const side of pair % 2 === 0 ? sides : sides.toReversed()) {
+      side.seconds += await secondsOf(side.server, TURN_PUTS);
+    }
   }
-  truncateSync(path);
+  const puts = PAIRS * TURN_PUTS;
+  const [offTotals, onTotals] = sides.map(({ server, seconds, cpuSecondsBefore }) => ({
+    perSecond: puts / seconds,
+    cpuMicrosPerCall: ((server.cpuSeconds() - cpuSecondsBefore) / puts) * 1e6,
+  }));
+  return { off: offTotals!, on: onTotals! };
 }
 
-try {
-  for (let round = 0; round < ROUNDS; round++) {
-    if (round % 2 === 0) await withTarget({}, (off) => withTarget(audited, (on) => measure(off, on)));
-    else await withTarget(audited, (on) => withTarget({}, (off) => measure(off, on)));
+async function roundOf(isAuditedFirst: boolean): Promise<Round> {
+  const directory = mkdtempSync(join(process.env.BENCH_DIR ?? tmpdir(), "quorate-bench-audit-"));
+  const audited = process.argv.includes("--control") ? {} : { flags: [`--audit-log=${join(directory, "audit.log")}`] };
+  try {
+    if (isAuditedFirst) return await withTarget(audited, (on) => withTarget({}, (off) => measure(off, on)));
+    return await withTarget({}, (off) => withTarget(audited, (on) => measure(off, on)));
+  } finally {
+    rmSync(directory, { recursive: true });
   }
-} finally {
-  rmSync(directory, { recursive: true });
+}
+
+function mean(values: readonly number[]): number {
+  return values.reduce((sum, value) => sum + value, 0) / values.length;
+}
+
+/** Returns half the width of the 95 % confidence interval of the mean: two standard errors. */
+function marginOf(values: readonly number[]): number {
+  const center = mean(values);
+  return 2 * Math.sqrt(mean(values.map((value) => (value - center) ** 2)) / (values.length - 1));
+}
+
+const rounds: Round[] = [];
+for (let round = 0; round < ROUNDS; round++) {
+  const { off, on } = await roundOf(round % 2 === 1);
+  console.log(`round ${round + 1}: off ${figure(off.perSecond)}/s, on ${figure(on.perSecond)}/s`);
+  rounds.push({ off, on });
 }
 
 for (const [name, field] of [
   ["puts/s", "perSecond"],
   ["CPU µs/put", "cpuMicrosPerCall"],
 ] as const) {
-  const of = (side: "off" | "on"): string => figure(median(pairs.map((pair) => pair[side][field]!)));
-  const changes = pairs.map(({ off, on }) => 100 * (on[field]! / off[field]! - 1)).sort((a, b) => a - b);
-  const [low, high] = [0.25, 0.75].map((rank) => changes[Math.floor(rank * changes.length)]!.toFixed(1));
-  console.log(
-    `${name}: off ${of("off")}, on ${of("on")}; change ${median(changes).toFixed(1)} % (quartiles ${low} to ${high})`,
-  );
+  const of = (side: keyof Round): string => figure(mean(rounds.map((round) => round[side][field])));
+  const changes = rounds.map(({ off, on }) => 100 * (on[field] / off[field] - 1));
+  const change = `${mean(changes).toFixed(1)} ± ${marginOf(changes).toFixed(1)} %`;
+  console.log(`${name}: off ${of("off")}, on ${of("on")}; change ${change}`);
 }
