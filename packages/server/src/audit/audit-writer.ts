@@ -30,6 +30,9 @@ export const STALL_MS = 3000;
 export const RENAME_GRACE_MS = 1000;
 /** How often the path is checked for a rotation while full buffers are being written. */
 export const BUSY_CHECK_MS = 200;
+/** A bulk write that takes longer shows a slow disk. The page cache then absorbs the lines for {@link SLOW_DISK_MS}. */
+export const BULK_WRITE_MS_MAX = 100;
+export const SLOW_DISK_MS = 60_000;
 const LINE_FEED = 0x0a;
 
 export class AuditWriter {
@@ -49,6 +52,7 @@ export class AuditWriter {
   #timer: Timer | null = null;
   #checkedMs = Number.NEGATIVE_INFINITY;
   #renamedMs: number | null = null;
+  #slowUntilMs = Number.NEGATIVE_INFINITY;
   #mustReopen = false;
   #isClosed = false;
 
@@ -135,9 +139,11 @@ export class AuditWriter {
       if (this.#output !== null && !skipsCheck && (await this.#isRotated(this.#output))) await this.#closeOutput();
       this.#output ??= await this.#deps.open();
       // After an error the same lines are tried again. Taking more would start a buffer for each attempt.
-      if (this.#batches.length > 0) await this.#writeBatches(this.#output);
+      if (this.#batches.length > 0) await this.#writeBatches(this.#output, false);
       this.#batches.push(...(isBusy ? this.queue.takeFull() : this.queue.take()));
-      await this.#writeBatches(this.#output);
+      // Several full buffers mean that the output lags, and the page cache takes them faster than the disk.
+      const isBulk = isBusy && this.#batches.length === 1 && this.#progressMs >= this.#slowUntilMs;
+      await this.#writeBatches(this.#output, isBulk);
       this.#error = null;
     } catch (error) {
       this.#error = error as Error;
@@ -158,12 +164,15 @@ export class AuditWriter {
     return isAsked || nowMs - this.#renamedMs >= RENAME_GRACE_MS;
   }
 
-  async #writeBatches(output: AuditOutput): Promise<void> {
+  async #writeBatches(output: AuditOutput, isBulk: boolean): Promise<void> {
     for (let batch = this.#batches[0]; batch !== undefined; batch = this.#batches[0]) {
       while (this.#offset < batch.length) {
-        const writtenBytes = await output.write(batch.bytes, this.#offset, batch.length);
+        const startedMs = this.#progressMs;
+        const writtenBytes = await output.write(batch.bytes, this.#offset, batch.length, isBulk && this.#offset === 0);
         this.#offset += writtenBytes;
         this.#progressMs = this.#deps.clock.monotonicMs();
+        if (isBulk && this.#progressMs - startedMs > BULK_WRITE_MS_MAX)
+          this.#slowUntilMs = this.#progressMs + SLOW_DISK_MS;
       }
       this.#batches.shift();
       this.#offset = 0;

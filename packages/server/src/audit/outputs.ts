@@ -4,13 +4,14 @@ import { type FileHandle, open, stat } from "node:fs/promises";
 import { Socket } from "node:net";
 import { promisify } from "node:util";
 import { isMainThread } from "node:worker_threads";
+import { DirectAppender } from "./direct-appender.ts";
 
 export interface AuditOutput {
   /**
    * Writes some of the whole lines in `bytes[start, end)`, and resolves with the number of bytes written. Rejects with
-   * the system error.
+   * the system error. `isBulk` allows a file to bypass the page cache, and thus to wait for the disk.
    */
-  write(bytes: Buffer, start: number, end: number): Promise<number>;
+  write(bytes: Buffer, start: number, end: number, isBulk: boolean): Promise<number>;
   /** Says whether the path still names this output, nothing, or another file. A deleted file counts as replaced. */
   placement(): Promise<"in place" | "renamed" | "replaced">;
   /** Removes the last `sizeBytes`, a partial line that a failed write has left, if that is possible. */
@@ -85,15 +86,18 @@ class FileOutput implements AuditOutput {
   readonly #path: string;
   readonly #file: FileHandle;
   readonly #stats: Stats;
+  readonly #direct: DirectAppender | null;
 
   constructor(path: string, file: FileHandle, stats: Stats) {
     this.#path = path;
     this.#file = file;
     this.#stats = stats;
+    this.#direct = stats.isFile() ? new DirectAppender(file) : null;
   }
 
-  async write(bytes: Buffer, start: number, end: number): Promise<number> {
-    return (await this.#file.write(bytes, start, end - start)).bytesWritten;
+  async write(bytes: Buffer, start: number, end: number, isBulk: boolean): Promise<number> {
+    const directBytes = isBulk ? await this.#direct?.append(bytes.subarray(start, end)) : null;
+    return directBytes ?? (await this.#file.write(bytes, start, end - start)).bytesWritten;
   }
 
   async placement(): ReturnType<AuditOutput["placement"]> {
@@ -110,8 +114,8 @@ class FileOutput implements AuditOutput {
     if (this.#stats.isFile()) writeSync(this.#file.fd, bytes, start, end - start);
   }
 
-  close(): Promise<void> {
-    return this.#file.close();
+  async close(): Promise<void> {
+    await Promise.all([this.#direct?.close(), this.#file.close()]);
   }
 }
 

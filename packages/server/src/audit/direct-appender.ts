@@ -1,0 +1,85 @@
+/**
+ * Appends large batches of lines to a file with direct I/O, on Linux. Filling the page cache is the largest cost of a
+ * busy audit log (bench/audit-log.ts), and would evict the database's files.
+ *
+ * Direct I/O takes only whole blocks. So the last line of a batch is padded with spaces before its line feed, which
+ * JSON allows. A batch is still one append of whole lines, so other processes can append to the same file.
+ */
+import { constants } from "node:fs";
+import { type FileHandle, open } from "node:fs/promises";
+
+const BLOCK_BYTES = 4096;
+/** The size of the largest batch, which is that of a buffer of the line queue. */
+const BATCH_BYTES_MAX = 512 * 1024;
+const SPACE = 0x20;
+const LINE_FEED = 0x0a;
+
+/** The file's second descriptor, and the memory from which it writes. */
+interface Direct {
+  readonly file: FileHandle;
+  readonly buffer: Uint8Array;
+}
+
+export class DirectAppender {
+  readonly #file: FileHandle;
+  /** Undefined before the first batch. Null if the system has no direct I/O for the file. */
+  #direct: Direct | null | undefined;
+
+  /** `file` is a regular file that is open for appending. The caller keeps owning it. */
+  constructor(file: FileHandle) {
+    this.#file = file;
+  }
+
+  /**
+   * Appends `lines`, which end with a line feed, and resolves with the number of their bytes that were written. Resolves
+   * with null, and writes nothing, if direct I/O cannot be used. Rejects with the system error. Calls must not overlap.
+   */
+  async append(lines: Uint8Array): Promise<number | null> {
+    if (this.#direct === undefined) this.#direct = await openDirect(this.#file);
+    if (this.#direct === null || lines.length > BATCH_BYTES_MAX) return null;
+    const { file, buffer } = this.#direct;
+    try {
+      return await appendPadded(file, buffer, lines, 0);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "EINVAL") throw error;
+    }
+    // An ordinary write has left the file's end inside a block. Another one moves the end to a block boundary.
+    const offsetInBlock = (await this.#file.stat()).size % BLOCK_BYTES;
+    if (offsetInBlock > 0) return appendPadded(this.#file, buffer, lines, offsetInBlock);
+    await this.close();
+    return null;
+  }
+
+  /** Closes the second descriptor. Later batches are not written. */
+  async close(): Promise<void> {
+    const direct = this.#direct;
+    this.#direct = null;
+    await direct?.file.close();
+  }
+}
+
+/** Opens the same file again, even if it was renamed. Resolves with null if that is not possible with direct I/O. */
+async function openDirect({ fd }: FileHandle): Promise<Direct | null> {
+  if (process.platform !== "linux") return null;
+  const flags = constants.O_WRONLY | constants.O_APPEND | constants.O_DIRECT;
+  const file = await open(`/proc/self/fd/${fd}`, flags).catch(() => null);
+  if (file === null) return null;
+  // Direct I/O needs aligned memory, and V8 allocates a resizable buffer in whole pages.
+  const sizeBytes = BATCH_BYTES_MAX + BLOCK_BYTES;
+  return { file, buffer: new Uint8Array(new ArrayBuffer(sizeBytes, { maxByteLength: sizeBytes }), 0, sizeBytes) };
+}
+
+/** Appends `lines` so that a file which ends at `offsetInBlock` ends at a block boundary afterwards. */
+async function appendPadded(
+  file: FileHandle,
+  buffer: Uint8Array,
+  lines: Uint8Array,
+  offsetInBlock: number,
+): Promise<number> {
+  const paddedBytes = Math.ceil((offsetInBlock + lines.length) / BLOCK_BYTES) * BLOCK_BYTES - offsetInBlock;
+  buffer.set(lines);
+  buffer.fill(SPACE, lines.length - 1, paddedBytes - 1);
+  buffer[paddedBytes - 1] = LINE_FEED;
+  const { bytesWritten } = await file.write(buffer, 0, paddedBytes);
+  return bytesWritten === paddedBytes ? lines.length : Math.min(bytesWritten, lines.length - 1);
+}
