@@ -12,6 +12,7 @@ const STREAMS = 10;
 const IN_FLIGHT = 100;
 const WARMUP_MS = 1500;
 const MEASURE_MS = 4000;
+const RENEWALS = Array.from({ length: LEASES }, (_, n) => Buffer.from(LeaseKeepAliveRequest.encode({ ID: idOf(n) })));
 
 await compare({ name: "lease keep-alives, 10 streams x 100", least: 2, aim: 4, better: "higher" }, (kind) =>
   withServer(kind, measure),
@@ -27,7 +28,7 @@ async function measure(server: MeasuredServer): Promise<Measurement> {
     for (let i = 0; i < STREAMS; i++) {
       const reader = new MessageReader();
       let streamId = 0;
-      const renew = (): void => connection.send(streamId, renewalOf(next++ % LEASES), false);
+      const renew = (): void => connection.send(streamId, RENEWALS[next++ % LEASES]!, false);
       const sink: StreamSink = {
         data: (_streamId, buffer, start, end) => {
           const before = reader.count;
@@ -42,7 +43,7 @@ async function measure(server: MeasuredServer): Promise<Measurement> {
       };
       const connection = await LoadConnection.open(server.port, sink);
       connections.push(connection);
-      streamId = connection.call(PATHS.leaseKeepAlive, renewalOf(i), false);
+      streamId = connection.call(PATHS.leaseKeepAlive, RENEWALS[i]!, false);
       for (let j = 1; j < IN_FLIGHT; j++) renew();
       connection.flush();
     }
@@ -66,10 +67,6 @@ async function grant(port: number): Promise<void> {
     return { path: PATHS.leaseGrant, message: LeaseGrantRequest.encode({ ID: idOf(n++), TTL: TTL_SECONDS }) };
   };
   await closedLoop({ port, connections: 5, inFlight: 50, warmupMs: 0, measureMs: 0, total: LEASES, next });
-}
-
-function renewalOf(n: number): Uint8Array {
-  return LeaseKeepAliveRequest.encode({ ID: idOf(n) });
 }
 
 /** Returns the ID of lease `n`. Never 0, which would make the server choose an ID. */

@@ -3,8 +3,10 @@
  * response starts the next call. Unless failures are tolerated, a failed call aborts the run, because a result that
  * includes errors is meaningless.
  */
+import { performance } from "node:perf_hooks";
 import { LoadConnection, type StreamSink, Verdicts } from "./connection.ts";
-import { type Call, keyOf, noiseOf, putCall } from "./requests.ts";
+import { type Call, numberedPut } from "./requests.ts";
+import { StreamMap } from "./stream-map.ts";
 
 export interface LoopOptions {
   /** The server port. Several ports are assigned to the connections round-robin. */
@@ -179,11 +181,13 @@ export class ClosedLoop {
 class Worker implements StreamSink {
   connection!: LoadConnection;
   readonly #loop: ClosedLoop;
-  readonly #startedMs = new Map<number, number>();
-  readonly #verdicts = new Verdicts();
+  readonly #startedMs: StreamMap<number>;
+  readonly #verdicts: Verdicts;
 
   constructor(loop: ClosedLoop) {
     this.#loop = loop;
+    this.#startedMs = new StreamMap(loop.options.inFlight);
+    this.#verdicts = new Verdicts(loop.options.inFlight);
   }
 
   get isBusy(): boolean {
@@ -194,7 +198,7 @@ class Worker implements StreamSink {
     if (!this.#loop.admitsOne()) return;
     const call = this.#loop.options.next();
     const streamId = this.connection.call(call.path, call.message, true);
-    this.#startedMs.set(streamId, performance.now());
+    this.#startedMs.add(streamId, performance.now());
     this.#verdicts.begun(streamId, call);
   }
 
@@ -208,8 +212,9 @@ class Worker implements StreamSink {
   }
 
   ended(streamId: number, hadData: boolean): void {
-    const startedMs = this.#startedMs.get(streamId)!;
-    this.#startedMs.delete(streamId);
+    const startedMs = this.#startedMs.take(streamId);
+    // A server may reset a stream that it has already ended.
+    if (startedMs === undefined) return;
     this.#loop.finished(startedMs, this.#verdicts.ended(streamId, hadData));
     this.begin();
   }
@@ -254,7 +259,7 @@ class LatencyHistogram {
 /** Writes keys 0 to count-1 in ascending order with 256-byte values, as fast as the server accepts them. */
 export async function preload(port: number, count: number): Promise<void> {
   let n = 0;
-  const next = (): Call => putCall(keyOf(n), noiseOf(n++, 256));
+  const next = (): Call => numberedPut(n, n++);
   await closedLoop({ port, connections: 5, inFlight: 100, total: count, warmupMs: 0, measureMs: 0, next });
 }
 

@@ -9,6 +9,7 @@
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import type { Call } from "./requests.ts";
+import { StreamMap } from "./stream-map.ts";
 
 export interface StreamSink {
   /**
@@ -34,6 +35,8 @@ const FRAME_WINDOW_UPDATE = 8;
 const WINDOW_BYTES = 2 ** 30;
 const TOP_UP_BYTES = 2 ** 24;
 const INITIAL_PEER_WINDOW_BYTES = 65535;
+/** The largest frame payload that every HTTP/2 server accepts. */
+const FRAME_BYTES_MAX = 16384;
 /** From this size on, a write is not copied first. */
 const COPIED_BYTES_MAX = 8192;
 /**
@@ -54,13 +57,14 @@ export class LoadConnection {
   #torn: Buffer | null = null;
   #isLost = false;
   #consumed = 0;
-  readonly #hadData = new Set<number>();
+  /** The streams that have received a message and have not ended. */
+  readonly #hadData = new StreamMap<true>(32);
   readonly #token: string | null;
   readonly #blocks = new Map<string, Buffer>();
   #blocksTableSize = -1;
   /** The remaining connection-level flow-control window, in bytes. */
   #peerWindow = INITIAL_PEER_WINDOW_BYTES;
-  #blocked: { at: number; frame: Buffer }[] = [];
+  #blocked: { sizeBytes: number; frames: Buffer }[] = [];
 
   private constructor(socket: Socket, sink: StreamSink, isTls: boolean, token: string | null) {
     this.#socket = socket;
@@ -68,7 +72,7 @@ export class LoadConnection {
     this.#sink = sink;
     this.#scheme = isTls ? 0x87 : 0x86;
     socket.setNoDelay(true);
-    if (isTls) socket.on("data", (chunk) => this.#receive(chunk));
+    if (isTls) socket.on("data", (chunk) => this.#receive(chunk, chunk.length));
     socket.on("error", (error) => this.#lost(error));
     socket.on("close", () => this.#lost(null));
     this.#write(Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"));
@@ -91,7 +95,7 @@ export class LoadConnection {
     return new Promise((resolve, reject) => {
       let connection: LoadConnection;
       const callback = (length: number): boolean => {
-        connection.#receive(READ_BUFFER.subarray(0, length));
+        connection.#receive(READ_BUFFER, length);
         return true;
       };
       const socket = isTls
@@ -116,25 +120,31 @@ export class LoadConnection {
     return id;
   }
 
+  /** Sends a message, which must fit a stream's initial flow-control window of 64 KiB. The message is copied. */
   send(streamId: number, message: Uint8Array, endStream: boolean): void {
-    const size = 5 + message.length;
-    this.#ensure(9 + size);
-    const out = this.#out;
-    let at = this.#outEnd;
-    out.writeUIntBE(size, at, 3);
-    out[at + 3] = FRAME_DATA;
-    out[at + 4] = endStream ? 1 : 0;
-    out.writeUInt32BE(streamId, at + 5);
-    at += 9;
-    out[at] = 0;
-    out.writeUInt32BE(message.length, at + 1);
-    out.set(message, at + 5);
-    if (this.#peerWindow < size) {
-      this.#blocked.push({ at: size, frame: Buffer.from(out.subarray(this.#outEnd, at + size)) });
+    const sizeBytes = 5 + message.length;
+    const start = this.#outEnd;
+    const firstBytes = Math.min(sizeBytes, FRAME_BYTES_MAX);
+    const isWhole = firstBytes === sizeBytes;
+    const at = this.#beginFrame(FRAME_DATA, endStream && isWhole ? 1 : 0, streamId, firstBytes);
+    this.#out[at] = 0;
+    writeUint32(this.#out, at + 1, message.length);
+    this.#out.set(isWhole ? message : message.subarray(0, firstBytes - 5), at + 5);
+    for (let from = firstBytes - 5; from < message.length; from += FRAME_BYTES_MAX) {
+      const isLast = from + FRAME_BYTES_MAX >= message.length;
+      this.#writeFrame(
+        FRAME_DATA,
+        endStream && isLast ? 1 : 0,
+        streamId,
+        message.subarray(from, from + FRAME_BYTES_MAX),
+      );
+    }
+    if (this.#peerWindow >= sizeBytes) {
+      this.#peerWindow -= sizeBytes;
       return;
     }
-    this.#peerWindow -= size;
-    this.#outEnd = at + size;
+    this.#blocked.push({ sizeBytes, frames: Buffer.from(this.#out.subarray(start, this.#outEnd)) });
+    this.#outEnd = start;
   }
 
   flush(): void {
@@ -163,15 +173,15 @@ export class LoadConnection {
     else if (error !== null) throw error;
   }
 
-  #receive(buffer: Buffer): void {
-    let at = this.#torn === null ? 0 : this.#completeFrame(buffer);
-    while (buffer.length - at >= 9) {
-      const length = lengthAt(buffer, at);
-      if (buffer.length - at < 9 + length) break;
+  #receive(buffer: Buffer, end: number): void {
+    let at = this.#torn === null ? 0 : this.#completeFrame(buffer.subarray(0, end));
+    while (end - at >= 9) {
+      const length = uint24At(buffer, at);
+      if (end - at < 9 + length) break;
       this.#frame(buffer, at, length);
       at += 9 + length;
     }
-    if (at < buffer.length) this.#torn = Buffer.from(buffer.subarray(at));
+    if (at < end) this.#torn = Buffer.from(buffer.subarray(at, end));
     if (this.#consumed > TOP_UP_BYTES) {
       this.#topUp(this.#consumed);
       this.#consumed = 0;
@@ -192,7 +202,7 @@ export class LoadConnection {
       at = Math.max(at, end);
       return torn.length >= length;
     };
-    const isWhole = fillTo(9) && fillTo(9 + lengthAt(torn, 0));
+    const isWhole = fillTo(9) && fillTo(9 + uint24At(torn, 0));
     this.#torn = isWhole ? null : torn;
     if (isWhole) this.#frame(torn, 0, torn.length - 9);
     return at;
@@ -201,13 +211,13 @@ export class LoadConnection {
   #frame(buffer: Buffer, at: number, length: number): void {
     const type = buffer[at + 3]!;
     const flags = buffer[at + 4]!;
-    const streamId = buffer.readUInt32BE(at + 5) & 0x7fffffff;
+    const streamId = ((buffer[at + 5]! & 0x7f) << 24) | uint24At(buffer, at + 6);
     const start = at + 9;
     switch (type) {
       case FRAME_DATA:
         this.#consumed += length;
         if (length > 0) {
-          this.#hadData.add(streamId);
+          this.#hadData.add(streamId, true);
           this.#sink.data(streamId, buffer, start, start + length);
         }
         if (flags & 1) this.#end(streamId);
@@ -216,7 +226,7 @@ export class LoadConnection {
         if (flags & 1) this.#end(streamId);
         break;
       case FRAME_RST_STREAM:
-        this.#hadData.delete(streamId);
+        this.#hadData.take(streamId);
         this.#sink.ended(streamId, false);
         break;
       case FRAME_SETTINGS:
@@ -242,14 +252,14 @@ export class LoadConnection {
   }
 
   #end(streamId: number): void {
-    this.#sink.ended(streamId, this.#hadData.delete(streamId));
+    this.#sink.ended(streamId, this.#hadData.take(streamId) === true);
   }
 
   #unblock(): void {
-    while (this.#blocked.length > 0 && this.#blocked[0]!.at <= this.#peerWindow) {
-      const { at, frame } = this.#blocked.shift()!;
-      this.#peerWindow -= at;
-      this.#write(frame);
+    while (this.#blocked.length > 0 && this.#blocked[0]!.sizeBytes <= this.#peerWindow) {
+      const { sizeBytes, frames } = this.#blocked.shift()!;
+      this.#peerWindow -= sizeBytes;
+      this.#write(frames);
     }
   }
 
@@ -289,16 +299,20 @@ export class LoadConnection {
     return block;
   }
 
-  #writeFrame(type: number, flags: number, streamId: number, payload: Buffer): void {
-    this.#ensure(9 + payload.length);
-    const out = this.#out;
+  #writeFrame(type: number, flags: number, streamId: number, payload: Uint8Array): void {
+    const at = this.#beginFrame(type, flags, streamId, payload.length);
+    this.#out.set(payload, at);
+  }
+
+  /** Writes a frame's header and reserves its payload. Returns the offset of the payload. */
+  #beginFrame(type: number, flags: number, streamId: number, payloadBytes: number): number {
+    this.#ensure(9 + payloadBytes);
     const at = this.#outEnd;
-    out.writeUIntBE(payload.length, at, 3);
-    out[at + 3] = type;
-    out[at + 4] = flags;
-    out.writeUInt32BE(streamId, at + 5);
-    payload.copy(out, at + 9);
-    this.#outEnd = at + 9 + payload.length;
+    writeUint32(this.#out, at, (payloadBytes << 8) | type);
+    this.#out[at + 4] = flags;
+    writeUint32(this.#out, at + 5, streamId);
+    this.#outEnd = at + 9 + payloadBytes;
+    return at + 9;
   }
 
   #write(bytes: Buffer): void {
@@ -315,9 +329,16 @@ export class LoadConnection {
   }
 }
 
-/** Returns the payload length of the HTTP/2 frame that starts at `at`. */
-function lengthAt(buffer: Buffer, at: number): number {
+/** Reads three big-endian bytes, such as the payload length at the start of an HTTP/2 frame. */
+function uint24At(buffer: Buffer, at: number): number {
   return (buffer[at]! << 16) | (buffer[at + 1]! << 8) | buffer[at + 2]!;
+}
+
+function writeUint32(buffer: Buffer, at: number, value: number): void {
+  buffer[at] = value >>> 24;
+  buffer[at + 1] = value >>> 16;
+  buffer[at + 2] = value >>> 8;
+  buffer[at + 3] = value;
 }
 
 function headersOf(path: string, token: string | null): [string, string][] {
@@ -333,24 +354,28 @@ function headersOf(path: string, token: string | null): [string, string][] {
 
 /** Validates the responses on one connection's streams with each call's {@link Call.accepts}. */
 export class Verdicts {
-  readonly #awaited = new Map<number, NonNullable<Call["accepts"]>>();
+  readonly #awaited: StreamMap<NonNullable<Call["accepts"]>>;
   readonly #refused = new Set<number>();
 
+  /** `inFlight` is the usual number of open streams. */
+  constructor(inFlight = 100) {
+    this.#awaited = new StreamMap(inFlight);
+  }
+
   begun(streamId: number, { accepts }: Call): void {
-    if (accepts !== undefined) this.#awaited.set(streamId, accepts);
+    if (accepts !== undefined) this.#awaited.add(streamId, accepts);
   }
 
   data(streamId: number, buffer: Buffer, start: number, end: number): void {
-    const accepts = this.#awaited.get(streamId);
+    const accepts = this.#awaited.take(streamId);
     if (accepts === undefined) return;
-    this.#awaited.delete(streamId);
     if (!accepts(buffer, start, end)) this.#refused.add(streamId);
   }
 
   /** Returns true if the completed call has succeeded. */
   ended(streamId: number, hadData: boolean): boolean {
-    if (!hadData) this.#awaited.delete(streamId);
-    return !this.#refused.delete(streamId) && hadData;
+    if (!hadData) this.#awaited.take(streamId);
+    return (this.#refused.size === 0 || !this.#refused.delete(streamId)) && hadData;
   }
 }
 
