@@ -213,6 +213,16 @@ export class RawNode {
     return this.#raft.leadTransferee;
   }
 
+  /**
+   * The voters of which a majority must be in this node's term to confirm its commit index as a read index. Null unless
+   * this node is the leader and has committed an entry of its term, and in a joint configuration.
+   */
+  get readQuorum(): readonly NodeId[] | null {
+    const { role, raftLog, term, tracker } = this.#raft;
+    const isCurrent = role === Role.Leader && raftLog.term(raftLog.committed) === term;
+    return isCurrent && !tracker.isJoint() ? tracker.config.voters : null;
+  }
+
   /** Advances the logical clock by one tick. All timeouts are configured in ticks. */
   tick(): void {
     this.#raft.tick();

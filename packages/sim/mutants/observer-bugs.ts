@@ -51,6 +51,11 @@ export const OBSERVERS: readonly Mutant[] = [
       put: "",
     },
   ),
+  mutant("quorum-read-of-one", "An observer accepts a leader's commit index without a quorum in its term.", false, {
+    file: "member/src/observer/quorum-read.ts",
+    find: "count > voters.length / 2 ? commitIndex : null",
+    put: "commitIndex",
+  }),
   mutant(
     "read-without-wait",
     "An observer serves a confirmed read without waiting for the entries up to the read index.",

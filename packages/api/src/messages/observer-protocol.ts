@@ -149,6 +149,22 @@ export const ObserverReadIndex: MessageType<ObserverReadIndex> = message("quorat
   index: uint64(2),
 });
 
+/** A voter's response to a quorum read (member/src/observer/quorum-read.ts). The request is an {@link ObserverRead}. */
+export interface QuorumReadResponse {
+  readonly context: Uint8Array;
+  readonly term: number;
+  /** The leader's commit index and voters. Any other member sends 0 and no voters. */
+  readonly commitIndex: number;
+  readonly voters: readonly bigint[];
+}
+
+export const QuorumReadResponse: MessageType<QuorumReadResponse> = message("quorate.QuorumReadResponse", {
+  context: bytes(1),
+  term: uint64(2),
+  commitIndex: uint64(3, "commit_index"),
+  voters: repeated(uid(4)),
+});
+
 /**
  * The status message that a member sends to each observer (read replica). It is sent several times per election
  * timeout, and immediately when the leader changes.
@@ -189,6 +205,8 @@ export interface MemberStanding {
    * is still running.
    */
   readonly isDuplicate: boolean;
+  /** True if the member responds to quorum reads. Earlier releases ignore them. */
+  readonly servesQuorumReads: boolean;
 }
 export const MemberStanding: MessageType<MemberStanding> = message("quorate.MemberStanding", {
   id: uid(1),
@@ -203,4 +221,5 @@ export const MemberStanding: MessageType<MemberStanding> = message("quorate.Memb
   maxLearners: int64(10, "max_learners"),
   historyId: uid(11, "history_id"),
   isDuplicate: bool(12, "is_duplicate"),
+  servesQuorumReads: bool(13, "serves_quorum_reads"),
 });

@@ -252,6 +252,16 @@ export class Consensus {
     );
   }
 
+  /** See {@link RawNode.readQuorum}. */
+  get readQuorum(): readonly NodeId[] | null {
+    return this.#raft.readQuorum;
+  }
+
+  /** False once this member has stopped, and while it suspects that its log has diverged. It then confirms no leader. */
+  get isParticipating(): boolean {
+    return !this.#isStopped && !this.#divergence.isPaused;
+  }
+
   /**
    * The progress of the ReadIndex rounds that serve linearizable reads: how many rounds have started, and which round
    * completed last.
@@ -375,7 +385,7 @@ export class Consensus {
    * follower to apply the newest entries.
    */
   expediteCommit(follower: NodeId): void {
-    this.#outbox.commitNotifier.awaited(follower);
+    this.#outbox.commitNotifier.expedite(follower);
   }
 
   #holdSplit(message: Message): void {

@@ -113,8 +113,8 @@ interface CommitNotifierOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   /**
-   * Sends a message that was held back, once its delay has expired. Called by a timer, outside the Raft processing
-   * loop.
+   * Sends a message that was held back, once its delay has expired or a client waits for it. Called outside the Raft
+   * processing loop.
    */
   readonly send: (message: Message) => void;
 }
@@ -141,12 +141,18 @@ export class CommitNotifier {
 
   /** Call for every message from a peer, to track which peers forward requests. */
   received({ type, from }: Message): void {
-    if (type === MessageType.Prop || type === MessageType.ReadIndex) this.awaited(from);
+    if (type === MessageType.Prop || type === MessageType.ReadIndex) {
+      this.#requestedMs.set(from, this.#options.clock.monotonicMs());
+    }
   }
 
-  /** Call when a client waits for this follower to apply committed entries. */
-  awaited(id: NodeId): void {
+  /** Call when a client waits for this follower to apply committed entries. Sends the follower its delayed message. */
+  expedite(id: NodeId): void {
     this.#requestedMs.set(id, this.#options.clock.monotonicMs());
+    const held = this.#held.get(id);
+    if (held === undefined) return;
+    this.#held.delete(id);
+    this.#options.send(held);
   }
 
   /**

@@ -30,7 +30,7 @@ export class PeerOutbox {
   }
 
   /** Tracks which followers need a new commit index without delay. */
-  get commitNotifier(): Pick<CommitNotifier, "awaited" | "clear" | "received"> {
+  get commitNotifier(): Pick<CommitNotifier, "clear" | "expedite" | "received"> {
     return this.#commitNotifier;
   }
 

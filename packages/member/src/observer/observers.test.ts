@@ -127,6 +127,41 @@ test("a linearizable read waits for the source, then for another source, and nev
   assert.deepEqual(events(), ["new"]);
 });
 
+test("an observer's linearizable read needs no message between the members", async () => {
+  const { cluster, observer } = await observed();
+  put(cluster, cluster.leader, "new");
+  cluster.advance(10);
+  cluster.isLost = () => true;
+  assert.equal(get(cluster, observer), "new");
+});
+
+test("an observer that reaches only a deposed leader and its last follower serves no linearizable read", async () => {
+  const { cluster, observer } = await observed({}, 5);
+  put(cluster, cluster.leader, "old");
+  cluster.advance(10);
+  const old = cluster.leader;
+  const [last, ...others] = cluster.followers as [ClusterMachine, ...ClusterMachine[]];
+  const isOld = (id: bigint) => id === old.id || id === last.id;
+  for (const machine of others) observer.unreached.add(machine);
+  cluster.isLost = ({ from, to }) => isOld(from) !== isOld(to);
+  for (const { member } of others) member.consensus.forgetLeader();
+  others[0]!.member.consensus.campaign();
+  cluster.settle();
+  put(cluster, others[0]!, "new");
+  assert.ok(old.member.consensus.isLeader);
+  assert.throws(() => get(cluster, observer), /waits/);
+});
+
+test("an observer that loses its followers during a quorum read retries at the leader alone", async () => {
+  const { cluster, observer } = await observed();
+  put(cluster, cluster.leader, "new");
+  cluster.advance(10);
+  for (const machine of cluster.followers) observer.unreached.add(machine);
+  const read = observer.send(RANGE, RangeRequest, { key: KEY });
+  cluster.advance(600);
+  assert.equal(read.status?.code, 0);
+});
+
 test("an observer that cannot reach the leader writes and reads through a follower", async () => {
   const { cluster, observer } = await observed();
   observer.unreached.add(cluster.leader);

@@ -5,13 +5,14 @@
  * - Every observer is sent the member's status.
  * - An observer that replicates from this member is sent the newly applied entries at the end of each event-loop turn,
  *   in one write, as far as its flow-control window allows.
- * - An observer's proposals and ReadIndex requests are relayed to Raft.
+ * - An observer's proposals and ReadIndex requests are relayed to Raft. Its quorum reads are answered immediately.
  *
  * Invariants:
  * - only applied entries are sent: they are committed, and the in-memory Raft log has their final form;
  * - entries and read indexes are sent only to an observer whose Raft log is a prefix of this member's
  *   (divergence-check.ts);
- * - a read index is returned only after a ReadIndex round that started after the request arrived;
+ * - a read index is returned only after a ReadIndex round that started after the request arrived. The commit index in
+ *   the response to a quorum read is unconfirmed, and the observer confirms it (quorum-read.ts);
  * - the cost of an observer is bounded: one window of entries, a few reads, and no more retained log than a follower
  *   may hold back.
  */
@@ -22,6 +23,7 @@ import {
   ObserverProgress,
   ObserverRead,
   ObserverReadIndex,
+  QuorumReadResponse,
 } from "@quorate/api/messages";
 import { idText } from "@quorate/membership";
 import {
@@ -60,7 +62,19 @@ import {
 export interface ReplicationSenderDeps extends History {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "backend" | "membership" | "store">;
-  readonly consensus: Pick<Consensus, "appliedIndex" | "expediteCommit" | "leaderInRaft" | "read" | "relay" | "term">;
+  readonly consensus: Pick<
+    Consensus,
+    | "appliedIndex"
+    | "commitIndex"
+    | "expediteCommit"
+    | "isParticipating"
+    | "leaderInRaft"
+    | "leadsInRaft"
+    | "read"
+    | "readQuorum"
+    | "relay"
+    | "term"
+  >;
   readonly space: Pick<SpaceQuota, "admitsRelayed">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
 }
@@ -243,6 +257,8 @@ export class ReplicationSender {
         return;
       case FrameKind.Read:
         return this.#read(session, ObserverRead.decode(frame, 1));
+      case FrameKind.QuorumRead:
+        return this.#quorumRead(session, ObserverRead.decode(frame, 1));
       case FrameKind.Proposals:
         if (!session.hasDiverged) this.#relay(decodeMessage(frame, 1));
         return;
@@ -326,6 +342,24 @@ export class ReplicationSender {
     session.sentIndex = null;
   }
 
+  #quorumRead(session: ObserverSession, read: ObserverRead): void {
+    const { consensus } = this.#deps;
+    // Skip an observer that is not reading, so that its send queue stays bounded. Entries alone fill about one window.
+    const isBackedUp = session.stream.waitingBytes > 2 * this.#limits.windowBytes;
+    if (session.hasDiverged || isBackedUp || !consensus.isParticipating) return;
+    const { context } = read;
+    const { term, commitIndex, readQuorum: voters } = consensus;
+    if (!consensus.leadsInRaft) {
+      return session.stream.send(frameOf(FrameKind.QuorumReadResponse, QuorumReadResponse, { context, term }));
+    }
+    // An observer that is ahead of this leader may have diverged, which only a ReadIndex round can tell.
+    const isAhead = session.unchecked !== null || read.index > commitIndex || read.term > term;
+    if (voters === null || isAhead) return this.#read(session, read);
+    this.#hurry(read.source);
+    const response = { context, term, commitIndex, voters };
+    session.stream.send(frameOf(FrameKind.QuorumReadResponse, QuorumReadResponse, response));
+  }
+
   #read(session: ObserverSession, { context, index: lastIndex, term, source }: ObserverRead): void {
     const { consensus } = this.#deps;
     if (session.readCount >= READS_MAX || session.hasDiverged) return;
@@ -398,6 +432,7 @@ export class ReplicationSender {
       maxLearners,
       historyId: this.#options.identity?.historyId ?? 0n,
       isDuplicate: session.isDuplicate,
+      servesQuorumReads: true,
     };
     session.stream.send(frameOf(FrameKind.Standing, MemberStanding, status));
   }

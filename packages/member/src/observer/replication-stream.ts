@@ -7,7 +7,9 @@
  *     Follow     replicate from this position    ──▶                                        (one member: the source)
  *                                                ◀──  Entries     applied there, and so committed
  *     Progress   stored and applied indexes      ──▶
- *     Read       one for all waiting reads       ──▶                                        (the leader, if connected)
+ *     QuorumRead one for all waiting reads       ──▶                                        (all voters; quorum-read.ts)
+ *                                                ◀──  QuorumReadResponse, or the leader's ReadIndex
+ *     Read       the same, without a quorum      ──▶                                        (the leader, if connected)
  *                                                ◀──  ReadIndex
  *     Proposals  valid in this term only         ──▶                                        (the leader, if connected)
  *
@@ -82,6 +84,8 @@ export const FrameKind = {
   Standing: 6,
   Entries: 7,
   ReadIndex: 8,
+  QuorumRead: 9,
+  QuorumReadResponse: 10,
 } as const;
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
 

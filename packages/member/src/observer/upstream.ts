@@ -11,8 +11,9 @@
  * 2. It passes the source's entries to Raft as a MsgApp that also commits them. Raft's MsgAppResp, which confirms that
  *    they are stored, goes to the source as a Progress frame.
  * 3. It passes a downloaded database to Raft as a MsgSnap (database-fetch.ts).
- * 4. It sends Raft's MsgProp and MsgReadIndex to the real leader, directly or through any of its followers. It passes
- *    the returned read index to Raft as a MsgReadIndexResp.
+ * 4. It sends Raft's MsgProp to the real leader, directly or through any of its followers.
+ * 5. It turns Raft's MsgReadIndex into a quorum read (quorum-read.ts), or sends it the same way as a MsgProp. It passes
+ *    the resulting read index to Raft as a MsgReadIndexResp.
  *
  * Invariants:
  * - the observer's Raft log holds only committed entries, so it is never truncated, and any member can continue it;
@@ -27,6 +28,7 @@ import {
   ObserverProgress,
   ObserverRead,
   ObserverReadIndex,
+  QuorumReadResponse,
 } from "@quorate/api/messages";
 import { idText, VERSIONS } from "@quorate/membership";
 import { NO_BYTES } from "@quorate/platform";
@@ -46,9 +48,11 @@ import {
 import type { Consensus } from "../consensus/consensus.ts";
 import type { PeerNetwork } from "../consensus/peer-network.ts";
 import type { MemberOptions } from "../member-options.ts";
+import type { StateMachine } from "../state-machine/state-machine.ts";
 import { DatabaseFetch, type DatabaseFetchDeps } from "./database-fetch.ts";
 import { type History, positionOf } from "./divergence-check.ts";
 import { MemberConnection, type MemberConnectionListener } from "./member-connection.ts";
+import { QuorumRead, quorumAmong } from "./quorum-read.ts";
 import {
   FrameKind,
   frameOf,
@@ -63,6 +67,7 @@ import { type Leader, leaderAmong, sourceAmong } from "./source-selection.ts";
 export interface UpstreamDeps extends History, DatabaseFetchDeps {
   readonly consensus: Pick<Consensus, "appliedIndex" | "forgetLeader" | "lastEntry" | "step" | "term">;
   readonly link: UpstreamLink;
+  readonly state: History["state"] & Pick<StateMachine, "confState">;
 }
 
 export type UpstreamOptions = Pick<
@@ -132,6 +137,10 @@ export class Upstream implements PeerNetwork {
   #source: MemberConnection | null = null;
   /** The connection on which proposals and ReadIndex requests are sent. */
   #route: MemberConnection | null = null;
+  /** The connections on which quorum reads are sent; empty if the observer reaches no quorum. */
+  #quorum: readonly MemberConnection[] = [];
+  /** The quorum read that has no result yet, or null. */
+  #quorumRead: QuorumRead | null = null;
   #storedIndex: number;
   /**
    * The bytes of received entries that the observer has not yet acknowledged as stored. They count against the sending
@@ -245,7 +254,7 @@ export class Upstream implements PeerNetwork {
     if (message.type === MessageType.AppResp) return this.#stored(message.index);
     const route = this.#route;
     if (route === null || route.waitingBytes > WAITING_BYTES_MAX) return;
-    if (message.type === MessageType.ReadIndex) return this.#requestReadIndex(route, message.entries[0]!.data);
+    if (message.type === MessageType.ReadIndex) return this.#beginRead(route, message.entries[0]!.data);
     if (message.type !== MessageType.Prop) return;
     const proposals = new Message(MessageType.Prop, NO_NODE, this.sourceId);
     proposals.term = message.term;
@@ -369,14 +378,25 @@ export class Upstream implements PeerNetwork {
     const { status } = connection;
     if (status === null || status.leader === NO_NODE || connection.confirmedTerm === status.term) return;
     if (status.leader !== status.id && this.activeSinceMs(status.leader) !== null) return;
-    this.#requestReadIndex(connection, NO_BYTES);
+    connection.send(this.#readFrame(FrameKind.Read, NO_BYTES));
     connection.flush();
   }
 
-  #requestReadIndex(connection: MemberConnection, context: Uint8Array): void {
+  /**
+   * Requests a read index. If the previous quorum read has no result, some voters may have become unreachable, so this
+   * request goes to the leader alone.
+   */
+  #beginRead(route: MemberConnection, context: Uint8Array): void {
+    const isQuorumRead = this.#quorum.length > 0 && this.#quorumRead === null;
+    this.#quorumRead = isQuorumRead ? new QuorumRead(context) : null;
+    const frame = this.#readFrame(isQuorumRead ? FrameKind.QuorumRead : FrameKind.Read, context);
+    for (const connection of isQuorumRead ? this.#quorum : [route]) connection.send(frame);
+  }
+
+  #readFrame(kind: FrameKind, context: Uint8Array): Uint8Array {
     const { consensus } = this.#deps;
     const read = { context, index: consensus.lastEntry.index, term: consensus.term, source: this.sourceId };
-    connection.send(frameOf(FrameKind.Read, ObserverRead, read));
+    return frameOf(kind, ObserverRead, read);
   }
 
   #received(connection: MemberConnection, frame: Uint8Array): void {
@@ -397,6 +417,10 @@ export class Upstream implements PeerNetwork {
     } else if (frame[0] === FrameKind.ReadIndex) {
       connection.confirmedTerm = connection.status.term;
       this.#confirmRead(ObserverReadIndex.decode(frame, 1));
+    } else if (frame[0] === FrameKind.QuorumReadResponse && this.#quorumRead !== null) {
+      const response = QuorumReadResponse.decode(frame, 1);
+      const readIndex = this.#quorumRead.record(connection.status.id, response);
+      if (readIndex !== null) this.#confirmRead({ context: response.context, index: readIndex });
     }
   }
 
@@ -425,6 +449,7 @@ export class Upstream implements PeerNetwork {
 
   #confirmRead({ context, index: readIndex }: ObserverReadIndex): void {
     const { consensus, observerId } = this.#deps;
+    if (this.#quorumRead?.isFor(context) === true) this.#quorumRead = null;
     if (context.length === 0 || this.#leader.id === NO_NODE) return;
     const message = new Message(MessageType.ReadIndexResp, observerId, this.#leader.id);
     message.term = term(consensus.term);
@@ -478,6 +503,7 @@ export class Upstream implements PeerNetwork {
     // without delay to a follower that has forwarded a request.
     const direct = led.find(({ status }) => status!.id === leader.id);
     this.#route = direct ?? led.find((each) => each === this.#source) ?? led[0] ?? null;
+    this.#quorum = quorumAmong(led, leader.id, this.#deps.state.confState.voters);
     this.flush();
   }
 
