@@ -32,4 +32,5 @@ export const FLAG_BY_NAME: typeof server.FLAG_BY_NAME = compiled.exports.FLAG_BY
 export const serve: typeof server.serve = compiled.exports.serve;
 export const runMemberThread: typeof server.runMemberThread = compiled.exports.runMemberThread;
 
-subscribe(compiled.exports.SERVING, () => setTimeout(compiled.saveCache, SAVE_CACHE_AFTER_MS).unref());
+const saveCache = (): void => compiled.exports.withStartupFlags(compiled.saveCache);
+subscribe(compiled.exports.SERVING, () => setTimeout(saveCache, SAVE_CACHE_AFTER_MS).unref());

@@ -6,3 +6,4 @@ export { runMemberThread } from "./process/embedded-member.ts";
 export { serve } from "./process/serve.ts";
 export type { ServerHooks } from "./process/server-hooks.ts";
 export { SERVING } from "./process/server-hooks.ts";
+export { withStartupFlags } from "./system/garbage-collection.ts";

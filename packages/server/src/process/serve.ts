@@ -17,8 +17,9 @@ import { ConfigError, HelpRequested, isTrue, type Settings, UsageError } from ".
 import { openOutputs } from "../log/outputs.ts";
 import { ZapLog } from "../log/zap-log.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
-import { releaseMemory, tuneGarbageCollector } from "../system/garbage-collection.ts";
+import { paceGarbageCollection, V8Heap } from "../system/garbage-collection.ts";
 import { hardenProcess } from "../system/process-hardening.ts";
+import { memoryLimit } from "../system/process-stats.ts";
 import { ServiceManager } from "../system/systemd-notify.ts";
 import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
 import { removeUnpackedScripts } from "../system/worker-scripts.ts";
@@ -84,7 +85,8 @@ export async function serve(args: readonly string[], hooks: ServerHooks = {}, is
 
 async function run(config: Config, args: readonly string[], log: ZapLog, hooks: ServerHooks): Promise<number> {
   disableV8HelperThreads();
-  tuneGarbageCollector();
+  const heap = new V8Heap();
+  paceGarbageCollection(heap, memoryLimit().limit);
   log.for("main").info("Running: ", { args: ["quorate", "serve", ...redactedArguments(args)] });
   if (config.name === "default") {
     log.warn(
@@ -99,7 +101,7 @@ async function run(config: Config, args: readonly string[], log: ZapLog, hooks: 
   // Imported lazily, so that --help and an invalid configuration do not wait for the server's code to load.
   const { SupervisedServer } = await import("./supervised-server.ts");
   const allHooks: ServerHooks = {
-    resting: releaseMemory,
+    resting: () => heap.releaseMemory(),
     converting: (text) => manager.working(text),
     waiting: (text) => manager.status(text),
     ...hooks,

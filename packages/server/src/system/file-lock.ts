@@ -11,6 +11,7 @@ import { dirname, resolve } from "node:path";
 import type { DatabaseSync } from "node:sqlite";
 import { pathToFileURL } from "node:url";
 import { isMainThread } from "node:worker_threads";
+import { withoutWarnings } from "./node-warnings.ts";
 
 /**
  * The maximum length of a lock file's path. The limit comes from SQLite, through which the lock is usually taken. The
@@ -189,14 +190,8 @@ function isLockedBy(connection: DatabaseSync): boolean {
 }
 
 function loadSqlite(): typeof import("node:sqlite") | undefined {
-  // Suppress the warning of Node 22 and early Node 24 that the module is experimental. Operators need not see it.
-  const { emitWarning } = process;
-  process.emitWarning = () => {};
-  try {
-    return process.getBuiltinModule("node:sqlite");
-  } finally {
-    process.emitWarning = emitWarning;
-  }
+  // Node 22 and early Node 24 warn that the module is experimental.
+  return withoutWarnings(() => process.getBuiltinModule("node:sqlite"));
 }
 
 function sqliteCode(error: unknown): number {

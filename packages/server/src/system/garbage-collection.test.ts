@@ -1,13 +1,30 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { releaseMemory } from "./garbage-collection.ts";
+import { cachedDataVersionTag } from "node:v8";
+import { V8Heap, withStartupFlags } from "./garbage-collection.ts";
 
 test("releasing memory collects garbage, and leaves no gc function behind", () => {
   let garbage: number[][] | null = Array.from({ length: 200 }, () => new Array<number>(10_000).fill(1.5));
   const before = process.memoryUsage().heapUsed;
   assert.equal(garbage.length, 200);
   garbage = null;
-  releaseMemory();
+  new V8Heap().releaseMemory();
   assert.ok(before - process.memoryUsage().heapUsed > 8e6, "16 MB of garbage are gone");
   assert.equal("gc" in globalThis, false);
+});
+
+test("a full collection reports its end, and prints no warning", async (t) => {
+  const emitWarning = t.mock.method(process, "emitWarning");
+  const keepAlive = setInterval(() => {}, 10);
+  await new Promise<void>((resolve) => new V8Heap().startFullCollection(resolve));
+  clearInterval(keepAlive);
+  assert.equal(emitWarning.mock.callCount(), 0);
+});
+
+test("code that a member caches under load is valid for the next start", () => {
+  const startupTag = cachedDataVersionTag();
+  new V8Heap().collectYoung();
+  const loadedTag = cachedDataVersionTag();
+  withStartupFlags(() => assert.equal(cachedDataVersionTag(), startupTag));
+  assert.equal(cachedDataVersionTag(), loadedTag);
 });

@@ -1,44 +1,103 @@
 /**
- * Tunes V8's garbage collector, and returns unused memory to the operating system.
- *
- * {@link releaseMemory} runs V8's last-resort collection. That also drops code that only startup needed, and saves 9 MB
- * in an idle member. It blocks the event loop for tens of milliseconds, so a member calls it once, after being idle for
- * a while. It does nothing with a large heap, such as with many clients, where it would take far longer and free
- * little.
+ * Drives V8's garbage collector: paces it while the member works (garbage-pacer.ts), and returns unused memory to the
+ * operating system when the member is idle.
  */
+import { performance } from "node:perf_hooks";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
+import { measureMemory, runInNewContext } from "node:vm";
+import { GarbagePacer, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
+import { withoutWarnings } from "./node-warnings.ts";
 
-interface CollectOptions {
-  readonly type: "major";
+type Collect = (options?: {
+  readonly type: "major" | "minor";
   readonly execution: "sync";
-  readonly flavor: "last-resort";
-}
+  readonly flavor?: "last-resort";
+}) => void;
 
-/** The largest heap that {@link releaseMemory} collects. An idle member's heap is a third of this. */
+/** The largest heap that {@link V8Heap.releaseMemory} collects. An idle member's heap is a third of this. */
 const LARGEST_HEAP_BYTES = 48 * 1024 * 1024;
 
-export function releaseMemory(): void {
-  if (getHeapStatistics().used_heap_size > LARGEST_HEAP_BYTES) return;
-  // V8 exposes `gc` only under a flag. A context that is created while the flag is set keeps the function.
-  setFlagsFromString("--expose-gc");
-  const collect = runInNewContext("gc") as (options?: CollectOptions) => void;
-  setFlagsFromString("--no-expose-gc");
-  // If options are passed, Node 20 collects only the young generation.
-  if (process.version.startsWith("v20.")) collect();
-  else collect({ type: "major", execution: "sync", flavor: "last-resort" });
+/**
+ * By default, V8 compares the growth of buffers with the limit of its own small heap, and so runs a full collection
+ * after as little as 8 MB. With 200 MB of writes a second, that uses a quarter of the CPU time (bench/pods.ts). This
+ * flag gives buffers a limit that grows with them. It has been measured on Node 24 only.
+ *
+ * Like most V8 flags, it makes V8 reject compiled code that was cached without it, including the code of Node's own
+ * modules. That would double the CPU time of a start, so the flag is set only when the member comes under load.
+ */
+const BUFFER_LIMIT_FLAG = "external-memory-accounted-in-global-limit";
+/** V8's flags are global to the process, and cannot be read back. */
+let isBufferLimitSet = false;
+
+function setBufferLimit(isSet: boolean): void {
+  if (isSet === isBufferLimitSet || !process.version.startsWith("v24.")) return;
+  setFlagsFromString(`--${isSet ? "" : "no-"}${BUFFER_LIMIT_FLAG}`);
+  isBufferLimitSet = isSet;
 }
 
-/**
- * Tunes V8's garbage collector for high throughput (measured with bench/pods.ts and bench/node-leases.ts).
- *
- * - The young generation may grow to two semispaces of 64 MB, because Raft entries survive a collection or two. It is
- *   collected when it is 25% full. That shortens the pauses, and the other 75% never becomes resident memory.
- * - By default, V8 runs a full collection after every 64 MB of allocated buffers. At 200 MB a second, that uses a
- *   quarter of the CPU time. A flag makes buffers count toward the heap limit instead, which grows with the heap. Only
- *   Node 24 is known to have that flag.
- */
-export function tuneGarbageCollector(): void {
-  setFlagsFromString("--minor-gc-task-trigger=25");
-  if (process.version.startsWith("v24.")) setFlagsFromString("--external-memory-accounted-in-global-limit");
+/** Calls `run` under the V8 flags that the process started with, so that the next start accepts code that it caches. */
+export function withStartupFlags(run: () => void): void {
+  const wasSet = isBufferLimitSet;
+  setBufferLimit(false);
+  try {
+    run();
+  } finally {
+    setBufferLimit(wasSet);
+  }
+}
+
+/** The main thread's heap. */
+export class V8Heap implements PacedHeap {
+  #collect: Collect | null = null;
+  #utilization = performance.eventLoopUtilization();
+
+  sizes(): HeapSizes {
+    const { used_heap_size, external_memory } = getHeapStatistics();
+    return { objectBytes: used_heap_size, bufferBytes: external_memory };
+  }
+
+  collectYoung(): void {
+    setBufferLimit(true);
+    this.#collector()({ type: "minor", execution: "sync" });
+  }
+
+  startFullCollection(done: () => void): void {
+    // An eager measurement is Node's only way to start a collection that marks in the background. `gc` would block the
+    // event loop for the whole collection.
+    withoutWarnings(() => measureMemory({ execution: "eager" })).then(done, done);
+  }
+
+  busyShare(): number {
+    const before = this.#utilization;
+    this.#utilization = performance.eventLoopUtilization();
+    return performance.eventLoopUtilization(this.#utilization, before).utilization;
+  }
+
+  /**
+   * Runs V8's last-resort collection. That also drops code that only startup needed, and saves 9 MB in an idle member.
+   * It blocks the event loop for tens of milliseconds, so a member calls it once, after being idle for a while. It does
+   * nothing with a large heap, such as with many clients, where it would take far longer and free little.
+   */
+  releaseMemory(): void {
+    if (this.sizes().objectBytes > LARGEST_HEAP_BYTES) return;
+    // If options are passed, Node 20 collects only the young generation.
+    if (process.version.startsWith("v20.")) this.#collector()();
+    else this.#collector()({ type: "major", execution: "sync", flavor: "last-resort" });
+  }
+
+  #collector(): Collect {
+    if (this.#collect !== null) return this.#collect;
+    // V8 exposes `gc` only under a flag. A context that is created while the flag is set keeps the function.
+    setFlagsFromString("--expose-gc");
+    this.#collect = runInNewContext("gc") as Collect;
+    setFlagsFromString("--no-expose-gc");
+    return this.#collect;
+  }
+}
+
+/** Paces the collections of `heap` for the rest of the process's life, without keeping the process alive. */
+export function paceGarbageCollection(heap: PacedHeap, limitBytes: number): void {
+  const pacer = new GarbagePacer(heap, limitBytes);
+  const check = (): void => void setTimeout(check, pacer.check()).unref();
+  check();
 }

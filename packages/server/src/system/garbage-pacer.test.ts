@@ -1,0 +1,86 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { GarbagePacer, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
+
+const MIB = 1024 * 1024;
+
+class FakeHeap implements PacedHeap {
+  objectBytes = 20 * MIB;
+  liveBytes = 30 * MIB;
+  youngBytes = 0;
+  oldGarbageBytes = 0;
+  busy = 0.2;
+  youngCollections = 0;
+  fullCollections = 0;
+  peakGarbageBytes = 0;
+
+  sizes(): HeapSizes {
+    return { objectBytes: this.objectBytes, bufferBytes: this.liveBytes + this.youngBytes + this.oldGarbageBytes };
+  }
+
+  collectYoung(): void {
+    this.youngCollections++;
+    this.youngBytes = 0;
+  }
+
+  startFullCollection(done: () => void): void {
+    this.fullCollections++;
+    this.oldGarbageBytes = 0;
+    done();
+  }
+
+  busyShare(): number {
+    return this.busy;
+  }
+
+  /** Allocates 1,000 MiB of buffers under a pacer. `oldShare` of them survive young collections, and then die. */
+  run(oldShare: number, limitBytes = 16_384 * MIB): this {
+    const pacer = new GarbagePacer(this, limitBytes);
+    for (let i = 0; i < 1000; i++) {
+      this.youngBytes += (1 - oldShare) * MIB;
+      this.oldGarbageBytes += oldShare * MIB;
+      this.peakGarbageBytes = Math.max(this.peakGarbageBytes, this.youngBytes + this.oldGarbageBytes);
+      pacer.check();
+    }
+    return this;
+  }
+}
+
+const heapWith = (fields: Partial<FakeHeap>): FakeHeap => Object.assign(new FakeHeap(), fields);
+
+test("buffers that die young stay within a few megabytes, without a full collection", () => {
+  const heap = new FakeHeap().run(0);
+  assert.ok(heap.peakGarbageBytes <= 5 * MIB);
+  assert.equal(heap.fullCollections, 0);
+});
+
+test("old buffers are collected while the event loop has time to spare", () => {
+  assert.ok(new FakeHeap().run(0.25).peakGarbageBytes <= 20 * MIB);
+});
+
+test("a busy event loop gets fewer young collections and no full one", () => {
+  const heap = heapWith({ busy: 0.9 }).run(0.25);
+  assert.ok(heap.youngCollections < new FakeHeap().run(0.25).youngCollections / 3);
+  assert.equal(heap.fullCollections, 0);
+});
+
+test("under a low memory limit, old buffers are collected however busy the event loop is", () => {
+  assert.ok(heapWith({ busy: 0.9 }).run(0.25, 256 * MIB).peakGarbageBytes <= 56 * MIB);
+});
+
+test("a heap of many objects is collected only for a comparable amount of garbage", () => {
+  assert.equal(heapWith({ objectBytes: 400 * MIB }).run(0.25).fullCollections, 1);
+});
+
+test("a small heap is left alone, and a quiet one is checked less often", () => {
+  const heap = heapWith({ objectBytes: 10 * MIB, liveBytes: 5 * MIB });
+  const pacer = new GarbagePacer(heap, 16_384 * MIB);
+  pacer.check();
+  heap.youngBytes = 20 * MIB;
+  const activeMs = pacer.check();
+  assert.equal(heap.youngCollections, 0);
+  for (let i = 0; i < 20; i++) pacer.check();
+  assert.ok(pacer.check() > activeMs);
+  heap.youngBytes += MIB;
+  assert.equal(pacer.check(), activeMs);
+});

@@ -1,0 +1,109 @@
+/**
+ * Decides when to collect garbage earlier than V8 would. A member's garbage is mostly buffers, which lie outside V8's
+ * heap. Left alone, V8 lets 64 MB of dead buffers accumulate, and fills up to 128 MB with young objects. The C library
+ * rarely returns such a peak to the operating system.
+ *
+ * - A young collection takes about a millisecond. It runs whenever a few megabytes have been allocated, so that the
+ *   same pages are used again and again.
+ * - A full collection also frees the buffers that outlived two young collections. It pauses the event loop for several
+ *   milliseconds, so it is started only while the loop has time to spare, or when memory is short.
+ *
+ * The sizes were chosen with bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
+ */
+
+/** The sizes of a heap in bytes, garbage included. */
+export interface HeapSizes {
+  readonly objectBytes: number;
+  readonly bufferBytes: number;
+}
+
+export interface PacedHeap {
+  sizes(): HeapSizes;
+  /** Collects the young generation. Its buffers may be freed a moment later, by another thread. */
+  collectYoung(): void;
+  /** Starts an incremental collection of the whole heap, and calls `done` when it has finished. */
+  startFullCollection(done: () => void): void;
+  /** Returns the share of time, from 0 to 1, that the event loop was busy since the previous call. */
+  busyShare(): number;
+}
+
+const MIB = 1024 * 1024;
+/** A heap of less than this size, as in a member that starts or has no load, is left to V8. */
+const PACED_BYTES_MIN = 40 * MIB;
+/**
+ * A young collection runs when this many bytes of objects, or of buffers, have been allocated. A busy event loop waits
+ * longer, so that fewer requests are in progress at two collections in a row and reach the old generation.
+ */
+const YOUNG_BYTES = 4 * MIB;
+const BUSY_YOUNG_BYTES = 16 * MIB;
+/** The least growth of old buffers for which a full collection is started. */
+const OLD_BYTES_MIN = 12 * MIB;
+/** A large key index consists of live buffers. It may grow by this share between two full collections. */
+const OLD_GROWTH_SHARE = 1 / 8;
+/** The event loop has time to spare while it is busy for less than this share of the time. */
+const BUSY_SHARE_MAX = 0.5;
+/** Memory is short when old buffers have grown by this share of the memory limit. */
+const LIMIT_SHARE = 1 / 8;
+
+/** The heap is checked often while more than {@link QUIET_BYTES} are allocated between two checks. */
+const ACTIVE_INTERVAL_MS = 20;
+const QUIET_INTERVAL_MS = 250;
+const QUIET_BYTES = 128 * 1024;
+/** The number of consecutive quiet checks after which the heap is checked less often. */
+const QUIET_CHECKS = 10;
+
+export class GarbagePacer {
+  readonly #heap: PacedHeap;
+  readonly #limitBytes: number;
+  /** The smallest sizes since the last young collection, which approximate the old generation. */
+  #oldObjectBytes = Number.POSITIVE_INFINITY;
+  #oldBufferBytes = Number.POSITIVE_INFINITY;
+  /** The smallest size of the buffers since the last full collection, which approximates the live buffers. */
+  #liveBufferBytes = Number.POSITIVE_INFINITY;
+  #isCollecting = false;
+  /** True if the event loop had time to spare between the last two young collections. */
+  #hasSpareTime = true;
+  #lastTotalBytes = 0;
+  #quietChecks = 0;
+
+  /** @param limitBytes The memory limit of the process. */
+  constructor(heap: PacedHeap, limitBytes: number) {
+    this.#heap = heap;
+    this.#limitBytes = limitBytes;
+  }
+
+  /** Collects garbage if that is due. Returns the delay in milliseconds until it should be called again. */
+  check(): number {
+    const { objectBytes, bufferBytes } = this.#heap.sizes();
+    this.#oldObjectBytes = Math.min(this.#oldObjectBytes, objectBytes);
+    this.#oldBufferBytes = Math.min(this.#oldBufferBytes, bufferBytes);
+    this.#liveBufferBytes = Math.min(this.#liveBufferBytes, bufferBytes);
+    const totalBytes = objectBytes + bufferBytes;
+    const youngBytes = Math.max(objectBytes - this.#oldObjectBytes, bufferBytes - this.#oldBufferBytes);
+    if (totalBytes >= PACED_BYTES_MIN && youngBytes >= (this.#hasSpareTime ? YOUNG_BYTES : BUSY_YOUNG_BYTES)) {
+      this.#heap.collectYoung();
+      this.#hasSpareTime = this.#heap.busyShare() < BUSY_SHARE_MAX;
+      if (this.#isFullCollectionDue()) this.#startFullCollection();
+      ({ objectBytes: this.#oldObjectBytes, bufferBytes: this.#oldBufferBytes } = this.#heap.sizes());
+    }
+    this.#quietChecks = Math.abs(totalBytes - this.#lastTotalBytes) > QUIET_BYTES ? 0 : this.#quietChecks + 1;
+    this.#lastTotalBytes = totalBytes;
+    return this.#quietChecks < QUIET_CHECKS ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
+  }
+
+  #isFullCollectionDue(): boolean {
+    if (this.#isCollecting) return false;
+    const grownBytes = this.#oldBufferBytes - this.#liveBufferBytes;
+    // The cost of a full collection grows with the objects, so a larger heap must promise to free more.
+    const worthBytes = Math.max(OLD_BYTES_MIN, this.#oldObjectBytes / 2, this.#liveBufferBytes * OLD_GROWTH_SHARE);
+    return grownBytes >= worthBytes && (this.#hasSpareTime || grownBytes >= this.#limitBytes * LIMIT_SHARE);
+  }
+
+  #startFullCollection(): void {
+    this.#isCollecting = true;
+    this.#heap.startFullCollection(() => {
+      this.#isCollecting = false;
+      this.#liveBufferBytes = Number.POSITIVE_INFINITY;
+    });
+  }
+}
