@@ -101,13 +101,12 @@ export function writeWithLength(writer: Writer, bytes: Uint8Array): void {
   writer.raw(bytes, 0, bytes.length);
 }
 
+/** One table. It keeps no object for each row, because a million leases would then take hundreds of megabytes. */
 class Table {
   sizeBytes: number;
   readonly #sorted: Uint8Array;
-  /** Encoded row changes that have not been parsed yet, oldest first. */
-  readonly #unparsed: Uint8Array[] = [];
-  /** The parsed row changes, keyed by latin1 strings, which sort like their bytes. */
-  readonly #changes = new Map<string, Uint8Array | null>();
+  /** The encoded row changes of each later commit, oldest first. */
+  readonly #commits: Uint8Array[] = [];
 
   constructor(sorted: Uint8Array) {
     this.#sorted = sorted;
@@ -115,41 +114,105 @@ class Table {
   }
 
   add(rows: Uint8Array): void {
-    this.#unparsed.push(rows);
+    this.#commits.push(rows);
     this.sizeBytes += rows.length;
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    let found = this.#parsedChanges().get(textOf(key));
-    if (found !== undefined) return found ?? undefined;
-    eachRow(this.#sorted, (other, value) => {
-      if (compare(key, other) === 0) found = value;
-    });
-    return found ?? undefined;
+    for (const rows of [this.#sorted, ...this.#commits].reverse()) {
+      const row = new RowCursor(rows);
+      let found: Uint8Array | null | undefined;
+      while (row.next()) if (row.compareKey(key, 0, key.length) === 0) found = row.value();
+      if (found !== undefined) return found ?? undefined;
+    }
+    return undefined;
   }
 
   scan(visit: RowVisitor): void {
-    const changes = this.#parsedChanges();
-    const changed = [...changes.keys()]
-      .sort()
-      .map((text) => [Buffer.from(text, "latin1"), changes.get(text)!] as const);
-    let next = 0;
-    const visitChanged = (): void => {
-      const [key, value] = changed[next++]!;
-      if (value !== null) visit(key, value);
-    };
-    const orderOfNext = (key: Uint8Array): number => (next < changed.length ? compare(changed[next]![0], key) : 1);
-    eachRow(this.#sorted, (key, value) => {
-      while (orderOfNext(key) < 0) visitChanged();
-      if (orderOfNext(key) === 0) visitChanged();
-      else if (value !== null) visit(key, value);
-    });
-    while (next < changed.length) visitChanged();
+    const old = new RowCursor(this.#sorted);
+    const changed = new RowCursor(Buffer.concat(this.#commits));
+    let hasOld = old.next();
+    for (const start of newestRowsByKey(changed.bytes)) {
+      changed.moveTo(start);
+      for (; hasOld; hasOld = old.next()) {
+        const order = old.compareKey(changed.bytes, changed.keyStart, changed.keyEnd);
+        if (order > 0) break;
+        if (order < 0) old.visit(visit);
+      }
+      changed.visit(visit);
+    }
+    for (; hasOld; hasOld = old.next()) old.visit(visit);
+  }
+}
+
+/** Returns the offset of each key's last row in `rows`, in ascending key order. */
+function newestRowsByKey(rows: Uint8Array): Uint32Array {
+  const row = new RowCursor(rows);
+  let count = 0;
+  while (row.next()) count++;
+  const [starts, keyStarts, keyEnds] = [new Uint32Array(count), new Uint32Array(count), new Uint32Array(count)];
+  for (let i = 0, start = 0; i < count; i++, start = row.end) {
+    row.moveTo(start);
+    starts[i] = start;
+    keyStarts[i] = row.keyStart;
+    keyEnds[i] = row.keyEnd;
+  }
+  const byKey = (a: number, b: number): number =>
+    compareBytes(rows, keyStarts[a]!, keyEnds[a]!, rows, keyStarts[b]!, keyEnds[b]!);
+  const order = starts.map((_, i) => i).sort((a, b) => byKey(a, b) || a - b);
+  let newestCount = 0;
+  for (let i = 0; i < count; i++) {
+    if (i + 1 === count || byKey(order[i]!, order[i + 1]!) !== 0) order[newestCount++] = starts[order[i]!]!;
+  }
+  return order.subarray(0, newestCount);
+}
+
+/** Reads encoded rows one at a time. It starts before the first row. */
+class RowCursor {
+  readonly bytes: Uint8Array;
+  keyStart = 0;
+  keyEnd = 0;
+  /** The offset after the current row. */
+  end = 0;
+  /** The length of the current row's value, or -1 if the row deletes its key. */
+  #valueBytes = -1;
+  readonly #reader = new Reader();
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes;
   }
 
-  #parsedChanges(): Map<string, Uint8Array | null> {
-    for (const rows of this.#unparsed.splice(0)) eachRow(rows, (key, value) => this.#changes.set(textOf(key), value));
-    return this.#changes;
+  /** Moves to the next row. Returns false after the last one. */
+  next(): boolean {
+    if (this.end >= this.bytes.length) return false;
+    this.moveTo(this.end);
+    return true;
+  }
+
+  /** Moves to the row that begins at the offset `start`. */
+  moveTo(start: number): void {
+    const reader = this.#reader;
+    reader.reset(this.bytes, start, this.bytes.length);
+    const keyBytes = reader.length();
+    this.keyStart = reader.position;
+    this.keyEnd = reader.position + keyBytes;
+    reader.position = this.keyEnd;
+    this.#valueBytes = reader.uint64() - 1;
+    this.end = reader.position + Math.max(0, this.#valueBytes);
+  }
+
+  compareKey(other: Uint8Array, start: number, end: number): number {
+    return compareBytes(this.bytes, this.keyStart, this.keyEnd, other, start, end);
+  }
+
+  value(): Uint8Array | null {
+    return this.#valueBytes < 0 ? null : this.bytes.subarray(this.end - this.#valueBytes, this.end);
+  }
+
+  /** Passes the current row to the visitor, unless the row deletes its key. */
+  visit(visit: RowVisitor): void {
+    const value = this.value();
+    if (value !== null) visit(this.bytes.subarray(this.keyStart, this.keyEnd), value);
   }
 }
 
@@ -157,22 +220,6 @@ function eachTable(section: Uint8Array, visit: (name: string, rows: Uint8Array) 
   const reader = new Reader();
   reader.reset(section, 0, section.length);
   while (reader.position < reader.end) visit(textOf(reader.bytes()), reader.bytes());
-}
-
-function eachRow(rows: Uint8Array, visit: (key: Uint8Array, value: Uint8Array | null) => void): void {
-  const reader = new Reader();
-  reader.reset(rows, 0, rows.length);
-  while (reader.position < reader.end) {
-    const key = reader.bytes();
-    const length = reader.uint64() - 1;
-    const start = reader.position;
-    if (length > 0) reader.position += length;
-    visit(key, length < 0 ? null : rows.subarray(start, start + length));
-  }
-}
-
-function compare(one: Uint8Array, other: Uint8Array): number {
-  return compareBytes(one, 0, one.length, other, 0, other.length);
 }
 
 function textOf(bytes: Uint8Array): string {
