@@ -74,11 +74,8 @@ export interface RevokeWaiter {
   demoted(): void;
 }
 
-/**
- * A lease's entry in the expiry heap or the checkpoint heap. The lease references the entry, so the entry is found
- * without a search.
- */
-export class LeaseEntry implements DeadlineEntry {
+/** A lease's entry in the checkpoint heap. The lease references the entry, so the entry is found without a search. */
+export class CheckpointEntry implements DeadlineEntry {
   readonly lease: Lease;
   dueMs = 0;
   heapIndex: number = NOT_IN_HEAP;
@@ -92,7 +89,8 @@ export class LeaseEntry implements DeadlineEntry {
   }
 }
 
-export class Lease {
+/** A lease is its own entry in the expiry heap, which saves an object for each lease. */
+export class Lease implements DeadlineEntry {
   readonly id: bigint;
   /** The granted TTL, after raising it to the minimum TTL. */
   readonly ttlSeconds: number;
@@ -104,12 +102,13 @@ export class Lease {
   /** The monotonic time at which the lease expires; Infinity while its timer is not running, as on followers. */
   expiryMs: number = Number.POSITIVE_INFINITY;
   readonly keys: KeySet = new KeySet();
-  readonly expiry: LeaseEntry = new LeaseEntry(this);
+  dueMs = 0;
+  heapIndex: number = NOT_IN_HEAP;
   /**
    * The lease's entry in the checkpoint heap. Null until a checkpoint is scheduled, because most leases have too short
    * a TTL to be checkpointed.
    */
-  checkpoint: LeaseEntry | null = null;
+  checkpoint: CheckpointEntry | null = null;
   /**
    * The sequence number of the last checkpoint (a record of the remaining TTL) that this leader proposed for the lease,
    * whether or not it was applied. 0 once that checkpoint is known to be cleared.
@@ -121,6 +120,10 @@ export class Lease {
     this.id = id;
     this.ttlSeconds = ttlSeconds;
     this.remainingTtlSeconds = remainingTtlSeconds;
+  }
+
+  get order(): bigint {
+    return this.id;
   }
 
   /** The TTL that a new leader gives the lease: the checkpointed remainder, or else the full TTL. */

@@ -30,7 +30,7 @@
 import { type Ascending, assert, type Clock, ShardedMap } from "@quorate/platform";
 import { DeadlineHeap } from "./deadline-heap.ts";
 import { Promotion } from "./leader-promotion.ts";
-import { Lease, LeaseEntry, type RevokeWaiter } from "./lease.ts";
+import { CheckpointEntry, Lease, type RevokeWaiter } from "./lease.ts";
 import {
   decodeLeaseRecord,
   encodeLeaseKey,
@@ -129,8 +129,8 @@ export class Lessor {
   readonly #expiryRetryMs: number;
   readonly #checkpointIntervalMs: number | null;
   readonly #leases = new ShardedMap<bigint, Lease>();
-  readonly #expiries = new DeadlineHeap<LeaseEntry>();
-  readonly #checkpoints = new DeadlineHeap<LeaseEntry>();
+  readonly #expiries = new DeadlineHeap<Lease>();
+  readonly #checkpoints = new DeadlineHeap<CheckpointEntry>();
   #isPrimary = false;
   #ownCheckpointCount = 0;
   /** Non-null while a new leader is still starting the timers of a very large number of leases. */
@@ -190,7 +190,7 @@ export class Lessor {
     if (lease === undefined) throw new LeaseNotFoundError("revoke", id);
     this.#leases.delete(id);
     this.#table.put(encodeLeaseKey(id), null);
-    this.#expiries.remove(lease.expiry);
+    this.#expiries.remove(lease);
     if (lease.checkpoint !== null) this.#checkpoints.remove(lease.checkpoint);
     const keys = lease.keys.sorted();
     const waiters = lease.waiters;
@@ -323,7 +323,7 @@ export class Lessor {
     for (const lease of this.#leases.values()) lease.expiryMs = nowMs + extendMs + lease.secondsAfterFailover * 1000;
     if (this.#leases.size >= SPREAD_LEASE_COUNT_MIN) this.#spread();
     for (const lease of this.#leases.values()) {
-      this.#expiries.schedule(lease.expiry, lease.expiryMs);
+      this.#expiries.schedule(lease, lease.expiryMs);
       this.#scheduleCheckpoint(lease, nowMs);
     }
   }
@@ -439,16 +439,15 @@ export class Lessor {
     const most = Math.min(limit, LEASE_COUNT_PER_EXPIRY);
     const nowMs = this.#clock.monotonicMs();
     for (let visited = 0; ids.length < most && visited < ENTRIES_PER_SLICE; visited++) {
-      const entry = this.#expiries.peek();
-      if (entry === null || entry.dueMs > nowMs) break;
-      const lease = entry.lease;
+      const lease = this.#expiries.peek();
+      if (lease === null || lease.dueMs > nowMs) break;
       if (lease.expiryMs > nowMs) {
         // The lease was renewed, and a renewal does not update the expiry heap, so move the lease's heap entry now.
-        this.#expiries.schedule(entry, lease.expiryMs);
+        this.#expiries.schedule(lease, lease.expiryMs);
         continue;
       }
       ids.push(lease.id);
-      this.#expiries.schedule(entry, nowMs + this.#expiryRetryMs);
+      this.#expiries.schedule(lease, nowMs + this.#expiryRetryMs);
     }
     return ids;
   }
@@ -498,14 +497,14 @@ export class Lessor {
    */
   #expireAt(lease: Lease, expiryMs: number): void {
     lease.expiryMs = expiryMs;
-    if (lease.expiry.heapIndex < 0) this.#expiries.schedule(lease.expiry, expiryMs);
+    if (lease.heapIndex < 0) this.#expiries.schedule(lease, expiryMs);
   }
 
   /** Schedules the next checkpoint, if the lease's TTL is longer than the checkpoint interval. */
   #scheduleCheckpoint(lease: Lease, nowMs: number): void {
     const intervalMs = this.#checkpointIntervalMs;
     if (intervalMs === null || lease.ttlSeconds * 1000 <= intervalMs) return;
-    lease.checkpoint ??= new LeaseEntry(lease);
+    lease.checkpoint ??= new CheckpointEntry(lease);
     this.#checkpoints.schedule(lease.checkpoint, nowMs + intervalMs);
   }
 

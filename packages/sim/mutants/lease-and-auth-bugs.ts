@@ -72,8 +72,8 @@ const EXPIRY: readonly KnownBug[] = [
     edits: [
       {
         file: LESSOR,
-        find: "this.#expiries.schedule(entry, nowMs + this.#expiryRetryMs);",
-        put: "this.#expiries.remove(entry);",
+        find: "this.#expiries.schedule(lease, nowMs + this.#expiryRetryMs);",
+        put: "this.#expiries.remove(lease);",
       },
     ],
   },
