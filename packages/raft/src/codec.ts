@@ -522,17 +522,22 @@ export function confChangeOf(entry: Entry): ConfChange | ConfChangeV2 {
   return entry.type === EntryType.ConfChange ? decodeConfChange(entry.data) : decodeConfChangeV2(entry.data);
 }
 
+/** The reader that all decoders share, since creating one for each entry is measurable (bench/cluster-put.ts). */
+const sharedReader = new Reader();
+
 /** Decodes `[start, end)` with `read`, and converts protobuf errors to this package's MalformedMessage. */
 function decode<T>(read: (reader: Reader) => T, bytes: Uint8Array, start: number, end: number): T {
-  const reader = new Reader();
-  reader.reset(bytes, start, end);
+  sharedReader.reset(bytes, start, end);
   try {
-    return read(reader);
+    return read(sharedReader);
   } catch (cause) {
     if (cause instanceof MalformedWire)
       throw new MalformedMessage(`${cause.reason} at byte ${cause.offset}`, { cause });
     if (cause instanceof InexactInteger) throw new MalformedMessage(cause.message, { cause });
     throw cause;
+  } finally {
+    // Release the buffer, which may be large.
+    sharedReader.buffer = NO_BYTES;
   }
 }
 

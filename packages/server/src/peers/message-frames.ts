@@ -104,7 +104,7 @@ export class MessageDecoder implements FrameDecoder {
     if (length > this.#limitBytes) throw new FrameTooLarge();
     if (received.length < 8 + length) return received.assemble(8 + length);
     received.skip(8);
-    return decodeMessage(received.take(length));
+    return received.decode(length, decodeMessage);
   }
 
   /** Removes and returns the bytes that follow the last decoded message. */
@@ -311,7 +311,7 @@ export class AppendDecoder implements FrameDecoder {
     if (length > MESSAGE_BYTES) throw new FrameTooLarge();
     if (received.length < 9 + length) return received.assemble(9 + length);
     received.skip(9);
-    const message = decodeMessage(received.take(length));
+    const message = received.decode(length, decodeMessage);
     const { entries } = message;
     this.#term = message.term;
     this.#index = entries.length === 0 ? message.index : entries[entries.length - 1]!.index;
@@ -326,7 +326,7 @@ export class AppendDecoder implements FrameDecoder {
       if (this.#frameBytes + length > MESSAGE_BYTES) throw new FrameTooLarge();
       if (received.length < 8 + length) return received.assemble(8 + length);
       received.skip(8);
-      this.#entries.push(decodeEntry(received.take(length)));
+      this.#entries.push(received.decode(length, decodeEntry));
       this.#frameBytes += 8 + length;
       this.#missing--;
     }

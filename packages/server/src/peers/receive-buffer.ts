@@ -83,7 +83,7 @@ export class ReceiveBuffer {
    * @throws FrameTooLarge for 2^53 or more, which no real length, count or index reaches.
    */
   peekUint64(offset: number): number {
-    const [first] = this.#chunks;
+    const first = this.#chunks[0];
     const at = this.#at + offset;
     let high = 0;
     let low = 0;
@@ -124,6 +124,19 @@ export class ReceiveBuffer {
     this.#copyTo(whole, count);
     this.skip(count);
     return whole;
+  }
+
+  /**
+   * Consumes `count` bytes, which must all have arrived, and returns what `decode` makes of `bytes[start, end)`. The
+   * result may keep views of those bytes. Unlike {@link take}, this creates no view of its own, which matters once per
+   * entry (bench/cluster-put.ts).
+   */
+  decode<T>(count: number, decode: (bytes: Buffer, start: number, end: number) => T): T {
+    const first = this.#chunks[0];
+    const start = this.#at;
+    if (first === undefined || start + count > first.length) return decode(this.take(count), 0, count);
+    this.skip(count);
+    return decode(first, start, start + count);
   }
 
   /** Copies the next `count` bytes without consuming them. */
