@@ -391,6 +391,22 @@ test("a follower acknowledges entries only when they are durable", () => {
   );
 });
 
+test("a follower does not respond to an append that only raises the commit index, but does respond to its repetition", () => {
+  const fixture = new Fixture([1n, 2n, 3n]);
+  const entries = [new Entry(EntryType.Normal, term(1), index(1), Buffer.from("a"))];
+  fixture.step(MessageType.App, 2n, { term: term(1), entries });
+  fixture.durable();
+  const commit = { term: term(1), logTerm: term(1), index: index(1), commit: index(1) };
+  fixture.step(MessageType.App, 2n, commit);
+  assert.equal(fixture.events.at(-1), "apply a");
+  assert.equal(fixture.sent.length, 1);
+  fixture.step(MessageType.App, 2n, commit);
+  assert.deepEqual(
+    fixture.sent.map((each) => each.index),
+    [1, 1],
+  );
+});
+
 test("entries that commit during their own WAL write are reported as durable only once", () => {
   const fixture = new Fixture([1n, 2n, 3n]);
   const entry = (at: number): Entry => new Entry(EntryType.Normal, term(1), index(at), Buffer.from(`e${at}`));

@@ -1,11 +1,12 @@
 /** Queues Raft's messages for peers, and flushes the network only if something was queued. */
 
 import type { Clock, Timers } from "@quorate/platform";
-import { type Message, MessageType } from "@quorate/raft";
+import { type Message, MessageType, type RawNode } from "@quorate/raft";
 import type { ConsensusCallbacks } from "./consensus-callbacks.ts";
 import { CommitNotifier } from "./peer-network.ts";
 
 export interface PeerOutboxDeps {
+  readonly raft: Pick<RawNode, "committed">;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly callbacks: Pick<ConsensusCallbacks, "flushPeers" | "guard" | "send">;
@@ -17,13 +18,18 @@ export interface PeerOutboxDeps {
 }
 
 export class PeerOutbox {
+  readonly #raft: PeerOutboxDeps["raft"];
   readonly #callbacks: PeerOutboxDeps["callbacks"];
   readonly #isMuted: () => boolean;
   readonly #commitNotifier: CommitNotifier;
   /** True if messages were queued on the network since its last flush. */
   #hasSent = false;
+  /** The last acknowledgement of entries that Raft produced, and this member's commit index at that time. */
+  #lastAck: Message | null = null;
+  #commitAtLastAck = 0;
 
-  constructor({ clock, timers, callbacks, isMuted }: PeerOutboxDeps) {
+  constructor({ raft, clock, timers, callbacks, isMuted }: PeerOutboxDeps) {
+    this.#raft = raft;
     this.#callbacks = callbacks;
     this.#isMuted = isMuted;
     this.#commitNotifier = new CommitNotifier({ clock, timers, send: (message) => this.#sendHeld(message) });
@@ -39,7 +45,7 @@ export class PeerOutbox {
    * (CommitNotifier in peer-network.ts).
    */
   send(message: Message): void {
-    if (this.#commitNotifier.holds(message)) return;
+    if (this.#commitNotifier.holds(message) || this.#acknowledgesOnlyCommit(message)) return;
     if (message.type === MessageType.HeartbeatResp) this.#callbacks.guard().annotateHeartbeatResponse(message);
     this.#callbacks.send(message);
     this.#hasSent = true;
@@ -49,6 +55,20 @@ export class PeerOutbox {
     if (!this.#hasSent) return;
     this.#hasSent = false;
     this.#callbacks.flushPeers();
+  }
+
+  /**
+   * True if the message responds to a MsgApp that only raised the commit index. It repeats the previous
+   * acknowledgement, so it would wake the leader for nothing (bench/cluster-failover.ts). If that acknowledgement was
+   * lost, the leader asks again after its next heartbeat. That request raises no commit index, and gets a response.
+   */
+  #acknowledgesOnlyCommit(message: Message): boolean {
+    if (message.type !== MessageType.AppResp || message.reject) return false;
+    const last = this.#lastAck;
+    const hasCommitted = this.#raft.committed > this.#commitAtLastAck;
+    this.#lastAck = message;
+    this.#commitAtLastAck = this.#raft.committed;
+    return hasCommitted && message.index === last?.index && message.term === last.term && message.to === last.to;
   }
 
   #sendHeld(message: Message): void {

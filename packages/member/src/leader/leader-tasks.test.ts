@@ -166,6 +166,18 @@ test("a downgrade finishes automatically when every member runs the target versi
   assert.deepEqual(proposed, ["downgrade false"]);
 });
 
+test("a new leader fetches the members' versions only if the cluster version could change", () => {
+  const fetchesOf = (serverVersion: string, endsDowngrade: boolean): number => {
+    let count = 0;
+    const { monitor } = monitorOf(serverVersion, "3.6.2", () => count++);
+    if (endsDowngrade) monitor.checkDowngrade();
+    count = 0;
+    monitor.termBegan();
+    return count;
+  };
+  assert.deepEqual([fetchesOf("3.6.14", true), fetchesOf("3.6.14", false), fetchesOf("3.7.1", false)], [0, 1, 1]);
+});
+
 test("no version is decided if a member joined while the versions were being fetched", () => {
   const { monitor, proposed } = monitorOf("3.6.14", "3.6.2", (membership) => {
     if (membership.member(3n) !== undefined) return;

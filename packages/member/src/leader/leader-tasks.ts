@@ -81,7 +81,7 @@ export class LeaderTasks {
       const step = (): boolean => lessor.startClocks();
       this.#deps.longReads.resume({ caller: null, isWanted: true, heldBytes: 0, step, abandon: () => {} });
     }
-    this.#versions.check();
+    this.#versions.termBegan();
   }
 
   /** Call when this member has lost its leadership. */
@@ -179,8 +179,8 @@ interface VersionMonitorCallbacks {
 }
 
 /**
- * Lets the leader decide the cluster version. At the start of its term, and every few seconds after that, it fetches
- * all members' server versions and proposes the resulting cluster version. It finishes a downgrade once every member
+ * Lets the leader decide the cluster version. Every few seconds, and at the start of its term if a change is possible, it
+ * fetches all members' server versions and proposes the resulting cluster version. It finishes a downgrade once every member
  * runs the older version. membership/cluster-version.ts has the rules, which are etcd's.
  */
 export class VersionMonitor {
@@ -191,6 +191,16 @@ export class VersionMonitor {
   constructor(options: VersionMonitorOptions, callbacks: VersionMonitorCallbacks) {
     this.#options = options;
     this.#callbacks = callbacks;
+  }
+
+  /**
+   * Like {@link check}, unless this member's own version already rules out a change. The requests would otherwise delay
+   * the writes that have waited for the election (bench/cluster-failover.ts).
+   */
+  termBegan(): void {
+    const { clusterVersion, downgradeTarget } = this.#callbacks.membership();
+    const mayRise = decideClusterVersion(clusterVersion, [this.#options.serverVersion], null) !== null;
+    if (mayRise || downgradeTarget !== null) this.check();
   }
 
   /** Fetches all members' versions, and proposes a new cluster version if one is due. */
