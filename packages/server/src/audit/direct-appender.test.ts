@@ -40,7 +40,7 @@ test("batches of any size arrive once and as whole lines, between the lines of a
         expected.push("other");
       }
       const line = "x".repeat(sizeBytes - 1);
-      assert.equal(await appender.append(Buffer.from(`${line}\n`)), sizeBytes);
+      assert.deepEqual(await appender.append(Buffer.from(`${line}\n`)), { lineBytes: sizeBytes, cutPaddingBytes: 0 });
       expected.push(line);
     }
   }

@@ -20,6 +20,13 @@ interface Direct {
   readonly buffer: Uint8Array;
 }
 
+export interface Appended {
+  /** How many bytes of the lines were written. */
+  readonly lineBytes: number;
+  /** The number of spaces at the end of the file if the write ended inside the padding, and otherwise 0. */
+  readonly cutPaddingBytes: number;
+}
+
 export class DirectAppender {
   readonly #file: FileHandle;
   /** Undefined before the first batch. Null if the system has no direct I/O for the file. */
@@ -31,10 +38,10 @@ export class DirectAppender {
   }
 
   /**
-   * Appends `lines`, which end with a line feed, and resolves with the number of their bytes that were written. Resolves
-   * with null, and writes nothing, if direct I/O cannot be used. Rejects with the system error. Calls must not overlap.
+   * Appends `lines`, which end with a line feed, and resolves with what was written. Resolves with null, and writes
+   * nothing, if direct I/O cannot be used. Rejects with the system error. Calls must not overlap.
    */
-  async append(lines: Uint8Array): Promise<number | null> {
+  async append(lines: Uint8Array): Promise<Appended | null> {
     if (this.#direct === undefined) this.#direct = await openDirect(this.#file);
     if (this.#direct === null || lines.length > BATCH_BYTES_MAX) return null;
     const { file, buffer } = this.#direct;
@@ -75,11 +82,13 @@ async function appendPadded(
   buffer: Uint8Array,
   lines: Uint8Array,
   offsetInBlock: number,
-): Promise<number> {
+): Promise<Appended> {
   const paddedBytes = Math.ceil((offsetInBlock + lines.length) / BLOCK_BYTES) * BLOCK_BYTES - offsetInBlock;
   buffer.set(lines);
   buffer.fill(SPACE, lines.length - 1, paddedBytes - 1);
   buffer[paddedBytes - 1] = LINE_FEED;
   const { bytesWritten } = await file.write(buffer, 0, paddedBytes);
-  return bytesWritten === paddedBytes ? lines.length : Math.min(bytesWritten, lines.length - 1);
+  if (bytesWritten === paddedBytes) return { lineBytes: lines.length, cutPaddingBytes: 0 };
+  const lineBytes = Math.min(bytesWritten, lines.length - 1);
+  return { lineBytes, cutPaddingBytes: bytesWritten - lineBytes };
 }

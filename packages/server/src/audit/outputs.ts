@@ -87,6 +87,8 @@ class FileOutput implements AuditOutput {
   readonly #file: FileHandle;
   readonly #stats: Stats;
   readonly #direct: DirectAppender | null;
+  /** The padding of a partial line at the end of the file. The caller's sizes do not include it. */
+  #cutPaddingBytes = 0;
 
   constructor(path: string, file: FileHandle, stats: Stats) {
     this.#path = path;
@@ -96,8 +98,10 @@ class FileOutput implements AuditOutput {
   }
 
   async write(bytes: Buffer, start: number, end: number, isBulk: boolean): Promise<number> {
-    const directBytes = isBulk ? await this.#direct?.append(bytes.subarray(start, end)) : null;
-    return directBytes ?? (await this.#file.write(bytes, start, end - start)).bytesWritten;
+    const appended = isBulk ? await this.#direct?.append(bytes.subarray(start, end)) : null;
+    const writtenBytes = appended?.lineBytes ?? (await this.#file.write(bytes, start, end - start)).bytesWritten;
+    this.#cutPaddingBytes = appended?.cutPaddingBytes ?? 0;
+    return writtenBytes;
   }
 
   async placement(): ReturnType<AuditOutput["placement"]> {
@@ -107,7 +111,8 @@ class FileOutput implements AuditOutput {
 
   async retract(sizeBytes: number): Promise<void> {
     const { size } = await this.#file.stat();
-    if (size >= sizeBytes && (await endsInsideLine(this.#path, size))) await this.#file.truncate(size - sizeBytes);
+    const lineStart = size - sizeBytes - this.#cutPaddingBytes;
+    if (lineStart >= 0 && (await endsInsideLine(this.#path, size))) await this.#file.truncate(lineStart);
   }
 
   writeAtExit(bytes: Buffer, start: number, end: number): void {
