@@ -133,7 +133,7 @@ export class AuditWriter {
 
   async #attempt(): Promise<void> {
     try {
-      // Under load, a full buffer costs one system call: no check of the path, and no write of the few lines behind it.
+      // Under load, a full buffer costs one write: no check of the path, and no write of the few lines behind it.
       const isBusy = this.queue.hasFullBatch && !this.#isClosed && !this.#mustReopen;
       const skipsCheck = isBusy && this.#deps.clock.monotonicMs() - this.#checkedMs < BUSY_CHECK_MS;
       if (this.#output !== null && !skipsCheck && (await this.#isRotated(this.#output))) await this.#closeOutput();

@@ -47,6 +47,15 @@ test("batches of any size arrive once and as whole lines, between the lines of a
   assert.deepEqual(linesOf(path), [...expected, ""]);
 });
 
+test("a file that ends between two sectors of a page is padded to the end of a page", async (t) => {
+  const fixture = await appenderOf(t);
+  if (fixture === null) return;
+  const { path, appender } = fixture;
+  appendFileSync(path, `${"x".repeat(511)}\n`);
+  await appender.append(Buffer.from("second\n"));
+  assert.equal(statSync(path).size, 2 * 4096);
+});
+
 test("batches follow a file that was truncated and renamed", async (t) => {
   const fixture = await appenderOf(t);
   if (fixture === null) return;

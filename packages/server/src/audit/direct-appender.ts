@@ -4,6 +4,9 @@
  *
  * Direct I/O takes only whole blocks. So the last line of a batch is padded with spaces before its line feed, which
  * JSON allows. A batch is still one append of whole lines, so other processes can append to the same file.
+ *
+ * A direct write must also begin at a page boundary, although most disks accept any sector. Otherwise a reader can
+ * cache the file's last page during the write, and then gets zeros in place of the first new lines.
  */
 import { constants } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
@@ -29,6 +32,8 @@ export interface Appended {
 
 export class DirectAppender {
   readonly #file: FileHandle;
+  /** Checked ahead of the first batch, whose duration would otherwise suggest a slow disk. */
+  readonly #isSupported = process.platform === "linux" && isPageOneBlock().catch(() => false);
   /** Undefined before the first batch. Null if the system has no direct I/O for the file. */
   #direct: Direct | null | undefined;
 
@@ -42,18 +47,19 @@ export class DirectAppender {
    * nothing, if direct I/O cannot be used. Rejects with the system error. Calls must not overlap.
    */
   async append(lines: Uint8Array): Promise<Appended | null> {
-    if (this.#direct === undefined) this.#direct = await openDirect(this.#file);
+    if (this.#direct === undefined) this.#direct = (await this.#isSupported) ? await openDirect(this.#file) : null;
     if (this.#direct === null || lines.length > BATCH_BYTES_MAX) return null;
     const { file, buffer } = this.#direct;
+    const { size } = await this.#file.stat();
+    // An ordinary write has left the file's end inside a block. Another one moves the end to a block boundary.
+    if (size % BLOCK_BYTES > 0) return appendPadded(this.#file, buffer, lines, size % BLOCK_BYTES);
     try {
       return await appendPadded(file, buffer, lines, 0);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== "EINVAL") throw error;
     }
-    // An ordinary write has left the file's end inside a block. Another one moves the end to a block boundary.
-    const offsetInBlock = (await this.#file.stat()).size % BLOCK_BYTES;
-    if (offsetInBlock > 0) return appendPadded(this.#file, buffer, lines, offsetInBlock);
-    await this.close();
+    // Unless another process has moved the file's end meanwhile, the system rejects these blocks.
+    if ((await this.#file.stat()).size === size) await this.close();
     return null;
   }
 
@@ -67,13 +73,20 @@ export class DirectAppender {
 
 /** Opens the same file again, even if it was renamed. Resolves with null if that is not possible with direct I/O. */
 async function openDirect({ fd }: FileHandle): Promise<Direct | null> {
-  if (process.platform !== "linux") return null;
   const flags = constants.O_WRONLY | constants.O_APPEND | constants.O_DIRECT;
   const file = await open(`/proc/self/fd/${fd}`, flags).catch(() => null);
   if (file === null) return null;
   // Direct I/O needs aligned memory, and V8 allocates a resizable buffer in whole pages.
   const sizeBytes = BATCH_BYTES_MAX + BLOCK_BYTES;
   return { file, buffer: new Uint8Array(new ArrayBuffer(sizeBytes, { maxByteLength: sizeBytes }), 0, sizeBytes) };
+}
+
+/** Says whether a page of memory has the size of a block. Some kernels for ARM and POWER have larger pages. */
+async function isPageOneBlock(): Promise<boolean> {
+  const file = await open("/proc/self/smaps");
+  // The first mapping is enough. Reading them all would walk the page tables of the whole process.
+  const { buffer } = await file.read(Buffer.alloc(1024)).finally(() => file.close());
+  return Number(/^KernelPageSize:\s+(\d+) kB$/m.exec(buffer.toString("latin1"))?.[1]) * 1024 === BLOCK_BYTES;
 }
 
 /** Appends `lines` so that a file which ends at `offsetInBlock` ends at a block boundary afterwards. */
