@@ -292,6 +292,7 @@ class WritableDatabase {
         checkAtBytes = this.#committedBytes + Math.max(smallBytes, spareBytes) / 2;
       }
       this.#appender.add(frames.main(at), frames.sub(at), frames.isTombstone(at), frames.bytes, from, from + sizeBytes);
+      this.#platform.worked?.(FRAME_HEADER_BYTES + sizeBytes);
     });
     this.#appender.sync();
   }

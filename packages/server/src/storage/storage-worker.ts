@@ -11,6 +11,7 @@ import {
   type WriterRequest,
   type WriterSetup,
 } from "@quorate/mvcc/storage-thread";
+import { CpuYielder } from "./cpu-yielder.ts";
 import type { ConversionMessage } from "./legacy-format/conversion.ts";
 import { storageDisk } from "./storage-disk.ts";
 
@@ -30,6 +31,8 @@ export interface StorageWorkerData {
  * limit, to leave CPU and disk to other work.
  */
 const PAUSE_MS_MAX = 20;
+/** Node has no sched_yield, so the thread yields its core by sleeping this long. */
+const YIELD_MS = 0.02;
 
 const { work, isSynced } = workerData as StorageWorkerData;
 const port = parentPort!;
@@ -47,8 +50,10 @@ if (work.kind === "task") {
     post({ kind: "end", problem: serializeError(error) });
   }
 } else {
-  const writer = new StorageWriter(machine, work.setup);
   const never = new Int32Array(new SharedArrayBuffer(4));
+  const sleep = (ms: number): void => void Atomics.wait(never, 0, 0, ms);
+  const yielder = new CpuYielder({ monotonicMs: () => performance.now(), yield: () => sleep(YIELD_MS) });
+  const writer = new StorageWriter({ ...machine, worked: (sizeBytes) => yielder.worked(sizeBytes) }, work.setup);
   port.on("message", (request: WriterRequest | null) => {
     if (request === null) {
       writer.close();
@@ -56,8 +61,9 @@ if (work.kind === "task") {
       return;
     }
     const startedMs = performance.now();
+    yielder.begin();
     const answer = writer.handle(request);
-    if (request.kind !== "commit") Atomics.wait(never, 0, 0, Math.min(performance.now() - startedMs, PAUSE_MS_MAX));
+    if (request.kind !== "commit") sleep(Math.min(performance.now() - startedMs, PAUSE_MS_MAX));
     port.postMessage(answer);
   });
 }
