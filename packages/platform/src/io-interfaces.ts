@@ -45,6 +45,9 @@ export interface Random {
  * On failure, a method throws the operating system's error or passes it to the callback. The error is unchanged and has
  * its `code` ("ENOSPC", "EIO", ...). The caller decides how to handle it, but must exit the process after a failed
  * fsync.
+ *
+ * A call that writes, fsyncs or changes a directory can block for as long as the file system is busy, so a running
+ * member uses the asynchronous variants. These never call `done` synchronously, and are not ordered among each other.
  */
 export interface Disk {
   makeDirectory(path: string): void;
@@ -52,16 +55,22 @@ export interface Disk {
   readDirectory(path: string): string[];
   exists(path: string): boolean;
   rename(from: string, to: string): void;
+  /** Like `rename`, but asynchronous. */
+  renameInBackground(from: string, to: string, done: (error: Error | null) => void): void;
   remove(path: string): void;
+  /** Like `remove`, but asynchronous, and only for files. */
+  removeInBackground(path: string, done: (error: Error | null) => void): void;
   /** Makes creations, renames and removals in the directory durable. */
   syncDirectory(path: string): void;
-  /** Like `syncDirectory`, but asynchronous. Never calls `done` synchronously. */
+  /** Like `syncDirectory`, but asynchronous. */
   syncDirectoryInBackground(path: string, done: (error: Error | null) => void): void;
   /**
    * Opens a file. "read" fails if it is missing, "create" fails if it exists, and "write" opens an existing file for
    * reading and writing.
    */
   open(path: string, mode: "read" | "write" | "create"): DiskFile;
+  /** Like `open` with "create", but asynchronous. `file` is null after an error. */
+  createInBackground(path: string, done: (error: Error | null, file: DiskFile | null) => void): void;
   /** Measures the volume that holds this directory. */
   spaceOf(directory: string): VolumeSpace;
   /** Like `spaceOf`, but without blocking. An implementation that needs no I/O may call `done` synchronously. */
@@ -110,6 +119,8 @@ export interface DiskFile {
   ): void;
   /** Sets the file's length. Growing fills it with zeroes, which may be sparse. */
   truncate(sizeBytes: number): void;
+  /** Like `truncate` followed by `sync`, but asynchronous. Must not overlap with a `writeDurably` or with `close`. */
+  truncateDurably(sizeBytes: number, done: (error: Error | null) => void): void;
   close(): void;
 }
 

@@ -262,14 +262,16 @@ test("after a kill before any disk call, the next process's writes survive a pow
           wal.save([entry(last + 1, 1, 600)], hardState(1, last), (error) => {
             assert.equal(error, null);
             last++;
+            isInSave = false;
           });
-          isInSave = false;
           disk.runPending();
           if (wal.failure !== null) throw wal.failure;
         }
         const mark = { index: index(60), term: term(1), confState: Buffer.alloc(3) };
         finish(disk, (done) => wal.saveSnapshotMark(mark, null, done));
         wal.release(index(60));
+        disk.runPending();
+        if (wal.failure !== null) throw wal.failure;
       } catch {
         assert.ok(calls >= killAt);
         isKilled = true;

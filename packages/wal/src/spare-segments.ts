@@ -16,8 +16,8 @@
  *
  *   - A spare is used only once its directory entry is durable, or a crash could lose the file with its acknowledged data.
  *   - Segments are released oldest first, each durably before the next, so that a crash never leaves a gap in the WAL.
- *   - One step (a write of zeroes or a directory fsync) is in flight at a time. A directory fsync may wait for unrelated
- *     writes to the file system, so it runs in the background.
+ *   - One step (a write of zeroes, a resize, or a change to the directory with its fsync) is in flight at a time. Any of
+ *     them may wait for unrelated writes to the file system, so they run in the background.
  *
  * On a nearly full volume, the caller limits the number of spares ({@link SpareSegments.keep}). If the disk is full,
  * filling is retried after the WAL has grown a little more. Any other error makes the WAL unusable.
@@ -89,11 +89,13 @@ export class SpareSegments {
   /** The limit on spare segments that {@link keep} has set; null for the default. */
   #limit: SpareLimit | null = null;
   /**
-   * The background disk operation in flight (a write of zeroes or a directory fsync), or null. `spare` is the affected
-   * spare segment, which cannot be used until the operation completes; it is null if the operation follows a file
-   * deletion.
+   * The background disk operation in flight, or null. `spare` is the affected spare segment, which cannot be used until
+   * the operation completes; it is null if no existing spare is affected. `changesDirectory` is true while a file is
+   * being created, renamed or deleted.
    */
-  #step: { readonly spare: SpareSegment | null } | null = null;
+  #step: { readonly spare: SpareSegment | null; readonly changesDirectory?: boolean } | null = null;
+  /** The callers of {@link close} that wait for the change to the directory that is in flight. */
+  readonly #closeWaiters: (() => void)[] = [];
   #isClosed = false;
   #failure: Error | null = null;
   #waiting: (() => void) | null = null;
@@ -161,24 +163,18 @@ export class SpareSegments {
 
   /**
    * Returns the next segment, with a durable directory entry and a size of `sizeBytes`, which is larger than usual for
-   * a large entry. The caller takes ownership. If a background write or fsync for that segment is in flight, returns
-   * null and calls `again` when that operation completes. Throws disk errors.
+   * a large entry. The caller takes ownership. If that segment needs a background operation first, returns null and
+   * calls `again` when the operation completes. Throws disk errors.
    */
   take(sizeBytes: number, again: () => void): SpareSegment | null {
     if (this.#failure !== null) throw this.#failure;
-    if (this.#step === null && this.#spares.length === 0) this.#create();
-    if (this.#step !== null && (this.#spares.length === 0 || this.#spares[0] === this.#step.spare)) {
+    const spare = this.#spares[0];
+    if (spare === undefined || spare === this.#step?.spare || spare.file.sizeBytes() !== sizeBytes) {
       this.#waiting = again;
+      if (this.#step !== null) return null;
+      if (spare === undefined) this.#create({ isNeeded: true });
+      else this.#resize(spare, sizeBytes);
       return null;
-    }
-    const spare = this.#spares[0]!;
-    if (spare.file.sizeBytes() !== sizeBytes) {
-      try {
-        spare.file.truncate(sizeBytes);
-        spare.file.sync();
-      } catch (error) {
-        throw diskError("grow", spare.file.path, error);
-      }
     }
     this.#spares.shift();
     this.#nextSequence++;
@@ -197,22 +193,27 @@ export class SpareSegments {
   }
 
   /**
-   * Recycles or deletes the released segments synchronously, and closes the spare segments' files as soon as no
-   * background disk operation is in flight.
+   * Waits for a change to the directory that is in flight, recycles or deletes the other released segments
+   * synchronously, and calls `done`. Closes the spare segments' files as soon as no background operation is in flight.
    */
-  close(): void {
+  close(done: () => void): void {
     this.#isClosed = true;
     this.#waiting = null;
+    if (this.#step?.changesDirectory === true) {
+      this.#closeWaiters.push(done);
+      return;
+    }
     try {
       for (const segment of this.#failure === null ? this.#released.splice(0) : []) {
         this.#disk.syncDirectory(this.#directory);
-        this.#recycle(segment);
+        this.#recycleNow(segment);
       }
     } catch (error) {
       // Only log the failure: the segments that could not be released stay in the WAL, which remains valid.
       this.#log.warn("failed to release a WAL segment", { directory: this.#directory, error });
     }
     if (this.#step === null) this.#closeFiles();
+    done();
   }
 
   #closeFiles(): void {
@@ -227,33 +228,15 @@ export class SpareSegments {
     if (this.#failure !== null) throw this.#failure;
     if (this.#step !== null || this.#isClosed) return;
     if (this.#removeSurplus()) return;
-    const released = this.#released.shift();
-    if (released !== undefined) {
-      try {
-        this.#syncName(released.path, this.#recycle(released));
-      } catch (error) {
-        // Later segments must not be released after this failure, or the WAL would have a gap.
-        this.#failure = error as Error;
-        throw error;
-      }
-      return;
-    }
+    if (this.#released[0] !== undefined) return this.#recycle(this.#released[0]);
     if (this.#usedBytes < this.#notBeforeBytes || this.#limit?.prepares === false) return;
-    if (this.#spares.length > 0) {
-      this.#fill();
-      return;
-    }
-    try {
-      this.#create();
-    } catch (error) {
-      if (!(error instanceof WalNoSpaceError)) throw error;
-      this.#postpone(error);
-    }
+    if (this.#spares.length > 0) this.#fill();
+    else this.#create({ isNeeded: false });
   }
 
   /**
    * Deletes the newest spare segments above the limit. Returns true if any were deleted, in which case a background
-   * directory fsync is in flight.
+   * directory fsync is in flight. The deletion blocks, because the caller needs the space at once on a full volume.
    */
   #removeSurplus(): boolean {
     let path: string | null = null;
@@ -272,24 +255,55 @@ export class SpareSegments {
     return path !== null;
   }
 
-  /**
-   * Renames a released segment's file to become a spare segment, or deletes the file and returns null. Neither the
-   * rename nor the deletion is durable yet.
-   */
-  #recycle({ path, sizeBytes }: ReleasedSegment): SpareSegment | null {
-    try {
-      const sequence = this.#nextSequence + this.#spares.length;
-      const to = `${this.#directory}/${segmentName(sequence)}`;
-      if (!this.hasRoom || sizeBytes !== this.#segmentBytes || !this.#renameUnlessFull(path, to)) {
-        this.#disk.remove(path);
-        return null;
+  /** Starts renaming the oldest released segment to become a spare segment, or deleting it if no spare is wanted. */
+  #recycle(segment: ReleasedSegment): void {
+    const { path } = segment;
+    const to = this.#sparePathFor(segment);
+    const ended = (error: Error | null, isRenamed: boolean): void => {
+      this.#released.shift();
+      let spare: SpareSegment | null = null;
+      try {
+        if (error !== null) throw error;
+        if (isRenamed) spare = this.#addSpare(this.#disk.open(to!, "write"), segment.sizeBytes);
+      } catch (failure) {
+        // Later segments must not be released after this failure, or the WAL would have a gap.
+        this.#failure = diskError("recycle", path, failure);
+        return this.#stepDone();
       }
-      const spare = { sequence, file: this.#disk.open(to, "write"), filledBytes: sizeBytes };
-      this.#spares.push(spare);
-      return spare;
+      this.#syncName(path, spare);
+    };
+    const remove = (): void => this.#disk.removeInBackground(path, (error) => ended(error, false));
+    this.#step = { spare: null, changesDirectory: true };
+    if (to === null) remove();
+    else this.#disk.renameInBackground(path, to, (error) => (isNoSpace(error) ? remove() : ended(error, true)));
+  }
+
+  /** Like {@link #recycle}, but synchronous. Neither the rename nor the deletion is durable yet. */
+  #recycleNow(segment: ReleasedSegment): void {
+    const { path } = segment;
+    const to = this.#sparePathFor(segment);
+    try {
+      if (to === null || !this.#renameUnlessFull(path, to)) this.#disk.remove(path);
+      else this.#addSpare(this.#disk.open(to, "write"), segment.sizeBytes);
     } catch (error) {
       throw diskError("recycle", path, error);
     }
+  }
+
+  /** Returns the path under which a released segment becomes a spare, or null if the segment is to be deleted. */
+  #sparePathFor({ sizeBytes }: ReleasedSegment): string | null {
+    return this.hasRoom && sizeBytes === this.#segmentBytes ? this.#nextSparePath() : null;
+  }
+
+  /** Returns the path of the next spare segment to be added. A {@link take} does not change it. */
+  #nextSparePath(): string {
+    return `${this.#directory}/${segmentName(this.#nextSequence + this.#spares.length)}`;
+  }
+
+  #addSpare(file: DiskFile, filledBytes: number): SpareSegment {
+    const spare = { sequence: this.#nextSequence + this.#spares.length, file, filledBytes };
+    this.#spares.push(spare);
+    return spare;
   }
 
   /** Renames a file. Returns false if the volume has no space for the new directory entry. */
@@ -303,21 +317,31 @@ export class SpareSegments {
     }
   }
 
-  #create(): void {
-    const path = `${this.#directory}/${segmentName(this.#nextSequence)}`;
-    let file: DiskFile;
-    try {
-      file = this.#disk.open(path, "create");
-    } catch (error) {
-      throw diskError("create", path, error);
-    }
-    const spare = { sequence: this.#nextSequence, file, filledBytes: 0 };
-    this.#spares.push(spare);
-    this.#syncName(path, spare);
+  /** Starts creating an empty spare segment. A full volume is a failure only if the WAL needs the segment now. */
+  #create({ isNeeded }: { readonly isNeeded: boolean }): void {
+    const path = this.#nextSparePath();
+    this.#step = { spare: null, changesDirectory: true };
+    this.#disk.createInBackground(path, (error, file) => {
+      if (file !== null) return this.#syncName(path, this.#addSpare(file, 0));
+      const failure = diskError("create", path, error);
+      if (failure instanceof WalNoSpaceError && !isNeeded) this.#postpone(failure);
+      else this.#failure = failure;
+      this.#stepDone();
+    });
+  }
+
+  #resize(spare: SpareSegment, sizeBytes: number): void {
+    this.#step = { spare };
+    spare.file.truncateDurably(sizeBytes, (error) => {
+      if (error !== null) this.#failure = diskError("grow", spare.file.path, error);
+      this.#stepDone();
+    });
   }
 
   /** Starts the directory fsync that makes the creation, rename or deletion of `path` durable. */
   #syncName(path: string, spare: SpareSegment | null): void {
+    // A closed WAL needs no fsync: `close` does one before it releases another segment, and so does the next opening.
+    if (this.#isClosed) return this.#stepDone();
     this.#step = { spare };
     this.#disk.syncDirectoryInBackground(this.#directory, (error) => {
       if (error !== null) this.#failure = new WalIoError("sync the directory of", path, error);
@@ -347,7 +371,8 @@ export class SpareSegments {
   #stepDone(): void {
     this.#step = null;
     if (this.#isClosed) {
-      this.#closeFiles();
+      if (this.#closeWaiters.length === 0) this.#closeFiles();
+      for (const done of this.#closeWaiters.splice(0)) this.close(done);
       return;
     }
     const waiting = this.#waiting;

@@ -294,7 +294,7 @@ test("a WAL that starts after the newest usable snapshot is rejected with a name
   for (let at = 1; at <= 100; at++) save(disk, wal, [entry(at, 1, 300)], hardState(1, at));
   finish(disk, (done) => wal.saveSnapshotMark(mark(90), null, done));
   wal.release(index(90));
-  wal.close();
+  finish(disk, (done) => wal.close(() => done(null)));
   assert.equal(openWal(disk).replay.entries.length, 10);
   assert.throws(() => openWal(disk, { isUsable: () => false }), { kind: "WalSnapshotMissing" });
 });
@@ -355,8 +355,10 @@ test("a segment is released only if its last entry precedes the index", () => {
   while (last < SEGMENT_BYTES / 512 + 5) save(disk, wal, [entry(++last, 1, 400)], hardState(1, last));
   finish(disk, (done) => wal.saveSnapshotMark(mark(last), null, done));
   wal.release(index(SEGMENT_BYTES / 512 - 1));
+  disk.runPending();
   assert.ok(disk.exists(path), "the last entry of the segment is at this index");
   wal.release(index(SEGMENT_BYTES / 512));
+  disk.runPending();
   assert.ok(!disk.exists(path));
 });
 
@@ -431,8 +433,11 @@ test("closing the WAL recycles or deletes all released segments", () => {
   for (let at = 1; at <= 300; at++) save(disk, wal, [entry(at, 1, 300)], hardState(1, at));
   finish(disk, (done) => wal.saveSnapshotMark(mark(300), null, done));
   wal.release(index(300));
-  wal.close();
-  assert.equal(disk.readDirectory(DIRECTORY).length, 5);
+  const atClose: number[] = [];
+  wal.close(() => atClose.push(disk.readDirectory(DIRECTORY).length, disk.pendingCount));
+  assert.equal(atClose.length, 0, "the first segment is still being renamed");
+  disk.runPending();
+  assert.deepEqual(atClose, [5, 0]);
   disk.crash();
   assert.equal(openWal(disk).replay.lastIndex, 300);
 });

@@ -302,13 +302,16 @@ export class Wal {
     }
   }
 
-  /** Closes the files. No save may be in flight. Idempotent. */
-  close(): void {
-    if (this.#isClosed) return;
+  /**
+   * Closes the files. No save may be in flight. Idempotent. After a save or a release, a segment may still be in the
+   * process of being created, renamed or deleted, and nothing else may use the directory until `done` is called. That
+   * call is synchronous if there is nothing to wait for.
+   */
+  close(done: () => void = () => {}): void {
     assert(this.#done === null, "no save is under way when the log is closed");
+    if (!this.#isClosed) this.#file.close();
     this.#isClosed = true;
-    this.#spares.close();
-    this.#file.close();
+    this.#spares.close(done);
   }
 
   #assertIdle(): void {

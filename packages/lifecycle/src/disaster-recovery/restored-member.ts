@@ -174,6 +174,6 @@ async function buildLog(directory: string, bootstrap: Bootstrap, platform: Platf
       wal.replaceWithSnapshot(mark, bootstrapHardState(entries), (error) => (error === null ? done() : failed(error)));
     });
   } finally {
-    wal.close();
+    await new Promise<void>((resolve) => wal.close(resolve));
   }
 }

@@ -104,7 +104,7 @@ async function commitAll({ parts: { raft, wal, logStorage, state }, locks }: Ope
     await settled((done) => wal.save([], { ...saved, commit: last.index }, done));
     return last;
   } finally {
-    wal.close();
+    await new Promise<void>((resolve) => wal.close(resolve));
     await closeDatabase(state.backend.storage);
     for (const lock of locks) lock.release();
   }

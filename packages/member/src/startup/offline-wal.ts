@@ -55,10 +55,15 @@ export class OfflineWal {
     const promised = last.term > saved.term ? { term: last.term, vote: NO_NODE } : saved;
     const hardState = { term: promised.term, vote: promised.vote, commit: last.index };
     const marker = { ...last, confState: Buffer.from(confStateJson(confState)) };
-    await new Promise<void>((resolve, reject) => {
-      this.#wal.replaceWithSnapshot(marker, hardState, (error) => (error === null ? resolve() : reject(error)));
-    });
-    this.#wal.release(marker.index);
+    try {
+      await new Promise<void>((resolve, reject) => {
+        this.#wal.replaceWithSnapshot(marker, hardState, (error) => (error === null ? resolve() : reject(error)));
+      });
+      this.#wal.release(marker.index);
+    } finally {
+      // A WAL that has been written closes asynchronously, which {@link close} would not wait for.
+      await new Promise<void>((resolve) => this.#wal.close(resolve));
+    }
   }
 
   close(): void {

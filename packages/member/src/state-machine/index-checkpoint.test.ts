@@ -65,12 +65,22 @@ class Fixture {
     const waiting = this.waiting;
     this.waiting = [];
     for (const done of waiting) done();
+    this.disk.runPending();
+  }
+
+  saveAndClose(): void {
+    let isClosed = false;
+    this.file.saveAndClose(() => {
+      isClosed = true;
+      assert.equal(this.disk.pendingCount, 0);
+    });
+    this.disk.runPending();
+    assert.ok(isClosed);
   }
 
   turns(): void {
-    while (this.platform.runTurn()) {
-      // Run all turns.
-    }
+    do this.disk.runPending();
+    while (this.platform.runTurn());
   }
 
   /** Returns the number of keys that startup loads from the checkpoint, or null if it rejects the file. */
@@ -92,6 +102,7 @@ test("the checkpoint is written after enough changes, one slice per turn, and pu
   const fixture = new Fixture();
   fixture.put(48);
   fixture.file.saveIfDue();
+  fixture.disk.runPending();
   assert.equal(fixture.disk.exists(`${PATH}.tmp`), false);
   fixture.put(61);
   fixture.file.saveIfDue();
@@ -106,6 +117,7 @@ test("the checkpoint is written after enough changes, one slice per turn, and pu
   assert.equal(fixture.keysOfFile(), 109);
   fixture.put(30);
   fixture.file.saveIfDue();
+  fixture.disk.runPending();
   assert.equal(fixture.disk.exists(`${PATH}.tmp`), false, "not due again");
 });
 
@@ -115,6 +127,7 @@ test("each key that a transaction changes counts toward the threshold, because s
   for (let i = 0; i < 50; i++) write.put(Buffer.of(0x6b, i), 0, 2, Buffer.of(), 0, 0, 0n);
   write.commit();
   fixture.file.saveIfDue();
+  fixture.disk.runPending();
   assert.equal(fixture.disk.exists(`${PATH}.tmp`), true);
 });
 
@@ -144,7 +157,7 @@ test("a stop abandons the checkpoint being written, at any slice, and writes a c
     fixture.put(5);
     fixture.flush();
     // That may have published the checkpoint. Later puts then go into a new one.
-    fixture.file.saveNow();
+    fixture.saveAndClose();
     assert.equal(fixture.keysOfFile(), 65, `${slices} slices`);
     fixture.waiting = [];
     fixture.turns();
@@ -166,12 +179,12 @@ test("a checkpoint that fails on any disk error leaves no file and does no harm"
   for (let fail = 0; fail < 20; fail++) {
     count = 0;
     fixture.disk.onCall = (call, path) => (count++ === fail ? systemError("ENOSPC", call, path) : null);
-    fixture.file.saveNow();
+    fixture.saveAndClose();
     fixture.disk.onCall = null;
     assert.equal(fixture.keysOfFile() ?? 60 + fail, 60 + fail);
     fixture.put(1);
     fixture.flush();
-    fixture.file.saveNow();
+    fixture.saveAndClose();
     assert.equal(fixture.keysOfFile(), 61 + fail);
     fixture.disk.remove(PATH);
     fixture.file = fixture.open();
@@ -181,6 +194,75 @@ test("a checkpoint that fails on any disk error leaves no file and does no harm"
     // Run to completion.
   }
   assert.equal(fixture.store.pendingCompactions, 0);
+});
+
+test("a background checkpoint that fails on any disk error is not published, and unblocks compaction", () => {
+  for (let fail = 0; fail < 5; fail++) {
+    const fixture = new Fixture();
+    let count = 0;
+    fixture.disk.onCall = (call, path) => (count++ === fail ? systemError("ENOSPC", call, path) : null);
+    fixture.put(60);
+    fixture.file.saveIfDue();
+    fixture.turns();
+    fixture.flush();
+    fixture.disk.onCall = null;
+    // The disk calls are: remove a leftover, create, write and rename.
+    assert.equal(fixture.keysOfFile(), fail === 0 || fail === 4 ? 60 : null, `call ${fail}`);
+    assert.equal(fixture.releases, 1);
+    fixture.put(60);
+    fixture.file.saveIfDue();
+    fixture.turns();
+    fixture.flush();
+    assert.equal(fixture.keysOfFile(), 120);
+  }
+});
+
+test("a new checkpoint or a stop waits for the file operations of the previous checkpoint", () => {
+  for (let completed = 0; completed < 6; completed++) {
+    for (const isStop of [false, true]) {
+      const fixture = new Fixture();
+      const complete = (count: number): void => {
+        for (let i = 0; i < count; i++) {
+          while (fixture.platform.runTurn());
+          for (const done of fixture.waiting.splice(0)) done();
+          fixture.disk.runPending(1);
+          assert.ok(fixture.disk.pendingCount <= 1);
+        }
+      };
+      fixture.put(60);
+      fixture.flush();
+      fixture.file.saveIfDue();
+      complete(completed);
+      fixture.put(5);
+      fixture.backend.flush(() => {});
+      fixture.storage.step();
+      if (isStop) fixture.saveAndClose();
+      else fixture.file.save();
+      complete(12);
+      assert.equal(fixture.keysOfFile(), 65);
+      assert.deepEqual(fixture.disk.paths(), [PATH]);
+    }
+  }
+});
+
+test("a checkpoint of long keys is written in small pieces", () => {
+  const fixture = new Fixture();
+  const write = fixture.store.begin();
+  for (let i = 0; i < 60; i++) write.put(Buffer.alloc(100_000, `k${i}/`), 0, 100_000, Buffer.of(), 0, 0, 0n);
+  write.commit();
+  fixture.backend.applied(1, 1);
+  const { disk, platform: timers } = fixture;
+  const callbacks = { whenFlushed: (done: () => void) => fixture.waiting.push(done), released: () => {} };
+  let writes = 0;
+  disk.onCall = (call) => {
+    if (call === "writeDurably") writes++;
+    return null;
+  };
+  new IndexCheckpoint({ disk, path: PATH, timers, log: silentLog }).writerOf(fixture.store, callbacks).save();
+  fixture.turns();
+  fixture.flush();
+  assert.ok(writes >= 10, `${writes} writes`);
+  assert.equal(fixture.keysOfFile(), 60);
 });
 
 test("a broken invariant crashes the process, even while the checkpoint is read or written", () => {
@@ -199,11 +281,11 @@ test("a broken invariant crashes the process, even while the checkpoint is read 
   // The disk calls are: check for the file, create, write and rename.
   for (const fail of [1, 2, 3]) {
     failAt(fail);
-    assert.throws(() => fixture.file.saveNow(), isBroken);
+    assert.throws(() => fixture.saveAndClose(), isBroken);
     fixture.disk.onCall = null;
     fixture.file = fixture.open();
   }
-  fixture.file.saveNow();
+  fixture.saveAndClose();
   failAt(0);
   assert.throws(() => fixture.place.reader()!(16), isBroken);
 });
@@ -212,7 +294,7 @@ test("a read beyond the end of the file allocates no more memory than the file's
   const fixture = new Fixture();
   fixture.put(5);
   fixture.flush();
-  fixture.file.saveNow();
+  fixture.saveAndClose();
   const bytes = fixture.place.reader()!(0x0200_0000);
   assert.equal(bytes.length, fixture.disk.contents(PATH).length);
   assert.ok(bytes.buffer.byteLength <= Buffer.poolSize);
@@ -222,7 +304,7 @@ property("a damaged file is refused, or gives all keys", (round) => {
   const fixture = new Fixture();
   fixture.put(5);
   fixture.flush();
-  fixture.file.saveNow();
+  fixture.saveAndClose();
   const good = fixture.disk.contents(PATH);
   for (const chance of round.cases(200)) {
     const bytes = chance.mutated(good);
@@ -239,7 +321,7 @@ test("a quiet member writes the checkpoint long before it is due, and a busy one
   const fixture = new Fixture();
   const look = () => {
     fixture.file.saveIfQuiet();
-    while (fixture.platform.runTurn());
+    fixture.turns();
     fixture.flush();
     return fixture.releases;
   };

@@ -1,12 +1,14 @@
 /**
  * Keeps a checkpoint of the key index in a file next to the database, so that startup reads one file instead of every
  * record. The file is a cache: it is verified by checksums and against the database, and if it is missing or corrupt,
- * startup is only slower. So nothing here is fsynced, and failures are only logged.
+ * startup is only slower. index-checkpoint-file.ts does the writing.
  *
  *   index.tmp ── written in slices ──▶ complete ── database flushed past it ──▶ index
  */
 import type { CheckpointReader, Store } from "@quorate/mvcc";
 import { type Disk, type DiskFile, type Log, NO_BYTES, type Timers, throwIfBroken } from "@quorate/platform";
+import { Writer } from "@quorate/protobuf";
+import { IndexCheckpointFile } from "./index-checkpoint-file.ts";
 
 export interface IndexCheckpointOptions {
   readonly disk: Disk;
@@ -23,7 +25,7 @@ export interface IndexCheckpointOptions {
    * tenth of the number of keys. Default 50000.
    */
   readonly quietRevisions?: number;
-  /** The number of keys and revisions written per event-loop turn. Default 20000, about 2 ms. */
+  /** The most keys and revisions written per event-loop turn. Default 20000, about 4 ms. */
   readonly slice?: number;
 }
 
@@ -37,10 +39,14 @@ const QUIET_REVISIONS = 50_000;
 const QUIET_CHANGES_MAX = 500;
 const SLICE = 20_000;
 /**
- * The divisor for the amount of the key index that is written per event-loop turn while the member is nearly idle. Such
- * a member thus saves its key index in smaller parts than usual.
+ * A turn writes this share of the largest slice, plus `SLICE_PER_CHANGE` keys and revisions for each key change since
+ * the previous slice. A request takes several turns, so short turns must stay short (bench/node-leases.ts). The part
+ * that grows with the load limits how much is written while the checkpoint blocks compaction.
  */
-const QUIET_SLICES = 8;
+const SLICE_SHARE_MIN = 1 / 20;
+const SLICE_PER_CHANGE = 12;
+/** The checkpoint is written in pieces of about this size. Larger ones would delay WAL writes to the same disk. */
+const WRITE_BYTES = 256 * 1024;
 const BUFFER_BYTES = 1024 * 1024;
 
 export interface IndexCheckpointCallbacks {
@@ -52,9 +58,11 @@ export interface IndexCheckpointCallbacks {
 
 export class IndexCheckpoint {
   readonly #options: IndexCheckpointOptions;
+  readonly #file: IndexCheckpointFile;
 
   constructor(options: IndexCheckpointOptions) {
     this.#options = options;
+    this.#file = new IndexCheckpointFile(options.disk, options.path, options.log);
   }
 
   get path(): string {
@@ -79,12 +87,15 @@ export class IndexCheckpoint {
    * index was loaded from the checkpoint file.
    */
   writerOf(store: Store, callbacks: IndexCheckpointCallbacks): IndexCheckpointWriter {
-    return new IndexCheckpointWriter(this.#options, store, callbacks);
+    return new IndexCheckpointWriter(this.#options, this.#file, store, callbacks);
   }
 }
 
+type CheckpointTask = NonNullable<ReturnType<Store["startCheckpoint"]>>;
+
 export class IndexCheckpointWriter {
   readonly #options: IndexCheckpointOptions;
+  readonly #file: IndexCheckpointFile;
   readonly #store: Store;
   readonly #callbacks: IndexCheckpointCallbacks;
   /**
@@ -102,10 +113,16 @@ export class IndexCheckpointWriter {
   #checkedChanges: number;
   #triedChanges = -1;
   /** The checkpoint that is being written in time slices. */
-  #writing: CheckpointWrite | null = null;
+  #writing: CheckpointTask | null = null;
 
-  constructor(options: IndexCheckpointOptions, store: Store, callbacks: IndexCheckpointCallbacks) {
+  constructor(
+    options: IndexCheckpointOptions,
+    file: IndexCheckpointFile,
+    store: Store,
+    callbacks: IndexCheckpointCallbacks,
+  ) {
     this.#options = options;
+    this.#file = file;
     this.#store = store;
     this.#callbacks = callbacks;
     this.#savedRevision = options.disk.exists(options.path) ? store.revision : 0;
@@ -131,8 +148,8 @@ export class IndexCheckpointWriter {
    * save.
    */
   saveIfDue(): void {
-    const { dueRevisions = DUE_REVISIONS, slice = SLICE } = this.#options;
-    if (this.#unsaved >= dueRevisions) this.#save(slice);
+    const { dueRevisions = DUE_REVISIONS } = this.#options;
+    if (this.#unsaved >= dueRevisions) this.#save();
   }
 
   /**
@@ -142,7 +159,7 @@ export class IndexCheckpointWriter {
   save(): void {
     const wasWriting = this.#writing !== null;
     this.abandon();
-    this.#save(this.#options.slice ?? SLICE);
+    this.#save();
     if (wasWriting) this.#callbacks.released();
   }
 
@@ -152,7 +169,7 @@ export class IndexCheckpointWriter {
    * (bench/observers.ts, join).
    */
   saveIfQuiet(): void {
-    const { quietRevisions = QUIET_REVISIONS, slice = SLICE } = this.#options;
+    const { quietRevisions = QUIET_REVISIONS } = this.#options;
     const changes = this.#changes;
     const isQuiet = changes - this.#checkedChanges < QUIET_CHANGES_MAX;
     this.#checkedChanges = changes;
@@ -162,165 +179,79 @@ export class IndexCheckpointWriter {
     // check.
     if (this.#triedChanges >= 0 && changes - this.#triedChanges < quietRevisions) return;
     this.#triedChanges = changes;
-    this.#save(Math.ceil(slice / QUIET_SLICES));
+    this.#save();
   }
 
-  #save(budget: number): void {
+  #save(): void {
     if (this.#writing !== null) return;
-    const writing = this.#begin();
-    if (writing === null) return;
-    this.#writing = writing;
-    const slice = (): void => {
-      if (this.#writing !== writing) return; // This checkpoint write was abandoned in the meantime.
-      if (writing.step(budget)) {
-        this.#options.timers.nextTurn(slice);
-        return;
-      }
-      this.#callbacks.released();
-      this.#callbacks.whenFlushed(() => {
-        if (this.#writing !== writing) return;
-        this.#writing = null;
-        writing.publish();
-      });
-    };
-    slice();
+    const output = new Writer();
+    const task = this.#store.startCheckpoint((chunk) => output.raw(chunk, 0, chunk.length));
+    if (task === null) return;
+    this.#writing = task;
+    this.#savedRevision = this.#store.revision;
+    this.#savedChanges = this.#changes;
+    this.#file.begin();
+    this.#writeSlice(task, output, this.#changes);
   }
 
-  /** Writes the whole checkpoint synchronously, at shutdown. Everything applied must already be flushed. */
-  saveNow(): void {
-    const hadBegun = this.#writing !== null;
+  /** `changesBefore` is the store's count of puts and deletes at the previous slice. */
+  #writeSlice(task: CheckpointTask, output: Writer, changesBefore: number): void {
+    if (this.#writing !== task) return;
+    const { slice = SLICE, timers } = this.#options;
+    const changes = this.#changes;
+    const budget = Math.ceil(slice * SLICE_SHARE_MIN) + SLICE_PER_CHANGE * (changes - changesBefore);
+    const hasMore = task.step(Math.min(budget, slice));
+    const next = (): void => this.#writeSlice(task, output, changes);
+    if (hasMore && output.position < WRITE_BYTES) return timers.nextTurn(next);
+    this.#file.append(output.bytes(), (isWritten) => {
+      if (this.#writing !== task) return;
+      output.reset();
+      if (isWritten && hasMore) return timers.nextTurn(next);
+      if (!isWritten) this.abandon();
+      this.#callbacks.released();
+      if (isWritten) this.#callbacks.whenFlushed(() => this.#publish(task));
+    });
+  }
+
+  #publish(task: CheckpointTask): void {
+    if (this.#writing !== task) return;
+    this.#writing = null;
+    this.#file.publish();
+  }
+
+  /**
+   * Writes the whole checkpoint in one turn, at shutdown, and calls back when no file operation is in flight. Everything
+   * applied must already be flushed. `done` may be called synchronously.
+   */
+  saveAndClose(done: () => void): void {
+    const isSaved = this.#writing === null && this.#store.revision === this.#savedRevision;
+    this.close(() => {
+      if (!isSaved) this.#file.replaceNow((write) => writeWhole(this.#store.startCheckpoint(write)));
+      done();
+    });
+  }
+
+  /** Like {@link saveAndClose}, but writes no checkpoint. */
+  close(done: () => void): void {
     this.abandon();
-    if (!hadBegun && this.#store.revision === this.#savedRevision) return;
-    const writing = this.#begin();
-    if (writing === null) return;
-    while (writing.step(Number.MAX_SAFE_INTEGER)) {
-      // Each iteration writes the next part of the checkpoint file.
-    }
-    writing.publish();
+    this.#file.whenIdle(done);
   }
 
   /** Abandons the write in progress, if any. */
   abandon(): void {
-    this.#writing?.abandon();
+    if (this.#writing === null) return;
+    this.#writing.cancel();
     this.#writing = null;
-  }
-
-  #begin(): CheckpointWrite | null {
-    const { disk, path, log } = this.#options;
-    try {
-      const writing = new CheckpointWrite(disk, path, log);
-      if (!writing.begin(this.#store)) return null;
-      this.#savedRevision = this.#store.revision;
-      this.#savedChanges = this.#changes;
-      return writing;
-    } catch (error) {
-      throwIfBroken(error);
-      log.warn("cannot write the checkpoint of the key index", { path, error });
-      return null;
-    }
+    this.#file.discard();
   }
 }
 
-/** One write of a checkpoint: into a temporary file, which is then renamed. */
-class CheckpointWrite {
-  readonly #disk: Disk;
-  readonly #path: string;
-  readonly #log: Log;
-  readonly #file: DiskFile;
-  readonly #buffer = Buffer.allocUnsafe(BUFFER_BYTES);
-  #buffered = 0;
-  #position = 0;
-  #task: ReturnType<Store["startCheckpoint"]> = null;
-  #failure: unknown = null;
-
-  constructor(disk: Disk, path: string, log: Log) {
-    this.#disk = disk;
-    this.#path = path;
-    this.#log = log;
-    if (disk.exists(this.#temporary)) disk.remove(this.#temporary);
-    this.#file = disk.open(this.#temporary, "create");
+/** Runs `task` to its end. Returns false if there is no task. */
+function writeWhole(task: CheckpointTask | null): boolean {
+  while (task?.step(Number.MAX_SAFE_INTEGER)) {
+    // Each iteration writes the next part of the checkpoint file.
   }
-
-  get #temporary(): string {
-    return `${this.#path}.tmp`;
-  }
-
-  /** Returns false if the store can't write a checkpoint now. */
-  begin(store: Store): boolean {
-    this.#task = store.startCheckpoint((chunk) => this.#write(chunk));
-    if (this.#task === null) this.#discard();
-    return this.#task !== null;
-  }
-
-  /**
-   * Writes the next part of the key index to the file; `budget` limits the size of the part. Returns false when the
-   * file is complete.
-   */
-  step(budget: number): boolean {
-    try {
-      if (this.#failure === null && this.#task!.step(budget)) return true;
-      if (this.#failure === null) this.#drain();
-    } catch (error) {
-      throwIfBroken(error);
-      this.#failure ??= error;
-    }
-    this.#task!.cancel();
-    return false;
-  }
-
-  publish(): void {
-    if (this.#failure !== null) {
-      this.#log.warn("cannot write the checkpoint of the key index", { path: this.#path, error: this.#failure });
-      this.#discard();
-      return;
-    }
-    try {
-      this.#file.close();
-      this.#disk.rename(this.#temporary, this.#path);
-    } catch (error) {
-      throwIfBroken(error);
-      this.#log.warn("cannot rename the checkpoint of the key index into place", { path: this.#path, error });
-    }
-  }
-
-  /** Abandons the write. May be called at any point before `publish`. */
-  abandon(): void {
-    this.#task!.cancel();
-    this.#discard();
-  }
-
-  #write(chunk: Uint8Array): void {
-    if (this.#failure !== null) return;
-    try {
-      if (this.#buffered + chunk.length > BUFFER_BYTES) this.#drain();
-      if (chunk.length > BUFFER_BYTES) {
-        this.#file.write(chunk, 0, chunk.length, this.#position);
-        this.#position += chunk.length;
-      } else {
-        this.#buffer.set(chunk, this.#buffered);
-        this.#buffered += chunk.length;
-      }
-    } catch (error) {
-      throwIfBroken(error);
-      this.#failure = error;
-    }
-  }
-
-  #drain(): void {
-    this.#file.write(this.#buffer, 0, this.#buffered, this.#position);
-    this.#position += this.#buffered;
-    this.#buffered = 0;
-  }
-
-  #discard(): void {
-    try {
-      this.#file.close();
-      this.#disk.remove(this.#temporary);
-    } catch (error) {
-      throwIfBroken(error);
-      this.#log.warn("cannot remove an unfinished checkpoint", { path: this.#temporary, error });
-    }
-  }
+  return task !== null;
 }
 
 /** Returns a reader for a saved key index that was received from another member and is held in memory. */

@@ -400,8 +400,7 @@ export class StateMachine {
   /** Closes the WAL and storage without flushing, as if the process were killed. The WAL must be idle. */
   drop(done: (error: Error | null) => void): void {
     this.abandon();
-    this.#deps.wal.close();
-    this.backend.storage.close(done);
+    this.#writeBehind.drop(done);
   }
 
   #writeBehindOf({ backend, store }: AppliedState): WriteBehind {

@@ -254,6 +254,11 @@ export class WriteBehind {
     this.#deps.walWriter.whenIdle(() => this.#flushLast(done));
   }
 
+  /** Closes storage and the WAL without flushing. Call {@link abandon} first. The WAL must be idle. */
+  drop(done: (error: Error | null) => void): void {
+    this.#closeFiles(done, false);
+  }
+
   #flush(): void {
     const { backend } = this.#deps;
     if (backend.isFlushing || this.#isAbandoned) return;
@@ -329,10 +334,9 @@ export class WriteBehind {
 
   #closeFiles(done: (error: Error | null) => void, isFlushed: boolean): void {
     const { indexCheckpoint, wal, backend } = this.#deps;
-    if (isFlushed && this.#callbacks.hasSpaceForCaches()) indexCheckpoint.saveNow();
-    else indexCheckpoint.abandon();
-    wal.close();
-    backend.storage.close(done);
+    const closeRest = (): void => wal.close(() => backend.storage.close(done));
+    if (isFlushed && this.#callbacks.hasSpaceForCaches()) indexCheckpoint.saveAndClose(closeRest);
+    else indexCheckpoint.close(closeRest);
   }
 
   #truncateLog(): void {

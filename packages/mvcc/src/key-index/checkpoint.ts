@@ -24,6 +24,7 @@ const BLOCK_BYTES = 256 * 1024;
 const BLOCK_HEADER_BYTES = 8;
 const KEY_HEADER_BYTES = 8;
 const FOOTER_COUNTS_BYTES = 16;
+const KEY_BYTES_PER_UNIT = 128;
 const BLOCK_BYTES_MAX = KEY_HEADER_BYTES + KEY_BYTES_MAX;
 
 /** Thrown by KeyIndex.load if the input is truncated, corrupt, or not a checkpoint. */
@@ -78,7 +79,8 @@ export class CheckpointSave {
 
   /**
    * Writes about `budget` (at least 1) more keys and revisions to the checkpoint (the saved copy of the key index).
-   * Returns true when the checkpoint is complete.
+   * A long key counts as several, so that the budget also limits the output. Returns true when the checkpoint is
+   * complete.
    */
   slice(budget: number): boolean {
     if (this.#isDone) return true;
@@ -95,7 +97,7 @@ export class CheckpointSave {
         const slot = tree.slotAt(leaf, index);
         const isLast = this.#slab.compare(slot, this.#lastKey, 0, this.#lastKeyLength, 0) === 0;
         if (isLast) continue;
-        left -= 1 + this.#saveKey(slot);
+        left -= 1 + this.#saveKey(slot) + Math.floor(this.#slab.length(slot) / KEY_BYTES_PER_UNIT);
         if (left <= 0) {
           this.#remember(slot);
           return false;

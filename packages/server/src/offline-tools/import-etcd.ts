@@ -287,7 +287,7 @@ async function importLog(source: Source, confState: ConfState, directory: string
     }
     if (entries.length > 0) await saved((done) => wal.save(entries, hardState, done));
   } finally {
-    wal.close();
+    await new Promise<void>((resolve) => wal.close(resolve));
   }
 }
 

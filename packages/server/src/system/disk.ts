@@ -2,9 +2,8 @@
  * The `Disk` implementation on top of `node:fs`. The process creates one and passes it to every component that stores
  * files.
  *
- * System errors are thrown unchanged, except for {@link withQuotaCode}. Most calls block the event loop and are meant
- * for startup and rare work. The hot-path calls, `writeDurably` and `syncDirectoryInBackground`, run in libuv's thread
- * pool.
+ * System errors are thrown unchanged, except for {@link withQuotaCode}. The calls that take a callback run in libuv's
+ * thread pool. The others block the event loop, and are meant for startup, shutdown and worker threads.
  */
 import fs, { openSync } from "node:fs";
 import { constants } from "node:os";
@@ -28,6 +27,10 @@ interface NodeDiskOptions {
   /** Default: fs.openSync. */
   readonly openFile?: OpenFile;
 }
+
+const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
+const OPEN_FLAGS = { read: O_RDONLY, write: O_RDWR, create: O_RDWR | O_CREAT | O_EXCL } as const;
+const FILE_MODE = 0o600;
 
 export class NodeDisk implements Disk {
   readonly #method: DurableWriteMethod;
@@ -60,10 +63,18 @@ export class NodeDisk implements Disk {
     }
   }
 
+  renameInBackground(from: string, to: string, done: (error: Error | null) => void): void {
+    fs.rename(from, to, (error) => done(error === null ? null : withQuotaCode(error)));
+  }
+
   /** Removes a file or an empty directory. */
   remove(path: string): void {
     if (fs.lstatSync(path).isDirectory()) fs.rmdirSync(path);
     else fs.unlinkSync(path);
+  }
+
+  removeInBackground(path: string, done: (error: Error | null) => void): void {
+    fs.unlink(path, done);
   }
 
   syncDirectory(path: string): void {
@@ -95,13 +106,26 @@ export class NodeDisk implements Disk {
   }
 
   open(path: string, mode: "read" | "write" | "create"): DiskFile {
-    const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
-    const flags = mode === "read" ? O_RDONLY : mode === "write" ? O_RDWR : O_RDWR | O_CREAT | O_EXCL;
     try {
-      return new NodeDiskFile(path, this.#openFile(path, flags, 0o600), this.#method, this.#openFile);
+      return new NodeDiskFile(path, this.#openFile(path, OPEN_FLAGS[mode], FILE_MODE), this.#method, this.#openFile);
     } catch (error) {
       throw withQuotaCode(error as Error);
     }
+  }
+
+  /** Uses the `openFile` option only if file descriptors have run out, because that function can free one. */
+  createInBackground(path: string, done: (error: Error | null, file: DiskFile | null) => void): void {
+    fs.open(path, OPEN_FLAGS.create, FILE_MODE, (error, descriptor) => {
+      if (error === null) return done(null, new NodeDiskFile(path, descriptor, this.#method, this.#openFile));
+      if (!isOutOfDescriptors(error)) return done(withQuotaCode(error), null);
+      let file: DiskFile;
+      try {
+        file = this.open(path, "create");
+      } catch (failure) {
+        return done(failure as Error, null);
+      }
+      done(null, file);
+    });
   }
 
   spaceOf(directory: string): VolumeSpace {
@@ -198,6 +222,15 @@ class NodeDiskFile implements DiskFile {
     fs.ftruncateSync(this.#descriptor, sizeBytes);
   }
 
+  truncateDurably(sizeBytes: number, done: (error: Error | null) => void): void {
+    if (this.#done !== null) throw new Error(`a durable write to ${this.path} is under way already`);
+    this.#done = done;
+    fs.ftruncate(this.#descriptor, sizeBytes, (error) => {
+      if (error !== null || this.#method === "none") this.#finish(error);
+      else fs.fdatasync(this.#descriptor, this.#onSynced);
+    });
+  }
+
   /** Closing twice does nothing. */
   close(): void {
     if (!this.#isOpen) return;
@@ -250,9 +283,12 @@ export function openingWith(freeDescriptor: () => boolean): OpenFile {
       try {
         return openSync(path, flags, mode);
       } catch (error) {
-        const { code } = error as NodeJS.ErrnoException;
-        if ((code !== "EMFILE" && code !== "ENFILE") || !freeDescriptor()) throw error;
+        if (!isOutOfDescriptors(error as Error) || !freeDescriptor()) throw error;
       }
     }
   };
+}
+
+function isOutOfDescriptors({ code }: NodeJS.ErrnoException): boolean {
+  return code === "EMFILE" || code === "ENFILE";
 }

@@ -40,8 +40,23 @@ export class MemoryDisk implements Disk {
     this.#files.delete(from);
   }
 
+  renameInBackground(from: string, to: string, done: (error: null) => void): void {
+    this.rename(from, to);
+    this.#timers.nextTurn(() => done(null));
+  }
+
   remove(path: string): void {
     this.#files.delete(path);
+  }
+
+  removeInBackground(path: string, done: (error: null) => void): void {
+    this.remove(path);
+    this.#timers.nextTurn(() => done(null));
+  }
+
+  createInBackground(path: string, done: (error: null, file: DiskFile) => void): void {
+    const file = this.open(path, "create");
+    this.#timers.nextTurn(() => done(null, file));
   }
 
   syncDirectory(): void {}
@@ -108,6 +123,11 @@ class MemoryFile implements DiskFile {
   truncate(sizeBytes: number): void {
     this.#growTo(sizeBytes);
     this.#content.bytes = this.#content.bytes.subarray(0, sizeBytes);
+  }
+
+  truncateDurably(sizeBytes: number, done: (error: null) => void): void {
+    this.truncate(sizeBytes);
+    this.#timers.nextTurn(() => done(null));
   }
 
   close(): void {}

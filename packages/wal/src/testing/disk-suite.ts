@@ -5,13 +5,13 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
-import type { Disk } from "@quorate/platform";
+import type { Disk, DiskFile } from "@quorate/platform";
 
 export interface DiskUnderTest {
   readonly disk: Disk;
   /** An existing, empty directory. */
   readonly directory: string;
-  /** Completes pending durable writes. */
+  /** Completes pending asynchronous calls. */
   readonly settle: () => void;
 }
 
@@ -51,6 +51,33 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     assert.equal(into.toString("latin1", 0, 2), "56");
     assert.throws(() => again.write(bytes, 0, 1, 0), { code: "EBADF" });
     again.close();
+  });
+
+  test(`${name}: a file is created, resized, renamed and removed in the background`, async () => {
+    const { disk, directory, settle } = make();
+    const [path, other] = [`${directory}/file`, `${directory}/other`];
+    const codeOf = (start: (done: (error: Error | null) => void) => void): Promise<string | undefined> =>
+      new Promise((resolve) => {
+        let hasReturned = false;
+        start((error) => resolve(hasReturned ? (error as { code?: string } | null)?.code : "synchronous"));
+        hasReturned = true;
+        settle();
+      });
+    const files: (DiskFile | null)[] = [];
+    const create = (done: (error: Error | null) => void): void =>
+      disk.createInBackground(path, (error, file) => {
+        files.push(file);
+        done(error);
+      });
+    assert.deepEqual([await codeOf(create), await codeOf(create), files[1]], [undefined, "EEXIST", null]);
+    assert.equal(await codeOf((done) => files[0]!.truncateDurably(5000, done)), undefined);
+    assert.equal(files[0]!.sizeBytes(), 5000);
+    files[0]!.close();
+    assert.equal(await codeOf((done) => disk.renameInBackground(path, other, done)), undefined);
+    assert.equal(await codeOf((done) => disk.renameInBackground(path, other, done)), "ENOENT");
+    assert.deepEqual(disk.readDirectory(directory), ["other"]);
+    assert.equal(await codeOf((done) => disk.removeInBackground(other, done)), undefined);
+    assert.equal(await codeOf((done) => disk.removeInBackground(other, done)), "ENOENT");
   });
 
   test(`${name}: truncate shrinks a file or extends it with zeroes`, () => {

@@ -39,7 +39,7 @@ export type SimDiskCall =
 export interface SimDiskOptions {
   readonly random: Random;
   /**
-   * Schedules the completion of each `writeDurably` and `syncDirectoryInBackground`. By default completions are queued
+   * Schedules the completion of each asynchronous call. By default completions are queued
    * until `runPending`.
    */
   readonly defer?: (run: () => void) => void;
@@ -221,22 +221,44 @@ export class SimDisk implements Disk {
    * completes, so a crash before then may lose any of those changes.
    */
   syncDirectoryInBackground(path: string, done: (error: Error | null) => void): void {
-    const boot = this.#boot;
     const before = new Set(this.#changes);
-    this.#defer(() => {
-      if (boot !== this.#boot) return;
-      let directory: Directory;
-      try {
-        this.#fault("syncDirectory", path);
-        directory = this.#directory(path, "fsync");
-      } catch (error) {
-        done(error as Error);
-        return;
-      }
+    this.#inBackground(done, () => {
+      this.#fault("syncDirectory", path);
       this.#syncNames(
-        directory,
+        this.#directory(path, "fsync"),
         this.#changes.filter((change) => before.has(change)),
       );
+    });
+  }
+
+  renameInBackground(from: string, to: string, done: (error: Error | null) => void): void {
+    this.#inBackground(done, () => this.rename(from, to));
+  }
+
+  removeInBackground(path: string, done: (error: Error | null) => void): void {
+    this.#inBackground(done, () => this.remove(path));
+  }
+
+  createInBackground(path: string, done: (error: Error | null, file: DiskFile | null) => void): void {
+    let file: DiskFile | null = null;
+    this.#inBackground(
+      (error) => done(error, file),
+      () => {
+        file = this.open(path, "create");
+      },
+    );
+  }
+
+  /** Defers `work`, and passes its error to `done`. After a crash or kill, neither is called. */
+  #inBackground(done: (error: Error | null) => void, work: () => void): void {
+    const boot = this.#boot;
+    this.#defer(() => {
+      if (boot !== this.#boot) return;
+      try {
+        work();
+      } catch (error) {
+        return done(error as Error);
+      }
       done(null);
     });
   }
@@ -308,7 +330,7 @@ export class SimDisk implements Disk {
       if (!isOpen || boot !== this.#boot || (isWrite && !isWritable)) throw systemError("EBADF", call, path);
       this.#fault(call, path);
     };
-    return {
+    const file: DiskFile = {
       path,
       sizeBytes: () => inode.sizeBytes,
       read: (into, length, position) => {
@@ -360,10 +382,16 @@ export class SimDisk implements Disk {
         if (sizeBytes < inode.sizeBytes) inode.memory.clearFrom(sizeBytes);
         inode.sizeBytes = sizeBytes;
       },
+      truncateDurably: (sizeBytes, done) =>
+        this.#inBackground(done, () => {
+          file.truncate(sizeBytes);
+          file.sync();
+        }),
       close: () => {
         isOpen = false;
       },
     };
+    return file;
   }
 
   #write(inode: Inode, from: Uint8Array, start: number, end: number, position: number, path: string): void {
