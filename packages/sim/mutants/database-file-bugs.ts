@@ -42,7 +42,9 @@ export const DATABASE_FILES: readonly KnownBug[] = [
     id: "records-not-synced",
     fault: "A revision file is not fsynced before the manifest refers to its records.",
     losesData: true,
-    edits: [{ file: FILE_WRITER, find: "this.#handle.sync();", put: "" }],
+    edits: [
+      { file: FILE_WRITER, find: "this.#handle.sync();\n    this.#isSynced = true;", put: "this.#isSynced = true;" },
+    ],
   },
   {
     id: "new-name-not-synced",

@@ -91,3 +91,22 @@ test("a record type that appears late in a file gets its share of the dictionary
   for (let i = 0; i < 3; i++) sizeOfNext(late);
   assert.ok(sizeOfNext(late) > 0 && sizeOfNext(late) < 50);
 });
+
+test("encrypted values do not keep records of another size from being compressed", () => {
+  const rng = new Rng(1);
+  const compressor = new Compressor(new Uint8Array(0));
+  const text = Buffer.alloc(400, "renewTime");
+  for (let i = 0; i < 20; i++) {
+    for (let j = 0; j < 37; j++) compressor.compress(recordBytes(rng, 5000), 0, 5000);
+    assert.ok(compressor.compress(text, 0, text.length) > 0);
+  }
+});
+
+test("compression resumes after a long run of incompressible records of the same size", () => {
+  const rng = new Rng(1);
+  const compressor = new Compressor(recordBytes(rng, DICTIONARY_BYTES_MAX));
+  for (let i = 0; i < 3000; i++) compressor.compress(recordBytes(rng, 4096), 0, 4096);
+  const text = Buffer.alloc(4096, "renewTime");
+  const lengths = Array.from({ length: 100 }, () => compressor.compress(text, 0, text.length));
+  assert.ok(lengths.slice(4096 / 64).every((length) => length > 0));
+});

@@ -31,8 +31,8 @@ const RECORD_BYTES_MAX = 2 * 1024 * 1024;
 const KEPT_RECORD_BYTES_MAX = 64 * 1024;
 
 /**
- * After this many consecutive incompressible records (encrypted values, for example), compression is tried only once
- * per this many records.
+ * After this many consecutive incompressible records of one size class (encrypted values, for example), compression is
+ * tried only once per this many records of the class.
  */
 const PLAIN_RUN = 16;
 
@@ -94,8 +94,13 @@ export class Compressor {
   #window: Words;
   #dictionaryBytes = 0;
   #creditBytes = 0;
-  /** The number of consecutive records stored uncompressed. */
-  #plainCount = 0;
+  /**
+   * For each size class, the number of consecutive records stored uncompressed, and how many more to store without a
+   * trial. Sizes between two powers of two form a class, so that encrypted objects of one type do not keep objects of
+   * another type from being compressed.
+   */
+  readonly #plainCounts = new Int32Array(32);
+  readonly #skipCounts = new Int32Array(32);
   /**
    * Maps a hash to the last window offset with that hash. Entries may be stale, so candidates are verified by comparing
    * bytes.
@@ -122,20 +127,24 @@ export class Compressor {
    * should be stored uncompressed, which happens in these cases:
    * - Compression would save less than an eighth of the record's size.
    * - The record is too small or too large.
-   * - Compression was not tried, because many consecutive records were incompressible.
+   * - Compression was not tried, because many consecutive records of a similar size were incompressible.
    */
   compress(bytes: Uint8Array, start: number, end: number): number {
     const sizeBytes = end - start;
     if (sizeBytes < RECORD_BYTES_MIN || sizeBytes > RECORD_BYTES_MAX) return -1;
-    if (++this.#plainCount > PLAIN_RUN && this.#plainCount % PLAIN_RUN !== 0) return -1;
+    const sizeClass = Math.clz32(sizeBytes);
+    this.#plainCounts[sizeClass]!++;
+    if (--this.#skipCounts[sizeClass]! > 0) return -1;
     if (DICTIONARY_BYTES_MAX + sizeBytes > this.#window.capacity) this.#ensureCapacity(sizeBytes);
     copyBytes(bytes, start, end, this.#window.bytes, DICTIONARY_BYTES_MAX);
     let length = this.#encode(sizeBytes);
     const isSampled = this.#dictionaryBytes < DICTIONARY_BYTES_MAX && this.#sample(sizeBytes, length);
     if (isSampled) length = this.#encode(sizeBytes);
-    if (length > sizeBytes - (sizeBytes >> 3)) return -1;
-    if (!isSampled) this.#plainCount = 0;
-    return length;
+    const isWorthwhile = length <= sizeBytes - (sizeBytes >> 3);
+    // A sampled record matches itself, which says nothing about the records that follow.
+    if (isWorthwhile && !isSampled) this.#plainCounts[sizeClass] = 0;
+    this.#skipCounts[sizeClass] = trialIntervalAfter(this.#plainCounts[sizeClass]!, sizeBytes);
+    return isWorthwhile ? length : -1;
   }
 
   #ensureCapacity(sizeBytes: number): void {
@@ -239,6 +248,15 @@ export class Compressor {
     }
     return literalStart < end ? writeLiterals(bytes, literalStart, end, 0, output, written) : written;
   }
+}
+
+/**
+ * Returns the number of records from one compression trial to the next, after `plainCount` incompressible records. For
+ * records above 1 KiB, the interval grows to an eighth of the run: the large records between two trials evict the hash
+ * tables from the CPU cache, which makes a trial expensive.
+ */
+function trialIntervalAfter(plainCount: number, sizeBytes: number): number {
+  return plainCount < PLAIN_RUN ? 1 : Math.max(Math.min(plainCount >> 3, sizeBytes >> 6), PLAIN_RUN);
 }
 
 function hashAt(view: DataView, at: number): number {

@@ -14,7 +14,13 @@ import type { RevisionFile } from "./revision-file.ts";
  * Data is written and fsynced in portions of this size. Larger portions would delay WAL writes to the same disk, which
  * clients wait for.
  */
-const SYNC_INTERVAL_BYTES = 512 * 1024;
+const PORTION_BYTES = 512 * 1024;
+/**
+ * Each fsync of a growing file commits the file system's journal, which costs more than writing a portion. So a large
+ * commit fsyncs less often as it goes: whenever it has doubled in size, and at least once per this many bytes. Commits
+ * are large only while the WAL's own writes are large too (see the incompressible puts in bench/).
+ */
+const UNSYNCED_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
  * Appends records to one file and keeps the file's metadata ({@link RevisionFile}) up to date. After an error, both the
@@ -33,6 +39,9 @@ export class FileWriter {
   #firstSub = 0;
   #recordCount = 0;
   #isSynced = true;
+  /** The file's end at the last call to {@link sync}, and the offset from which the next portion is also fsynced. */
+  #commitOffset: number;
+  #syncOffset = 0;
 
   /** Creates the file if it has no blocks yet. Otherwise appends to it, using its existing `dictionary`. */
   constructor(disk: Disk, directory: string, file: RevisionFile, dictionary: Uint8Array = NO_BYTES) {
@@ -40,6 +49,7 @@ export class FileWriter {
     this.#handle = disk.open(`${directory}/${file.name}`, file.blockCount === 0 ? "create" : "write");
     this.#compressor = new Compressor(dictionary);
     this.#pendingOffset = file.endOffset;
+    this.#commitOffset = file.endOffset;
   }
 
   /**
@@ -59,14 +69,32 @@ export class FileWriter {
     this.#isSynced = false;
     if (!isFull(pending.position - this.#blockStart, ++this.#recordCount)) return;
     this.#endBlock();
-    if (pending.position >= SYNC_INTERVAL_BYTES) this.sync();
+    if (pending.position < PORTION_BYTES) return;
+    this.#write();
+    const { endOffset } = this.file;
+    if (endOffset < this.#syncOffset) return;
+    this.#syncOffset = endOffset + Math.min(endOffset - this.#commitOffset, UNSYNCED_BYTES_MAX);
+    this.#handle.sync();
   }
 
   /** Writes and fsyncs all added records, but not a new file's directory entry. The next record starts a new block. */
   sync(): void {
     if (this.#isSynced) return;
-    const { file } = this;
     if (this.#recordCount > 0) this.#endBlock();
+    this.#write();
+    this.#handle.sync();
+    this.#isSynced = true;
+    this.#commitOffset = this.file.endOffset;
+    this.#syncOffset = 0;
+  }
+
+  close(): void {
+    this.#handle.close();
+  }
+
+  /** Writes the pending blocks, which must be complete, and the part of the dictionary that the file lacks. */
+  #write(): void {
+    const { file } = this;
     const { dictionary } = this.#compressor;
     if (dictionary.length > file.dictionaryBytes) {
       this.#handle.write(dictionary, file.dictionaryBytes, dictionary.length, file.dictionaryBytes);
@@ -74,17 +102,11 @@ export class FileWriter {
       file.dictionaryBytes = dictionary.length;
     }
     this.#handle.write(this.#pending.buffer, 0, this.#pending.position, this.#pendingOffset);
-    this.#handle.sync();
-    this.#isSynced = true;
     this.#pendingOffset = file.endOffset;
     this.#blockStart = 0;
     // Release the buffer if a large record has inflated it.
-    if (this.#pending.buffer.length > 4 * SYNC_INTERVAL_BYTES) this.#pending = new Writer();
+    if (this.#pending.buffer.length > 4 * PORTION_BYTES) this.#pending = new Writer();
     else this.#pending.reset();
-  }
-
-  close(): void {
-    this.#handle.close();
   }
 
   #endBlock(): void {
