@@ -6,6 +6,8 @@ import { NO_BYTES } from "@quorate/platform";
 import type { RevisionFile } from "./revision-file.ts";
 
 const AHEAD_BYTES_MAX = 256 * 1024;
+/** Reading across a gap of this many bytes costs about as much as another system call. */
+export const NEAR_BYTES: number = 16 * 1024;
 
 /** Fills `into` with the file's bytes starting at `block`, or throws. */
 type Fill = (file: RevisionFile, into: Uint8Array, block: number) => void;
@@ -25,9 +27,14 @@ export class ReadAhead {
     this.#fill = fill;
   }
 
+  /** True if the block is in the buffer. */
+  has(file: RevisionFile, block: number): boolean {
+    return file === this.#file && block >= this.#start && block < this.#end;
+  }
+
   /** Returns the bytes of a block, borrowed until the next call. */
   bytesOf(file: RevisionFile, block: number): Uint8Array {
-    if (file !== this.#file || block < this.#start || block >= this.#end) this.#read(file, block);
+    if (!this.has(file, block)) this.#read(file, block);
     const origin = file.offsetOf(this.#start);
     return this.#buffer.subarray(file.offsetOf(block) - origin, file.offsetOf(block + 1) - origin);
   }
@@ -35,8 +42,9 @@ export class ReadAhead {
   #read(file: RevisionFile, block: number): void {
     const start = file.offsetOf(block);
     const lastBytes = file === this.#file ? file.offsetOf(this.#end) - file.offsetOf(this.#start) : 0;
-    // Readers skip blocks with no live records, so a short forward jump still counts as sequential.
-    const hasMore = lastBytes > 0 && block >= this.#end && start - file.offsetOf(this.#end) <= lastBytes;
+    // Readers skip the blocks that they do not need, so a short forward jump still counts as sequential.
+    const gapBytes = lastBytes > 0 ? start - file.offsetOf(this.#end) : -1;
+    const hasMore = gapBytes >= 0 && gapBytes <= Math.max(lastBytes, NEAR_BYTES);
     const limit = start + (hasMore ? Math.min(2 * lastBytes, AHEAD_BYTES_MAX) : 0);
     let end = block + 1;
     while (end < file.blockCount && file.offsetOf(end + 1) <= limit) end++;

@@ -13,7 +13,7 @@ import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
 import { BlockCursor, isIntact } from "./block.ts";
 import { Decompressor } from "./compression.ts";
 import type { Catalog } from "./file-catalog.ts";
-import { ReadAhead } from "./read-ahead.ts";
+import { NEAR_BYTES, ReadAhead } from "./read-ahead.ts";
 import type { RevisionFile } from "./revision-file.ts";
 import { SlowReadDetector } from "./slow-read-detector.ts";
 
@@ -23,21 +23,29 @@ export interface RecordReaderOptions {
   readonly catalog: Catalog;
   /** The size of the block cache, in bytes. Default: no cache. */
   readonly cacheBytes?: number;
-  /** The maximum number of open files, each with its dictionary in memory. Default 2. */
+  /** The maximum number of open files. Default 2. */
   readonly openFilesMax?: number;
+  /**
+   * The maximum number of files whose dictionary and cached blocks are kept in memory, whether or not the file is open.
+   * Default 2.
+   */
+  readonly cachedFilesMax?: number;
   /** The clock that times block reads for {@link RecordReader.slowReads}. Default: reads take no time. */
   readonly clock?: Pick<Clock, "monotonicMs">;
 }
 
-/** After point reads have loaded this many consecutive blocks, further point reads are treated as a sequential scan. */
+/**
+ * After point reads have loaded this many blocks in ascending order, each near the one before, further point reads are
+ * treated as a sequential scan.
+ */
 const RUN_BLOCKS = 4;
 /** A block larger than this fraction of the cache is not cached. */
 const CACHED_SHARE_MAX = 1 / 16;
 /** The error codes with which a disk or file system reports data loss. */
 const DATA_LOSS_CODES: readonly unknown[] = ["EIO", "EBADMSG", "EUCLEAN", "ENOENT"];
 
-interface OpenFile {
-  readonly handle: DiskFile;
+/** What is cached of a file. It outlives the file's descriptor, because reopening is far cheaper than rebuilding it. */
+interface CachedFile {
   decompressor: Decompressor | null;
   /**
    * For each of the file's blocks, its location in the ring-buffer cache, or 0 if the block was never cached. A
@@ -54,8 +62,10 @@ export class RecordReader {
   readonly #catalog: Catalog;
   readonly #cacheBytes: number;
   readonly #openFilesMax: number;
+  readonly #cachedFilesMax: number;
   /** The open files, in the order in which they were opened. */
-  readonly #open = new Map<RevisionFile, OpenFile>();
+  readonly #open = new Map<RevisionFile, DiskFile>();
+  readonly #cachedFiles = new Map<RevisionFile, CachedFile>();
   /** The offset at which the most recently decompressed record starts in its buffer. */
   #decompressedStart = 0;
 
@@ -69,7 +79,7 @@ export class RecordReader {
   #foundBlock = 0;
   readonly #found = new BlockCursor();
 
-  /** The number of consecutive blocks that point reads have loaded in order. */
+  /** The number of blocks that point reads have loaded in ascending order, each near the one before. */
   #followedBlocks = 0;
   readonly #run = new ReadAhead((file, into, block) => this.#fill(file, into, file.offsetOf(block), block));
 
@@ -84,6 +94,7 @@ export class RecordReader {
     this.#catalog = options.catalog;
     this.#cacheBytes = options.cacheBytes ?? 0;
     this.#openFilesMax = options.openFilesMax ?? 2;
+    this.#cachedFilesMax = options.cachedFilesMax ?? 2;
   }
 
   /** Implements Storage.readRecord. */
@@ -147,18 +158,19 @@ export class RecordReader {
 
   isCached(file: RevisionFile, block: number): boolean {
     const position =
-      (this.#open.get(file)?.cachedUntil[block] ?? 0) - (file.offsetOf(block + 1) - file.offsetOf(block));
+      (this.#cachedFiles.get(file)?.cachedUntil[block] ?? 0) - (file.offsetOf(block + 1) - file.offsetOf(block));
     return position >= 0 && position >= this.#cacheEnd - this.#cacheBytes;
   }
 
-  /** Closes a file if it is open. */
+  /** Closes a file if it is open, and forgets what is cached of it. */
   release(file: RevisionFile): void {
-    this.#open.get(file)?.handle.close();
-    this.#open.delete(file);
+    this.#closeFile(file);
+    this.#cachedFiles.delete(file);
   }
 
   close(): void {
-    for (const file of this.#open.keys()) this.release(file);
+    for (const file of this.#open.keys()) this.#closeFile(file);
+    this.#cachedFiles.clear();
   }
 
   /** Positions the cursor `#found` at a live record and returns its file, or null if there is no such record. */
@@ -182,8 +194,9 @@ export class RecordReader {
   }
 
   #load(file: RevisionFile, block: number): void {
-    const isNext = file === this.#foundFile && block === this.#foundBlock + 1;
-    this.#followedBlocks = isNext ? this.#followedBlocks + 1 : 0;
+    const gapBytes = file === this.#foundFile ? file.offsetOf(block) - file.offsetOf(this.#foundBlock + 1) : -1;
+    const isNear = gapBytes >= 0 && (gapBytes <= NEAR_BYTES || this.#run.has(file, block));
+    this.#followedBlocks = isNear ? this.#followedBlocks + 1 : 0;
     this.#foundFile = null;
     const sizeBytes = file.offsetOf(block + 1) - file.offsetOf(block);
     if (this.#followedBlocks >= RUN_BLOCKS || sizeBytes > this.#cacheBytes * CACHED_SHARE_MAX) {
@@ -200,13 +213,13 @@ export class RecordReader {
   /** Returns the block's offset in the cache, reading the block from disk on a miss. */
   #cached(file: RevisionFile, block: number, sizeBytes: number): number {
     const cacheBytes = this.#cacheBytes;
-    const open = this.#opened(file);
-    if (block >= open.cachedUntil.length) {
-      const known = open.cachedUntil;
-      open.cachedUntil = new Float64Array(Math.max(file.blockCount, 2 * known.length));
-      open.cachedUntil.set(known);
+    const cached = this.#cachedFile(file);
+    if (block >= cached.cachedUntil.length) {
+      const known = cached.cachedUntil;
+      cached.cachedUntil = new Float64Array(Math.max(file.blockCount, 2 * known.length));
+      cached.cachedUntil.set(known);
     }
-    if (this.isCached(file, block)) return (open.cachedUntil[block]! - sizeBytes) % cacheBytes;
+    if (this.isCached(file, block)) return (cached.cachedUntil[block]! - sizeBytes) % cacheBytes;
     // Allocating the whole cache at once is cheap, because the OS commits the memory only as it is written.
     if (this.#cache.length === 0) this.#cache = Buffer.allocUnsafeSlow(cacheBytes);
     const capacityBytes = cacheBytes - (this.#cacheEnd % cacheBytes);
@@ -218,7 +231,7 @@ export class RecordReader {
     this.#fill(file, bytes, file.offsetOf(block), block);
     this.slowReads.read(sizeBytes, this.#clock.monotonicMs() - startedMs);
     this.#checked(file, block, bytes);
-    open.cachedUntil[block] = this.#cacheEnd;
+    cached.cachedUntil[block] = this.#cacheEnd;
     return start;
   }
 
@@ -230,7 +243,7 @@ export class RecordReader {
   #fill(file: RevisionFile, into: Uint8Array, offset: number, block?: number): void {
     let readBytes: number;
     try {
-      readBytes = this.#opened(file).handle.read(into, into.length, offset);
+      readBytes = this.#opened(file).read(into, into.length, offset);
     } catch (error) {
       throw this.#asCorruption(error, file, block);
     }
@@ -238,28 +251,42 @@ export class RecordReader {
   }
 
   #decompress(file: RevisionFile, block: number, { bytes, start, end, sizeBytes }: BlockCursor): Uint8Array {
-    const open = this.#opened(file);
+    const cached = this.#cachedFile(file);
     // Reload the dictionary if it has grown, which happens while the last file is being appended to.
-    if (open.decompressor?.recordStart !== file.dictionaryBytes)
-      open.decompressor = new Decompressor(this.dictionaryOf(file));
-    this.#decompressedStart = open.decompressor.recordStart;
-    const record = open.decompressor.decompress(bytes, start, end, sizeBytes);
+    if (cached.decompressor?.recordStart !== file.dictionaryBytes)
+      cached.decompressor = new Decompressor(this.dictionaryOf(file));
+    this.#decompressedStart = cached.decompressor.recordStart;
+    const record = cached.decompressor.decompress(bytes, start, end, sizeBytes);
     if (record === null) throw file.corruptionError(this.#directory, "a record cannot be decompressed", block);
     return record;
   }
 
-  #opened(file: RevisionFile): OpenFile {
-    let open = this.#open.get(file);
-    if (open !== undefined) return open;
-    if (this.#open.size >= this.#openFilesMax) this.release(this.#open.keys().next().value!);
+  #cachedFile(file: RevisionFile): CachedFile {
+    const files = this.#cachedFiles;
+    let cached = files.get(file);
+    if (cached !== undefined) return cached;
+    if (files.size >= this.#cachedFilesMax) files.delete(files.keys().next().value!);
+    cached = { decompressor: null, cachedUntil: new Float64Array(0) };
+    files.set(file, cached);
+    return cached;
+  }
+
+  #opened(file: RevisionFile): DiskFile {
+    let handle = this.#open.get(file);
+    if (handle !== undefined) return handle;
+    if (this.#open.size >= this.#openFilesMax) this.#closeFile(this.#open.keys().next().value!);
     try {
-      const handle = this.#disk.open(`${this.#directory}/${file.name}`, "read");
-      open = { handle, decompressor: null, cachedUntil: new Float64Array(0) };
+      handle = this.#disk.open(`${this.#directory}/${file.name}`, "read");
     } catch (error) {
       throw this.#asCorruption(error, file);
     }
-    this.#open.set(file, open);
-    return open;
+    this.#open.set(file, handle);
+    return handle;
+  }
+
+  #closeFile(file: RevisionFile): void {
+    this.#open.get(file)?.close();
+    this.#open.delete(file);
   }
 
   #asCorruption(error: unknown, file: RevisionFile, block?: number): unknown {

@@ -80,6 +80,8 @@ export interface RevisionStorageOptions {
 }
 
 const DEFAULT_CACHE_BYTES = 16 * 1024 * 1024;
+/** The number of files whose dictionaries, of up to 128 KiB each, stay in memory. These files hold up to 128 GiB. */
+const CACHED_FILES_MAX = 1024;
 /** The size of an empty etcd database. */
 const EMPTY_BYTES = 20_480;
 /**
@@ -152,7 +154,8 @@ export class RevisionStorage implements Storage {
     this.#log = options.log ?? silentLog;
     this.#catalog = catalog;
     this.#manifestBytes = sizeBytes;
-    this.#reader = new RecordReader({ disk, directory, catalog, cacheBytes, clock, openFilesMax });
+    const limits = { cacheBytes, openFilesMax, cachedFilesMax: CACHED_FILES_MAX };
+    this.#reader = new RecordReader({ disk, directory, catalog, clock, ...limits });
     this.#measure();
   }
 

@@ -30,7 +30,7 @@ export interface StoragePlatform extends StorageDisk {
   startWriter(setup: WriterSetup): WriterThread;
   /** Runs `runTask` (snapshot-tasks.ts). `done` is called asynchronously, after the task has closed its files. */
   startTask(task: Task, done: (outcome: TaskOutcome) => void): SnapshotTask;
-  /** The maximum number of files that the reader keeps open. Each open file holds its dictionary in memory. */
+  /** The maximum number of files that the reader keeps open. */
   readonly openFilesMax: number;
   readonly clock: Pick<Clock, "monotonicMs">;
   /**
