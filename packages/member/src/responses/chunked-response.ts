@@ -14,6 +14,7 @@ import type { BodySource, ServerCall } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
 import type { LongRead } from "./long-reads.ts";
 import { failTooLarge, respondWith } from "./respond.ts";
+import { ScatteredRecords } from "./scattered-records.ts";
 
 /** The maximum size of a record's protobuf tag and length prefix. */
 const RECORD_HEAD_BYTES_MAX = 6;
@@ -100,6 +101,8 @@ export const TURN_RECORDS = 1000;
 /** Copying and sending this many bytes takes as long as looking up one record. */
 const BYTES_PER_RECORD = 4096;
 const CHUNK_BYTES = 64 * 1024;
+/** A response checks once per this many records whether the next ones are scattered over the files. */
+const SCATTER_CHECK_RECORDS = 1024;
 
 /**
  * Returns the cost of copying `count` records with a total size of `sizeBytes`. The unit is one small record. One
@@ -137,6 +140,10 @@ class ChunkedBody implements BodySource {
   #copied = 0;
   #nextList = 0;
   #nextRecord = 0;
+  /** The record at which to check next for scattered records. The first are sent without the delay of a batch. */
+  #scatterCheckAt = SCATTER_CHECK_RECORDS;
+  /** The batch of scattered records that begins at `#nextRecord`. */
+  #batch: ScatteredRecords | null = null;
   /** How many more records may be copied in this event-loop turn; see {@link copyingCost}. */
   #recordsLeft = TURN_RECORDS;
   isReleased = false;
@@ -169,10 +176,6 @@ class ChunkedBody implements BodySource {
         this.#call.cutOff();
         return null;
       }
-      if (this.#recordsLeft <= 0) {
-        this.#member.longReads.resume(new NextRecords(this));
-        return null;
-      }
       try {
         this.#fill(Math.min(maxBytes, CHUNK_BYTES));
       } catch (error) {
@@ -180,6 +183,10 @@ class ChunkedBody implements BodySource {
         // A record is corrupt, so reset the stream. The client retries, and then gets the corruption error
         // (large-response.ts).
         this.#call.cutOff();
+        return null;
+      }
+      if (chunk.position === 0) {
+        this.#member.longReads.resume(new NextRecords(this));
         return null;
       }
     }
@@ -191,6 +198,8 @@ class ChunkedBody implements BodySource {
   /** Called when the whole response was read, the client disconnected, or the response was aborted. */
   released(): void {
     this.isReleased = true;
+    this.#batch = null;
+    this.#member.longReads.releaseBatch(this);
     // Add the copying time to the client's traffic accounting separately. The call is accounted as ended when its
     // response starts, but copying the records is most of the work.
     const { clock, traffic } = this.#member.options;
@@ -226,6 +235,10 @@ class ChunkedBody implements BodySource {
       } else if (list === undefined) {
         this.#pin.release();
         return;
+      } else if (this.#batch !== null) {
+        this.#continueBatch(this.#batch, list, goalBytes);
+      } else if (this.#nextRecord === this.#scatterCheckAt) {
+        this.#beginBatch(list, null);
       } else if (this.#nextRecord < list.records.length) {
         const before = chunk.position;
         writeRecord(chunk, list.tag, list.records, this.#nextRecord++);
@@ -233,8 +246,33 @@ class ChunkedBody implements BodySource {
       } else {
         this.#nextList++;
         this.#nextRecord = 0;
+        this.#scatterCheckAt = SCATTER_CHECK_RECORDS;
       }
     }
+  }
+
+  /** Begins a batch if the next records are scattered and no other response has a batch. */
+  #beginBatch({ records, tag }: DeferredRecords, previous: ScatteredRecords | null): void {
+    const { longReads } = this.#member;
+    const from = this.#nextRecord;
+    const isBatched = records.isScattered(from) && longReads.claimBatch(this);
+    if (!isBatched) longReads.releaseBatch(this);
+    this.#batch = isBatched ? new ScatteredRecords(records, tag, from, previous) : null;
+    this.#scatterCheckAt = from + SCATTER_CHECK_RECORDS;
+  }
+
+  #continueBatch(batch: ScatteredRecords, list: DeferredRecords, goalBytes: number): void {
+    if (!batch.isComplete) {
+      batch.step(this.#recordsLeft);
+      this.#recordsLeft = 0;
+      return;
+    }
+    const before = this.#chunk.position;
+    batch.sendTo(this.#chunk, goalBytes - before);
+    this.#recordsLeft -= copyingCost(1, this.#chunk.position - before);
+    if (!batch.isSent) return;
+    this.#nextRecord = batch.end;
+    this.#beginBatch(list, batch);
   }
 }
 

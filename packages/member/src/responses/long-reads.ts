@@ -60,6 +60,8 @@ export class LongReads {
   #heldBytes = 0;
   readonly #slices: SlicedTask;
   #isStopped = false;
+  /** The response that holds the memory for a batch of scattered records (scattered-records.ts). */
+  #batchHolder: object | null = null;
 
   constructor(timers: Timers, flush: () => void) {
     this.#slices = new SlicedTask(timers, () => this.#next());
@@ -92,6 +94,17 @@ export class LongReads {
     if (this.#isStopped) return read.abandon("stopped");
     this.#responding.add(read);
     this.#put(read);
+  }
+
+  /** Lets `response` hold a batch of scattered records, and returns true, unless another response holds one. */
+  claimBatch(response: object): boolean {
+    this.#batchHolder ??= response;
+    return this.#batchHolder === response;
+  }
+
+  /** Ends the claim of `response`, if it has one. */
+  releaseBatch(response: object): void {
+    if (this.#batchHolder === response) this.#batchHolder = null;
   }
 
   /** Abandons all current and future reads. */

@@ -276,12 +276,17 @@ export class Backend {
     assert(this.storage.readRecord(main, sub, isTombstone, span), "a record that left memory is in storage");
   }
 
+  /** True if the record at this position is still in the in-memory buffer. */
+  isInMemory(position: number): boolean {
+    return position >= this.#recordBuffer.firstPosition;
+  }
+
   /**
    * Prefetches a record from disk like Storage.fetchRecord, unless the record is still in the in-memory buffer at
    * `position`.
    */
   fetch(position: number, main: number, sub: number, done: () => void): boolean {
-    return position < this.#recordBuffer.firstPosition && this.storage.fetchRecord(main, sub, done);
+    return !this.isInMemory(position) && this.storage.fetchRecord(main, sub, done);
   }
 
   /**

@@ -60,6 +60,20 @@ function mainsIn(storage: RevisionStorage): number[] {
   return collect(storage).map((text) => Number.parseInt(text, 10));
 }
 
+test("reading more files than may be open at once keeps their cached blocks", async () => {
+  const storages = new SimulatedStorages(1);
+  const storage = storages.open();
+  await fill(storage, 2, 100);
+  await storages.idle();
+  assert.ok(storages.files().length > 6);
+  const readSome = (): void => {
+    for (let main = 99; main >= 2; main -= 7) assert.ok(storage.readRecord(main, 0, false, new RecordSpan()));
+  };
+  readSome();
+  storages.disk.onCall = (call, path) => systemError("EIO", call, path);
+  readSome();
+});
+
 test("extra snapshot rows are merged in key order and override stored rows with the same key", async () => {
   const storages = new SimulatedStorages(1);
   const storage = storages.open();

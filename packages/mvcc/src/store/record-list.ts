@@ -12,7 +12,7 @@
  *     keys only            revision nodes, key IDs (slots)    {key, create, mod, version, lease} encoded from the index
  */
 
-import { NO_BYTES } from "@quorate/platform";
+import { assert, NO_BYTES } from "@quorate/platform";
 import { varintSize } from "@quorate/protobuf";
 import type { NodeList } from "../key-index/revision-nodes.ts";
 import { recordSize, writeRecord } from "./key-value.ts";
@@ -23,6 +23,11 @@ import type { StoreState } from "./state.ts";
  * index.
  */
 export const NODE_BYTES = 4;
+
+/** The number of records that {@link RecordList.isScattered} looks at. */
+const SAMPLE_RECORDS = 64;
+/** Reading a record larger than this costs much more than the system call, so the order of reading matters little. */
+const SMALL_RECORD_BYTES_MAX = 4096;
 
 export class RecordList {
   readonly #state: StoreState;
@@ -106,6 +111,45 @@ export class RecordList {
     this.#framedBytes = total;
     this.#measured = stop;
     return stop < this.length;
+  }
+
+  /**
+   * True if the records from `from` on are faster to copy in {@link storageOrder}: judging by the first few, they are
+   * small, and many of them are on disk and older than their predecessor in the list.
+   */
+  isScattered(from: number): boolean {
+    if (this.#slots !== null || from + SAMPLE_RECORDS >= this.length) return false;
+    const { index, backend } = this.#state;
+    const { nodes } = this.#nodes;
+    let stepsBack = 0;
+    for (let i = from; i < from + SAMPLE_RECORDS; i++) {
+      if (index.sizeBytes(nodes[i]!) > SMALL_RECORD_BYTES_MAX) return false;
+      const next = nodes[i + 1]!;
+      if (index.main(next) < index.main(nodes[i]!) && !backend.isInMemory(index.position(next))) stepsBack++;
+    }
+    return stepsBack >= SAMPLE_RECORDS / 4;
+  }
+
+  /**
+   * Returns the indexes [from, to), at most 65,536 of them, sorted by their records' revisions. Extreme revisions are
+   * clamped, which only makes the order less exact.
+   */
+  storageOrder(from: number, to: number): Uint32Array {
+    assert(to - from <= 0x1_0000, "an index fits in 16 bits");
+    const { index, revision } = this.#state;
+    const { nodes } = this.#nodes;
+    // Each sort key has 64 bits, because typed arrays sort natively: main (32), sub (16) and index (16). The halves are
+    // in little-endian order; another byte order would only spoil the sorting.
+    const words = new Uint32Array(2 * (to - from));
+    for (let i = 0; i < to - from; i++) {
+      const node = nodes[from + i]!;
+      words[2 * i] = (Math.min(index.sub(node), 0xffff) << 16) | i;
+      words[2 * i + 1] = Math.max(0, index.main(node) - revision + 0x7fff_ffff);
+    }
+    new BigUint64Array(words.buffer).sort();
+    const order = new Uint32Array(to - from);
+    for (let i = 0; i < order.length; i++) order[i] = from + (words[2 * i]! & 0xffff);
+    return order;
   }
 
   /** Returns a copy of record `i`, for tests and other callers off the hot path. */
