@@ -10,7 +10,7 @@ const KEYS = 9001;
 
 const keyOf = (i: number): Buffer => Buffer.from(`k${100_000 + i}`);
 /** Values of many sizes, 19 MB in all, which is more than one batch. */
-const valueOf = (i: number): Buffer => Buffer.alloc(i % 997 === 500 ? 300_000 : (i * 31) % 4000, `value ${i} `);
+const valueAt = (i: number): Buffer => Buffer.alloc(i % 997 === 500 ? 300_000 : (i * 31) % 4000, `value ${i} `);
 
 /** Returns a member whose records are on disk, in an order that is unrelated to the order of their keys. */
 async function withScatteredRecords(): Promise<SimulatedMember> {
@@ -18,7 +18,7 @@ async function withScatteredRecords(): Promise<SimulatedMember> {
   const { state } = simulated.member;
   const scatter = (n: number): number => (n * 5563) % KEYS;
   for (const n of Array.from({ length: KEYS }, (_, i) => i).sort((a, b) => scatter(a) - scatter(b))) {
-    const [key, value] = [keyOf(n), valueOf(n)];
+    const [key, value] = [keyOf(n), valueAt(n)];
     const write = state.store.begin();
     write.put(key, 0, key.length, value, 0, value.length, 0n);
     write.commit();
@@ -32,7 +32,7 @@ async function withScatteredRecords(): Promise<SimulatedMember> {
 function assertComplete({ messages }: FakeCall): void {
   const { kvs } = RangeResponse.decode(messages[0]!, 0, messages[0]!.length);
   assert.equal(kvs.length, KEYS);
-  for (const [i, { key, value }] of kvs.entries()) assert.ok(keyOf(i).equals(key) && valueOf(i).equals(value));
+  for (const [i, { key, value }] of kvs.entries()) assert.ok(keyOf(i).equals(key) && valueAt(i).equals(value));
 }
 
 test("responses with scattered records are complete and in key order, and share one batch's memory", async () => {
