@@ -7,6 +7,7 @@
 export * from "./console-protocol.ts";
 export * from "./enums.ts";
 export * from "./errors.ts";
+export { FirstKeyView } from "./fast-codecs/first-key.ts";
 export { KeyValueView, keyValueSize, writeKeyValue } from "./fast-codecs/key-value.ts";
 export {
   type DeleteRangeFields,

@@ -53,7 +53,8 @@ export class Reader {
   valuesMax: number = Number.MAX_SAFE_INTEGER;
   #values = 0;
   #depth = 1;
-  // The two unsigned halves of the varint read last.
+  // The two halves of the varint read last. They are kept signed, because V8 would store unsigned halves as doubles,
+  // and then also every offset that is computed from a length.
   #low = 0;
   #high = 0;
 
@@ -101,8 +102,8 @@ export class Reader {
     }
     this.#load();
     if (this.#high !== 0) throw new MalformedMessage("field number too large", at);
-    if (this.#low < 8) throw new MalformedMessage("field number 0", at);
-    return this.#low;
+    if (this.#low >>> 0 < 8) throw new MalformedMessage("field number 0", at);
+    return this.#low >>> 0;
   }
 
   /** Skips the rest of an unknown field, whose tag was read. */
@@ -142,7 +143,7 @@ export class Reader {
     while (open.length > 0) {
       const at = this.position;
       this.#load();
-      const field = this.#high * (TWO_32 / 8) + (this.#low >>> 3);
+      const field = (this.#high >>> 0) * (TWO_32 / 8) + (this.#low >>> 3);
       const wireType = this.#low & 7;
       if (field === 0 || field > GROUP_FIELD_MAX) throw new MalformedMessage("field number out of range", at);
       if (wireType === WireType.GroupStart) {
@@ -163,10 +164,10 @@ export class Reader {
   length(): number {
     const at = this.position;
     this.#load();
-    if (this.#high !== 0 || this.#low > this.end - this.position) {
+    if (this.#high !== 0 || this.#low >>> 0 > this.end - this.position) {
       throw new MalformedMessage("length beyond the end of the message", at);
     }
-    return this.#low;
+    return this.#low >>> 0;
   }
 
   /** Reads a bytes field as a view that is borrowed from the buffer. */
@@ -204,24 +205,24 @@ export class Reader {
   /** Reads an enum or int32: the low 32 bits, signed. Unknown enum values are returned unchanged. */
   int32(): number {
     this.#load();
-    const value = this.#low | 0;
-    if (this.#high !== (value < 0 ? 0xffff_ffff : 0)) this.isCanonical = false;
+    const value = this.#low;
+    if (this.#high !== value >> 31) this.isCanonical = false;
     return value;
   }
 
   uint32(): number {
     this.#load();
     if (this.#high !== 0) this.isCanonical = false;
-    return this.#low;
+    return this.#low >>> 0;
   }
 
   /** Reads an int64. Throws {@link InexactInteger} outside ±(2^53 - 1). */
   int64(): number {
     const at = this.position;
     this.#load();
-    const value = (this.#high | 0) * TWO_32 + this.#low;
+    const value = this.#high * TWO_32 + (this.#low >>> 0);
     if (!Number.isSafeInteger(value)) {
-      throw new InexactInteger("read", int64FromHalves(this.#high, this.#low), at);
+      throw new InexactInteger("read", int64FromHalves(this.#high >>> 0, this.#low >>> 0), at);
     }
     return value;
   }
@@ -230,9 +231,9 @@ export class Reader {
   uint64(): number {
     const at = this.position;
     this.#load();
-    const value = this.#high * TWO_32 + this.#low;
+    const value = (this.#high >>> 0) * TWO_32 + (this.#low >>> 0);
     if (value > Number.MAX_SAFE_INTEGER) {
-      throw new InexactInteger("read", uint64FromHalves(this.#high, this.#low), at);
+      throw new InexactInteger("read", uint64FromHalves(this.#high >>> 0, this.#low >>> 0), at);
     }
     return value;
   }
@@ -244,7 +245,7 @@ export class Reader {
    */
   bound(): number {
     this.#load();
-    const value = (this.#high | 0) * TWO_32 + this.#low;
+    const value = this.#high * TWO_32 + (this.#low >>> 0);
     if (value > BOUND_MAX) return BOUND_MAX;
     return Math.max(value, -BOUND_MAX);
   }
@@ -252,13 +253,13 @@ export class Reader {
   /** Reads an int64 with all 64 bits, for externally chosen IDs. */
   int64Big(): bigint {
     this.#load();
-    return int64FromHalves(this.#high, this.#low);
+    return int64FromHalves(this.#high >>> 0, this.#low >>> 0);
   }
 
   /** Reads a uint64 with all 64 bits, for externally chosen IDs. */
   uint64Big(): bigint {
     this.#load();
-    return uint64FromHalves(this.#high, this.#low);
+    return uint64FromHalves(this.#high >>> 0, this.#low >>> 0);
   }
 
   /**
@@ -267,12 +268,12 @@ export class Reader {
    */
   lowerHalf(): number {
     this.#load();
-    return this.#low;
+    return this.#low >>> 0;
   }
 
   /** Returns the high half of the last varint read. */
   upperHalf(): number {
-    return this.#high;
+    return this.#high >>> 0;
   }
 
   /**
@@ -286,6 +287,14 @@ export class Reader {
         this.#low = byte;
         this.#high = 0;
         this.position = at + 1;
+        return;
+      }
+      // Two bytes are the next most common case: the length of a value, or a tag from field 16 on.
+      const second = at + 1 < this.end ? this.buffer[at + 1]! : 0;
+      if (second > 0 && second < 0x80) {
+        this.#low = (byte & 0x7f) | (second << 7);
+        this.#high = 0;
+        this.position = at + 2;
         return;
       }
     }
@@ -318,8 +327,8 @@ export class Reader {
     if (byte >= 0x80 || (at - start === 10 && byte > 1))
       throw new MalformedMessage("number of more than 64 bits", start);
     if (byte === 0 && at - start > 1) this.isCanonical = false;
-    this.#low = low >>> 0;
-    this.#high = high >>> 0;
+    this.#low = low;
+    this.#high = high;
     this.position = at;
   }
 

@@ -205,7 +205,7 @@ export class RaftRequestView {
       } else if (tag === LEGACY_ID) {
         legacyLow = reader.lowerHalf();
         legacyHigh = reader.upperHalf();
-      } else if ((tag & 7) === 2 && OPERATIONS.has(tag >>> 3)) {
+      } else if ((tag & 7) === 2 && isOperation(tag >>> 3)) {
         if (this.op !== RaftOp.None) throw new MalformedMessage("more than one operation in an entry", reader.position);
         const length = reader.length();
         this.op = (tag >>> 3) as RaftOp;
@@ -268,6 +268,10 @@ export class RaftRequestView {
     this.idHigh = high >>> 16;
     this.idLow = (high & 0xffff) * TWO_32 + low;
   }
+}
+
+function isOperation(fieldNumber: number): boolean {
+  return (fieldNumber >= RaftOp.Range && fieldNumber <= RaftOp.LeaseCheckpoint) || OPERATIONS.has(fieldNumber);
 }
 
 function headerSize(idHigh: number, idLow: number, usernameLength: number, authRevision: number): number {
