@@ -68,3 +68,22 @@ test("connections reuse each other's slabs, except those that a socket has yet t
   spares.sweep();
   assert.equal(spares.take(), undefined, "slabs that nobody asks for are dropped");
 });
+
+test("what a direct write does not take goes to the socket, and stays intact while the socket holds it", () => {
+  for (const taken of [0, 3, 6]) {
+    const socket = new FakeSocket();
+    socket.isStalled = true;
+    const chunks: Buffer[] = [];
+    const write = socket.write.bind(socket);
+    socket.write = (bytes) => chunks.push(bytes) > 0 && write(bytes);
+    const output = new Output();
+    for (const text of ["abcdef", "ghijkl"]) {
+      output.append(Buffer.from(text), 0, 6);
+      output.flush(socket.asDuplex(), true, (bytes) => {
+        chunks.push(Buffer.from(bytes.subarray(0, taken)));
+        return taken;
+      });
+    }
+    assert.equal(Buffer.concat(chunks).toString(), "abcdefghijkl");
+  }
+});

@@ -6,6 +6,12 @@ import type { Duplex } from "node:stream";
 import { copyBytes, NO_BYTES } from "@quorate/platform";
 
 /**
+ * Writes as much of `bytes[0, sizeBytes)` to a socket as it takes immediately, and returns that number. Never throws,
+ * does not retain `bytes`, and takes nothing while the socket has earlier writes queued.
+ */
+export type DirectWrite = (bytes: Uint8Array, sizeBytes: number) => number;
+
+/**
  * The bytes that a connection has yet to write to its socket. Frames are built in place in a write buffer, called a
  * slab. A flush passes everything to the socket in one write. The write is vectored if large buffers were appended
  * without copying (`appendShared`).
@@ -76,12 +82,13 @@ export class Output {
    * Writes everything to the socket. Returns false if the socket is full and will emit "drain". `keepsNothing` means
    * that the socket holds no reference to the bytes once its `writableLength` is 0.
    */
-  flush(socket: Duplex, keepsNothing: boolean): boolean {
+  flush(socket: Duplex, keepsNothing: boolean, directWrite: DirectWrite | null = null): boolean {
     const used = this.used;
     if (this.#parts.length === 0) {
       if (used === 0) return true;
       if (keepsNothing && socket.writableLength === 0) {
-        const mayContinue = socket.write(this.slab.subarray(0, used));
+        const written = directWrite === null ? 0 : directWrite(this.slab, used);
+        const mayContinue = written === used || socket.write(this.slab.subarray(written, used));
         if (socket.writableLength > 0) this.#giveSlab();
         else if (this.slab.length === LARGEST_SLAB_BYTES && this.#spares?.give(this.slab)) this.#giveSlab();
         else this.used = 0;

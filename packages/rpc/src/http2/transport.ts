@@ -34,7 +34,7 @@ import {
   STREAM_ID_MAX,
   writeFrameHeader,
 } from "./frames.ts";
-import type { SendQueue, SlabPool } from "./output-buffer.ts";
+import type { DirectWrite, SendQueue, SlabPool } from "./output-buffer.ts";
 import { Output } from "./output-buffer.ts";
 import { headersFlags, type SchedulerOwner, SendScheduler } from "./send-scheduler.ts";
 import type { Stream } from "./streams.ts";
@@ -104,6 +104,8 @@ export abstract class Transport implements SchedulerOwner {
   socketError: Error | null = null;
   /** True if the socket does not retain a buffer once it has written the buffer's bytes; see `Output.flush`. */
   socketKeepsNothing = false;
+  /** A faster way to write to the socket, if there is one. */
+  directWrite: DirectWrite | null = null;
   /** Counts this connection's partially received messages against the memory limit of all connections. */
   readonly torn: BudgetShare;
   protected readonly streams: StreamTable = new StreamTable();
@@ -239,7 +241,7 @@ export abstract class Transport implements SchedulerOwner {
     this.#isFlushing = true;
     if (!this.isBlocked) {
       if (this.scheduler.isBusy) this.scheduler.pump(this.limits.turnBytes);
-      if (this.output.bytes > 0 && !this.output.flush(this.socket, this.socketKeepsNothing)) this.isBlocked = true;
+      if (!this.output.flush(this.socket, this.socketKeepsNothing, this.directWrite)) this.isBlocked = true;
     }
     this.#isFlushing = false;
     // Write the remaining output in the next event-loop turn, for fairness to other connections. Output can also be

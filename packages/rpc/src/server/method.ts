@@ -3,7 +3,7 @@
  * implemented by call.ts, connections by server-connection.ts.
  */
 import type { Duplex } from "node:stream";
-import type { BodySource } from "../http2/output-buffer.ts";
+import type { BodySource, DirectWrite } from "../http2/output-buffer.ts";
 
 /**
  * One method of a service. `handle` is called once the client has sent its message and half-closed the stream. The
@@ -185,6 +185,8 @@ export interface ConnectionUse {
 export interface AcceptedSocket {
   /** True for a Node TCP or Unix socket without TLS, which allows write buffers to be reused. Default false. */
   readonly isTcp?: boolean;
+  /** Writes to the socket faster than `socket.write` does. Used only with `isTcp`, for HTTP/2. Default: none. */
+  readonly directWrite?: DirectWrite;
   /** True if the socket uses TLS. Default false. */
   readonly isTls?: boolean;
   /**

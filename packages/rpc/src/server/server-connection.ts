@@ -59,6 +59,7 @@ export class ServerConnection extends Connection implements RequestConnection, C
   constructor(socket: Duplex, context: ServerContext, limits: RpcLimits, accepted: AcceptedSocket) {
     super(socket, context, limits);
     this.socketKeepsNothing = accepted.isTcp ?? false;
+    this.directWrite = accepted.directWrite ?? null;
     this.#askCommonName = accepted.commonName ?? null;
     this.deadlines = context.deadlines;
     this.date = context.date;

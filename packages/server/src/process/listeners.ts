@@ -19,6 +19,7 @@ import { type ClientHandlers, DECIDE_MS, Listener, type ListenerHandlers } from 
 import { text } from "../http/responses.ts";
 import { answerProbe } from "../http/startup-probes.ts";
 import { ROUTES } from "../peers/routes.ts";
+import { directWriter, SharedReadBuffer } from "../system/socket-fast-path.ts";
 import { TlsAcceptor, type TlsAcceptorOptions } from "../tls/acceptor.ts";
 import { commonNameOf, NO_CERTIFICATE } from "../tls/certificate-verification.ts";
 import type { PortCredentials } from "../tls/credentials.ts";
@@ -259,11 +260,16 @@ export function trafficHandlers(
     const isNamed = isTls && tls.usesCommonNames;
     return { isTcp: !isTls, isTls, ...(isNamed ? { commonName: () => nameOfClient(socket as TLSSocket) } : {}) };
   };
+  const readBuffer = new SharedReadBuffer();
   /** Creates the handler for a port's HTTP/2 connections. */
   const http2 =
     (traffic: "grpc" | "http" | "grpc+http") =>
-    (socket: Socket, received: Buffer): ConnectionUse =>
-      rpc.accept(socket, received, { ...accepted(socket), traffic });
+    (socket: Socket, received: Buffer): ConnectionUse => {
+      const options = { ...accepted(socket), traffic };
+      if (options.isTls === true) return rpc.accept(socket, received, options);
+      readBuffer.attach(socket);
+      return rpc.accept(socket, received, { ...options, directWrite: directWriter(socket) });
+    };
   /** Serves HTTP/1.1 requests with `handler`. */
   const http1 =
     (handler: HttpHandler): ClientHandlers["http"] =>

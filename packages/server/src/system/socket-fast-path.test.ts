@@ -1,0 +1,72 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { type TestContext, test } from "node:test";
+import { directWriter, SharedReadBuffer } from "./socket-fast-path.ts";
+
+async function socketPair(t: TestContext): Promise<{ client: Socket; accepted: Socket }> {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const client = connect((server.address() as AddressInfo).port, "127.0.0.1");
+  const [accepted] = (await once(server, "connection")) as [Socket];
+  server.close();
+  t.after(() => {
+    client.destroy();
+    accepted.destroy();
+  });
+  return { client, accepted };
+}
+
+function patternOf(sizeBytes: number, salt: number): Buffer {
+  const bytes = Buffer.allocUnsafe(sizeBytes);
+  for (let i = 0; i < sizeBytes; i++) bytes[i] = (i % 251) + salt;
+  return bytes;
+}
+
+test("sockets that share a read buffer get their own bytes in order, in chunks that they may keep, across pauses", async (t) => {
+  const readBuffer = new SharedReadBuffer();
+  const transfers = [1, 2, 3].map(async (salt) => {
+    const { client, accepted } = await socketPair(t);
+    assert.equal(readBuffer.attach(accepted), true);
+    const chunks: Buffer[] = [];
+    accepted.on("data", (chunk: Buffer) => {
+      assert.equal(accepted.isPaused(), false);
+      if (chunks.push(chunk) % 3 > 0) return;
+      accepted.pause();
+      setImmediate(() => accepted.resume());
+    });
+    const sent = patternOf(1_000_000, salt);
+    for (let at = 0; at < 100_000; at += 1000) {
+      client.write(sent.subarray(at, at + 1000));
+      await once(accepted, "data");
+    }
+    client.end(sent.subarray(100_000));
+    await once(accepted, "end");
+    assert.ok(Buffer.concat(chunks).equals(sent));
+  });
+  await Promise.all(transfers);
+});
+
+test("direct writes stop when the socket is full, and never overtake queued writes", async (t) => {
+  const { client, accepted } = await socketPair(t);
+  const write = directWriter(accepted);
+  const block = patternOf(100_003, 0);
+  assert.equal(write(block, 10), 10);
+  const sent = [block.subarray(0, 10)];
+  while (accepted.writableLength === 0) {
+    const written = write(block, block.length);
+    if (written < block.length) accepted.write(block.subarray(written));
+    sent.push(block);
+  }
+  assert.equal(write(block, 1), 0);
+  accepted.end();
+  assert.ok(Buffer.concat(await client.toArray()).equals(Buffer.concat(sent)));
+});
+
+test("a direct write to a destroyed socket writes nothing, even once its descriptor is reused", async (t) => {
+  const { accepted } = await socketPair(t);
+  const write = directWriter(accepted);
+  accepted.destroy();
+  await socketPair(t);
+  assert.equal(write(Buffer.from("x"), 1), 0);
+});

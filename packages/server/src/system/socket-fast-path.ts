@@ -1,0 +1,89 @@
+/**
+ * Reads and writes a plaintext TCP or Unix socket with less work than Node's stream layer does. This matters when each
+ * read holds a single request (bench/put.ts, 1000 connections). Node then allocates 64 KiB and an ArrayBuffer for every
+ * read, and a request object and a tick for every write.
+ *
+ * Node offers both shortcuts only through private properties of a socket. Where those are missing, the functions here
+ * do nothing, and the socket works as usual. A socket's events, backpressure and closing are the same either way.
+ */
+import { writeSync } from "node:fs";
+import type { Socket } from "node:net";
+import { copyBytes, NO_BYTES } from "@quorate/platform";
+
+/** The private properties of a socket that this module uses. */
+interface SocketInternals {
+  readonly _handle?: { readonly fd?: number; useUserBuffer?(buffer: Uint8Array): void } | null;
+  [key: symbol]: unknown;
+}
+
+/** The size of a read, which is the same as Node's. */
+const READ_BYTES = 65_536;
+/** Chunks up to this size share an allocation of {@link READ_BYTES}. */
+const POOLED_BYTES_MAX = 4096;
+
+/** Reads all sockets of one thread through one buffer, which stays in the CPU's cache. */
+export class SharedReadBuffer {
+  #buffer: Buffer = NO_BYTES;
+  /** The memory for small chunks. It is apart from Node's pool, where chunks would lie between long-lived entries. */
+  #pool: ArrayBufferLike = NO_BYTES.buffer;
+  #poolUsedBytes: number = READ_BYTES;
+
+  /**
+   * Makes `socket` read through this buffer, as the `onread` option does for an outgoing connection. The socket still
+   * emits "data", and the listener owns each chunk. Returns false if this Node version does not allow it.
+   */
+  attach(socket: Socket): boolean {
+    const internals = socket as unknown as SocketInternals;
+    const symbols = Object.getOwnPropertySymbols(socket);
+    const bufferKey = symbols.find(({ description }) => description === "kBuffer");
+    const callbackKey = symbols.find(({ description }) => description === "kBufferCb");
+    const handle = internals._handle;
+    if (bufferKey === undefined || callbackKey === undefined || handle?.useUserBuffer === undefined) return false;
+    if (this.#buffer.length === 0) this.#buffer = Buffer.allocUnsafeSlow(READ_BYTES);
+    internals[bufferKey] = this.#buffer;
+    internals[callbackKey] = (sizeBytes: number): boolean => {
+      const chunk = this.#copy(sizeBytes);
+      // A paused socket buffers the chunk, and stops reading when `push` returns false.
+      if (socket.readableFlowing !== true || socket.readableLength > 0) return socket.push(chunk);
+      socket.emit("data", chunk);
+      return true;
+    };
+    handle.useUserBuffer(this.#buffer);
+    return true;
+  }
+
+  /** Returns a copy of the bytes that were just read. The copy's memory is never reused. */
+  #copy(sizeBytes: number): Buffer {
+    const chunk = sizeBytes > POOLED_BYTES_MAX ? Buffer.allocUnsafeSlow(sizeBytes) : this.#takeFromPool(sizeBytes);
+    copyBytes(this.#buffer, 0, sizeBytes, chunk, 0);
+    return chunk;
+  }
+
+  #takeFromPool(sizeBytes: number): Buffer {
+    if (this.#poolUsedBytes + sizeBytes > READ_BYTES) {
+      this.#pool = Buffer.allocUnsafeSlow(READ_BYTES).buffer;
+      this.#poolUsedBytes = 0;
+    }
+    this.#poolUsedBytes += sizeBytes;
+    return Buffer.from(this.#pool, this.#poolUsedBytes - sizeBytes, sizeBytes);
+  }
+}
+
+/**
+ * Returns a function that passes `bytes[0, sizeBytes)` straight to the kernel, and returns how many of them the kernel
+ * took. It never blocks, because sockets are non-blocking. It takes nothing while the socket has writes queued, or if
+ * the write fails. The caller passes the rest to `socket.write`, which waits or reports the error. The bytes do not
+ * count in `socket.bytesWritten`.
+ */
+export function directWriter(socket: Socket): (bytes: Uint8Array, sizeBytes: number) => number {
+  const descriptor = (socket as unknown as SocketInternals)._handle?.fd ?? -1;
+  return (bytes, sizeBytes) => {
+    // A destroyed socket is not writable. That check is essential, because its descriptor may belong to another file.
+    if (descriptor < 0 || !socket.writable || socket.writableLength > 0) return 0;
+    try {
+      return writeSync(descriptor, bytes, 0, sizeBytes);
+    } catch {
+      return 0;
+    }
+  };
+}
