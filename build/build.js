@@ -21,6 +21,7 @@ import { consoleFiles } from "@quorate/console/build";
 import { Bundler } from "./bundler.js";
 import { isCompiled, remember, sourcesNow } from "./compiled-from.js";
 import { declarations } from "./declarations.js";
+import { inlineConstants } from "./inline-constants.js";
 import { notices } from "./notices.js";
 import { packageSbom, SBOM_FILE } from "./sbom.js";
 
@@ -55,14 +56,15 @@ const USUAL_OPTIONS = {
 async function buildApart(name, entry, plugins, define) {
   const { outputFiles } = await build({
     ...USUAL_OPTIONS,
-    plugins,
+    plugins: [...plugins, inlineConstants],
     entryPoints: { [name]: join(ROOT, entry) },
     // The compile cache is valid for one source text and is looked up by file name, so the name includes a hash.
     entryNames: "[name]-[hash]",
     outExtension: { ".js": ".cjs" },
     format: "cjs",
-    banner: { js: "(function (require, module, here) {" },
-    footer: { js: "})" },
+    // The global `Buffer` is a getter, which would be called at each use (bench/put.ts).
+    banner: { js: "(function (Buffer) { return (function (require, module, here) {" },
+    footer: { js: "}); })(Buffer)" },
     define: {
       ...define,
       "import.meta.dirname": "here.dirname",

@@ -10,7 +10,7 @@ import { NODE } from "../tests/harness/processes.ts";
 
 const DIST = join(import.meta.dirname, "../dist");
 /** How build.js begins a file that packages/cli/src/compile-cache.ts reads. Node and browsers read the others, as UTF-8. */
-const SCRIPT_START = "(function (require, module, here) {";
+const SCRIPT_START = "(function (Buffer) {";
 
 describe("the compiled package", () => {
   const files = new Map<string, Buffer>();

@@ -1,0 +1,1 @@
+export function splitConstants(source: string): { constants: string; rest: string };
