@@ -225,7 +225,7 @@ function validationErrorOf(op: Exclude<OpInput, { kind: "txn" }>): ErrorKind | n
 type Write = Extract<OpInput, { readonly kind: "put" | "deleteRange" }>;
 
 export function writesTwice(branch: readonly OpInput[]): boolean {
-  if (isTrivial(branch)) return false;
+  if (isTrivial(branch) || putsDistinctKeys(branch)) return false;
   const { writes, swappedPositions } = inOrder(branch);
   /**
    * `puts` maps each key to the position of its last put among the txn's writes. `deletes` maps each key to the
@@ -267,6 +267,28 @@ function isTrivial(branch: readonly OpInput[]): boolean {
   }
   return writeCount <= 1;
 }
+
+/**
+ * True if a branch only puts and reads, and the hashes of its put keys all differ. This spares a bulk load a string for
+ * each key (bench/txn.ts). False proves nothing.
+ */
+function putsDistinctKeys(branch: readonly OpInput[]): boolean {
+  const hashes = new Set<number>();
+  for (const op of branch) {
+    if (op.kind === "range") continue;
+    if (op.kind !== "put" || op.request.key.length > HASHED_KEY_BYTES_MAX) return false;
+    const { key } = op.request;
+    let hash = 0;
+    for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key[i]!, FNV_PRIME);
+    if (hashes.has(hash)) return false;
+    hashes.add(hash);
+  }
+  return true;
+}
+
+/** A longer key is converted to a string faster than it is hashed. */
+const HASHED_KEY_BYTES_MAX = 128;
+const FNV_PRIME = 0x0100_0193;
 
 /**
  * The positions of a nested txn's writes: [start, middle) for its success branch and [middle, end) for its failure
