@@ -111,6 +111,54 @@ test("compactions run in order, and a waiter is notified when those queued befor
   assert.deepEqual(heard, ["none: 0 left", "first: 1 left", "second: 0 left"]);
 });
 
+test("compactions that wait behind the current one are merged, and leave the same records as one after another", () => {
+  const [merged, serial] = [new TestStore(), new TestStore()];
+  for (const it of [merged, serial]) {
+    for (let i = 0; i < 300; i++) {
+      if (i % 7 === 3) it.delete(`k${(i - 1) % 10}`);
+      else it.put(`k${i % 10}`, String(i));
+    }
+  }
+  const heard: number[] = [];
+  for (let revision = 2; revision < 250; revision++) {
+    merged.store.compact(revision);
+    merged.store.whenCompacted({ compacted: () => heard.push(revision) });
+    assert.ok(merged.store.pendingCompactions <= 2);
+    serial.store.compact(revision);
+    serial.compactAll();
+  }
+  merged.compactAll();
+  assert.deepEqual(
+    heard,
+    Array.from({ length: 248 }, (_, i) => 2 + i),
+  );
+  assert.deepEqual([stored(merged), merged.hashKv()], [stored(serial), serial.hashKv()]);
+  assert.equal(merged.store.index.revisionCount, serial.store.index.revisionCount);
+});
+
+test("a waiter is notified once its revision is compacted, although a new compaction arrives at every step", () => {
+  const it = new TestStore();
+  for (let i = 0; i < 100; i++) it.put(`k${i % 10}`);
+  let heard = 0;
+  for (let step = 0; step < 500; step++) {
+    const revision = it.put("busy");
+    it.store.compact(revision);
+    it.store.whenCompacted({
+      compacted: () => {
+        heard++;
+        it.store.backend.scanRecords(0, 0, {
+          visit: (main) => {
+            assert.ok(main <= 101 || main >= revision, `revision ${main} is left after a compaction at ${revision}`);
+            return true;
+          },
+        });
+      },
+    });
+    it.store.compactionStep(10);
+  }
+  assert.ok(heard >= 480, `${heard} of 500 were notified`);
+});
+
 test("the scheduled and finished compact revisions are stored in the table meta, as in etcd", () => {
   const it = generations();
   it.store.compact(5);

@@ -15,6 +15,9 @@
  *   scheduled revision, even if the newest records were removed.
  * - Compactions run one at a time, in order. None starts while a read in progress has pinned (reserved) an older
  *   revision.
+ * - At most one compaction waits behind the current one. A newer compaction takes the place of the waiting one, because
+ *   it removes everything that the older one would. The current compaction is never replaced unless it is stuck, so it
+ *   finishes however many more arrive.
  * - A compaction hash is computed only if the previous compaction had finished and this one runs without a restart.
  *   Otherwise the hash would cover fewer records than on other members, and identical members would appear to differ.
  * - A compaction that must keep an unreadable record stops there and drops no later records. If it continued, it might
@@ -40,7 +43,7 @@ const FINISHED = Buffer.from("finishedCompactRev");
 
 /**
  * A listener for the end of compaction. It is notified once, when all compactions that were queued at the time of its
- * registration have finished.
+ * registration have finished, or a newer compaction that took their place.
  */
 export interface CompactionWaiter {
   compacted(): void;
@@ -77,7 +80,7 @@ export class Compactor {
     return this.#finished;
   }
 
-  /** The number of unfinished compactions. */
+  /** The number of unfinished compactions: at most 2, because waiting compactions are merged. */
   get jobCount(): number {
     return this.#jobs.length;
   }
@@ -97,7 +100,8 @@ export class Compactor {
     state.compactRevision = revision;
     this.#scheduled = revision;
     state.backend.put("meta", SCHEDULED, encodeRevision(revision));
-    this.#jobs.push(new Job(revision, isPreviousFinished ? previous : null));
+    const replaced = this.#jobs.length > 1 ? this.#jobs.pop() : undefined;
+    this.#jobs.push(new Job(revision, isPreviousFinished ? previous : null, replaced?.waiters));
     if (this.isStuck) this.#joinJobs();
   }
 
@@ -111,8 +115,8 @@ export class Compactor {
 
   /** Replaces all queued compactions with a single compaction at the newest compact revision. */
   #joinJobs(): void {
-    const job = new Job(this.#state.compactRevision, null);
-    for (const { waiters } of this.#jobs.splice(0, Infinity, job)) job.waiters.push(...waiters);
+    const waiters = this.#jobs.splice(0).flatMap((job) => job.waiters);
+    this.#jobs.push(new Job(this.#state.compactRevision, null, waiters));
   }
 
   /** Calls the waiter when all currently queued compactions have finished, or immediately if there are none. */
@@ -224,15 +228,16 @@ class Job {
    * a hash, for example because the previous compaction had not finished.
    */
   readonly previous: number | null;
-  readonly waiters: CompactionWaiter[] = [];
+  readonly waiters: CompactionWaiter[];
   sweep: RecordSweep | null = null;
   /** The position at which compaction of the key index resumes: 0 before it starts, -1 once it is complete. */
   cursor = 0;
   isStuck = false;
 
-  constructor(revision: number, previous: number | null) {
+  constructor(revision: number, previous: number | null, waiters: CompactionWaiter[] = []) {
     this.revision = revision;
     this.previous = previous;
+    this.waiters = waiters;
   }
 }
 
