@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { crc32c } from "./index.ts";
+import { crc32c, crc32cCombine } from "./index.ts";
 
 test("crc32c matches the vectors of RFC 3720 appendix B.4", () => {
   assert.equal(crc32c(new Uint8Array(32)), 0x8a9136aa);
@@ -13,5 +13,15 @@ test("crc32c continued over any split equals crc32c of the whole", () => {
   const bytes = Uint8Array.from({ length: 61 }, (_, i) => (i * 37) & 255);
   for (let cut = 0; cut <= bytes.length; cut++) {
     assert.equal(crc32c(bytes, crc32c(bytes, 0, 0, cut), cut), crc32c(bytes));
+  }
+});
+
+test("the combined checksums of two parts equal crc32c of the whole, whatever the second part's length", () => {
+  const bytes = Buffer.alloc(0x101_0200, "a text whose length is a prime.");
+  for (const cut of [0, 1, 17]) {
+    for (const length of [0, 1, 255, 256, 257, 12_345, 0x1_0000, 0x2_0103, 0x101_0101]) {
+      const [first, second] = [crc32c(bytes, 0, 0, cut), crc32c(bytes, 0, cut, cut + length)];
+      assert.equal(crc32cCombine(first, second, length), crc32c(bytes, 0, 0, cut + length), `${cut}, ${length}`);
+    }
   }
 });

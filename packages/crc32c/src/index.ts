@@ -3,6 +3,9 @@
  * uses a different polynomial.
  */
 
+/** The polynomial without its highest term. The highest bit is the coefficient of x^0. */
+const POLYNOMIAL = 0x82f63b78 | 0;
+
 /**
  * Sixteen lookup tables of 256 entries, for processing sixteen bytes per step ("slicing by 16"). They are filled at the
  * first call, because most members never need them.
@@ -56,7 +59,7 @@ function ofWord(word: number, first: number): number {
 function fill(tables: Int32Array): void {
   for (let byte = 0; byte < 256; byte++) {
     let c = byte;
-    for (let bit = 0; bit < 8; bit++) c = c & 1 ? (c >>> 1) ^ 0x82f63b78 : c >>> 1;
+    for (let bit = 0; bit < 8; bit++) c = c & 1 ? (c >>> 1) ^ POLYNOMIAL : c >>> 1;
     tables[byte] = c;
   }
   for (let k = 1; k < 16; k++) {
@@ -65,4 +68,47 @@ function fill(tables: Int32Array): void {
       tables[k * 256 + byte] = tables[previous & 255]! ^ (previous >>> 8);
     }
   }
+}
+
+/**
+ * Four tables of 256 entries, filled at the first use. Entry n of table k is the factor by which appending n · 256^k
+ * bytes multiplies a checksum: x^(8 · n · 256^k) modulo the polynomial.
+ */
+const APPEND_FACTORS = new Int32Array(4 * 256);
+
+/**
+ * Returns the checksum of a then b, given the checksum of each and the length of b, which must be below 2^32. Takes as
+ * long as checksumming a few hundred bytes. Hot path: see bench/pods.ts.
+ */
+export function crc32cCombine(crcOfA: number, crcOfB: number, bytesOfB: number): number {
+  if (APPEND_FACTORS[0] === 0) fillAppendFactors();
+  let crc = crcOfA | 0;
+  for (let table = 0, left = bytesOfB; left !== 0; table += 256, left >>>= 8) {
+    crc = multiply(crc, APPEND_FACTORS[table + (left & 255)]!);
+  }
+  return (crc ^ crcOfB) >>> 0;
+}
+
+function fillAppendFactors(): void {
+  const one = 1 << 31;
+  let step = one >>> 8;
+  for (let table = 0; table < APPEND_FACTORS.length; table += 256) {
+    let factor = one;
+    for (let n = 0; n < 256; n++) {
+      APPEND_FACTORS[table + n] = factor;
+      factor = multiply(factor, step);
+    }
+    step = factor;
+  }
+}
+
+/** Multiplies two polynomials modulo {@link POLYNOMIAL}. Masks replace branches, which would be unpredictable. */
+function multiply(a: number, b: number): number {
+  let product = 0;
+  let shifted = b;
+  for (let bits = a; bits !== 0; bits <<= 1) {
+    product ^= shifted & (bits >> 31);
+    shifted = (shifted >>> 1) ^ (POLYNOMIAL & -(shifted & 1));
+  }
+  return product;
 }

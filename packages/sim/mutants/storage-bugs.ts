@@ -3,6 +3,7 @@ import type { KnownBug } from "./mutant.ts";
 
 const BACKEND = "mvcc/src/backend/backend.ts";
 const COMPACTOR = "mvcc/src/store/compactor.ts";
+const RECORD_SWEEP = "mvcc/src/store/record-sweep.ts";
 const HASH = "mvcc/src/store/hash.ts";
 const HASHES = "member/src/corruption/hashes.ts";
 const KEY_INDEX = "mvcc/src/key-index/key-index.ts";
@@ -45,7 +46,11 @@ export const STORAGE: readonly KnownBug[] = [
         find: "return this.#add(buffer, start, end, main, sub, 0, 0, position, sizeBytes, TOMBSTONE);",
         put: "return NONE;",
       },
-      { file: COMPACTOR, find: "if (slot === NONE) return true;", put: "if (slot === NONE) return false;" },
+      {
+        file: RECORD_SWEEP,
+        find: "isKeptByIndex || slot === NONE;",
+        put: "isKeptByIndex || (start === end && !isTombstone);",
+      },
     ],
   },
   {
@@ -203,7 +208,7 @@ export const STORAGE: readonly KnownBug[] = [
     losesData: false,
     edits: [
       {
-        file: COMPACTOR,
+        file: RECORD_SWEEP,
         find: "this.#metadataSweep.visit(main, isKept);",
         put: "this.#metadataSweep.visit(main, false);",
       },

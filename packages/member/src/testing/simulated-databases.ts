@@ -208,6 +208,10 @@ export class SimulatedDatabases implements Databases {
     };
     storage.scanRecords = (main, sub, visitor) =>
       scanRecords(main, sub, {
+        skip: (each, ...rest) => {
+          check(each);
+          return visitor.skip?.(each, ...rest) === true;
+        },
         visit: (each, ...rest) => {
           check(each);
           return visitor.visit(each, ...rest);

@@ -475,8 +475,18 @@ class MergingVisitor implements RecordVisitor {
     this.#visitor = null;
   }
 
+  skip(main: number, sub: number, isTombstone: boolean, sizeBytes: number, fileId: number): boolean {
+    if (this.#visitor!.skip === undefined || this.#isBeyondLimit(main, sub)) return false;
+    if (this.#backend.isDropped(main, sub, isTombstone)) return true;
+    return this.#visitor!.skip(main, sub, isTombstone, sizeBytes, fileId);
+  }
+
+  #isBeyondLimit(main: number, sub: number): boolean {
+    return main > this.#limit.main || (main === this.#limit.main && sub >= this.#limit.sub);
+  }
+
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
-    if (main > this.#limit.main || (main === this.#limit.main && sub >= this.#limit.sub)) return false;
+    if (this.#isBeyondLimit(main, sub)) return false;
     if (this.#backend.isDropped(main, sub, isTombstone)) return true;
     if (this.#visitor!.visit(main, sub, isTombstone, bytes, start, end)) return true;
     this.isEnded = true;

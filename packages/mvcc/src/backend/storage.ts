@@ -161,6 +161,12 @@ export class RecordSpan {
 }
 
 export interface RecordVisitor {
+  /**
+   * Called before `visit` for a record in a file, after its stored bytes have passed their checksum. Returns true if
+   * the visitor does not need the bytes; the record is then neither decompressed nor visited. The same revision and
+   * `fileId` always denote the same stored bytes. A storage without files never calls this method.
+   */
+  skip?(main: number, sub: number, isTombstone: boolean, sizeBytes: number, fileId: number): boolean;
   /** Called for each record of a scan. Returns false to stop the scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean;
 }

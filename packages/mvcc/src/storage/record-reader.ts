@@ -127,12 +127,19 @@ export class RecordReader {
   /** Like {@link scan}, within one file. Returns false if the visitor stopped the scan. */
   scanFile(file: RevisionFile, main: number, sub: number, visitor: RecordVisitor): boolean {
     const cursor = this.#scanned;
+    // Decompressing a record verifies the dictionary of a newly opened file, even if the visitor skips every record.
+    let mustVerifyDictionary = visitor.skip !== undefined;
     for (let block = file.blockOf(main, sub); block < file.blockCount; block++) {
       if (file.isDead(block)) continue;
       const bytes = this.scannedBlock(file, block);
       cursor.open(bytes, 0, bytes.length, file.firstOrdinalOf(block));
       while (cursor.next()) {
         if (cursor.isBefore(main, sub) || file.isDropped(cursor.ordinal)) continue;
+        if (mustVerifyDictionary && cursor.isCompressed) {
+          this.#decompress(file, block, cursor);
+          mustVerifyDictionary = false;
+        }
+        if (visitor.skip?.(cursor.main, cursor.sub, cursor.isTombstone, cursor.sizeBytes, file.id)) continue;
         const record = cursor.isCompressed ? this.#decompress(file, block, cursor) : bytes;
         const start = cursor.isCompressed ? this.#decompressedStart : cursor.start;
         if (!visitor.visit(cursor.main, cursor.sub, cursor.isTombstone, record, start, start + cursor.sizeBytes)) {

@@ -26,15 +26,12 @@
  * A step never changes readable data. Steps are not part of any Raft entry. Each step marks its own changes as ready to
  * flush, by reporting the current applied index to the backend again. Steps must therefore run between entries.
  */
-import { assert, quoted } from "@quorate/platform";
+import { assert } from "@quorate/platform";
 import { REVISION_KEY_BYTES, type Revision, readRevisionKey, writeRevisionKey } from "../backend/revision-key.ts";
-import type { MetadataSweep } from "../backend/revision-metadata.ts";
-import { type RecordVisitor, type Storage, StorageCorruptError } from "../backend/storage.ts";
-import { NONE } from "../key-index/limits.ts";
-import type { CompactionFilter } from "../key-index/old-revision-cache.ts";
-import { NeededRecordSearch } from "./corrupt-records.ts";
+import type { Storage } from "../backend/storage.ts";
 import { type CompactionHashes, KvHashing } from "./hash.ts";
-import { RecordView } from "./key-value.ts";
+import { KeptRecordCache } from "./kept-record-cache.ts";
+import { NODES_PER_RECORD, RecordSweep } from "./record-sweep.ts";
 import { CompactedError, FutureRevisionError } from "./requests.ts";
 import { NEVER_COMPACTED, type StoreState } from "./state.ts";
 
@@ -58,6 +55,8 @@ export class Compactor {
   #finished: number = NEVER_COMPACTED;
   /** The revisions that reads in progress have pinned (protected from compaction), each with its reference count. */
   readonly #pins = new Map<number, number>();
+  /** The large records that the last finished compaction kept. The next compaction consumes this cache. */
+  #keptRecords = new KeptRecordCache();
 
   constructor(state: StoreState, hashes: CompactionHashes) {
     this.#state = state;
@@ -193,9 +192,8 @@ export class Compactor {
 
   #sweepOf({ revision, previous }: Job): RecordSweep {
     const state = this.#state;
-    if (previous === null) return new RecordSweep(state, revision, null);
-    const hashing = new KvHashing(state, { revision, compactRevision: previous });
-    return new RecordSweep(state, revision, hashing);
+    const hashing = previous === null ? null : new KvHashing(state, { revision, compactRevision: previous });
+    return new RecordSweep(state, revision, hashing, this.#keptRecords);
   }
 
   #finish(job: Job): void {
@@ -204,7 +202,8 @@ export class Compactor {
     const { bumps, backend } = this.#state;
     bumps.compact(job.revision, (main) => backend.drop(main, 0, false));
     backend.put("meta", FINISHED, encodeRevision(job.revision));
-    const { hashing } = job.sweep!;
+    const { hashing, keptRecords } = job.sweep!;
+    this.#keptRecords = keptRecords;
     if (hashing?.isComparable === true) this.#hashes.add(hashing);
   }
 }
@@ -254,143 +253,4 @@ function decodeRevision(bytes: Uint8Array): number {
   readRevisionKey(bytes, 0, bytes.length, revision);
   assert(Number.isSafeInteger(revision.main), "a stored compact revision is below 2^53");
   return revision.main;
-}
-
-/**
- * The cost of compaction work, relative to processing one small record. Traversing NODES_PER_RECORD revision nodes in
- * the key index takes as long as one such record, and so does processing BYTES_PER_RECORD bytes. These ratios are used
- * to limit the work of one compaction step.
- */
-const NODES_PER_RECORD = 4;
-const BYTES_PER_RECORD = 4096;
-
-/**
- * The first phase of a compaction: incrementally scans the records up to the compact revision, hashes them if required,
- * and drops those that the compaction does not keep.
- *
- * The scan runs oldest first, in disk order, so that dropped records are adjacent and their space can mostly be freed
- * without rewriting. The key index must not be compacted until this phase ends, because the scan uses the index to
- * decide which records to keep.
- */
-class RecordSweep implements RecordVisitor {
-  /** The compaction hash in progress. Null if no hash is computed, or if unreadable records had to be skipped. */
-  hashing: KvHashing | null;
-  /** The corruption error that prevents this compaction from continuing, or null. */
-  blockingError: StorageCorruptError | null = null;
-  /**
-   * The state of a compaction that has hit unreadable records; null otherwise. `search` looks in the key index to find
-   * out whether the compaction must keep any of those records.
-   */
-  #corrupt: { readonly error: StorageCorruptError; readonly search: NeededRecordSearch } | null = null;
-  readonly #state: StoreState;
-  readonly #revision: number;
-  readonly #kept: CompactionFilter;
-  readonly #metadataSweep: MetadataSweep;
-  readonly #view = new RecordView();
-  /**
-   * The records to drop once the current step has finished scanning. Each takes three numbers: main revision, sub
-   * revision, and 1 for a tombstone.
-   */
-  readonly #toDelete: number[] = [];
-  #nextMain = 0;
-  #nextSub = 0;
-  #left = 0;
-  #isDone = false;
-
-  constructor(state: StoreState, revision: number, hashing: KvHashing | null) {
-    this.#state = state;
-    this.#revision = revision;
-    this.#kept = state.index.compactionFilter(revision);
-    this.#metadataSweep = state.backend.revisionMetadata.sweep(revision);
-    this.hashing = hashing;
-  }
-
-  /** Processes about `budget` records, or fewer if they are large. Returns false when the sweep is complete. */
-  step(budget: number): boolean {
-    if (this.#isDone) return false;
-    if (this.#corrupt !== null) return this.#skipCorrupt(this.#corrupt.error, this.#corrupt.search, budget);
-    if (this.hashing?.prepare(budget)) return true;
-    const { backend, counts } = this.#state;
-    const kept = this.#kept;
-    // `#left` limits the work that this call may do. `walked` counts all index nodes traversed since the compaction
-    // began, including in earlier calls. Raise the limit by their cost, so that only the nodes traversed in this call
-    // count against it.
-    this.#left = budget + kept.walked / NODES_PER_RECORD;
-    this.#scan();
-    const toDelete = this.#toDelete;
-    for (let i = 0; i < toDelete.length; i += 3) backend.drop(toDelete[i]!, toDelete[i + 1]!, toDelete[i + 2] === 1);
-    counts.compactedRecords += toDelete.length / 3;
-    toDelete.length = 0;
-    // If the scan stopped before using up this step's work limit, it has reached the last record or passed the compact
-    // revision.
-    this.#isDone = this.#hasTime() && this.#corrupt === null && this.blockingError === null;
-    if (this.#isDone) this.#metadataSweep.finish();
-    return !this.#isDone;
-  }
-
-  #scan(): void {
-    try {
-      this.#state.backend.scanRecords(this.#nextMain, this.#nextSub, this);
-    } catch (error) {
-      if (!(error instanceof StorageCorruptError)) throw error;
-      const { records } = error;
-      if (records === null) this.blockingError = error;
-      else if (records.from.main <= this.#revision) {
-        this.#corrupt = { error, search: new NeededRecordSearch(this.#state, records, this.#revision, this.#kept) };
-      }
-    }
-  }
-
-  #skipCorrupt(error: StorageCorruptError, search: NeededRecordSearch, budget: number): true {
-    if (search.step(budget * NODES_PER_RECORD)) return true;
-    const { backend, log } = this.#state;
-    const { range, keyCount, keys } = search;
-    if (search.isNeeded) {
-      const fields = { "key-count": keyCount, keys: keys.map((key) => quoted(key)).join(" "), error };
-      log.warn(
-        "a compaction needs corrupt records; overwrite or delete their keys, and compact at a later revision",
-        fields,
-      );
-      this.blockingError = error;
-      return true;
-    }
-    log.warn("a compaction is dropping corrupt records that it does not need", { error });
-    backend.dropUnreadable({ path: error.path, records: range });
-    this.hashing = null;
-    this.#corrupt = null;
-    this.#nextMain = range.until.main;
-    this.#nextSub = range.until.sub;
-    return true;
-  }
-
-  /** Hashes one record and decides whether to drop it. Called by the record scan. */
-  visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
-    if (main > this.#revision) return false;
-    if (this.hashing !== null) this.#left -= this.hashing.take(main, sub, isTombstone, bytes, start, end);
-    const isKept = this.#keeps(main, sub, isTombstone, bytes, start, end);
-    if (!isKept) this.#toDelete.push(main, sub, isTombstone ? 1 : 0);
-    this.#metadataSweep.visit(main, isKept);
-    this.#nextMain = main;
-    this.#nextSub = sub + 1;
-    this.#left -= 1 + (end - start) / BYTES_PER_RECORD;
-    return this.#hasTime();
-  }
-
-  #hasTime(): boolean {
-    return this.#left > this.#kept.walked / NODES_PER_RECORD;
-  }
-
-  #keeps(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
-    // An empty record only marks a revision bump by a snapshot restore. Such records are dropped when the compaction
-    // finishes (RevisionBumps in state.ts).
-    if (start === end && !isTombstone) return true;
-    const view = this.#view;
-    view.parse(bytes, start, end, main, sub);
-    const slot = this.#state.index.find(view.buffer, view.keyStart, view.keyEnd);
-    // Skip a record whose key is not in the index. Readers cannot see such a record. It can exist if two things
-    // coincide: the database came from another member's snapshot, in which a compaction had left the record behind, and
-    // the index was loaded from a saved copy instead of being rebuilt from the records.
-    if (slot === NONE) return true;
-    return this.#kept.keeps(slot, main, sub);
-  }
 }

@@ -20,7 +20,7 @@
  * that decision. So the hash can be computed incrementally while the store is in use. Only compactions beyond C must
  * wait, and Store holds them back.
  */
-import { crc32c } from "@quorate/crc32c";
+import { crc32c, crc32cCombine } from "@quorate/crc32c";
 import { REVISION_KEY_BYTES, writeRevisionKey } from "../backend/revision-key.ts";
 import { type RecordVisitor, type Storage, TABLES, type Table } from "../backend/storage.ts";
 import type { KeyIndex } from "../key-index/key-index.ts";
@@ -115,7 +115,9 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
     // removed that record, this step starts at a different record. In that case, discard the saved search position.
     if (main !== this.#nextMain || sub !== this.#nextSub) this.reached = NONE;
     this.left = this.#budget * KEYS_PER_RECORD;
-    const isTaken = this.#take(main, sub, isTombstone, bytes, start, end);
+    const counts = this.#counts(main, sub, isTombstone, bytes, start, end);
+    const isTaken = this.reached === NONE;
+    if (isTaken && counts) this.#add(main, sub, isTombstone, bytes, start, end);
     this.#nextMain = main;
     this.#nextSub = isTaken ? sub + 1 : sub;
     this.#budget = isTaken ? this.left / KEYS_PER_RECORD - hashingCost(end - start) : 0;
@@ -135,30 +137,43 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
   }
 
   /**
-   * Hashes the next record. This is for a caller that scans the records itself instead of calling `step`. Before the
-   * first record, the caller must call `prepare` until it returns false. Returns the cost of looking the record up
-   * among its key's revisions, where hashing one record costs 1.
+   * Hashes the next record, for the compaction at the hashed revision, which scans the records itself instead of calling
+   * `step`. Before the first record, it must call `prepare` until that returns false. `isKept` says whether the key
+   * index keeps the record in that compaction. The hash is valid only if {@link isComparable} is true.
    */
-  take(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): number {
-    this.left = Number.MAX_SAFE_INTEGER;
-    this.#take(main, sub, isTombstone, bytes, start, end);
-    return (Number.MAX_SAFE_INTEGER - this.left) / KEYS_PER_RECORD;
+  take(
+    main: number,
+    sub: number,
+    isTombstone: boolean,
+    isKept: boolean,
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+  ): void {
+    const isNeeded = start === end ? this.#state.bumps.keptAt(this.revision) === main : isKept;
+    if (main > this.compactRevision || (isNeeded && !isTombstone)) this.#add(main, sub, isTombstone, bytes, start, end);
+  }
+
+  /** Like {@link take}, for a put that the compaction keeps, given the size and the CRC-32C of its record. */
+  takeKeptPut(main: number, sub: number, sizeBytes: number, crc: number): void {
+    this.#addRevisionKey(main, sub, false);
+    this.#hash = crc32cCombine(this.#hash, crc, sizeBytes);
+  }
+
+  #add(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void {
+    this.#addRevisionKey(main, sub, isTombstone);
+    this.#hash = crc32c(bytes, this.#hash, start, end);
+  }
+
+  #addRevisionKey(main: number, sub: number, isTombstone: boolean): void {
+    const length = writeRevisionKey(this.#revisionKey, 0, main, sub, isTombstone);
+    this.#hash = crc32c(this.#revisionKey, this.#hash, 0, length);
   }
 
   /**
-   * Adds the record to the hash, unless HashKV excludes the record. Returns false if the current step reached its work
-   * limit before that was decided.
+   * True if HashKV includes the record. If `reached` is not NONE afterwards, the current step reached its work limit
+   * before that was decided.
    */
-  #take(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
-    const counts = this.#counts(main, sub, isTombstone, bytes, start, end);
-    if (this.reached !== NONE) return false;
-    if (!counts) return true;
-    const length = writeRevisionKey(this.#revisionKey, 0, main, sub, isTombstone);
-    this.#hash = crc32c(this.#revisionKey, this.#hash, 0, length);
-    this.#hash = crc32c(bytes, this.#hash, start, end);
-    return true;
-  }
-
   #counts(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     if (main > this.compactRevision) return true;
     if (isTombstone) return false;
