@@ -4,22 +4,57 @@
  *
  * Files are rewritten, emptiest first, as long as dropped records make up more than a seventh of the database. When
  * keys are updated repeatedly, as in Kubernetes, a compaction leaves old files almost empty, so little is copied.
+ *
+ * Under heavy writes, rewriting is deferred until half of the database is dropped, if the volume has room for that.
+ * Most records that an earlier rewrite would copy are dropped by one of the next compactions anyway (bench/pods.ts).
  */
 import type { Disk } from "@quorate/platform";
-import type { RecordVisitor } from "../backend/storage.ts";
+import type { RecordVisitor, StorageBatch } from "../backend/storage.ts";
 import type { Catalog } from "./file-catalog.ts";
 import { FileWriter } from "./file-writer.ts";
 import type { RecordReader } from "./record-reader.ts";
 import type { RevisionFile } from "./revision-file.ts";
 
 const DROPPED_SHARE_MAX = 1 / 7;
+const DEFERRED_DROPPED_SHARE_MAX = 1 / 2;
+/** Rewriting is deferred only while this many full revision files, and twice the database, fit into the free space. */
+const DEFERRAL_FREE_FILES = 8;
 /** The space of compacted records is not worth reclaiming while it is below this fraction of a full revision file. */
 const WORTHWHILE_SHARE = 1 / 32;
 
 /** True if compacted records take up enough of the database that files should be rewritten to reclaim the space. */
-export function isWasteful(catalog: Catalog, fileBytes: number): boolean {
-  const toleratedBytes = Math.max(catalog.total("sizeBytes") * DROPPED_SHARE_MAX, fileBytes * WORTHWHILE_SHARE);
-  return catalog.total("droppedBytes") > toleratedBytes;
+export function isWasteful(catalog: Catalog, fileBytes: number, isDeferring: boolean): boolean {
+  const share = isDeferring ? DEFERRED_DROPPED_SHARE_MAX : DROPPED_SHARE_MAX;
+  return catalog.total("droppedBytes") > Math.max(catalog.total("sizeBytes") * share, fileBytes * WORTHWHILE_SHARE);
+}
+
+/** True if the volume has so much free space that rewriting may be deferred under heavy writes. */
+export function hasRoomToDefer(catalog: Catalog, fileBytes: number, freeBytes: number): boolean {
+  return freeBytes >= 2 * catalog.total("diskBytes") + DEFERRAL_FREE_FILES * fileBytes;
+}
+
+/** A commit is triggered at least once a second, so a commit of this many bytes of records indicates heavy writes. */
+const HEAVY_COMMIT_BYTES = 2 * 1024 * 1024;
+/** Heavy writes have ended after this many smaller commits in a row. One is not enough: a caller may force a flush. */
+const LIGHT_COMMITS = 4;
+
+/** Tells from the sizes of recent commits whether the database is under heavy writes. */
+export class WriteLoad {
+  #lightCommits = LIGHT_COMMITS;
+
+  get isHeavy(): boolean {
+    return this.#lightCommits < LIGHT_COMMITS;
+  }
+
+  committing({ regions }: StorageBatch): void {
+    const sizeBytes = regions.reduce((sum, { start, end }) => sum + end - start, 0);
+    this.#lightCommits = sizeBytes >= HEAVY_COMMIT_BYTES ? 0 : this.#lightCommits + 1;
+  }
+
+  /** Notes that the writes have stopped. */
+  idle(): void {
+    this.#lightCommits = LIGHT_COMMITS;
+  }
 }
 
 /**

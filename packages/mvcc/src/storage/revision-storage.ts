@@ -39,6 +39,7 @@ import {
 } from "../backend/storage.ts";
 import { openDirectory } from "./database-directory.ts";
 import type { Catalog } from "./file-catalog.ts";
+import { WriteLoad } from "./file-rewrite.ts";
 import { FILE_BYTES } from "./file-writer.ts";
 import { MANIFEST, putNewManifestInPlace, writeNewManifest } from "./manifest.ts";
 import { Tables } from "./metadata-tables.ts";
@@ -122,6 +123,7 @@ export class RevisionStorage implements Storage {
   /** True while the writer is handling a request or shutting down. */
   #isBusy = false;
   #needsReclaim = false;
+  readonly #writeLoad = new WriteLoad();
   /**
    * True if one step of disk space reclamation must run before the next commit, so that back-to-back commits cannot
    * starve reclamation.
@@ -250,6 +252,8 @@ export class RevisionStorage implements Storage {
     assert(!this.#isClosing, "a closed storage receives no requests");
     assert(this.#commit === null, "one commit at a time");
     this.#commit = { batch, done };
+    // An empty commit does not reach the writer, which would miss the end of the heavy writes.
+    if (!isEmptyBatch(batch)) this.#writeLoad.committing(batch);
     this.#advance();
   }
 
@@ -269,8 +273,13 @@ export class RevisionStorage implements Storage {
     return { cancel: () => cancel(snapshot) };
   }
 
-  /** Stops the writer thread if it has no work. */
+  /** Starts the space reclamation that heavy writes have deferred, or stops the writer thread if it has no work. */
   releaseIdleResources(): void {
+    if (this.#writeLoad.isHeavy && !this.#isBusy) {
+      this.#writeLoad.idle();
+      this.#needsReclaim = true;
+      this.#advance();
+    }
     const hasWork = this.#isBusy || this.#needsReclaim || this.#maintenanceQueue.length > 0;
     if (!hasWork && !this.#isClosing) this.#endWriter();
   }
@@ -310,8 +319,7 @@ export class RevisionStorage implements Storage {
       this.#isReclaimNext = true;
       done(obstacle === null ? this.#failure : new StorageFullError(obstacle.detail, obstacle.code));
     };
-    const isEmpty = batch.recordCount === 0 && batch.drops.length === 0 && batch.changes.length === 0;
-    if (isEmpty || this.#failure !== null) this.#runWithoutWriter(end);
+    if (isEmptyBatch(batch) || this.#failure !== null) this.#runWithoutWriter(end);
     else this.#send({ kind: "commit", batch }, end);
   }
 
@@ -383,7 +391,7 @@ export class RevisionStorage implements Storage {
       retriesCommits: true,
     });
     this.#isBusy = true;
-    this.#writer.send(request, (response) => {
+    this.#writer.send({ ...request, hasHeavyWrites: this.#writeLoad.isHeavy }, (response) => {
       if (response.kind === "failed" && this.#detectCorruptManifest(response.problem)) return this.#resume(() => {});
       if (response.kind === "done") this.#applyReport(response, request);
       else {
@@ -505,6 +513,10 @@ export class RevisionStorage implements Storage {
     if (error instanceof StorageCorruptError) this.#options.onCorruption?.(error);
     return error;
   }
+}
+
+function isEmptyBatch(batch: StorageBatch): boolean {
+  return batch.recordCount === 0 && batch.drops.length === 0 && batch.changes.length === 0;
 }
 
 function cancel(snapshot: Snapshot): void {

@@ -27,7 +27,7 @@ import { FRAME_HEADER_BYTES, FrameView } from "../backend/record-frame.ts";
 import { isInRange, type StorageBatch, StorageCorruptError, type UnreadableDrop } from "../backend/storage.ts";
 import { removeUncommitted } from "./database-directory.ts";
 import type { Catalog } from "./file-catalog.ts";
-import { emptiestOf, isWasteful, neededBytesOf, Rewrite, withNeighbors } from "./file-rewrite.ts";
+import { emptiestOf, hasRoomToDefer, isWasteful, neededBytesOf, Rewrite, withNeighbors } from "./file-rewrite.ts";
 import { Appender, sealedBytesOf } from "./file-writer.ts";
 import {
   appendEdit,
@@ -201,6 +201,8 @@ class WritableDatabase {
    * so that reclamation keeps up with any write load.
    */
   #committedBytes = 0;
+  /** True while rewriting is deferred because of heavy writes (file-rewrite.ts). */
+  #isDeferring = false;
 
   constructor(platform: StorageDisk, { directory, manifestBytes, fileBytes }: WriterSetup) {
     const { disk } = platform;
@@ -219,6 +221,9 @@ class WritableDatabase {
   handle(request: WriterRequest): WriterReport {
     if (request.kind === "defragment") this.#defragmentedId = this.#catalog.nextFileId;
     this.#isOutOfResources = false;
+    this.#isDeferring =
+      request.hasHeavyWrites === true &&
+      hasRoomToDefer(this.#catalog, this.#fileBytes, this.#platform.freeBytes(this.#directory));
     const change = request.kind === "commit" ? this.#commit(request.batch) : this.#reclaim();
     return this.report(change);
   }
@@ -394,7 +399,8 @@ class WritableDatabase {
       files.filter((file) => file.id < this.#defragmentedId),
       true,
     );
-    return older.length > 0 || !isWasteful(this.#catalog, this.#fileBytes) ? older : emptiestOf(files, false);
+    if (older.length > 0) return older;
+    return isWasteful(this.#catalog, this.#fileBytes, this.#isDeferring) ? emptiestOf(files, false) : [];
   }
 
   /**

@@ -69,7 +69,12 @@ export interface WriterSetup {
   readonly retriesCommits?: boolean;
 }
 
-export type WriterRequest =
+export type WriterRequest = WriterOperation & {
+  /** True if the writer may defer the rewriting of files because of heavy writes (file-rewrite.ts). Default: false. */
+  readonly hasHeavyWrites?: boolean;
+};
+
+type WriterOperation =
   | { readonly kind: "commit"; readonly batch: StorageBatch }
   /**
    * Runs one step of disk space reclamation. The step may delete files and replace the manifest (the database's
