@@ -451,6 +451,7 @@ class MergingVisitor implements RecordVisitor {
   #limit = { main: Number.POSITIVE_INFINITY, sub: 0 };
   /** True once the caller's visitor has stopped the scan. */
   isEnded = false;
+  skipsValues = false;
 
   constructor(backend: Backend) {
     this.#backend = backend;
@@ -459,6 +460,7 @@ class MergingVisitor implements RecordVisitor {
   begin(visitor: RecordVisitor, recordBuffer: RecordBuffer): void {
     this.#visitor = visitor;
     this.isEnded = false;
+    this.skipsValues = visitor.skipsValues === true;
     if (!recordBuffer.firstUnflushed(this.#limit)) this.startMemoryPhase();
   }
 

@@ -167,6 +167,11 @@ export interface RecordVisitor {
    * `fileId` always denote the same stored bytes. A storage without files never calls this method.
    */
   skip?(main: number, sub: number, isTombstone: boolean, sizeBytes: number, fileId: number): boolean;
+  /**
+   * If true, the bytes of each record's value are unspecified, which saves decompressing them. The value's length and
+   * all other fields are intact, and checksums are verified all the same. Default false.
+   */
+  readonly skipsValues?: boolean;
   /** Called for each record of a scan. Returns false to stop the scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean;
 }

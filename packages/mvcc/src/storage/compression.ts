@@ -307,13 +307,20 @@ export class Decompressor {
   /**
    * Decompresses `bytes[start, end)` into a record of `sizeBytes`. The record starts at {@link recordStart} in the
    * returned buffer, which is borrowed until the next call. Returns null if the input is malformed or has a different
-   * size.
+   * size. With `neededBytes`, only that many bytes at the record's start are valid.
    */
-  decompress(bytes: Uint8Array, start: number, end: number, sizeBytes: number): Buffer | null {
+  decompress(
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+    sizeBytes: number,
+    neededBytes: number = sizeBytes,
+  ): Buffer | null {
     if (sizeBytes > RECORD_BYTES_MAX) return null;
     const { recordStart } = this;
     const recordEnd = recordStart + sizeBytes;
     const window = recordEnd > this.#window.capacity ? this.#largerWindow(sizeBytes) : this.#window;
+    const neededEnd = neededBytes < sizeBytes ? recordStart + neededBytes : recordEnd + 1;
     let at = recordStart;
     let shift = recordStart;
     this.#at = start;
@@ -321,7 +328,8 @@ export class Decompressor {
       const token = bytes[this.#at++]!;
       const count = token >> 4 === 15 ? 15 + this.#varint(bytes) : token >> 4;
       if (count > end - this.#at || count > recordEnd - at) return null;
-      at = copyBytes(bytes, this.#at, this.#at + count, window.bytes, at);
+      at = copyBytes(bytes, this.#at, this.#at + Math.min(count, neededEnd - at), window.bytes, at);
+      if (at >= neededEnd) return window.bytes;
       this.#at += count;
       if (this.#at === end) break;
       const length = MATCH_BYTES_MIN + ((token & 15) === 15 ? 15 + this.#varint(bytes) : token & 15);
@@ -333,8 +341,9 @@ export class Decompressor {
         ? source >= recordStart && source < at
         : source >= 0 && source + length <= recordStart;
       if (!isInBounds || length > recordEnd - at) return null;
-      copyMatch(window, source, at, length);
+      copyMatch(window, source, at, Math.min(length, neededEnd - at));
       at += length;
+      if (at >= neededEnd) return window.bytes;
     }
     return at === recordEnd && this.#at === end ? window.bytes : null;
   }

@@ -14,6 +14,7 @@ import { BlockCursor, isIntact } from "./block.ts";
 import { Decompressor } from "./compression.ts";
 import type { Catalog } from "./file-catalog.ts";
 import { NEAR_BYTES, ReadAhead } from "./read-ahead.ts";
+import { headBytesOf } from "./record-head.ts";
 import type { RevisionFile } from "./revision-file.ts";
 import { SlowReadDetector } from "./slow-read-detector.ts";
 
@@ -41,6 +42,8 @@ export interface RecordReaderOptions {
 const RUN_BLOCKS = 4;
 /** A block larger than this fraction of the cache is not cached. */
 const CACHED_SHARE_MAX = 1 / 16;
+/** How much longer than the previous record's head the next one may be, without decompressing the record twice. */
+const HEAD_SLACK_BYTES = 12;
 /** The error codes with which a disk or file system reports data loss. */
 const DATA_LOSS_CODES: readonly unknown[] = ["EIO", "EBADMSG", "EUCLEAN", "ENOENT"];
 
@@ -86,6 +89,8 @@ export class RecordReader {
   /** Scans have a separate read-ahead buffer, because a scan's visitor may do point reads. */
   readonly #ahead = new ReadAhead((file, into, block) => this.#fill(file, into, file.offsetOf(block), block));
   readonly #scanned = new BlockCursor();
+  /** The expected size of the next record's head (record-head.ts); -1 if the whole record is expected to be needed. */
+  #headBytes = -1;
 
   constructor(options: RecordReaderOptions) {
     this.#clock = options.clock ?? { monotonicMs: () => 0 };
@@ -129,6 +134,7 @@ export class RecordReader {
     const cursor = this.#scanned;
     // Decompressing a record verifies the dictionary of a newly opened file, even if the visitor skips every record.
     let mustVerifyDictionary = visitor.skip !== undefined;
+    const skipsValues = visitor.skipsValues === true;
     for (let block = file.blockOf(main, sub); block < file.blockCount; block++) {
       if (file.isDead(block)) continue;
       const bytes = this.scannedBlock(file, block);
@@ -140,7 +146,10 @@ export class RecordReader {
           mustVerifyDictionary = false;
         }
         if (visitor.skip?.(cursor.main, cursor.sub, cursor.isTombstone, cursor.sizeBytes, file.id)) continue;
-        const record = cursor.isCompressed ? this.#decompress(file, block, cursor) : bytes;
+        let record = bytes;
+        if (cursor.isCompressed) {
+          record = skipsValues ? this.#decompressHead(file, block, cursor) : this.#decompress(file, block, cursor);
+        }
         const start = cursor.isCompressed ? this.#decompressedStart : cursor.start;
         if (!visitor.visit(cursor.main, cursor.sub, cursor.isTombstone, record, start, start + cursor.sizeBytes)) {
           return false;
@@ -257,13 +266,26 @@ export class RecordReader {
     if (readBytes < into.length) throw file.corruptionError(this.#directory, "the file is truncated", block);
   }
 
-  #decompress(file: RevisionFile, block: number, { bytes, start, end, sizeBytes }: BlockCursor): Uint8Array {
+  /** Decompresses a record, except perhaps for the bytes of its value. Hot path: see bench/cluster-catch-up.ts. */
+  #decompressHead(file: RevisionFile, block: number, cursor: BlockCursor): Uint8Array {
+    const { sizeBytes } = cursor;
+    let neededBytes = this.#headBytes < 0 ? sizeBytes : Math.min(this.#headBytes + HEAD_SLACK_BYTES, sizeBytes);
+    for (; ; neededBytes = sizeBytes) {
+      const record = this.#decompress(file, block, cursor, neededBytes);
+      const start = this.#decompressedStart;
+      this.#headBytes = headBytesOf(record, start, start + neededBytes, start + sizeBytes);
+      if (this.#headBytes >= 0 || neededBytes === sizeBytes) return record;
+    }
+  }
+
+  #decompress(file: RevisionFile, block: number, cursor: BlockCursor, neededBytes = cursor.sizeBytes): Uint8Array {
+    const { bytes, start, end, sizeBytes } = cursor;
     const cached = this.#cachedFile(file);
     // Reload the dictionary if it has grown, which happens while the last file is being appended to.
     if (cached.decompressor?.recordStart !== file.dictionaryBytes)
       cached.decompressor = new Decompressor(this.dictionaryOf(file));
     this.#decompressedStart = cached.decompressor.recordStart;
-    const record = cached.decompressor.decompress(bytes, start, end, sizeBytes);
+    const record = cached.decompressor.decompress(bytes, start, end, sizeBytes, neededBytes);
     if (record === null) throw file.corruptionError(this.#directory, "a record cannot be decompressed", block);
     return record;
   }

@@ -32,6 +32,7 @@ export class IndexRestore implements RecordVisitor {
   /** The revision of the last record indexed. It starts as the constructor's (afterMain, afterSub). */
   lastMain: number;
   lastSub: number;
+  readonly skipsValues = true;
   readonly #state: StoreState;
   readonly #view = new RecordView();
   #left = 0;
