@@ -140,3 +140,15 @@ test("reading a position with the wrong revision fails an assertion", () => {
   assert.throws(() => log.read(position, 2, 0, true, span), /has the requested revision/);
   assert.throws(() => log.read(1024 * 50, 2, 0, false, span), /before the end/);
 });
+
+test("flushed large records fill only a part of the cache, and small ones all of it", () => {
+  const cachedKib = (recordBytes: number): number => {
+    const log = new RecordBuffer(64 * 1024, 1024 * 1024);
+    for (let main = 1; log.endPosition < 4 * 1024 * 1024; main++) {
+      add(log, main, 0, "x".repeat(recordBytes));
+      log.flushedTo(log.endPosition);
+    }
+    return log.memoryBytes / 1024;
+  };
+  assert.deepEqual([cachedKib(12_000), cachedKib(300)], [128, 1024]);
+});

@@ -111,6 +111,14 @@ class Arena {
 /** The maximum record size: the maximum Raft entry size of 512 MiB, plus space for the record's revision fields. */
 export const RECORD_BYTES_MAX: number = 512 * 1024 * 1024 + 4096;
 
+/**
+ * The cache grows beyond this share of its size only while its records average at most {@link SMALL_RECORD_BYTES}. A
+ * read from storage costs a system call and a checksum however small the record is, so a cached byte of small records
+ * saves several times more CPU time than a cached byte of large ones (bench/range.ts and bench/cluster-memory.ts).
+ */
+const LARGE_RECORDS_SHARE = 1 / 8;
+const SMALL_RECORD_BYTES = 2048;
+
 export class RecordBuffer {
   readonly #chunkBytes: number;
   readonly #cacheBytes: number;
@@ -126,6 +134,8 @@ export class RecordBuffer {
   #end = 0;
   #flushed = 0;
   #memoryBytes = 0;
+  /** The number of records in the chunks in use. */
+  #recordCount = 0;
   #lastMain = -1;
   #lastSub = 0;
 
@@ -182,6 +192,8 @@ export class RecordBuffer {
     span.end = span.start + sizeBytes;
     span.position = chunk.base + chunk.used;
     chunk.used += frame;
+    chunk.recordCount += 1;
+    this.#recordCount += 1;
     this.#end = chunk.base + chunk.used;
     this.#lastMain = main;
     this.#lastSub = sub;
@@ -227,7 +239,7 @@ export class RecordBuffer {
   flushedTo(position: number): void {
     assert(position <= this.#end, "the flushed position is at most the end");
     if (position > this.#flushed) this.#flushed = position;
-    while (this.#memoryBytes > this.#cacheBytes && this.#evictFirst());
+    this.#evictFor(0);
   }
 
   /** Writes the revision of the first unflushed record to `into`. Returns false if there is none. */
@@ -271,13 +283,20 @@ export class RecordBuffer {
   #startChunk(frame: number, main: number, sub: number): Chunk {
     const slots = Math.ceil(frame / this.#chunkBytes);
     this.#active = null;
-    while (this.#memoryBytes + slots * this.#chunkBytes > this.#cacheBytes && this.#evictFirst());
+    this.#evictFor(slots * this.#chunkBytes);
     const base = (this.#firstSlot + this.#slots.length) * this.#chunkBytes;
     const chunk = new Chunk(this.#memory.take(slots), slots * this.#chunkBytes, base, main, sub);
     for (let i = 0; i < slots; i++) this.#slots.push(chunk);
     this.#memoryBytes += chunk.capacity;
     this.#active = chunk;
     return chunk;
+  }
+
+  /** Evicts flushed chunks until the cache has space for `addedBytes`. */
+  #evictFor(addedBytes: number): void {
+    const usefulBytes = Math.max(this.#cacheBytes * LARGE_RECORDS_SHARE, this.#recordCount * SMALL_RECORD_BYTES);
+    const limitBytes = Math.min(this.#cacheBytes, usefulBytes);
+    while (this.#memoryBytes + addedBytes > limitBytes && this.#evictFirst());
   }
 
   /** Evicts the oldest chunk if it is fully flushed and not being filled. Returns false otherwise. */
@@ -287,6 +306,7 @@ export class RecordBuffer {
     this.#slots.splice(0, chunk.range.slots);
     this.#firstSlot += chunk.range.slots;
     this.#memoryBytes -= chunk.capacity;
+    this.#recordCount -= chunk.recordCount;
     this.#memory.release(chunk.range);
     // The unused space at the end of the evicted chunk holds no records, so the flushed position can skip that space.
     if (this.#flushed < this.firstPosition) this.#flushed = this.firstPosition;
@@ -332,6 +352,7 @@ class Chunk {
   readonly firstMain: number;
   readonly firstSub: number;
   used = 0;
+  recordCount = 0;
 
   constructor(range: MemoryRange, capacity: number, base: number, firstMain: number, firstSub: number) {
     this.range = range;
