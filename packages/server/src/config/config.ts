@@ -107,7 +107,7 @@ export function electionMsOf({ electionTicks, heartbeatMs }: Pick<Config, "elect
 /** Builds the options of a `Member` from the configuration, the platform, and the token and password providers. */
 export function memberOptionsOf(
   config: Config,
-  { clock, timers, random, log }: Platform,
+  { clock, timers, random, log, recordMemory }: Platform,
   credentials: Pick<MemberOptions, "tokens" | "passwords">,
 ): MemberOptions {
   return {
@@ -120,6 +120,7 @@ export function memberOptionsOf(
     timers,
     random,
     log,
+    recordMemory,
   };
 }
 

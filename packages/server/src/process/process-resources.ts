@@ -9,10 +9,11 @@ import type { TlsConfig } from "../config/tls.ts";
 import { makePrivate } from "../data-directory/open-data-directory.ts";
 import { type ConnectionLimiters, createLimiters } from "../http/connection-limiter.ts";
 import type { ZapLog } from "../log/zap-log.ts";
+import { recordMemoryFor } from "../system/cache-sizes.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import type { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk, openingWith } from "../system/disk.ts";
-import { descriptorLimit } from "../system/process-stats.ts";
+import { descriptorLimit, memoryLimit } from "../system/process-stats.ts";
 import { MachineRandom } from "../system/random.ts";
 import type { CertificateGate } from "../tls/certificate-gate.ts";
 import { Credentials, type PortCredentials } from "../tls/credentials.ts";
@@ -42,6 +43,7 @@ export function processResourcesOf(
       ...(isSynced ? {} : { durableWriteMethod: "none" }),
     }),
     ...(isSynced ? {} : { segmentBytes: UNSYNCED_SEGMENT_BYTES }),
+    recordMemory: recordMemoryFor(memoryLimit().limit),
     clock,
     timers: new MachineTimers(),
     random: new MachineRandom(),

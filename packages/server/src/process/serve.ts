@@ -101,7 +101,7 @@ async function run(config: Config, args: readonly string[], log: ZapLog, hooks: 
   // Imported lazily, so that --help and an invalid configuration do not wait for the server's code to load.
   const { SupervisedServer } = await import("./supervised-server.ts");
   const allHooks: ServerHooks = {
-    resting: () => heap.releaseMemory(),
+    resting: () => void heap.releaseMemory(),
     converting: (text) => manager.working(text),
     waiting: (text) => manager.status(text),
     ...hooks,

@@ -3,12 +3,12 @@ import { test } from "node:test";
 import { cachedDataVersionTag } from "node:v8";
 import { V8Heap, withStartupFlags } from "./garbage-collection.ts";
 
-test("releasing memory collects garbage, and leaves no gc function behind", () => {
+test("releasing memory collects garbage, and leaves no gc function behind", async () => {
   let garbage: number[][] | null = Array.from({ length: 200 }, () => new Array<number>(10_000).fill(1.5));
   const before = process.memoryUsage().heapUsed;
   assert.equal(garbage.length, 200);
   garbage = null;
-  new V8Heap().releaseMemory();
+  await new V8Heap().releaseMemory();
   assert.ok(before - process.memoryUsage().heapUsed > 8e6, "16 MB of garbage are gone");
   assert.equal("gc" in globalThis, false);
 });

@@ -3,7 +3,7 @@
  * operating system when the member is idle.
  */
 import { performance } from "node:perf_hooks";
-import { getHeapStatistics, setFlagsFromString } from "node:v8";
+import { cachedDataVersionTag, getHeapStatistics, setFlagsFromString } from "node:v8";
 import { measureMemory, runInNewContext } from "node:vm";
 import { GarbagePacer, type HeapSizes, type PacedHeap } from "./garbage-pacer.ts";
 import { withoutWarnings } from "./node-warnings.ts";
@@ -14,8 +14,10 @@ type Collect = (options?: {
   readonly flavor?: "last-resort";
 }) => void;
 
-/** The largest heap that {@link V8Heap.releaseMemory} collects. An idle member's heap is a third of this. */
-const LARGEST_HEAP_BYTES = 48 * 1024 * 1024;
+/** The largest heap that {@link V8Heap.releaseMemory} collects in one pause. An idle member's is a third of this. */
+const SMALL_HEAP_BYTES = 48 * 1024 * 1024;
+/** A process with less resident memory has too few free pages to be worth loading `koffi` for. */
+const TRIMMED_BYTES_MIN = 128 * 1024 * 1024;
 
 /**
  * By default, V8 compares the growth of buffers with the limit of its own small heap, and so runs a full collection
@@ -26,19 +28,17 @@ const LARGEST_HEAP_BYTES = 48 * 1024 * 1024;
  * modules. That would double the CPU time of a start, so the flag is set only when the member comes under load.
  */
 const BUFFER_LIMIT_FLAG = "external-memory-accounted-in-global-limit";
-/** V8's flags are global to the process, and cannot be read back. */
-let isBufferLimitSet = false;
 
 function setBufferLimit(isSet: boolean): void {
-  if (isSet === isBufferLimitSet || !process.version.startsWith("v24.")) return;
-  setFlagsFromString(`--${isSet ? "" : "no-"}${BUFFER_LIMIT_FLAG}`);
-  isBufferLimitSet = isSet;
+  if (process.version.startsWith("v24.")) setFlagsFromString(`--${isSet ? "" : "no-"}${BUFFER_LIMIT_FLAG}`);
 }
 
 /** Calls `run` under the V8 flags that the process started with, so that the next start accepts code that it caches. */
 export function withStartupFlags(run: () => void): void {
-  const wasSet = isBufferLimitSet;
+  // V8's flags cannot be read back, but the tag changes with them.
+  const tag = cachedDataVersionTag();
   setBufferLimit(false);
+  const wasSet = cachedDataVersionTag() !== tag;
   try {
     run();
   } finally {
@@ -49,6 +49,10 @@ export function withStartupFlags(run: () => void): void {
 /** The main thread's heap. */
 export class V8Heap implements PacedHeap {
   #collect: Collect | null = null;
+  /** False while free pages are being trimmed, and for good if that has failed. */
+  #mayTrim = process.platform === "linux";
+  #trimmer: (() => Promise<unknown>) | null = null;
+  #isPaced = false;
   #utilization = performance.eventLoopUtilization();
 
   sizes(): HeapSizes {
@@ -57,7 +61,8 @@ export class V8Heap implements PacedHeap {
   }
 
   collectYoung(): void {
-    setBufferLimit(true);
+    if (!this.#isPaced) setBufferLimit(true);
+    this.#isPaced = true;
     this.#collector()({ type: "minor", execution: "sync" });
   }
 
@@ -74,12 +79,32 @@ export class V8Heap implements PacedHeap {
   }
 
   /**
-   * Runs V8's last-resort collection. That also drops code that only startup needed, and saves 9 MB in an idle member.
-   * It blocks the event loop for tens of milliseconds, so a member calls it once, after being idle for a while. It does
-   * nothing with a large heap, such as with many clients, where it would take far longer and free little.
+   * Collects all garbage, and returns the freed memory to the operating system. A member calls it once, after being
+   * idle for a while. Never rejects.
+   *
+   * A small heap gets V8's last-resort collection, which blocks the event loop for tens of milliseconds. That also drops
+   * code that only startup needed, and saves 9 MB in an idle member. A large heap, such as with many clients or leases,
+   * would block far longer, so it is collected incrementally.
    */
-  releaseMemory(): void {
-    if (this.sizes().objectBytes > LARGEST_HEAP_BYTES) return;
+  async releaseMemory(): Promise<void> {
+    if (this.sizes().objectBytes > SMALL_HEAP_BYTES) await new Promise<void>((done) => this.startFullCollection(done));
+    if (this.sizes().objectBytes <= SMALL_HEAP_BYTES) this.#collectEverything();
+    this.trim();
+  }
+
+  /** Does nothing without `koffi` or glibc. The free pages then stay in the process for later use. */
+  trim(): void {
+    if (this.#mayTrim && process.memoryUsage.rss() >= TRIMMED_BYTES_MIN) this.#trim().catch(() => {});
+  }
+
+  async #trim(): Promise<void> {
+    this.#mayTrim = false;
+    this.#trimmer ??= (await import("./libc.ts")).memoryTrimmer();
+    await this.#trimmer();
+    this.#mayTrim = true;
+  }
+
+  #collectEverything(): void {
     // If options are passed, Node 20 collects only the young generation.
     if (process.version.startsWith("v20.")) this.#collector()();
     else this.#collector()({ type: "major", execution: "sync", flavor: "last-resort" });

@@ -12,6 +12,7 @@ class FakeHeap implements PacedHeap {
   busy = 0.2;
   youngCollections = 0;
   fullCollections = 0;
+  trims = 0;
   peakGarbageBytes = 0;
 
   sizes(): HeapSizes {
@@ -27,6 +28,10 @@ class FakeHeap implements PacedHeap {
     this.fullCollections++;
     this.oldGarbageBytes = 0;
     done();
+  }
+
+  trim(): void {
+    this.trims++;
   }
 
   busyShare(): number {
@@ -58,10 +63,15 @@ test("old buffers are collected while the event loop has time to spare", () => {
   assert.ok(new FakeHeap().run(0.25).peakGarbageBytes <= 20 * MIB);
 });
 
-test("a busy event loop gets fewer young collections and no full one", () => {
+test("a busy event loop gets fewer young collections and full ones only at first", () => {
   const heap = heapWith({ busy: 0.9 }).run(0.25);
-  assert.ok(heap.youngCollections < new FakeHeap().run(0.25).youngCollections / 3);
-  assert.equal(heap.fullCollections, 0);
+  assert.ok(heap.youngCollections < new FakeHeap().run(0.25).youngCollections / 2);
+  assert.equal(heap.fullCollections, 3);
+});
+
+test("free pages are trimmed only while the event loop has time to spare", () => {
+  assert.ok(new FakeHeap().run(0).trims > 0);
+  assert.equal(heapWith({ busy: 0.9 }).run(0).trims, 0);
 });
 
 test("under a low memory limit, old buffers are collected however busy the event loop is", () => {

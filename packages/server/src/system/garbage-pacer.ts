@@ -6,7 +6,9 @@
  * - A young collection takes about a millisecond. It runs whenever a few megabytes have been allocated, so that the
  *   same pages are used again and again.
  * - A full collection also frees the buffers that outlived two young collections. It pauses the event loop for several
- *   milliseconds, so it is started only while the loop has time to spare, or when memory is short.
+ *   milliseconds, so it is started only while the loop has time to spare, at the beginning of a burst of load, or when
+ *   memory is short.
+ * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
  * The sizes were chosen with bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
  */
@@ -23,6 +25,8 @@ export interface PacedHeap {
   collectYoung(): void;
   /** Starts an incremental collection of the whole heap, and calls `done` when it has finished. */
   startFullCollection(done: () => void): void;
+  /** Starts returning the C library's free pages to the operating system. */
+  trim(): void;
   /** Returns the share of time, from 0 to 1, that the event loop was busy since the previous call. */
   busyShare(): number;
 }
@@ -35,13 +39,17 @@ const PACED_BYTES_MIN = 40 * MIB;
  * longer, so that fewer requests are in progress at two collections in a row and reach the old generation.
  */
 const YOUNG_BYTES = 4 * MIB;
-const BUSY_YOUNG_BYTES = 16 * MIB;
+const BUSY_YOUNG_BYTES = 12 * MIB;
 /** The least growth of old buffers for which a full collection is started. */
 const OLD_BYTES_MIN = 12 * MIB;
 /** A large key index consists of live buffers. It may grow by this share between two full collections. */
 const OLD_GROWTH_SHARE = 1 / 8;
 /** The event loop has time to spare while it is busy for less than this share of the time. */
 const BUSY_SHARE_MAX = 0.5;
+/** The number of full collections at the beginning of a busy period. They keep a short burst from raising the peak. */
+const BURST_COLLECTIONS = 3;
+/** Free pages are trimmed after this many young collections in a row with time to spare. */
+const TRIM_EVERY_COLLECTIONS = 3;
 /** Memory is short when old buffers have grown by this share of the memory limit. */
 const LIMIT_SHARE = 1 / 8;
 
@@ -61,8 +69,11 @@ export class GarbagePacer {
   /** The smallest size of the buffers since the last full collection, which approximates the live buffers. */
   #liveBufferBytes = Number.POSITIVE_INFINITY;
   #isCollecting = false;
-  /** True if the event loop had time to spare between the last two young collections. */
-  #hasSpareTime = true;
+  #isBusy = false;
+  /** The number of young collections in a row before which the event loop had time to spare. */
+  #spareCollections = 0;
+  /** The number of full collections since the event loop last had time to spare. */
+  #busyCollections = 0;
   #lastTotalBytes = 0;
   #quietChecks = 0;
 
@@ -80,15 +91,24 @@ export class GarbagePacer {
     this.#liveBufferBytes = Math.min(this.#liveBufferBytes, bufferBytes);
     const totalBytes = objectBytes + bufferBytes;
     const youngBytes = Math.max(objectBytes - this.#oldObjectBytes, bufferBytes - this.#oldBufferBytes);
-    if (totalBytes >= PACED_BYTES_MIN && youngBytes >= (this.#hasSpareTime ? YOUNG_BYTES : BUSY_YOUNG_BYTES)) {
-      this.#heap.collectYoung();
-      this.#hasSpareTime = this.#heap.busyShare() < BUSY_SHARE_MAX;
-      if (this.#isFullCollectionDue()) this.#startFullCollection();
-      ({ objectBytes: this.#oldObjectBytes, bufferBytes: this.#oldBufferBytes } = this.#heap.sizes());
+    if (totalBytes >= PACED_BYTES_MIN && youngBytes >= (this.#isBusy ? BUSY_YOUNG_BYTES : YOUNG_BYTES)) {
+      this.#collect();
     }
     this.#quietChecks = Math.abs(totalBytes - this.#lastTotalBytes) > QUIET_BYTES ? 0 : this.#quietChecks + 1;
     this.#lastTotalBytes = totalBytes;
     return this.#quietChecks < QUIET_CHECKS ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
+  }
+
+  #collect(): void {
+    this.#heap.collectYoung();
+    this.#isBusy = this.#heap.busyShare() >= BUSY_SHARE_MAX;
+    if (this.#isBusy) this.#spareCollections = 0;
+    else {
+      this.#busyCollections = 0;
+      if (++this.#spareCollections % TRIM_EVERY_COLLECTIONS === 0) this.#heap.trim();
+    }
+    if (this.#isFullCollectionDue()) this.#startFullCollection();
+    ({ objectBytes: this.#oldObjectBytes, bufferBytes: this.#oldBufferBytes } = this.#heap.sizes());
   }
 
   #isFullCollectionDue(): boolean {
@@ -96,11 +116,13 @@ export class GarbagePacer {
     const grownBytes = this.#oldBufferBytes - this.#liveBufferBytes;
     // The cost of a full collection grows with the objects, so a larger heap must promise to free more.
     const worthBytes = Math.max(OLD_BYTES_MIN, this.#oldObjectBytes / 2, this.#liveBufferBytes * OLD_GROWTH_SHARE);
-    return grownBytes >= worthBytes && (this.#hasSpareTime || grownBytes >= this.#limitBytes * LIMIT_SHARE);
+    if (grownBytes < worthBytes) return false;
+    return this.#busyCollections < BURST_COLLECTIONS || grownBytes >= this.#limitBytes * LIMIT_SHARE;
   }
 
   #startFullCollection(): void {
     this.#isCollecting = true;
+    this.#busyCollections++;
     this.#heap.startFullCollection(() => {
       this.#isCollecting = false;
       this.#liveBufferBytes = Number.POSITIVE_INFINITY;

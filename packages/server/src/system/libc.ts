@@ -5,7 +5,7 @@
 
 import { closeSync } from "node:fs";
 import { constants } from "node:os";
-import { getSystemErrorMap } from "node:util";
+import { getSystemErrorMap, promisify } from "node:util";
 import koffi, { type LibraryHandle } from "koffi";
 
 export const libc: LibraryHandle = koffi.load(null);
@@ -38,6 +38,17 @@ export function lockDescriptor(descriptor: number): boolean {
   const error = lastError();
   if (error.errno === EAGAIN || error.errno === EACCES) return false;
   throw new Error("its file system has no file locks (fcntl)", { cause: error });
+}
+
+/**
+ * Returns a function that makes glibc return its free pages to the operating system, from a thread of Node's pool. On
+ * its own, glibc returns only the free memory above the last allocation in use.
+ *
+ * @throws Error with another C library.
+ */
+export function memoryTrimmer(): () => Promise<unknown> {
+  const mallocTrim = promisify(libc.func("int malloc_trim(size_t padding)").async);
+  return () => mallocTrim(0);
 }
 
 const AF_UNIX = 1;
