@@ -87,3 +87,22 @@ test("what a direct write does not take goes to the socket, and stays intact whi
     assert.equal(Buffer.concat(chunks).toString(), "abcdefghijkl");
   }
 });
+
+test("the slabs of a large write to a TLS socket are reused only once the write has succeeded", () => {
+  for (const error of [null, new Error("reset")]) {
+    const spares = new SlabPool();
+    let finish: (error: Error | null) => void = () => {};
+    const socket = new Duplex({
+      writev: (_all, done) => {
+        finish = done;
+      },
+    }).on("error", () => {});
+    const output = new Output(spares);
+    output.isReleasedByCallback = true;
+    for (let i = 0; i < 200; i++) output.append(Buffer.alloc(1000), 0, 1000);
+    output.flush(socket, false);
+    assert.equal(spares.take(), undefined);
+    finish(error);
+    assert.equal(spares.take() !== undefined, error === null);
+  }
+});

@@ -34,6 +34,11 @@ export class Output {
    */
   slab: Buffer = NO_BYTES;
   used = 0;
+  /**
+   * True if the socket has released a buffer by the time it calls the write's callback, as a TLS socket has. The slabs
+   * of a large response are then reused, instead of becoming garbage (bench/cluster-memory.ts).
+   */
+  isReleasedByCallback = false;
   #parts: Buffer[] = [];
   #partBytes = 0;
   /** The size of the next slab (write buffer) to allocate, based on the last slab that was handed to the socket. */
@@ -108,7 +113,9 @@ export class Output {
     this.#partBytes = 0;
     let mayContinue = true;
     socket.cork();
-    for (let i = 0; i < parts.length; i++) mayContinue = socket.write(parts[i]!);
+    const last = parts.length - 1;
+    const written = this.isReleasedByCallback ? this.#recyclerOfSealed() : undefined;
+    for (let i = 0; i <= last; i++) mayContinue = socket.write(parts[i]!, i === last ? written : undefined);
     socket.uncork();
     if (keepsNothing && socket.writableLength === 0) for (const slab of this.#sealed) this.#spares?.give(slab);
     this.#sealed.length = 0;
@@ -121,6 +128,15 @@ export class Output {
     this.#parts = [];
     this.#partBytes = 0;
     this.#sealed.length = 0;
+  }
+
+  /** Returns a write callback that takes over the slabs in `#sealed`, and returns them to the pool on success. */
+  #recyclerOfSealed(): ((error?: Error | null) => void) | undefined {
+    if (this.#sealed.length === 0) return undefined;
+    const slabs = this.#sealed.splice(0);
+    return (error) => {
+      if (!error) for (const slab of slabs) this.#spares?.give(slab);
+    };
   }
 
   #grow(bytes: number): void {

@@ -187,7 +187,7 @@ export interface AcceptedSocket {
   readonly isTcp?: boolean;
   /** Writes to the socket faster than `socket.write` does. Used only with `isTcp`, for HTTP/2. Default: none. */
   readonly directWrite?: DirectWrite;
-  /** True if the socket uses TLS. Default false. */
+  /** True for a Node TLS socket. Write buffers are then reused after the write's callback. Default false. */
   readonly isTls?: boolean;
   /**
    * The protocols served on the socket. With "http", gRPC calls are treated as ordinary HTTP requests. Default

@@ -65,6 +65,7 @@ export class ServerConnection extends Connection implements RequestConnection, C
     this.date = context.date;
     this.hooks = context.hooks;
     const { isTls = false, traffic = "grpc+http" } = accepted;
+    this.output.isReleasedByCallback = isTls;
     this.#plainHandler = traffic === "grpc" ? null : context.plainHandler;
     this.#heads = new HeadReader(context.router, this.decoder, limits, isTls, traffic !== "http");
     const settings: [number, number][] = [
