@@ -185,7 +185,14 @@ export class IndexCheckpointWriter {
   #save(): void {
     if (this.#writing !== null) return;
     const output = new Writer();
-    const task = this.#store.startCheckpoint((chunk) => output.raw(chunk, 0, chunk.length));
+    let task: CheckpointTask | null = null;
+    try {
+      task = this.#store.startCheckpoint((chunk) => output.raw(chunk, 0, chunk.length));
+    } catch (error) {
+      // Starting a checkpoint reads the newest record, which may be corrupt.
+      throwIfBroken(error);
+      this.#options.log.warn("cannot write the checkpoint of the key index", { path: this.#options.path, error });
+    }
     if (task === null) return;
     this.#writing = task;
     this.#savedRevision = this.#store.revision;
