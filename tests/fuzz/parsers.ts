@@ -33,6 +33,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   "storage-files": "mvcc/src/storage/corruption.property.test.ts",
   "storage-crashes": "mvcc/src/storage/crash.test.ts",
   "storage-compression": "mvcc/src/storage/compression.test.ts",
+  "storage-record-heads": "mvcc/src/storage/record-head.test.ts",
   "storage-restarts": "mvcc/src/store/store.test.ts",
   salvage: "member/src/salvage/readers.property.test.ts",
   "index-file": "member/src/state-machine/index-checkpoint.test.ts",
