@@ -222,6 +222,14 @@ export const MEMBERS: readonly KnownBug[] = [
     edits: [{ file: CHANGE, find: " || (!target.isSelf && target.activeMs === null)", put: "" }],
   },
   {
+    id: "pki-removal-forgotten",
+    fault: "A member that crashes after applying a removal restarts with the old configuration.",
+    losesData: false,
+    needsPki: true,
+    found: "p30:7.5s@faults.4.6.8-9,clients.4.6,revocations.3-4,members.2-3.6,thieves.7-8",
+    edits: [{ file: "member/src/consensus/consensus.ts", find: "this.#appends.saveCommitIndex();", put: "" }],
+  },
+  {
     id: "LI-06",
     fault: "The leader raises the cluster version as soon as one member is new enough.",
     losesData: false,

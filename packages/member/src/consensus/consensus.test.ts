@@ -8,6 +8,7 @@ import {
   type ConfState,
   Entry,
   EntryType,
+  encodeConfChange,
   type HardState,
   index,
   MemoryLogStorage,
@@ -788,6 +789,23 @@ test("a configuration change waits for a leader and is proposed then", () => {
     stored.map((each) => each.type),
     [EntryType.Normal, EntryType.ConfChange],
   );
+});
+
+test("the commit index of an applied configuration change is written to the WAL without waiting for another entry", () => {
+  for (const isCommittedOnArrival of [false, true]) {
+    const fixture = new Fixture([1n, 2n, 3n]);
+    const change = { id: 7n, type: ConfChangeType.RemoveNode, nodeId: 3n, context: new Uint8Array(0) };
+    fixture.onApply = () => void fixture.consensus.applyConfChange(change);
+    const entries = [new Entry(EntryType.ConfChange, term(1), index(1), encodeConfChange(change))];
+    fixture.step(MessageType.App, 2n, { term: term(1), entries, commit: index(isCommittedOnArrival ? 1 : 0) });
+    fixture.durable();
+    fixture.step(MessageType.Heartbeat, 2n, { term: term(1), commit: index(1) });
+    assert.deepEqual(fixture.consensus.confState.voters, [1n, 2n]);
+    assert.deepEqual(
+      fixture.saves.map(({ hardState }) => hardState!.commit),
+      isCommittedOnArrival ? [] : [1],
+    );
+  }
 });
 
 function appendsTo(fixture: Fixture, to: NodeId): string[] {

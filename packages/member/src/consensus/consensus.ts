@@ -274,6 +274,7 @@ export class Consensus {
   applyConfChange(change: ConfChange): ConfState {
     const confState = this.#raft.applyConfChange(change);
     this.#isSoleVoter = isSoleVoter(this.#raft.id, confState);
+    this.#appends.saveCommitIndex();
     return confState;
   }
 

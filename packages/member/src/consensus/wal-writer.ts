@@ -10,9 +10,11 @@ import {
   type Entry,
   type HardState,
   index,
+  LOCAL_APPEND_THREAD,
   type MemoryLogStorage,
   Message,
   MessageType,
+  NO_NODE,
   type Snapshot,
 } from "@quorate/raft";
 import type { SnapshotMark, Wal } from "@quorate/wal";
@@ -99,6 +101,10 @@ export class AppendBatcher {
   #writesSeen = 0;
   #lastProgressMs = 0;
   #hardState: HardState;
+  /** The commit index in the newest write. `#hardState` can have a higher one, for which the write was skipped. */
+  #writtenCommit: number;
+  /** True from {@link saveCommitIndex} until the next batch. */
+  #isCommitDue = false;
   #wasStalled = false;
   /**
    * The last acknowledgement that told Raft up to which index its log is durable. It is kept to filter out repeated
@@ -111,6 +117,7 @@ export class AppendBatcher {
     this.#options = options;
     this.#callbacks = callbacks;
     this.#hardState = options.storage.initialState().hardState;
+    this.#writtenCommit = this.#hardState.commit;
   }
 
   /** Term, vote and commit index of the newest write, which may still be in progress. */
@@ -155,6 +162,16 @@ export class AppendBatcher {
   }
 
   /**
+   * Makes the next `pump` write a commit index that covers all applied entries, even if there are no entries to write.
+   * Call when a configuration change is applied. A member that restarted with a lower commit index would return to the
+   * old configuration, and could wait forever for the vote of a member that was removed.
+   */
+  saveCommitIndex(): void {
+    this.#isCommitDue = true;
+    this.add(new Message(MessageType.StorageAppend, LOCAL_APPEND_THREAD, NO_NODE));
+  }
+
+  /**
    * Starts a WAL write with as many of Raft's queued requests as fit into one write. Does nothing if a write is already
    * in progress.
    */
@@ -168,15 +185,18 @@ export class AppendBatcher {
       const messages = this.#take();
       const hardState = this.#hardStateOf(messages);
       const changesVote = this.#changesVote(hardState);
+      const savesCommit = this.#isCommitDue && hardState.commit > this.#writtenCommit;
       const snapshot = messages[0]!.snapshot;
       this.#hardState = hardState;
-      if (snapshot === null && !changesVote && messages.every((each) => each.entries.length === 0)) {
+      this.#isCommitDue = false;
+      if (snapshot === null && !changesVote && !savesCommit && messages.every((each) => each.entries.length === 0)) {
         // Skip the WAL write: only the commit index has changed, and it need not be durable. The next write includes
         // the new commit index.
         this.#deliverResponses(messages);
         continue;
       }
       this.#saving = messages;
+      this.#writtenCommit = hardState.commit;
       this.#savingSinceMs = this.#options.clock.monotonicMs();
       if (snapshot === null) this.#options.wal.save(joinedEntries(messages), hardState, this.#onSaved);
       else this.#callbacks.installSnapshot(snapshot, hardState, () => this.#installed(snapshot));
