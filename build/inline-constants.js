@@ -38,7 +38,7 @@ function isInTemplate(source, at) {
 
 export const inlineConstants = {
   name: "inline-constants",
-  setup({ onLoad, onResolve }) {
+  setup({ onEnd, onLoad, onResolve }) {
     onLoad({ filter: /\.ts$/, namespace: "file" }, ({ path }) => {
       const { constants, rest } = splitConstants(readFileSync(path, "utf8"));
       return { contents: rest, loader: "ts", pluginData: constants };
@@ -51,5 +51,10 @@ export const inlineConstants = {
       pluginData,
     }));
     onLoad({ filter: /^/, namespace: "constants" }, ({ pluginData }) => ({ contents: pluginData }));
+    // A stray backtick misleads `isInTemplate`. An import that was put into a template's text survives bundling.
+    onEnd(({ outputFiles = [] }) => {
+      if (outputFiles.some(({ contents }) => Buffer.from(contents).includes(VIRTUAL)))
+        throw new Error("a constant inside a template literal was replaced: indent that line of the template");
+    });
   },
 };

@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
-import { splitConstants } from "./inline-constants.js";
+import { build } from "esbuild";
+import { inlineConstants, splitConstants } from "./inline-constants.js";
 
 test("constants that are computed from number literals move out, and every line keeps its number", () => {
   const { constants, rest } = splitConstants(
@@ -27,4 +31,13 @@ test("a declaration stays if it is local, mutable, part of a template, or depend
   ]) {
     assert.deepEqual(splitConstants(source), { constants: "", rest: source });
   }
+});
+
+test("the build fails if a stray backtick makes a template's text look like a declaration", async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "quorate-constants-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const entry = join(directory, "entry.ts");
+  writeFileSync(entry, 'export const quote = "`";\nexport const script = `\nconst QUOTED = 1;\n`;\n');
+  const options = { entryPoints: [entry], bundle: true, write: false, plugins: [inlineConstants] };
+  await assert.rejects(build({ ...options, logLevel: "silent" }), /inside a template literal/);
 });
