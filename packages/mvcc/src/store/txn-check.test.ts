@@ -13,6 +13,8 @@ const t = (success: OpInput[], failure: OpInput[] = []): OpInput => op(txn(succe
 const ACCEPTED: [string, OpInput[]][] = [
   ["nothing", []],
   ["different keys", [p("a"), p("b"), d("c"), d("d", "z")]],
+  ["keys with the same hash", [p("a"), p("\0a"), p("\0\0a")]],
+  ["long keys that differ only at their end", [p(`${"k".repeat(200)}a`), p(`${"k".repeat(200)}b`)]],
   ["overlapping deletes", [d("a"), d("a"), d("a", "z"), d("\0", "\0")]],
   ["a put just outside a deleted range", [p("b"), d("a", "b")]],
   ["a put of one key in both branches of one nested txn", [t([p("q")], [p("q")])]],
@@ -30,6 +32,9 @@ for (const [name, ops] of ACCEPTED) {
 
 const DUPLICATE: [string, OpInput[]][] = [
   ["put and put", [p("q"), p("q")]],
+  ["put and put with a range between them", [p("q"), p("r"), op(range("q")), p("q")]],
+  ["put and put after keys with the same hash", [p("a"), p("\0a"), p("q"), p("q")]],
+  ["put and put of a long key", [p("a"), p("k".repeat(200)), p("k".repeat(200))]],
   ["put and delete", [p("q"), d("q")]],
   ["delete and put", [d("q"), p("q")]],
   ["put within a deleted range", [p("b"), d("a", "c")]],

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { PassThrough } from "node:stream";
 import { type TestContext, test } from "node:test";
 import { directWriter, SharedReadBuffer } from "./socket-fast-path.ts";
 
@@ -69,4 +70,22 @@ test("a direct write to a destroyed socket writes nothing, even once its descrip
   accepted.destroy();
   await socketPair(t);
   assert.equal(write(Buffer.from("x"), 1), 0);
+});
+
+test("a socket without Node's private properties is read and written as usual", async () => {
+  const socket = new PassThrough() as unknown as Socket;
+  assert.equal(new SharedReadBuffer().attach(socket), false);
+  assert.equal(directWriter(socket)(Buffer.from("lost"), 4), 0);
+  socket.end("kept");
+  assert.equal(Buffer.concat(await socket.toArray()).toString(), "kept");
+});
+
+test("a direct write to a connection that the peer has reset takes nothing, and does not throw", async (t) => {
+  const { client, accepted } = await socketPair(t);
+  accepted.on("error", () => {});
+  const write = directWriter(accepted);
+  if (client.connecting) await once(client, "connect");
+  client.resetAndDestroy();
+  // The socket learns of the reset only in a later turn, so the kernel rejects one of these writes.
+  while (write(Buffer.from("x"), 1) === 1) assert.equal(accepted.destroyed, false);
 });
