@@ -159,6 +159,25 @@ test("an unreadable sector counts as corruption, but running out of file descrip
   assert.throws(() => collect(storage), { kind: "StorageDamaged", revisions: { first: 2, last: 11 } });
 });
 
+test("an unreadable sector fails only the reads of its own block, although reads look ahead", async () => {
+  const storages = new SimulatedStorages(1, FILE_BYTES);
+  await filled(storages);
+  const [path] = storages.files() as [string];
+  const { disk } = storages;
+  const badOffset = disk.contents(path).length - 10;
+  const open = disk.open.bind(disk);
+  disk.open = (opened, mode) => {
+    const file = open(opened, mode);
+    const read = (into: Uint8Array, length: number, position: number): number => {
+      if (position <= badOffset && badOffset < position + length) throw systemError("EIO", "read", path);
+      return file.read(into, length, position);
+    };
+    return opened === path ? { ...file, read } : file;
+  };
+  assert.throws(() => collect(storages.open()), { kind: "StorageDamaged", revisions: { first: 92, last: 101 } });
+  assert.deepEqual(unreadable(storages.open()), [92, 93, 94, 95, 96, 97, 98, 99, 100, 101]);
+});
+
 test("a missing or truncated file is detected at startup, and nothing is deleted", async () => {
   const info = (storages: SimulatedStorages, path: string): void =>
     storages.disk.open(path, "write").truncate(storages.disk.contents(path).length - 1);

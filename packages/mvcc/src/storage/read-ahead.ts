@@ -3,6 +3,7 @@
  * checksums.
  */
 import { NO_BYTES } from "@quorate/platform";
+import { StorageCorruptError } from "../backend/storage.ts";
 import type { RevisionFile } from "./revision-file.ts";
 
 const AHEAD_BYTES_MAX = 256 * 1024;
@@ -54,7 +55,14 @@ export class ReadAhead {
       this.#buffer = Buffer.allocUnsafeSlow(Math.max(sizeBytes, Math.min(2 * sizeBytes, AHEAD_BYTES_MAX)));
     }
     this.#file = null;
-    this.#fill(file, this.#buffer.subarray(0, sizeBytes), block);
+    try {
+      this.#fill(file, this.#buffer.subarray(0, sizeBytes), block);
+    } catch (error) {
+      if (!(error instanceof StorageCorruptError) || end === block + 1) throw error;
+      // The unreadable sector may belong to a later block, so the requested block is read by itself.
+      end = block + 1;
+      this.#fill(file, this.#buffer.subarray(0, file.offsetOf(end) - start), block);
+    }
     this.#file = file;
     this.#start = block;
     this.#end = end;
