@@ -265,6 +265,34 @@ test("a checkpoint of long keys is written in small pieces", () => {
   assert.equal(fixture.keysOfFile(), 60);
 });
 
+test("the history of a single key is written in small pieces, while the key keeps changing", () => {
+  const fixture = new Fixture();
+  const { disk, platform: timers, store } = fixture;
+  const key = Buffer.from("k");
+  const put = (): void => {
+    const write = store.begin();
+    write.put(key, 0, key.length, key, 0, 0, 0n);
+    write.commit();
+    fixture.backend.applied(store.revision, 1);
+  };
+  for (let i = 0; i < 60_000; i++) put();
+  let writes = 0;
+  disk.onCall = (call) => {
+    if (call === "writeDurably") writes++;
+    return null;
+  };
+  const callbacks = { whenFlushed: (done: () => void) => fixture.waiting.push(done), released: () => {} };
+  new IndexCheckpoint({ disk, path: PATH, timers, log: silentLog }).writerOf(store, callbacks).save();
+  do {
+    put();
+    disk.runPending();
+  } while (timers.runTurn());
+  fixture.turns();
+  fixture.flush();
+  assert.ok(writes >= 6, `${writes} writes`);
+  assert.equal(fixture.keysOfFile(), 1);
+});
+
 test("a broken invariant crashes the process, even while the checkpoint is read or written", () => {
   const fixture = new Fixture();
   fixture.put(60);

@@ -39,7 +39,7 @@ export class KeyIndexCheckpointError extends Error {
 /**
  * Writes a checkpoint of the key index: a saved copy that lets a member start without scanning every revision. The
  * writing is split into short steps (time slices). Between steps, revisions newer than the checkpoint's revision may be
- * added to the index.
+ * added to the index, but no revision may be removed.
  */
 export class CheckpointSave {
   readonly #slab: KeySlab;
@@ -61,6 +61,8 @@ export class CheckpointSave {
    */
   #lastKey: Buffer = Buffer.allocUnsafe(256);
   #lastKeyLength = 0;
+  /** The next revision node of the last key, if a step ended within that key's history; otherwise NONE. */
+  #nextNode: number = NONE;
   #isDone = false;
 
   constructor(
@@ -89,7 +91,8 @@ export class CheckpointSave {
       this.#crc = crc32(MAGIC);
       this.#write(MAGIC);
     }
-    let left = budget;
+    let left = budget - this.#saveRevisions(budget);
+    if (left <= 0) return false;
     let leaf = tree.seek(this.#lastKey, 0, this.#lastKeyLength) ? tree.seekPage : NONE;
     let index = tree.seekIndex;
     for (; leaf !== NONE; leaf = tree.nextLeaf(leaf)) {
@@ -97,7 +100,8 @@ export class CheckpointSave {
         const slot = tree.slotAt(leaf, index);
         const isLast = this.#slab.compare(slot, this.#lastKey, 0, this.#lastKeyLength, 0) === 0;
         if (isLast) continue;
-        left -= 1 + this.#saveKey(slot) + Math.floor(this.#slab.length(slot) / KEY_BYTES_PER_UNIT);
+        this.#saveKey(slot);
+        left -= 1 + this.#saveRevisions(left) + Math.floor(this.#slab.length(slot) / KEY_BYTES_PER_UNIT);
         if (left <= 0) {
           this.#remember(slot);
           return false;
@@ -118,28 +122,36 @@ export class CheckpointSave {
   }
 
   /**
-   * Writes one key and its revisions to the checkpoint file, and returns the number of revisions written. Skips the key
-   * if all its revisions are newer than the checkpoint's revision.
+   * Writes one key to the checkpoint file; {@link #saveRevisions} must follow. Skips the key if all its revisions are
+   * newer than the checkpoint's revision.
    */
-  #saveKey(slot: number): number {
+  #saveKey(slot: number): void {
     const nodes = this.#nodes;
     let first = this.#slab.newest(slot);
     while (first !== NONE && nodes.main(first) > this.#revision) first = nodes.older(first);
     let count = 0;
     for (let node = first; node !== NONE; node = nodes.older(node)) count++;
-    if (count === 0) return 0;
+    if (count === 0) return;
 
     const length = this.#slab.length(slot);
     const at = this.#reserve(KEY_HEADER_BYTES + length);
     this.#view.setUint32(at, length, true);
     this.#view.setUint32(at + 4, count, true);
     this.#slab.copyKey(slot, this.#block, at + KEY_HEADER_BYTES);
-    for (let node = first; node !== NONE; node = nodes.older(node)) {
-      const nodeAt = this.#reserve(SAVED_NODE_BYTES);
-      nodes.save(node, this.#view, nodeAt);
-    }
+    this.#nextNode = first;
     this.#keyCount++;
     this.#revisionCount += count;
+  }
+
+  /** Writes at most `limit` of the last key's remaining revisions, and returns how many it wrote. */
+  #saveRevisions(limit: number): number {
+    const nodes = this.#nodes;
+    let count = 0;
+    for (; this.#nextNode !== NONE && count < limit; count++) {
+      const at = this.#reserve(SAVED_NODE_BYTES);
+      nodes.save(this.#nextNode, this.#view, at);
+      this.#nextNode = nodes.older(this.#nextNode);
+    }
     return count;
   }
 

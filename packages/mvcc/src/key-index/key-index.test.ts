@@ -591,26 +591,6 @@ describe("checkpoint", () => {
       assert.deepEqual(Buffer.concat(chunks), expected);
     }
   });
-
-  test("a save interleaved with a compaction equals the compacted index after compacting it again", () => {
-    for (const [saveBudget, compactBudget] of [
-      [5, 30],
-      [60, 5],
-    ] as const) {
-      const index = sample(400);
-      const chunks: Buffer[] = [];
-      const saving = index.startSave(800, (chunk) => chunks.push(Buffer.from(chunk)));
-      let cursor = 0;
-      let isSaved = false;
-      while (!isSaved || cursor !== -1) {
-        isSaved = saving.slice(saveBudget);
-        if (cursor !== -1) cursor = index.compactSlice(600, cursor, compactBudget);
-      }
-      const copy = load(Buffer.concat(chunks));
-      compact(copy, 600);
-      assert.deepEqual(saved(copy), saved(index));
-    }
-  });
 });
 
 describe("against the reference model", () => {

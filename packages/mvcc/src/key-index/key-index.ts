@@ -566,8 +566,7 @@ export class KeyIndex {
   /**
    * Starts a {@link save} that runs in short steps, so that a large index does not block the event loop. The saved copy
    * contains the index as of `revision`, which must be at least the newest revision so far; later writes are excluded.
-   * If a compaction runs concurrently, only some of the saved keys are compacted, so the loaded index must be compacted
-   * again at the same revision.
+   * No compaction may run until the save is complete.
    */
   startSave(revision: number, write: (chunk: Uint8Array) => void): CheckpointSave {
     return new CheckpointSave(this.#slab, this.#tree, this.#nodes, revision, write);
