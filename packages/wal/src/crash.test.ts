@@ -181,6 +181,53 @@ test("every acknowledged save survives any sequence of crashes, kills and disk e
   assert.ok(interruptions > 100 && failures > 50, `${interruptions} interruptions, ${failures} failures`);
 });
 
+test("closing, reopening and limiting the spares between any two background operations loses nothing", () => {
+  let waits = 0;
+  for (let seed = 1; seed <= 15; seed++) {
+    const random = new SeededRandom(seed);
+    const pending: (() => void)[] = [];
+    const runOne = (): void => {
+      assert.ok(pending.length > 0, `seed ${seed}: a call hangs`);
+      pending.splice(random.below(pending.length), 1)[0]!();
+    };
+    const disk = new SimDisk({ random, defer: (end) => pending.push(end) });
+    disk.makeDirectory("/data");
+    disk.syncDirectory("/");
+    let wal = createWal(disk);
+    let twin: Twin = EMPTY;
+    for (let step = 0; step < 150; step++) {
+      const operation = draw(random, twin);
+      let outcome: Error | null | undefined;
+      operation.start(wal, (error) => {
+        outcome = error;
+      });
+      while (outcome === undefined) {
+        if (random.below(20) === 0) wal.keepSpares({ count: random.below(3), prepares: random.below(2) === 0 });
+        runOne();
+      }
+      assert.equal(outcome, null, `seed ${seed} step ${step}: ${operation.name}`);
+      twin = operation.outcomes.at(-1)!;
+      if (twin.mark !== null && random.below(3) === 0) wal.release(twin.mark.index);
+      if (random.below(8) > 0) continue;
+
+      let isClosed = false;
+      wal.close(() => {
+        isClosed = true;
+      });
+      if (!isClosed) waits++;
+      while (!isClosed) runOne();
+      const paths = disk.paths();
+      while (pending.length > 0) runOne();
+      assert.deepEqual(disk.paths(), paths, "a closed WAL leaves its directory alone");
+      if (random.below(2) === 0) disk.crash();
+      const opened = openWal(disk);
+      assert.ok(isSame(opened.replay, twin), `seed ${seed} step ${step}`);
+      wal = opened.wal;
+    }
+  }
+  assert.ok(waits > 10, `${waits} closes had to wait`);
+});
+
 // covers: WA-08, WA-10
 test("an error in any disk call makes the WAL unusable but loses nothing, and the WAL works after reopening", () => {
   for (const code of ["ENOSPC", "EIO"]) {
