@@ -25,6 +25,7 @@ class Fixture {
   readonly store = { revision: 77 };
   readonly auth = { isEnabled: false, rolesOf: () => [] };
   readonly #auditor: CallAuditor;
+  readonly #nextTurn: (() => void)[] = [];
 
   constructor(reads: AuditedReads = "none", isRequired = false) {
     const clock = { wallMs: () => this.nowMs, monotonicMs: () => this.nowMs };
@@ -33,7 +34,7 @@ class Fixture {
       reads,
       isRequired,
       clock,
-      timers: { nextTurn: (run) => run() },
+      timers: { nextTurn: (run) => void this.#nextTurn.push(run) },
       queue: this.queue,
       isOutputFailing: () => false,
     });
@@ -42,8 +43,9 @@ class Fixture {
     this.#auditor = new CallAuditor(this.trail, member as never, () => connection, {});
   }
 
-  /** Removes the queued lines, as the writer does, and checks that they are printable ASCII. */
+  /** Ends the turn, removes the queued lines as the writer does, and checks that they are printable ASCII. */
   lines(): Line[] {
+    for (const run of this.#nextTurn.splice(0)) run();
     return this.queue.take().flatMap((batch) => {
       const text = batch.bytes.toString("latin1", 0, batch.length);
       this.queue.release(batch);
@@ -56,19 +58,18 @@ class Fixture {
   }
 
   /** Runs one call, by default of the KV service, and returns its lines. */
-  call(
-    name: string,
-    request: Uint8Array,
-    status = { code: 0, message: "" },
-    run?: (record: CallRecord) => void,
-  ): Line[] {
+  call(...args: Parameters<Fixture["callInTurn"]>): Line[] {
+    this.callInTurn(...args);
+    return this.lines();
+  }
+
+  callInTurn(name: string, request: Uint8Array, status = { code: 0, message: "" }, run?: (record: CallRecord) => void) {
     const path = name.startsWith("/") ? name : `/etcdserverpb.KV/${name}`;
     const call = { path, connection: {}, owner: null, state: "nobody", metadata: () => "" } as unknown as ObservedCall;
     this.#auditor.callStarted(call);
     this.#auditor.messageReceived(call.path, request.length, call, request, 0);
     run?.(call.audit as CallRecord);
     this.#auditor.callEnded(call, status.code, status.message);
-    return this.lines();
   }
 }
 
@@ -112,6 +113,26 @@ test("the fast path writes the same line as the general one", () => {
     fixture.nowMs = 1.7e12 + 7 * (i >> 1);
     compare(`${" ".repeat(i % 5)}${String.fromCharCode(i / 5)}`.padEnd(5, "~"), i + 1);
   }
+});
+
+test("the lines of one turn keep their order, whichever path writes them, and every slot is released", () => {
+  const fixture = new Fixture();
+  for (let turn = 0; turn < 20; turn++) {
+    const expected: [string, number][] = [];
+    for (let i = 0; i < 700; i++) {
+      // A key with a quote takes the general path.
+      const key = `${i % 311 === 5 ? '"' : ""}${turn}/${i}/`.padEnd(120, "k");
+      expected.push([key, ++fixture.store.revision]);
+      fixture.callInTurn("Put", PutRequest.encode({ key: bytes(key) }));
+      fixture.callInTurn("Range", PutRequest.encode({ key: bytes(key) }));
+    }
+    assert.deepEqual(
+      fixture.lines().map(({ key, revision }) => [key, revision]),
+      expected,
+    );
+  }
+  const request = PutRequest.encode({ key: bytes("k".repeat(126)) });
+  for (let i = 0; i < 8192 - 32; i++) assert.ok(fixture.trail.slots.take(true, request, 0, request.length) >= 0);
 });
 
 test("a long key is truncated at a character, with its length", () => {

@@ -11,10 +11,10 @@
 import type { Clock, Timers } from "@quorate/platform";
 import type { AuditKind } from "./audited-methods.ts";
 import { type AuditFields, fieldsText, quoted } from "./json-fields.ts";
-import type { KeySlots } from "./key-slots.ts";
+import { KeySlots } from "./key-slots.ts";
 import type { LineQueue } from "./line-queue.ts";
 import type { Verdict } from "./outcomes.ts";
-import { PLAIN_REVISION_MIN, PlainLines } from "./plain-lines.ts";
+import { PLAIN_REVISION_MIN, PLAIN_SUBJECT_BYTES_MAX, PlainLines } from "./plain-lines.ts";
 import { type AuditedReads, ReadSelection } from "./read-selection.ts";
 import { RejectionLimiter } from "./rejection-limiter.ts";
 
@@ -24,8 +24,6 @@ const REFUSING_BACKLOG_BYTES = 8 * MEBIBYTE;
 const BACKLOG_BYTES_MAX = 16 * MEBIBYTE;
 /** A required log keeps the lines of the requests that it has admitted. This covers the limit on pending proposals. */
 const REQUIRED_BACKLOG_BYTES_MAX = 256 * MEBIBYTE;
-/** The number of fast-path lines (key-slots.ts) that may share one reading of the clock. */
-const LINES_PER_TIME = 256;
 const SUMMARY_MS = 1000;
 
 /** The remote end of a connection. */
@@ -80,6 +78,8 @@ export interface AuditTrailOptions {
 export class AuditTrail {
   readonly reads: ReadSelection;
   readonly isRequired: boolean;
+  /** The keys of the plain requests that are in progress, for {@link recordPlain}. */
+  readonly slots: KeySlots = new KeySlots();
   /** The numbers of lines that were queued, dropped for lack of room, and suppressed by the limit on rejections. */
   lineCount = 0;
   droppedCount = 0;
@@ -101,18 +101,16 @@ export class AuditTrail {
   /** The start of a line, for the millisecond `#timeMs`. */
   #timeText = "";
   #timeMs = Number.NaN;
-  /** How many more plain lines may use the last reading of the clock. The next event-loop turn resets it. */
-  #timeUsesLeft = 0;
-  #isExpiryScheduled = false;
-  readonly #expireTime = (): void => {
-    this.#timeUsesLeft = 0;
-    this.#isExpiryScheduled = false;
+  #isFlushScheduled = false;
+  readonly #scheduledFlush = (): void => {
+    this.#isFlushScheduled = false;
+    this.flush();
   };
 
   constructor(options: AuditTrailOptions) {
     this.#options = options;
     this.#queue = options.queue;
-    this.#plainLines = new PlainLines(options.queue, (timeMs) => this.#startOf(timeMs));
+    this.#plainLines = new PlainLines(options.queue, this.slots, (timeMs) => this.#startOf(timeMs));
     this.#clock = options.clock;
     this.reads = new ReadSelection(options.reads);
     this.isRequired = options.isRequired;
@@ -146,17 +144,23 @@ export class AuditTrail {
 
   /**
    * Logs a successful request for the key in `slot`, as {@link record} would. `subject` holds the bytes of
-   * {@link subjectText}, followed by `,"key":"`. Returns false, and logs nothing, if the output lags or the
-   * revision is below {@link PLAIN_REVISION_MIN}.
+   * {@link subjectText}, followed by `,"key":"`. Takes over the slot. Returns false, and does neither, if the output lags,
+   * the revision is below {@link PLAIN_REVISION_MIN} or the subject is very long.
    *
-   * Hot path: bench/audit-log.ts. The lines of one event-loop turn share a reading of the clock.
+   * Hot path: bench/audit-log.ts. The line reaches the queue in the next event-loop turn at the latest, and before any
+   * later line.
    */
-  recordPlain(subject: Uint8Array, slots: KeySlots, slot: number, revision: number): boolean {
-    if (this.#queue.backlogBytes >= MINOR_BACKLOG_BYTES || revision < PLAIN_REVISION_MIN) return false;
-    if (this.#timeUsesLeft-- <= 0) this.#shareTime();
-    this.#plainLines.add(subject, slots, slot, revision);
+  recordPlain(subject: Uint8Array, slot: number, revision: number): boolean {
+    if (revision < PLAIN_REVISION_MIN || subject.length > PLAIN_SUBJECT_BYTES_MAX) return false;
+    if (this.#plainLines.isEmpty && !this.#beginBatch()) return false;
+    this.#plainLines.add(subject, slot, revision);
     this.lineCount++;
     return true;
+  }
+
+  /** Moves the lines of {@link recordPlain} into the queue now. */
+  flush(): void {
+    this.#plainLines.flush();
   }
 
   /** Logs a line about the log itself. `moreText` holds formatted fields. Such a line is never dropped. */
@@ -187,6 +191,7 @@ export class AuditTrail {
   }
 
   #add(line: string): void {
+    this.flush();
     this.#queue.add(line);
     this.lineCount++;
   }
@@ -199,12 +204,13 @@ export class AuditTrail {
     this.lastDroppedMs = this.#timeMs;
   }
 
-  #shareTime(): void {
+  /** Begins a batch of plain lines. Returns false if the output lags. */
+  #beginBatch(): boolean {
+    if (this.#queue.backlogBytes >= MINOR_BACKLOG_BYTES) return false;
     this.#plainLines.setTime(Math.floor(this.#clock.wallMs()));
-    this.#timeUsesLeft = LINES_PER_TIME - 1;
-    if (this.#isExpiryScheduled) return;
-    this.#isExpiryScheduled = true;
-    this.#options.timers.nextTurn(this.#expireTime);
+    if (!this.#isFlushScheduled) this.#options.timers.nextTurn(this.#scheduledFlush);
+    this.#isFlushScheduled = true;
+    return true;
   }
 
   #updateTime(): void {

@@ -12,7 +12,7 @@ import { LocalCall } from "../services/locks/in-process-calls.ts";
 import type { AuditTrail, Via } from "./audit-trail.ts";
 import { AUDITED_METHODS, type AuditedMethod } from "./audited-methods.ts";
 import { type AuditedConnection, type AuditedState, authMethodOf, CallRecord } from "./call-record.ts";
-import { KEY_OFFSET, KeySlots, NO_SLOT } from "./key-slots.ts";
+import { KEY_OFFSET, type KeySlots, NO_SLOT } from "./key-slots.ts";
 import { AUDIT_UNAVAILABLE } from "./outcomes.ts";
 import { auditOf } from "./request-audit.ts";
 
@@ -35,7 +35,7 @@ export class CallAuditor implements RpcHooks {
   readonly #next: RpcHooks;
   readonly #authenticator: Authenticator;
   readonly #connectionOf: (peer: ServerPeer) => AuditedConnection;
-  readonly #slots = new KeySlots();
+  readonly #slots: KeySlots;
   /** One-entry caches: consecutive calls usually have the same method and connection. */
   #lastPath = "";
   #lastMethod: AuditedMethod = PUT_METHOD;
@@ -50,6 +50,7 @@ export class CallAuditor implements RpcHooks {
     next: RpcHooks,
   ) {
     this.#trail = trail;
+    this.#slots = trail.slots;
     this.#next = next;
     this.#connectionOf = connectionOf;
     this.#authenticator = new Authenticator(member);
@@ -98,24 +99,34 @@ export class CallAuditor implements RpcHooks {
 
   #plainCallEnded(call: ObservedCall, slot: number, code: number, message: string): void {
     call.audit = undefined;
-    if (slot === NO_SLOT) return this.#ended(call, this.#recordOf(call, "grpc"), code, message);
-    const slots = this.#slots;
-    if (code !== StatusCode.Ok || !this.#logPlain(call, slot)) {
-      const record = this.#recordOf(call, "grpc");
-      record.received(slots.bytes, slot, slot + KEY_OFFSET + slots.keyLength(slot));
-      this.#ended(call, record, code, message);
-    }
-    slots.release(slot);
+    if (slot !== NO_SLOT && code === StatusCode.Ok && this.#logPlain(call, slot)) return;
+    this.#ended(call, this.#recordOfSlot(call, slot), code, message);
   }
 
-  /** Logs a successful plain call if it is selected. Returns false if the line needs a {@link CallRecord} after all. */
+  /** Returns the record of a plain call, and releases its slot, if it has one. */
+  #recordOfSlot(call: ObservedCall, slot: number): CallRecord {
+    const record = this.#recordOf(call, "grpc");
+    if (slot === NO_SLOT) return record;
+    const slots = this.#slots;
+    record.received(slots.bytes, slot, slot + KEY_OFFSET + slots.keyLength(slot));
+    slots.release(slot);
+    return record;
+  }
+
+  /**
+   * Logs a successful plain call if it is selected, and gives up its slot. Returns false, and keeps the slot, if the line
+   * needs a {@link CallRecord} after all.
+   */
   #logPlain(call: ObservedCall, slot: number): boolean {
     const method = this.#methodOf(call);
-    if (method !== PUT_METHOD && this.#trail.reads.isNone) return true;
+    if (method !== PUT_METHOD && this.#trail.reads.isNone) {
+      this.#slots.release(slot);
+      return true;
+    }
     const user = userOf(call);
     const subject = this.#connection(call).subjectOf(method, user, authMethodOf(asServerCall(call), user));
     // A put's response is sent before the next entry is applied, so the store is at the put's revision.
-    return this.#trail.recordPlain(subject, this.#slots, slot, this.state.revision());
+    return this.#trail.recordPlain(subject, slot, this.state.revision());
   }
 
   #ended(call: ObservedCall, record: CallRecord, code: number, message: string): void {

@@ -30,6 +30,9 @@ export class KeySlots {
   /** The page that is being filled, and the offset in `bytes` of its next slot. */
   #page = 0;
   #nextSlot = 0;
+  /** The buffer of the last request, and a view of it. Consecutive requests usually arrive in the same buffer. */
+  #source: Uint8Array = this.bytes;
+  #sourceView: DataView = this.view;
 
   /**
    * Copies the key of the PutRequest or RangeRequest in `buffer[start, end)`, and returns its slot. Returns
@@ -47,8 +50,9 @@ export class KeySlots {
     bytes[slot + 1] = length;
     let from = start + KEY_OFFSET;
     let to = slot + KEY_OFFSET;
+    const source = buffer === this.#source ? this.#sourceView : this.#viewOf(buffer);
     for (; from + 4 <= keyEnd; from += 4, to += 4) {
-      const word = buffer[from]! | (buffer[from + 1]! << 8) | (buffer[from + 2]! << 16) | (buffer[from + 3]! << 24);
+      const word = source.getInt32(from, true);
       if (!isPlainWord(word)) return NO_SLOT;
       view.setInt32(to, word, true);
     }
@@ -69,6 +73,12 @@ export class KeySlots {
   release(slot: number): void {
     const page = slot >> PAGE_SHIFT;
     if (--this.#counts[page]! === 0 && page !== this.#page) this.#freePages.push(page);
+  }
+
+  #viewOf(buffer: Uint8Array): DataView {
+    this.#source = buffer;
+    this.#sourceView = new DataView(buffer.buffer, buffer.byteOffset, buffer.length);
+    return this.#sourceView;
   }
 
   /** Starts to fill an empty page. Returns false if there is none. */

@@ -1,10 +1,10 @@
 /**
  * Holds audit lines in reused buffers until they are written. A line never spans two buffers.
  *
- *   reserve, fill `bytes`, advance `used` ─▶ full buffers ── take ─▶ being written ── release ─▶ spare buffers
+ *   add ─▶ full buffers ── take ─▶ being written ── release ─▶ spare buffers
  */
 
-/** Whole lines in `bytes[0, length)`. */
+/** Whole lines in `bytes[0, length)`. `bytes` begins at a page boundary, as direct I/O requires. */
 export interface Batch {
   readonly bytes: Buffer;
   readonly length: number;
@@ -17,8 +17,6 @@ export class LineQueue {
   /** The buffer that takes the next line, at the offset `used`. */
   bytes: Buffer = EMPTY;
   used = 0;
-  /** A view of `bytes`. */
-  view: DataView = new DataView(new ArrayBuffer(0));
   readonly #full: Batch[] = [];
   readonly #spares: Buffer[] = [];
   /** The bytes in batches that are full or being written. */
@@ -40,22 +38,25 @@ export class LineQueue {
   }
 
   /** Makes sure that `bytes` has room for `sizeBytes` more. */
-  reserve(sizeBytes: number): void {
+  #reserve(sizeBytes: number): void {
     if (this.used + sizeBytes <= this.bytes.length) return;
     const isBatchFull = this.used > 0;
     this.#seal();
-    this.bytes =
-      sizeBytes > BUFFER_BYTES
-        ? Buffer.allocUnsafeSlow(sizeBytes)
-        : (this.#spares.pop() ?? Buffer.allocUnsafeSlow(BUFFER_BYTES));
-    this.view = new DataView(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length);
+    this.bytes = sizeBytes > BUFFER_BYTES ? pageAligned(sizeBytes) : (this.#spares.pop() ?? pageAligned(BUFFER_BYTES));
     this.#onLines(isBatchFull);
   }
 
   /** Adds a line of ASCII text, which ends with its line feed. */
   add(line: string): void {
-    this.reserve(line.length);
+    this.#reserve(line.length);
     this.used += this.bytes.write(line, this.used, "latin1");
+  }
+
+  /** Adds a copy of whole lines. */
+  addBytes(lines: Uint8Array): void {
+    this.#reserve(lines.length);
+    this.bytes.set(lines, this.used);
+    this.used += lines.length;
   }
 
   /** Removes and returns the lines so far, oldest first. They count as backlog until {@link release}. */
@@ -84,3 +85,8 @@ export class LineQueue {
 }
 
 const EMPTY: Buffer = Buffer.alloc(0);
+
+/** Allocates a buffer that begins at a page boundary. V8 allocates a resizable ArrayBuffer in whole pages. */
+export function pageAligned(sizeBytes: number): Buffer {
+  return Buffer.from(new ArrayBuffer(sizeBytes, { maxByteLength: sizeBytes }), 0, sizeBytes);
+}

@@ -1,11 +1,12 @@
 /**
  * Writes the lines of successful plain requests (key-slots.ts) without allocating. Consecutive lines differ only in
- * their milliseconds, their key and the last two digits of their revision, so the rest is kept formatted:
+ * their key and the last two digits of their revision, so the rest is kept formatted:
  *
  *   {"time":"…","member":"…",…,"key":"   app/k   ","outcome":"ok","revision":123   45}\n
  *   └────────────── head ────────────┘   └ key ┘ └─────────── tail ────────────┘
  *
- * Hot path: bench/audit-log.ts.
+ * Lines are formatted in batches, into a small buffer that stays in the CPU's cache. A line that is formatted between
+ * two entries of the Raft log, straight into the queue, costs more than twice as much. Hot path: bench/audit-log.ts.
  */
 import { NO_BYTES } from "@quorate/platform";
 import { KEY_OFFSET, type KeySlots } from "./key-slots.ts";
@@ -13,9 +14,17 @@ import type { LineQueue } from "./line-queue.ts";
 
 /** The lowest revision that has the two digits with which a plain line ends. */
 export const PLAIN_REVISION_MIN = 10;
+/** The size of the longest subject of a plain line. */
+export const PLAIN_SUBJECT_BYTES_MAX = 4096;
+/** The most lines in a batch. They share one reading of the clock. */
+const BATCH_LINES = 256;
+/** The formatted lines are moved to the queue when they have this size. */
+const FORMATTED_BYTES = 8192;
 const TAIL_START = '","outcome":"ok","revision":';
-/** Room for the tail with the digits of 2^53, the line's end, and the excess of {@link copyWords}. */
-const TAIL_BYTES_MAX = 56;
+/** Room for the tail with the digits of 2^53. */
+const TAIL_BYTES = 48;
+/** Room for a line without its start: the subject, the key, the tail and the line's end. */
+const LINE_REST_BYTES_MAX = PLAIN_SUBJECT_BYTES_MAX + 128 + TAIL_BYTES + 4;
 /** The characters "00}\n" as a little-endian word. */
 const LINE_END = 0x0a7d3030;
 /** The characters "000Z" as a little-endian word, and their offset in a line. */
@@ -24,75 +33,125 @@ const MILLISECONDS_OFFSET = '{"time":"2000-01-01T00:00:00.'.length;
 
 export class PlainLines {
   readonly #queue: LineQueue;
+  readonly #slots: KeySlots;
   readonly #startOf: (timeMs: number) => string;
-  /** The start of a line for the whole second `#second`, and the word that replaces its milliseconds. */
-  #start: Uint8Array = NO_BYTES;
+  /** The lines that wait to be formatted. */
+  #count = 0;
+  readonly #subjects = new Array<Uint8Array>(BATCH_LINES).fill(NO_BYTES);
+  readonly #keySlots = new Int32Array(BATCH_LINES);
+  readonly #revisions = new Float64Array(BATCH_LINES);
+  /** The start of a line, up to its subject. It is formatted once for each second. */
+  #start: Buffer = NO_BYTES;
   #second = Number.NaN;
-  #milliseconds = MILLISECONDS;
-  /** The last line's subject. `#head` is `#start` and that subject, or null until a second line shares them. */
-  #subject: Uint8Array = NO_BYTES;
-  #head: Uint8Array | null = null;
-  readonly #tail = Buffer.alloc(TAIL_BYTES_MAX, TAIL_START);
-  readonly #tailView = new DataView(this.#tail.buffer, this.#tail.byteOffset, TAIL_BYTES_MAX);
+  #formatted: Uint8Array = NO_BYTES;
+  #formattedView: DataView = new DataView(new ArrayBuffer(0));
+  /** All its bytes are below 0x7f, as are those of a key, so no word of either is a NaN, whose bits may change. */
+  readonly #tail = new DataView(Buffer.alloc(TAIL_BYTES, TAIL_START).buffer);
   #tailLength = TAIL_START.length;
   /** The revision that `#tail` stands for, with zeros as its last two digits. */
   #tailRevision = 0;
 
   /** `startOf` returns the text of a line up to its subject, for a wall time. */
-  constructor(queue: LineQueue, startOf: (timeMs: number) => string) {
+  constructor(queue: LineQueue, slots: KeySlots, startOf: (timeMs: number) => string) {
     this.#queue = queue;
+    this.#slots = slots;
     this.#startOf = startOf;
   }
 
-  /** Sets the wall time of the following lines, in whole milliseconds. */
-  setTime(timeMs: number): void {
-    const second = Math.floor(timeMs / 1000);
-    const rest = (timeMs - second * 1000) | 0;
-    this.#milliseconds = MILLISECONDS + ((rest / 100) | 0) + ((((rest / 10) | 0) % 10) << 8) + ((rest % 10) << 16);
-    if (second === this.#second) return;
-    this.#second = second;
-    this.#start = Buffer.from(this.#startOf(timeMs), "latin1");
-    this.#head = null;
+  /** True if no line waits to be formatted. The time may then be set. */
+  get isEmpty(): boolean {
+    return this.#count === 0;
   }
 
-  /** Queues a line. `subject` is kept, and must never change. */
-  add(subject: Uint8Array, slots: KeySlots, slot: number, revision: number): void {
-    const queue = this.#queue;
+  /** Sets the wall time of the next batch, in whole milliseconds. */
+  setTime(timeMs: number): void {
+    const second = Math.floor(timeMs / 1000);
+    if (second !== this.#second) this.#beginSecond(second);
+    const rest = (timeMs - second * 1000) | 0;
+    const digits = ((rest / 100) | 0) + ((((rest / 10) | 0) % 10) << 8) + ((rest % 10) << 16);
+    this.#start.writeInt32LE(MILLISECONDS + digits, MILLISECONDS_OFFSET);
+  }
+
+  /**
+   * Adds a line, and takes over its slot. `subject` is kept, and must never change. The line reaches the queue with the
+   * next {@link flush}, or when {@link BATCH_LINES} lines are waiting.
+   */
+  add(subject: Uint8Array, slot: number, revision: number): void {
+    const i = this.#count++;
+    this.#subjects[i] = subject;
+    this.#keySlots[i] = slot;
+    this.#revisions[i] = revision;
+    if (i === BATCH_LINES - 1) this.flush();
+  }
+
+  /** Formats the waiting lines into the queue, and releases their slots. */
+  flush(): void {
+    for (let i = 0; i < this.#count; ) i = this.#formatFrom(i);
+    this.#count = 0;
+  }
+
+  /** Queues some waiting lines from number `first` on. Returns the number of the next line. */
+  #formatFrom(first: number): number {
+    const count = this.#count;
+    const slots = this.#slots;
+    const keys = slots.view;
     const start = this.#start;
-    const keyLength = slots.keyLength(slot);
-    const headLength = start.length + subject.length;
-    queue.reserve(headLength + keyLength + TAIL_BYTES_MAX);
-    const { bytes, view, used } = queue;
-    if (subject === this.#subject) {
-      this.#head ??= Buffer.concat([start, subject]);
-      bytes.set(this.#head, used);
-    } else {
-      this.#subject = subject;
-      this.#head = null;
-      bytes.set(start, used);
-      bytes.set(subject, used + start.length);
+    const bytes = this.#formatted;
+    const view = this.#formattedView;
+    const tail = this.#tail;
+    // `head` is the start and `subject` in an earlier line of `bytes`, or null until a second line shares them.
+    let subject: Uint8Array = NO_BYTES;
+    let head: Uint8Array | null = null;
+    let headAt = 0;
+    let headLength = 0;
+    let at = 0;
+    let i = first;
+    for (; i < count && at < FORMATTED_BYTES; i++) {
+      if (this.#subjects[i] === subject) {
+        head ??= new Uint8Array(bytes.buffer, headAt, headLength);
+        bytes.set(head, at);
+      } else {
+        subject = this.#subjects[i]!;
+        head = null;
+        headAt = at;
+        headLength = start.length + subject.length;
+        bytes.set(start, at);
+        bytes.set(subject, at + start.length);
+      }
+      at += headLength;
+      // Key and tail are copied in whole words. What follows overwrites the excess.
+      const slot = this.#keySlots[i]!;
+      const keyLength = slots.keyLength(slot);
+      for (let k = 0; k < keyLength; k += 8)
+        view.setFloat64(at + k, keys.getFloat64(slot + KEY_OFFSET + k, true), true);
+      at += keyLength;
+      slots.release(slot);
+      const revision = this.#revisions[i]!;
+      if (revision < this.#tailRevision || revision >= this.#tailRevision + 100) this.#formatTail(revision);
+      for (let k = 0; k < this.#tailLength; k += 8) view.setFloat64(at + k, tail.getFloat64(k, true), true);
+      at += this.#tailLength;
+      const rest = (revision - this.#tailRevision) | 0;
+      const tens = (rest / 10) | 0;
+      view.setInt32(at, LINE_END + tens + ((rest - 10 * tens) << 8), true);
+      at += 4;
     }
-    view.setInt32(used + MILLISECONDS_OFFSET, this.#milliseconds, true);
-    if (revision < this.#tailRevision || revision >= this.#tailRevision + 100) this.#formatTail(revision);
-    let at = copyWords(slots.view, slot + KEY_OFFSET, keyLength, view, used + headLength);
-    at = copyWords(this.#tailView, 0, this.#tailLength, view, at);
-    const rest = (revision - this.#tailRevision) | 0;
-    const tens = (rest / 10) | 0;
-    view.setInt32(at, LINE_END + tens + ((rest - 10 * tens) << 8), true);
-    queue.used = at + 4;
+    this.#queue.addBytes(new Uint8Array(bytes.buffer, 0, at));
+    return i;
+  }
+
+  #beginSecond(second: number): void {
+    this.#second = second;
+    this.#start = Buffer.from(this.#startOf(second * 1000), "latin1");
+    const sizeBytes = FORMATTED_BYTES + this.#start.length + LINE_REST_BYTES_MAX;
+    if (this.#formatted.length >= sizeBytes) return;
+    this.#formatted = new Uint8Array(sizeBytes);
+    this.#formattedView = new DataView(this.#formatted.buffer);
   }
 
   #formatTail(revision: number): void {
+    const digits = String(revision);
     this.#tailRevision = revision - (revision % 100);
-    this.#tailLength = TAIL_START.length + this.#tail.write(String(revision).slice(0, -2), TAIL_START.length, "latin1");
+    this.#tailLength = TAIL_START.length + digits.length - 2;
+    for (let i = 0; i < digits.length - 2; i++) this.#tail.setUint8(TAIL_START.length + i, digits.charCodeAt(i));
   }
-}
-
-/**
- * Copies `length` bytes, and up to seven more, which the caller overwrites. Returns the offset after the `length`. The
- * bytes must be below 0x7f, so that no word is a NaN, whose bits may change.
- */
-function copyWords(from: DataView, start: number, length: number, to: DataView, at: number): number {
-  for (let i = 0; i < length; i += 8) to.setFloat64(at + i, from.getFloat64(start + i, true), true);
-  return at + length;
 }

@@ -66,7 +66,10 @@ export class AuditLog implements AuditView {
   readonly #intervals: Intervals;
   readonly #connections = new WeakMap<ServerPeer, AuditedConnection>();
   readonly #reopen = (): void => this.#writer.reopen();
-  readonly #writeAtExit = (): void => this.#writer.writeAtExit();
+  readonly #writeAtExit = (): void => {
+    this.#trail.flush();
+    this.#writer.writeAtExit();
+  };
   /** The number of dropped lines when the current failure or lag was logged; null while there is none. */
   #droppedBefore: number | null = null;
   #droppedAtCheck = 0;

@@ -4,6 +4,7 @@ import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { pageAligned } from "@quorate/member/audit";
 import { DirectAppender } from "./direct-appender.ts";
 
 /** Returns an appender for a new file, or skips the test and returns null if the system has no direct I/O. */
@@ -17,9 +18,13 @@ async function appenderOf(t: TestContext) {
     await file.close();
     rmSync(directory, { recursive: true });
   });
-  if ((await appender.append(Buffer.from("first\n"))) !== null) return { path, appender };
+  if ((await appender.append(batchOf("first\n"))) !== null) return { path, appender };
   t.skip("the temporary directory has no direct I/O");
   return null;
+}
+
+function batchOf(text: string): Buffer {
+  return pageAligned(text.length).fill(text);
 }
 
 function linesOf(path: string): string[] {
@@ -40,7 +45,7 @@ test("batches of any size arrive once and as whole lines, between the lines of a
         expected.push("other");
       }
       const line = "x".repeat(sizeBytes - 1);
-      assert.deepEqual(await appender.append(Buffer.from(`${line}\n`)), { lineBytes: sizeBytes, cutPaddingBytes: 0 });
+      assert.deepEqual(await appender.append(batchOf(`${line}\n`)), { lineBytes: sizeBytes, cutPaddingBytes: 0 });
       expected.push(line);
     }
   }
@@ -52,7 +57,7 @@ test("a file that ends between two sectors of a page is padded to the end of a p
   if (fixture === null) return;
   const { path, appender } = fixture;
   appendFileSync(path, `${"x".repeat(511)}\n`);
-  await appender.append(Buffer.from("second\n"));
+  await appender.append(batchOf("second\n"));
   assert.equal(statSync(path).size, 2 * 4096);
 });
 
@@ -62,15 +67,6 @@ test("batches follow a file that was truncated and renamed", async (t) => {
   const { path, appender } = fixture;
   truncateSync(path);
   renameSync(path, `${path}.1`);
-  await appender.append(Buffer.from("second\n"));
+  await appender.append(batchOf("second\n"));
   assert.deepEqual(linesOf(`${path}.1`), ["second", ""]);
-});
-
-test("a batch that is too large is left to the caller", async (t) => {
-  const fixture = await appenderOf(t);
-  if (fixture === null) return;
-  const { path, appender } = fixture;
-  const { size } = statSync(path);
-  assert.equal(await appender.append(Buffer.alloc(512 * 1024 + 1, "\n")), null);
-  assert.equal(statSync(path).size, size);
 });

@@ -10,14 +10,13 @@
  */
 import { constants } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
+import { pageAligned } from "@quorate/member/audit";
 
 const BLOCK_BYTES = 4096;
-/** The size of the largest batch, which is that of a buffer of the line queue. */
-const BATCH_BYTES_MAX = 512 * 1024;
 const SPACE = 0x20;
 const LINE_FEED = 0x0a;
 
-/** The file's second descriptor, and the memory from which it writes. */
+/** The file's second descriptor, and the memory for the padded end of a batch. */
 interface Direct {
   readonly file: FileHandle;
   readonly buffer: Uint8Array;
@@ -43,12 +42,13 @@ export class DirectAppender {
   }
 
   /**
-   * Appends `lines`, which end with a line feed, and resolves with what was written. Resolves with null, and writes
-   * nothing, if direct I/O cannot be used. Rejects with the system error. Calls must not overlap.
+   * Appends `lines`, which begin at a page boundary in memory and end with a line feed, and resolves with what was
+   * written. Resolves with null, and writes nothing, if direct I/O cannot be used. Rejects with the system error. Calls
+   * must not overlap.
    */
   async append(lines: Uint8Array): Promise<Appended | null> {
     if (this.#direct === undefined) this.#direct = (await this.#isSupported) ? await openDirect(this.#file) : null;
-    if (this.#direct === null || lines.length > BATCH_BYTES_MAX) return null;
+    if (this.#direct === null) return null;
     const { file, buffer } = this.#direct;
     const { size } = await this.#file.stat();
     // An ordinary write has left the file's end inside a block. Another one moves the end to a block boundary.
@@ -75,10 +75,7 @@ export class DirectAppender {
 async function openDirect({ fd }: FileHandle): Promise<Direct | null> {
   const flags = constants.O_WRONLY | constants.O_APPEND | constants.O_DIRECT;
   const file = await open(`/proc/self/fd/${fd}`, flags).catch(() => null);
-  if (file === null) return null;
-  // Direct I/O needs aligned memory, and V8 allocates a resizable buffer in whole pages.
-  const sizeBytes = BATCH_BYTES_MAX + BLOCK_BYTES;
-  return { file, buffer: new Uint8Array(new ArrayBuffer(sizeBytes, { maxByteLength: sizeBytes }), 0, sizeBytes) };
+  return file === null ? null : { file, buffer: pageAligned(2 * BLOCK_BYTES) };
 }
 
 /** Says whether a page of memory has the size of a block. Some kernels for ARM and POWER have larger pages. */
@@ -97,10 +94,12 @@ async function appendPadded(
   offsetInBlock: number,
 ): Promise<Appended> {
   const paddedBytes = Math.ceil((offsetInBlock + lines.length) / BLOCK_BYTES) * BLOCK_BYTES - offsetInBlock;
-  buffer.set(lines);
-  buffer.fill(SPACE, lines.length - 1, paddedBytes - 1);
-  buffer[paddedBytes - 1] = LINE_FEED;
-  const { bytesWritten } = await file.write(buffer, 0, paddedBytes);
+  // The whole blocks before the last line feed are written from where they are.
+  const wholeBytes = Math.floor((lines.length - 1) / BLOCK_BYTES) * BLOCK_BYTES;
+  const end = buffer.subarray(0, paddedBytes - wholeBytes).fill(SPACE);
+  end.set(lines.subarray(wholeBytes, -1));
+  end[end.length - 1] = LINE_FEED;
+  const { bytesWritten } = await file.writev(wholeBytes > 0 ? [lines.subarray(0, wholeBytes), end] : [end]);
   if (bytesWritten === paddedBytes) return { lineBytes: lines.length, cutPaddingBytes: 0 };
   const lineBytes = Math.min(bytesWritten, lines.length - 1);
   return { lineBytes, cutPaddingBytes: bytesWritten - lineBytes };

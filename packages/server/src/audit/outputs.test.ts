@@ -8,7 +8,8 @@ import { test } from "node:test";
 /** Makes a bulk write of one line, and retracts the line as the writer does if its line feed does not fit. */
 const WRITE_LINE = `
   import { openerOf } from ${JSON.stringify(new URL("outputs.ts", import.meta.url).href)};
-  const line = Buffer.from("second\\n");
+  import { pageAligned } from ${JSON.stringify(import.meta.resolve("@quorate/member/audit"))};
+  const line = pageAligned(7).fill("second\\n");
   const output = await openerOf(process.argv[1])();
   const writtenBytes = await output.write(line, 0, line.length, true);
   if (writtenBytes < line.length)
