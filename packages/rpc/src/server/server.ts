@@ -48,6 +48,12 @@ interface ClientConnection extends ManagedConnection {
   destroy(reason: CloseReason): void;
 }
 
+/** An HTTP/2 connection that the server has accepted. */
+interface AcceptedConnection extends ServerPeer, ConnectionUse {
+  /** Processes bytes that the caller has read in place of the socket's "data" event. `chunk` is borrowed until return. */
+  receive(chunk: Buffer): void;
+}
+
 export class RpcServer {
   readonly #limits: RpcLimits;
   readonly #timers: Timers;
@@ -121,7 +127,7 @@ export class RpcServer {
    * holds bytes that were already read from the socket, and is not retained after the call. If the server is draining,
    * it closes the socket immediately.
    */
-  accept(socket: Duplex, received?: Uint8Array, accepted: AcceptedSocket = {}): ServerPeer & ConnectionUse {
+  accept(socket: Duplex, received?: Uint8Array, accepted: AcceptedSocket = {}): AcceptedConnection {
     const connection = new ServerConnection(socket, this.#context, this.#limits, accepted);
     this.#connections.add(connection);
     if (this.#isDraining) {

@@ -267,8 +267,9 @@ export function trafficHandlers(
     (socket: Socket, received: Buffer): ConnectionUse => {
       const options = { ...accepted(socket), traffic };
       if (options.isTls === true) return rpc.accept(socket, received, options);
-      readBuffer.attach(socket);
-      return rpc.accept(socket, received, { ...options, directWrite: directWriter(socket) });
+      const connection = rpc.accept(socket, received, { ...options, directWrite: directWriter(socket) });
+      readBuffer.attach(socket, connection);
+      return connection;
     };
   /** Serves HTTP/1.1 requests with `handler`. */
   const http1 =

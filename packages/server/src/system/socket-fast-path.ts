@@ -8,7 +8,7 @@
  */
 import { writeSync } from "node:fs";
 import type { Socket } from "node:net";
-import { copyBytes, NO_BYTES } from "@quorate/platform";
+import { NO_BYTES } from "@quorate/platform";
 
 /** The private properties of a socket that this module uses. */
 interface SocketInternals {
@@ -18,21 +18,17 @@ interface SocketInternals {
 
 /** The size of a read, which is the same as Node's. */
 const READ_BYTES = 65_536;
-/** Chunks up to this size share an allocation of {@link READ_BYTES}. */
-const POOLED_BYTES_MAX = 4096;
 
 /** Reads all sockets of one thread through one buffer, which stays in the CPU's cache. */
 export class SharedReadBuffer {
   #buffer: Buffer = NO_BYTES;
-  /** The memory for small chunks. It is apart from Node's pool, where chunks would lie between long-lived entries. */
-  #pool: ArrayBufferLike = NO_BYTES.buffer;
-  #poolUsedBytes: number = READ_BYTES;
 
   /**
-   * Makes `socket` read through this buffer, as the `onread` option does for an outgoing connection. The socket still
-   * emits "data", and the listener owns each chunk. Returns false if this Node version does not allow it.
+   * Makes `socket` read through this buffer, as the `onread` option does for an outgoing connection. Its bytes then go
+   * to `reader`, which borrows each chunk until it returns. Only the bytes that arrive while the socket is paused are
+   * emitted as "data", in their order. Returns false if this Node version does not allow it; all bytes are then emitted.
    */
-  attach(socket: Socket): boolean {
+  attach(socket: Socket, reader: { receive(chunk: Buffer): void }): boolean {
     const internals = socket as unknown as SocketInternals;
     const symbols = Object.getOwnPropertySymbols(socket);
     const bufferKey = symbols.find(({ description }) => description === "kBuffer");
@@ -42,30 +38,14 @@ export class SharedReadBuffer {
     if (this.#buffer.length === 0) this.#buffer = Buffer.allocUnsafeSlow(READ_BYTES);
     internals[bufferKey] = this.#buffer;
     internals[callbackKey] = (sizeBytes: number): boolean => {
-      const chunk = this.#copy(sizeBytes);
+      const chunk = this.#buffer.subarray(0, sizeBytes);
       // A paused socket buffers the chunk, and stops reading when `push` returns false.
-      if (socket.readableFlowing !== true || socket.readableLength > 0) return socket.push(chunk);
-      socket.emit("data", chunk);
+      if (socket.readableFlowing !== true || socket.readableLength > 0) return socket.push(Buffer.from(chunk));
+      reader.receive(chunk);
       return true;
     };
     handle.useUserBuffer(this.#buffer);
     return true;
-  }
-
-  /** Returns a copy of the bytes that were just read. The copy's memory is never reused. */
-  #copy(sizeBytes: number): Buffer {
-    const chunk = sizeBytes > POOLED_BYTES_MAX ? Buffer.allocUnsafeSlow(sizeBytes) : this.#takeFromPool(sizeBytes);
-    copyBytes(this.#buffer, 0, sizeBytes, chunk, 0);
-    return chunk;
-  }
-
-  #takeFromPool(sizeBytes: number): Buffer {
-    if (this.#poolUsedBytes + sizeBytes > READ_BYTES) {
-      this.#pool = Buffer.allocUnsafeSlow(READ_BYTES).buffer;
-      this.#poolUsedBytes = 0;
-    }
-    this.#poolUsedBytes += sizeBytes;
-    return Buffer.from(this.#pool, this.#poolUsedBytes - sizeBytes, sizeBytes);
   }
 }
 
