@@ -87,9 +87,14 @@ export class WirePeer {
     this.frames();
   }
 
-  /** Sends the bytes as one chunk, and lets the server finish its event-loop turn. */
+  /**
+   * Sends the bytes as one chunk, and lets the server finish its event-loop turn. The chunk is overwritten, as a shared
+   * read buffer is.
+   */
   send(...parts: Uint8Array[]): void {
-    this.socket.emit("data", Buffer.concat(parts));
+    const chunk = Buffer.concat(parts);
+    this.connection.receive(chunk);
+    chunk.fill(0xee);
     this.#platform.turn();
   }
 

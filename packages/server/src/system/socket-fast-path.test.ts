@@ -24,22 +24,25 @@ function patternOf(sizeBytes: number, salt: number): Buffer {
   return bytes;
 }
 
-test("sockets that share a read buffer get their own bytes in order, in chunks that they may keep, across pauses", async (t) => {
+test("sockets that share a read buffer get their own bytes in order, across pauses", async (t) => {
   const readBuffer = new SharedReadBuffer();
   const transfers = [1, 2, 3].map(async (salt) => {
     const { client, accepted } = await socketPair(t);
-    assert.equal(readBuffer.attach(accepted), true);
     const chunks: Buffer[] = [];
-    accepted.on("data", (chunk: Buffer) => {
+    const keep = (chunk: Buffer): void => {
       assert.equal(accepted.isPaused(), false);
+      accepted.emit("kept");
       if (chunks.push(chunk) % 3 > 0) return;
       accepted.pause();
       setImmediate(() => accepted.resume());
-    });
+    };
+    // The listener of "data" owns its chunks, and the reader only borrows them.
+    accepted.on("data", keep);
+    assert.equal(readBuffer.attach(accepted, { receive: (chunk) => keep(Buffer.from(chunk)) }), true);
     const sent = patternOf(1_000_000, salt);
     for (let at = 0; at < 100_000; at += 1000) {
       client.write(sent.subarray(at, at + 1000));
-      await once(accepted, "data");
+      await once(accepted, "kept");
     }
     client.end(sent.subarray(100_000));
     await once(accepted, "end");
@@ -74,7 +77,7 @@ test("a direct write to a destroyed socket writes nothing, even once its descrip
 
 test("a socket without Node's private properties is read and written as usual", async () => {
   const socket = new PassThrough() as unknown as Socket;
-  assert.equal(new SharedReadBuffer().attach(socket), false);
+  assert.equal(new SharedReadBuffer().attach(socket, { receive: assert.fail }), false);
   assert.equal(directWriter(socket)(Buffer.from("lost"), 4), 0);
   socket.end("kept");
   assert.equal(Buffer.concat(await socket.toArray()).toString(), "kept");
