@@ -8,13 +8,15 @@
  *   node bench/audit-log.ts --three                     with three members instead of one; the leader takes the load
  *   node bench/audit-log.ts --control                   without an audit log on either side, which must show no cost
  */
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { countedLoop, type LoadResult } from "./load/closed-loop.ts";
-import { figure, roundsOr } from "./load/compare.ts";
 import { randomPut as next } from "./load/requests.ts";
+import { figure } from "./load/rows.ts";
 import { MeasuredCluster, type MeasuredServer, type ServerOptions, withServer } from "./load/servers.ts";
+import { roundsOr } from "./load/settings.ts";
 
 const ROUNDS = roundsOr(24);
 const PAIRS = 16;

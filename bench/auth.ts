@@ -3,6 +3,7 @@
  * permission, as a percentage of the same server without auth. Also measures the maximum put latency at 500 puts per
  * second during a burst of 1,000 logins: ten each for a hundred users whose passwords have not been verified before.
  */
+
 import { PermissionType } from "@quorate/api";
 import {
   AuthenticateRequest,
@@ -13,10 +14,11 @@ import {
   AuthUserGrantRoleRequest,
 } from "@quorate/api/messages";
 import { closedLoop, preload, sleep } from "./load/closed-loop.ts";
-import { compare, type Measurement, median, roundsOr } from "./load/compare.ts";
+import { compare } from "./load/compare.ts";
 import { callOnce } from "./load/connection.ts";
 import { OpenLoop } from "./load/open-loop.ts";
 import { ALL_KEYS, type Call, KEYS, NO_FIELDS, randomKey, randomPut, rangeCall } from "./load/requests.ts";
+import { type Measurement, median } from "./load/rows.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
 
 /** How often auth is switched off and on. The measurements alternate because disk latency drifts within seconds. */
@@ -35,9 +37,7 @@ for (const what of ["put", "range"] as const) {
   );
 }
 const longest = `longest put while ${LOGINS.toLocaleString("en-US")} logins arrive`;
-await compare({ name: longest, least: 1, aim: 2, better: "lower", rounds: roundsOr(3) }, (kind) =>
-  withServer(kind, measureLogins),
-);
+await compare({ name: longest, least: 1, aim: 2, better: "lower" }, (kind) => withServer(kind, measureLogins));
 
 async function measureCost({ port }: MeasuredServer, what: "put" | "range"): Promise<Measurement> {
   await setUp(port);

@@ -3,16 +3,18 @@
  * six CPU-bound processes. The writes are puts, and transactions that create a key as Kubernetes does.
  *
  * The servers run interleaved, each on a fresh directory. The client warms up for some seconds first, so that only the
- * server's code is JIT-compiled during the measurement. Takes about five minutes; a third of that with BENCH_ROUNDS=1.
+ * server's code is JIT-compiled during the measurement. Takes about eight minutes; a fifth of that with BENCH_ROUNDS=1.
  */
+
 import { spawn } from "node:child_process";
 import { CompareResult } from "@quorate/api";
 import { ClosedLoop, type LoadResult, sleep } from "./load/closed-loop.ts";
-import { type ByServer, figure, interleaved, median, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, rowsOf } from "./load/compare.ts";
 import { keyOf, noiseOf, putCall, txnCall } from "./load/requests.ts";
+import { type ByServer, figure, median } from "./load/rows.ts";
 import { KINDS, MeasuredCluster, MeasuredServer, type ServerKind, withServer } from "./load/servers.ts";
+import { ROUNDS } from "./load/settings.ts";
 
-const ROUNDS = roundsOr(3);
 const WRITES = ["put", "txn"] as const;
 const SECONDS = 8;
 const SECOND_MS = 1000;

@@ -3,15 +3,16 @@
  * flight on one connection, against either server. The result is requests per second of the client's CPU time, over all
  * its threads. Also measures how many watch events per second a `for await` loop consumes.
  */
+
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { goClient } from "../tests/harness/third-party-clients.ts";
 import { type ClientLoad, type ClientWork, EVENTS } from "./load/client-process.ts";
 import { preload } from "./load/closed-loop.ts";
-import { figure, median, roundsOr } from "./load/compare.ts";
+import { figure, median } from "./load/rows.ts";
 import { KINDS, type MeasuredServer, withServer } from "./load/servers.ts";
+import { ROUNDS } from "./load/settings.ts";
 
-const ROUNDS = roundsOr(3);
 const WORKS: readonly ClientWork[] = ["put", "get", "watch"];
 const CLIENTS = ["quorate", "etcd3", "go"] as const;
 type ClientName = (typeof CLIENTS)[number];

@@ -4,32 +4,37 @@
  *
  * - has lost its data and was removed and re-added, with BENCH_CLUSTER_KEYS (1,000,000) keys of 256 B in the cluster;
  *   or
- * - was down for BENCH_AWAY_SECONDS (60) under a continuing load of BENCH_PUTS_PER_SECOND (5,000). The rate is the same
+ * - was down for BENCH_AWAY_SECONDS (10) under a continuing load of BENCH_PUTS_PER_SECOND (5,000). The rate is the same
  *   for both servers, because the faster one would otherwise have more to catch up on.
  */
-import { preload, sleep } from "./load/closed-loop.ts";
-import { compare, type Measurement, roundsOr } from "./load/compare.ts";
-import { OpenLoop } from "./load/open-loop.ts";
-import { MeasuredCluster, type MeasuredServer } from "./load/servers.ts";
 
-const KEYS = Number(process.env.BENCH_CLUSTER_KEYS ?? 1_000_000);
-const AWAY_SECONDS = Number(process.env.BENCH_AWAY_SECONDS ?? 60);
+import { preload, sleep } from "./load/closed-loop.ts";
+import { compare, withEach } from "./load/compare.ts";
+import { untilQuiet } from "./load/idle.ts";
+import { OpenLoop } from "./load/open-loop.ts";
+import type { Measurement } from "./load/rows.ts";
+import { MeasuredCluster, type MeasuredServer } from "./load/servers.ts";
+import { setting } from "./load/settings.ts";
+
+const KEYS = setting("BENCH_CLUSTER_KEYS", 1_000_000);
+const AWAY_SECONDS = setting("BENCH_AWAY_SECONDS", 10);
 const PUTS_PER_SECOND = Number(process.env.BENCH_PUTS_PER_SECOND ?? 5000);
-const ROUNDS = roundsOr(2);
-const PATIENCE_MS = 600_000;
+const PATIENCE_MS = 20_000;
 
 const added = `three members: a new member, ${KEYS.toLocaleString("en-US")} keys, until it has caught up`;
-await compare({ name: added, least: 1, aim: 2, better: "lower", rounds: ROUNDS }, (kind) =>
-  MeasuredCluster.with(kind, async (cluster) => {
-    await preload((await cluster.leader()).port, KEYS);
-    const member = await cluster.aFollower();
-    await cluster.replace(member);
-    return await catchUp(cluster, member);
-  }),
+await withEach<MeasuredCluster | null, void>(
+  (kind, use) => (kind === "etcd" ? withLoadedCluster(kind, use) : use(null)),
+  (keptOf) =>
+    compare({ name: added, least: 1.5, aim: 2, better: "lower" }, (kind) => {
+      // etcd's cluster takes long to load, and stays for all rounds. Quorate's is loaded for each round, because an idle
+      // cluster renews its checkpoints of the key index, from which a new member catches up faster.
+      const kept = keptOf(kind);
+      return kept === null ? withLoadedCluster(kind, replaceFollower) : replaceFollower(kept);
+    }),
 );
 
 const away = `three members: one away for ${AWAY_SECONDS} s at ${PUTS_PER_SECOND.toLocaleString("en-US")} puts/s, until it has caught up`;
-await compare({ name: away, least: 1, aim: 2, better: "lower", rounds: ROUNDS }, (kind) =>
+await compare({ name: away, least: 1, aim: 2, better: "lower" }, (kind) =>
   MeasuredCluster.with(kind, async (cluster) => {
     const load = new OpenLoop([(await cluster.leader()).port], PUTS_PER_SECOND);
     try {
@@ -48,6 +53,22 @@ await compare({ name: away, least: 1, aim: 2, better: "lower", rounds: ROUNDS },
     }
   }),
 );
+
+function withLoadedCluster<T>(
+  kind: MeasuredCluster["kind"],
+  use: (cluster: MeasuredCluster) => Promise<T>,
+): Promise<T> {
+  return MeasuredCluster.with(kind, async (cluster) => {
+    await preload((await cluster.leader()).port, KEYS);
+    return use(cluster);
+  });
+}
+
+async function replaceFollower(cluster: MeasuredCluster): Promise<Measurement> {
+  const measurement = await cluster.withNewMember((member) => catchUp(cluster, member));
+  await untilQuiet(cluster.members);
+  return measurement;
+}
 
 async function catchUp(cluster: MeasuredCluster, member: MeasuredServer): Promise<Measurement> {
   const leader = await cluster.leader();

@@ -4,16 +4,18 @@
  *
  * Killed (SIGKILL): from the signal to the first response to a put sent after it. Stopped (SIGTERM): the leader may
  * transfer leadership first, so the result is the longest gap between responses, from the signal until half a second
- * after the exit. Each round uses a new cluster with BENCH_FAILOVERS (5) failovers; the old leader is restarted after
- * each.
+ * after the exit. Each round uses a new cluster, whose leader is stopped five times and then killed three times; the
+ * old leader is restarted after each failover.
  */
-import { sleep } from "./load/closed-loop.ts";
-import { interleaved, median, roundsOr, rowsOf } from "./load/compare.ts";
-import { OpenLoop } from "./load/open-loop.ts";
-import { MeasuredCluster } from "./load/servers.ts";
 
-const FAILOVERS = Number(process.env.BENCH_FAILOVERS ?? 5);
-const ROUNDS = roundsOr(3);
+import { sleep } from "./load/closed-loop.ts";
+import { interleaved, rowsOf } from "./load/compare.ts";
+import { OpenLoop } from "./load/open-loop.ts";
+import { median } from "./load/rows.ts";
+import { MeasuredCluster } from "./load/servers.ts";
+import { ROUNDS, setting } from "./load/settings.ts";
+
+const FAILOVERS = { SIGTERM: setting("BENCH_FAILOVERS", 5), SIGKILL: setting("BENCH_FAILOVERS", 3) };
 const PUTS_PER_SECOND = 200;
 /** After this time all connections are open and every member knows the leader. */
 const SETTLE_MS = 1500;
@@ -22,21 +24,26 @@ const PATIENCE_MS = 30_000;
 
 type Signal = "SIGKILL" | "SIGTERM";
 
+const row = rowsOf(
+  await interleaved(ROUNDS, (kind) =>
+    MeasuredCluster.with(kind, async (cluster) => ({
+      SIGTERM: await measure(cluster, "SIGTERM"),
+      SIGKILL: await measure(cluster, "SIGKILL"),
+    })),
+  ),
+);
 for (const signal of ["SIGKILL", "SIGTERM"] as const) {
-  const row = rowsOf(
-    await interleaved(ROUNDS, (kind) => MeasuredCluster.with(kind, (cluster) => measure(cluster, signal))),
-  );
   const what =
     signal === "SIGKILL" ? "leader killed, until the next write" : "leader stopped, longest time without a write";
   const aim = signal === "SIGKILL" ? 4 : 1;
-  await row(`three members: ${what}`, 1, aim, median, " ms");
-  await row(`three members: ${what}, worst of ${FAILOVERS}`, 1, aim, (all) => Math.max(...all), " ms");
+  await row(`three members: ${what}`, 1, aim, (all) => median(all[signal]), " ms");
+  await row(`three members: ${what}, worst of ${FAILOVERS[signal]}`, 1, aim, (all) => Math.max(...all[signal]), " ms");
 }
 
 /** Returns the duration of each failover, in milliseconds. */
 async function measure(cluster: MeasuredCluster, signal: Signal): Promise<number[]> {
   const times: number[] = [];
-  for (let i = 0; i < FAILOVERS; i++) times.push(await failover(cluster, signal));
+  for (let i = 0; i < FAILOVERS[signal]; i++) times.push(await failover(cluster, signal));
   return times;
 }
 

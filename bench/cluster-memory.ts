@@ -11,7 +11,7 @@ import { RangeRequest, RangeResponse, WatchRequest } from "@quorate/api/messages
 import { SeededRandom } from "@quorate/platform/simulated";
 import { sleep } from "./load/closed-loop.ts";
 import { compactRepeatedly } from "./load/compactions.ts";
-import { interleaved, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, rowsOf } from "./load/compare.ts";
 import { callOnce, LoadConnection } from "./load/connection.ts";
 import { Objects } from "./load/kubernetes-objects.ts";
 import { LEASES } from "./load/lease-resource.ts";
@@ -19,8 +19,9 @@ import { OpenLoop } from "./load/open-loop.ts";
 import { POD_BYTES, PODS } from "./load/pod-resource.ts";
 import { PATHS } from "./load/requests.ts";
 import { MeasuredCluster, type MeasuredServer } from "./load/servers.ts";
+import { ROUNDS, setting } from "./load/settings.ts";
 
-const SECONDS = Number(process.env.BENCH_MEMORY_SECONDS ?? 40);
+const SECONDS = setting("BENCH_MEMORY_SECONDS", 40);
 const POD_COUNT = 2000;
 const LEASE_COUNT = 1000;
 const PODS_PER_SECOND = 200;
@@ -35,11 +36,11 @@ const PAGE_PODS = 500;
 const SHARE_DONE_MIN = 0.9;
 const MEGABYTE = 1e6;
 
-const row = rowsOf(await interleaved(roundsOr(2), (kind) => MeasuredCluster.with(kind, measure, { isTls: true })));
+const row = rowsOf(await interleaved(ROUNDS, (kind) => MeasuredCluster.with(kind, measure, { isTls: true })));
 for (const [i, which] of ["highest", "middle", "lowest"].entries()) {
   await row(
     `three TLS members under Kubernetes' load: peak RSS, ${which}`,
-    1,
+    which === "highest" ? 1.2 : 1,
     1.2,
     (peaks) => peaks[i]! / MEGABYTE,
     " MB",

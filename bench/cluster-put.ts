@@ -3,27 +3,35 @@
  * on a quorum, default timings. The puts go either to the leader, or to all members, which forward them. The members
  * and the load generator share this machine's cores.
  */
+
 import { closedLoop } from "./load/closed-loop.ts";
-import { compare } from "./load/compare.ts";
+import { interleaved, rowsOf } from "./load/compare.ts";
 import { randomPut as next } from "./load/requests.ts";
+import type { Conditions, Measurement } from "./load/rows.ts";
 import { MeasuredCluster } from "./load/servers.ts";
+import { ROUNDS, scaled } from "./load/settings.ts";
 import { measureThroughput, type Shape } from "./load/throughput.ts";
 
-const HEAT_MS = 4000;
-const SHAPES: readonly (Shape & { readonly isSpread?: boolean })[] = [
-  { name: "put 256 B, 1 client", connections: 1, inFlight: 1, least: 1.5, aim: 2.5, next },
-  { name: "put 256 B, 10 connections x 100", least: 3, aim: 6, next },
+const HEAT_MS = scaled(4000);
+const SHAPES: readonly (Shape & { readonly isSpread?: boolean; readonly conditions?: Conditions })[] = [
+  { name: "put 256 B, 10 connections x 100", least: 7, aim: 7, conditions: { cpuMicrosMax: 30 }, isLong: true, next },
   { name: "put 256 B, 10 connections x 100 over all members", isSpread: true, least: 3, aim: 6, next },
+  { name: "put 256 B, 1 client", connections: 1, inFlight: 1, least: 1.5, aim: 2.5, next },
 ];
 
-for (const shape of SHAPES) {
-  const { least, aim } = shape;
-  await compare({ name: `three members: ${shape.name}`, least, aim, better: "higher" }, (kind) =>
-    MeasuredCluster.with(kind, async (cluster) => {
-      const port = shape.isSpread ? cluster.members.map((member) => member.port) : (await cluster.leader()).port;
-      // Warm up both servers, so that JIT-compiled code is measured.
-      await closedLoop({ port, connections: 10, inFlight: 50, warmupMs: 0, measureMs: HEAT_MS, next });
-      return measureThroughput(shape, port, cluster);
-    }),
-  );
+const seen = await interleaved(ROUNDS, (kind) =>
+  MeasuredCluster.with(kind, async (cluster) => {
+    const leaderPort = (await cluster.leader()).port;
+    // Warm up both servers, so that JIT-compiled code is measured.
+    await closedLoop({ port: leaderPort, connections: 10, inFlight: 50, warmupMs: 0, measureMs: HEAT_MS, next });
+    const all: Measurement[] = [];
+    for (const shape of SHAPES) {
+      const port = shape.isSpread ? cluster.members.map((member) => member.port) : leaderPort;
+      all.push(await measureThroughput(shape, port, cluster));
+    }
+    return all;
+  }),
+);
+for (const [i, { name, least, aim, conditions }] of SHAPES.entries()) {
+  await rowsOf(seen, "higher")(`three members: ${name}`, least, aim, (all) => all[i]!, "/s", conditions);
 }

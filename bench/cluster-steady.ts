@@ -4,17 +4,19 @@
  * reveals a missed heartbeat. The result is minutes per Raft term, so that a run without elections has a value too.
  * Each election after the first blocks writes for seconds.
  */
+
 import { closedLoop, sleep } from "./load/closed-loop.ts";
-import { compare, type Measurement } from "./load/compare.ts";
+import { compare } from "./load/compare.ts";
 import { callOnce } from "./load/connection.ts";
 import { compactionCall, randomPut } from "./load/requests.ts";
+import type { Measurement } from "./load/rows.ts";
 import { MeasuredCluster, type MeasuredServer } from "./load/servers.ts";
 
 const COMPACT_EVERY_MS = 10_000;
 const MINUTES = Number(process.env.BENCH_STEADY_MINUTES ?? 10);
 
 const name = `three members: minutes per term, full load for ${MINUTES} min`;
-await compare({ name, least: 1, aim: 1, better: "higher", rounds: 1 }, (kind) => MeasuredCluster.with(kind, measure));
+await compare({ name, least: 1, aim: 1, better: "higher" }, (kind) => MeasuredCluster.with(kind, measure), 1);
 
 async function measure(cluster: MeasuredCluster): Promise<Measurement> {
   const leader = await cluster.leader();

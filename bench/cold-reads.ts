@@ -1,27 +1,29 @@
 /**
  * Measures reads that miss every in-process cache: single keys, and a range over a tenth of all keys. One member with
- * BENCH_COLD_KEYS (1,000,000) keys of 256 random bytes is restarted before each measurement; its files are in the OS
+ * BENCH_COLD_KEYS (1,000,000) keys of 256 random bytes is loaded once, and restarted before each range; its files are in the OS
  * page cache.
  *
  * The last tenth of the keys is written in key order and the rest in random order, so one range has adjacent records
  * and the other has records scattered over the store.
  */
+
 import { randomBytes } from "node:crypto";
 import { RangeRequest, TxnRequest } from "@quorate/api/messages";
 import { countedLoop, sleep } from "./load/closed-loop.ts";
 import { type ColdReads, readCold } from "./load/cold-read-loop.ts";
-import { interleaved, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleavedOn, rateOf, rowsOf } from "./load/compare.ts";
 import { receive } from "./load/connection.ts";
 import { type Call, keyOf, PATHS, rangeCall } from "./load/requests.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
+import { ROUNDS, scaled, setting } from "./load/settings.ts";
 import { shuffled } from "./load/shuffle.ts";
 
-const KEYS = Number(process.env.BENCH_COLD_KEYS ?? 1_000_000);
+const KEYS = setting("BENCH_COLD_KEYS", 1_000_000);
 const RANGE_KEYS = KEYS / 10;
 const VALUE_BYTES = 256;
 const WRITTEN_TOGETHER = 10;
 /** The wait after a start, so that a member's deferred startup work is not measured with the range. */
-const AFTER_START_MS = 1500;
+const AFTER_START_MS = scaled(1500);
 
 interface Seen extends ColdReads {
   readonly inOrderMs: number;
@@ -29,7 +31,16 @@ interface Seen extends ColdReads {
 }
 
 const scattered = shuffled(KEYS - RANGE_KEYS, 1);
-const seen = await interleaved(roundsOr(2), (kind) => withServer(kind, measure));
+const seen = await interleavedOn<MeasuredServer, Seen>(
+  ROUNDS,
+  (kind, use) =>
+    withServer(kind, async (server) => {
+      await fill(server);
+      await server.stop();
+      return use(server);
+    }),
+  measure,
+);
 const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
 const single = `cold read of one key out of ${KEYS.toLocaleString("en-US")}`;
 const range = `cold range of ${RANGE_KEYS.toLocaleString("en-US")} keys`;
@@ -40,10 +51,12 @@ await row(`${range}, written in their order`, 1, 2, (each) => each.inOrderMs, " 
 await row(`${range}, written in a random order`, 1, 2, (each) => each.scatteredMs, " ms");
 
 async function measure(server: MeasuredServer): Promise<Seen> {
-  await fill(server);
-  await server.restart();
-  const reads = await readCold(server, KEYS, (n) => ({ ...rangeCall(keyOf(n)), accepts: hasValue }));
-  return { ...reads, inOrderMs: await rangeMs(server, KEYS - RANGE_KEYS), scatteredMs: await rangeMs(server, 0) };
+  const scatteredMs = await rangeMs(server, 0);
+  const inOrderMs = await rangeMs(server, KEYS - RANGE_KEYS);
+  // The single reads leave out the keys that the range has just read.
+  const reads = await readCold(server, KEYS - RANGE_KEYS, (n) => ({ ...rangeCall(keyOf(n)), accepts: hasValue }));
+  await server.stop();
+  return { ...reads, inOrderMs, scatteredMs };
 }
 
 async function fill({ port }: MeasuredServer): Promise<void> {

@@ -3,14 +3,16 @@
  * with one request in flight each. h2load generates the load, because a generator in Node would use as much CPU as the
  * server.
  */
+
 import { execFile } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { closedLoop, preload } from "./load/closed-loop.ts";
-import { compare, type Measurement } from "./load/compare.ts";
+import { compare } from "./load/compare.ts";
 import { keyOf, randomPut } from "./load/requests.ts";
+import type { Measurement } from "./load/rows.ts";
 import { dataRoot, type MeasuredServer, withServer } from "./load/servers.ts";
 
 const KEYS = 10_000;

@@ -3,13 +3,15 @@
  * Reports the fill rate, disk and memory usage, startup time, and cold reads after the restart. The files are in the OS
  * page cache if the machine has enough memory. RSS includes memory-mapped file pages, which the OS can reclaim.
  */
+
 import type { LoadResult } from "./load/closed-loop.ts";
 import { type ColdReads, readCold } from "./load/cold-read-loop.ts";
-import { interleaved, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, rateOf, rowsOf } from "./load/compare.ts";
 import { idleDiskBytes } from "./load/disk-use.ts";
 import { Objects } from "./load/kubernetes-objects.ts";
 import { POD_BYTES, PODS } from "./load/pod-resource.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
+import { ROUNDS } from "./load/settings.ts";
 
 const GIGABYTES = (process.env.BENCH_STORE_GB ?? "5,10")
   .split(",")
@@ -29,7 +31,7 @@ interface Seen extends ColdReads {
   readonly memory: ReturnType<MeasuredServer["memory"]>;
 }
 
-const seen = await interleaved(roundsOr(1), (kind) => withServer(kind, measure, { quotaBytes: QUOTA_BYTES }));
+const seen = await interleaved(ROUNDS, (kind) => withServer(kind, measure, { quotaBytes: QUOTA_BYTES }));
 const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
 for (const [i, gigabytes] of GIGABYTES.entries()) {
   const store = `${gigabytes} GB of pods`;

@@ -1,17 +1,20 @@
 /** Measures lease keep-alive throughput: 10,000 leases, 10 streams with 100 renewals in flight on each. */
+
 import { LeaseGrantRequest, LeaseKeepAliveRequest } from "@quorate/api/messages";
 import { closedLoop, sleep } from "./load/closed-loop.ts";
-import { compare, type Measurement } from "./load/compare.ts";
+import { compare } from "./load/compare.ts";
 import { LoadConnection, MessageReader, type StreamSink } from "./load/connection.ts";
 import { PATHS } from "./load/requests.ts";
+import type { Measurement } from "./load/rows.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
+import { scaled } from "./load/settings.ts";
 
 const LEASES = 10_000;
 const TTL_SECONDS = 3600;
 const STREAMS = 10;
 const IN_FLIGHT = 100;
-const WARMUP_MS = 1500;
-const MEASURE_MS = 4000;
+const WARMUP_MS = scaled(1000);
+const MEASURE_MS = scaled(2000);
 const RENEWALS = Array.from({ length: LEASES }, (_, n) => Buffer.from(LeaseKeepAliveRequest.encode({ ID: idOf(n) })));
 
 await compare({ name: "lease keep-alives, 10 streams x 100", least: 2, aim: 4, better: "higher" }, (kind) =>

@@ -10,6 +10,7 @@
  * `QUORATE` names a build other than this checkout's `dist/quorate.js`. `BENCH_FILLED` names a directory in which
  * filled databases are cached, because writing ten million keys takes longer than everything else.
  */
+
 import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { SortOrder, SortTarget } from "@quorate/api";
@@ -26,7 +27,7 @@ import {
   TxnRequest,
 } from "@quorate/api/messages";
 import { closedLoop, sleep } from "./load/closed-loop.ts";
-import { compare, roundsOr } from "./load/compare.ts";
+import { compare } from "./load/compare.ts";
 import { callOnce, LoadConnection, type StreamSink } from "./load/connection.ts";
 import { ALL_KEYS, type Call, keyOf, NO_FIELDS, noiseOf, PATHS, putCall, rangeCall } from "./load/requests.ts";
 import { MeasuredServer, newDirectory, type ServerKind } from "./load/servers.ts";
@@ -149,7 +150,7 @@ const COMPARED_KEYS = 200_000;
 const [kind, name, keysText] = process.argv.slice(2);
 if (kind === undefined) {
   const benchmark = `longest read while ${COMPARED_KEYS} keys are deleted`;
-  await compare({ name: benchmark, least: 1, aim: 5, better: "lower", rounds: roundsOr(3) }, async (server) => {
+  await compare({ name: benchmark, least: 1, aim: 5, better: "lower" }, async (server) => {
     return { value: await measure(server, "delete-all", COMPARED_KEYS), unit: " ms" };
   });
 } else {

@@ -3,18 +3,20 @@
  * leases of 300 bytes, renewed round-robin; with 1,000 and with 100 in flight, ten seconds each. These leases are keys;
  * lease.ts measures the leases of etcd's API.
  */
+
 import { closedLoop, type LoadResult } from "./load/closed-loop.ts";
-import { interleaved, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, rateOf, rowsOf } from "./load/compare.ts";
 import { Objects } from "./load/kubernetes-objects.ts";
 import { LEASES } from "./load/lease-resource.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
+import { ROUNDS, scaled, setting } from "./load/settings.ts";
 import { shuffled } from "./load/shuffle.ts";
 
-const COUNT = Number(process.env.BENCH_LEASES ?? 1_000_000);
+const COUNT = setting("BENCH_LEASES", 1_000_000);
 const CREATED_TOGETHER = 10;
-const WARMUP_MS = 2000;
+const WARMUP_MS = scaled(2000);
 /** The measurement time. It spans ten database commits, which cause the tail latency. */
-const MEASURE_MS = Number(process.env.BENCH_MEASURE_MS ?? 10_000);
+const MEASURE_MS = setting("BENCH_MEASURE_MS", 10_000);
 
 interface Seen {
   readonly thousand: LoadResult;
@@ -22,14 +24,14 @@ interface Seen {
 }
 
 const order = shuffled(COUNT, 1);
-const seen = await interleaved(roundsOr(2), (kind) => withServer(kind, measure));
+const seen = await interleaved(ROUNDS, (kind) => withServer(kind, measure));
 const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
 const what = `updates of ${COUNT.toLocaleString("en-US")} node leases`;
 await rate(`${what}, 1,000 in flight`, 3, 6.6, (each) => rateOf(each.thousand), "/s");
 await row(`${what}, 1,000 in flight: p99.9`, 1, 4.3, (each) => each.thousand.p999Ms, " ms");
 await rate(`${what}, 100 in flight`, 1, 3, (each) => rateOf(each.hundred), "/s");
-await row(`${what}, 100 in flight: p99`, 1, 6, (each) => each.hundred.p99Ms, " ms");
-await row(`${what}, 100 in flight: p99.9`, 1, 3.8, (each) => each.hundred.p999Ms, " ms");
+await row(`${what}, 100 in flight: p99`, 5, 6, (each) => each.hundred.p99Ms, " ms", { isForEveryRound: true });
+await row(`${what}, 100 in flight: p99.9`, 4, 4, (each) => each.hundred.p999Ms, " ms", { isForEveryRound: true });
 
 async function measure(server: MeasuredServer): Promise<Seen> {
   const leases = new Objects(LEASES, COUNT);

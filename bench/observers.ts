@@ -5,40 +5,39 @@
  *
  *   node bench/observers.ts [fan-out] [idle-watchers] [leader] [join] [reads]      default: all
  */
+
 import { RangeResponse, TxnRequest } from "@quorate/api/messages";
 import { ClosedLoop, closedLoop, countedLoop, sleep } from "./load/closed-loop.ts";
-import { type Figures, interleaved, median, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, interleavedOn, rowsOf, withEach } from "./load/compare.ts";
 import { callOnce, LoadConnection } from "./load/connection.ts";
+import { cpuSecondsOf, untilQuiet } from "./load/idle.ts";
 import { type Call, keyOf, noiseOf, PATHS, randomPut, rangeCall } from "./load/requests.ts";
-import { MeasuredCluster, type MeasuredServer } from "./load/servers.ts";
+import { type Figures, median } from "./load/rows.ts";
+import { KINDS, MeasuredCluster, type MeasuredServer } from "./load/servers.ts";
+import { ROUNDS, scaled, setting } from "./load/settings.ts";
 import { WatcherPool, type WatcherPoolOptions } from "./load/watcher-pool.ts";
 
-/** Each round measures several times on the same cluster. */
-const ROUNDS = roundsOr(1);
-const WATCHERS = 100_000;
+const WATCHERS = scaled(100_000);
 const WATCHED = Buffer.from("bench/watched");
 /** The connection counts to measure. The last is what a process with 20,000 file descriptors can open. */
-const CONNECTIONS = (process.env.BENCH_CONNECTIONS ?? "100,1000,19000").split(",").map(Number);
+const CONNECTIONS = process.env.BENCH_CONNECTIONS?.split(",").map(Number) ?? [100, 1000, 19_000].map(scaled);
 /** The minimum duration and number of puts in a fan-out measurement. The first third of the puts is the warm-up. */
-const FAN_OUT = { ms: 3000, puts: 9 };
+const FAN_OUT = { ms: scaled(1200), puts: 4 };
 /** The load is the same as in cluster-put.ts. */
 const PUTS = { connections: 10, inFlight: 100, next: randomPut };
 /** The number of warm-up puts. JIT compilation depends on the count, however many processes share the cores. */
-const HEAT_PUTS = { etcd: 5000, before: 120_000, quorate: 120_000 };
-const SPELL_MS = 1200;
+const HEAT_PUTS = { etcd: scaled(5000), before: scaled(120_000), quorate: scaled(120_000) };
+const SPELL_MS = scaled(1200);
 /**
  * How long the load runs before each measurement interval, so that the interval excludes garbage collection of closed
  * watchers.
  */
-const SETTLE_MS = 700;
-/** How many times each kind of idle watchers is created and closed. That is slow on etcd. */
-const VISITS = { etcd: 2, before: 5, quorate: 5 };
+const SETTLE_MS = scaled(500);
 const OBSERVER_COUNTS = [0, 2, 8];
-const JOIN_KEYS = Number(process.env.BENCH_CLUSTER_KEYS ?? 1_000_000);
+const JOIN_KEYS = setting("BENCH_CLUSTER_KEYS", 1_000_000);
 /** etcd would take minutes over single puts. */
 const PUTS_PER_TXN = 50;
-const JOINS = { etcd: 1, before: 3, quorate: 3 };
-const JOIN_LIMIT_MS = 120_000;
+const JOIN_LIMIT_MS = 25_000;
 const ROUND_TRIP_MS = 20;
 
 const PARTS: Readonly<Record<string, () => Promise<void>>> = {
@@ -52,9 +51,7 @@ const PARTS: Readonly<Record<string, () => Promise<void>>> = {
 for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(PARTS)) {
   const part = PARTS[name];
   if (part === undefined) throw new Error(`"${name}" is none of ${Object.keys(PARTS).join(", ")}`);
-  const startedMs = performance.now();
   await part();
-  console.log(`observers: ${name} took ${Math.round((performance.now() - startedMs) / 1000)} s`);
 }
 
 /**
@@ -112,42 +109,46 @@ async function idleWatchers(): Promise<void> {
     { name: "one key", keysOf: () => ({ key: WATCHED }) },
     { name: "as many keys and prefixes", keysOf: besidePutKey },
   ];
-  const seen = await interleaved(ROUNDS, (kind) =>
-    MeasuredCluster.with(kind, async (cluster) => {
-      const readers = await twoReaders(cluster);
-      const load = { ...PUTS, port: (await cluster.leader()).port };
-      await countedLoop({ ...load, total: HEAT_PUTS[kind] });
-      const loop = await ClosedLoop.open(load);
-      const spell = async () => {
-        await untilQuiet(readers);
-        loop.begin();
-        await sleep(SETTLE_MS);
-        const result = await loop.measure(() => sleep(SPELL_MS), { cpuSeconds: () => cpuSecondsOf(readers) });
-        await loop.rest();
-        return result;
-      };
-      const without = [await spell()];
-      const visits = shapes.map((): { percent: number; cpuMicrosPerCall: number }[] => []);
-      for (let visit = 0; visit < VISITS[kind]; visit++) {
-        for (const [i, { keysOf }] of shapes.entries()) {
-          const { perSecond, cpuMicrosPerCall } = await WatcherPool.with(audienceAt(readers, 1000, keysOf), () =>
-            spell(),
-          );
-          without.push(await spell());
-          const around = (without.at(-2)!.perSecond + without.at(-1)!.perSecond) / 2;
-          visits[i]!.push({ percent: (100 * perSecond) / around, cpuMicrosPerCall });
-        }
-      }
-      loop.close();
-      return { without, visits };
-    }),
+  const measure = async ({ loop, readers }: { loop: ClosedLoop; readers: MeasuredServer[] }) => {
+    const interval = async () => {
+      await untilQuiet(readers);
+      loop.begin();
+      await sleep(SETTLE_MS);
+      const result = await loop.measure(() => sleep(SPELL_MS), { cpuSeconds: () => cpuSecondsOf(readers) });
+      await loop.rest();
+      return result;
+    };
+    const without = [await interval()];
+    const shares: Figures[] = [];
+    for (const { keysOf } of shapes) {
+      const { perSecond, cpuMicrosPerCall } = await WatcherPool.with(
+        audienceAt(readers, scaled(1000), keysOf),
+        interval,
+      );
+      without.push(await interval());
+      const around = (without.at(-2)!.perSecond + without.at(-1)!.perSecond) / 2;
+      shares.push({ value: (100 * perSecond) / around, cpuMicrosPerCall });
+    }
+    return { without, shares };
+  };
+  const seen = await interleavedOn(
+    ROUNDS,
+    (kind, use) =>
+      MeasuredCluster.with(kind, async (cluster) => {
+        const readers = await twoReaders(cluster);
+        const load = { ...PUTS, port: (await cluster.leader()).port };
+        await countedLoop({ ...load, total: HEAT_PUTS[kind] });
+        const loop = await ClosedLoop.open(load);
+        return use({ loop, readers }).finally(() => loop.close());
+      }),
+    measure,
   );
   const row = rowsOf(seen, "higher");
   const name = "puts at the leader beside two observers";
   await row(`${name}, no watchers`, 2, 4, ({ without }) => mediansOf(without, "perSecond"), "/s");
   for (const [i, shape] of shapes.entries()) {
     const share = `${name}, 100,000 watchers of ${shape.name}, share of those without`;
-    await row(share, 0.95, 1, ({ visits }) => mediansOf(visits[i]!, "percent"), " %");
+    await row(share, 0.95, 1, ({ shares }) => shares[i]!, " %");
   }
 }
 
@@ -168,18 +169,32 @@ function besidePutKey(watcher: number): ReturnType<WatcherPoolOptions["keysOf"]>
  */
 async function leaderCost(): Promise<void> {
   const flags = [`--max-learners=${Math.max(...OBSERVER_COUNTS)}`];
-  for (const count of OBSERVER_COUNTS) {
-    const measure = async (cluster: MeasuredCluster): Promise<number> => {
-      while (cluster.observers.length < count) await cluster.observe();
-      const server = await cluster.leader();
-      for (const observer of cluster.observers) await observer.untilFollowing(server);
-      const load = { ...PUTS, port: server.port, server };
-      await countedLoop({ ...load, total: HEAT_PUTS[cluster.kind] });
-      return (await closedLoop({ ...load, warmupMs: SETTLE_MS, measureMs: 2 * SPELL_MS })).cpuMicrosPerCall;
-    };
-    const seen = await interleaved(ROUNDS, (kind) => MeasuredCluster.with(kind, measure, { flags }));
-    await rowsOf(seen)(`the leader's CPU for a put, ${count} observers`, 2, 5, (micros) => micros, " us");
-  }
+  const loadOf = async (cluster: MeasuredCluster) => {
+    const server = await cluster.leader();
+    for (const observer of cluster.observers) await observer.untilFollowing(server);
+    return { ...PUTS, port: server.port, server };
+  };
+  await withEach<MeasuredCluster, void>(
+    (kind, use) => MeasuredCluster.with(kind, use, { flags }),
+    async (clusterOf) => {
+      for (const count of OBSERVER_COUNTS) {
+        for (const cluster of KINDS.map(clusterOf)) {
+          while (cluster.observers.length < count) await cluster.observe();
+          await countedLoop({ ...(await loadOf(cluster)), total: HEAT_PUTS[cluster.kind] });
+        }
+        const seen = await interleaved(ROUNDS, async (kind) =>
+          closedLoop({ ...(await loadOf(clusterOf(kind))), warmupMs: SETTLE_MS, measureMs: SPELL_MS }),
+        );
+        await rowsOf(seen)(
+          `the leader's CPU for a put, ${count} observers`,
+          2,
+          5,
+          (each) => each.cpuMicrosPerCall,
+          " us",
+        );
+      }
+    },
+  );
 }
 
 /**
@@ -187,23 +202,31 @@ async function leaderCost(): Promise<void> {
  * a newly added member.
  */
 async function join(): Promise<void> {
-  const seen = await interleaved(ROUNDS, (kind) =>
-    MeasuredCluster.with(kind, async (cluster) => {
-      await fill((await cluster.leader()).port);
-      // Members notice within a second that the writes have ended, and then renew their checkpoints of the key index.
-      await sleep(1500);
-      const times: number[] = [];
-      const micros: number[] = [];
-      for (let i = 0; i < JOINS[kind]; i++) {
-        await untilQuiet(cluster.members);
-        const joiner = kind === "etcd" ? await addMember(cluster) : await cluster.observe();
-        await untilLastKeyIsRead(joiner);
-        times.push(joiner.uptimeMs);
-        micros.push((joiner.cpuSeconds() / JOIN_KEYS) * 1e6);
-        if (kind !== "etcd") await joiner.dispose();
-      }
-      return { value: median(times), longestMs: Math.max(...times), cpuMicrosPerCall: median(micros) };
-    }),
+  const timeOf = async (joiner: MeasuredServer): Promise<Figures> => {
+    await untilLastKeyIsRead(joiner);
+    return { value: joiner.uptimeMs, cpuMicrosPerCall: (joiner.cpuSeconds() / JOIN_KEYS) * 1e6 };
+  };
+  const joinOnce = async (cluster: MeasuredCluster): Promise<Figures> => {
+    await untilQuiet(cluster.members);
+    if (cluster.kind === "etcd") {
+      return cluster.withNewMember((member) => {
+        cluster.begin(member);
+        return timeOf(member);
+      });
+    }
+    const observer = await cluster.observe();
+    return timeOf(observer).finally(() => observer.dispose());
+  };
+  const seen = await interleavedOn<MeasuredCluster, Figures>(
+    ROUNDS,
+    (kind, use) =>
+      MeasuredCluster.with(kind, async (cluster) => {
+        await fill((await cluster.leader()).port);
+        // Members notice within a second that the writes have ended, and then renew their checkpoints of the key index.
+        await sleep(1500);
+        return use(cluster);
+      }),
+    joinOnce,
   );
   const name = `an observer joins, ${JOIN_KEYS.toLocaleString("en-US")} keys, until it answers a linearizable read`;
   await rowsOf(seen)(name, 1, 2, (figures) => figures, " ms");
@@ -218,13 +241,6 @@ async function fill(port: number): Promise<void> {
     message: TxnRequest.encode({ success: Array.from({ length: PUTS_PER_TXN }, put) }),
   });
   await countedLoop({ port, connections: 10, inFlight: 2, total: JOIN_KEYS / PUTS_PER_TXN, next });
-}
-
-async function addMember(cluster: MeasuredCluster): Promise<MeasuredServer> {
-  const member = await cluster.aFollower();
-  await cluster.replace(member);
-  cluster.begin(member);
-  return member;
 }
 
 async function untilLastKeyIsRead(server: MeasuredServer): Promise<void> {
@@ -249,9 +265,10 @@ async function reads(): Promise<void> {
         async (cluster) => {
           const [reader] = await twoReaders(cluster);
           const leader = await cluster.leader();
-          const oneClient = { connections: 1, inFlight: 1, warmupMs: peerRoundTripMs === 0 ? 2000 : 200 };
+          const [warmupMs, measureMs] = peerRoundTripMs === 0 ? [2000, 1500] : [200, 600];
+          const oneClient = { connections: 1, inFlight: 1, warmupMs: scaled(warmupMs), measureMs: scaled(measureMs) };
           const readAt = async ({ port }: MeasuredServer): Promise<number> =>
-            (await closedLoop({ ...oneClient, port, measureMs: 1500, next: () => rangeCall(WATCHED) })).p50Ms;
+            (await closedLoop({ ...oneClient, port, next: () => rangeCall(WATCHED) })).p50Ms;
           const times = [await readAt(leader), await readAt(reader!)];
           if (peerRoundTripMs === 0) return times;
           const meanwhile = async (): Promise<void> => void times.push(await readAt(reader!));
@@ -265,7 +282,13 @@ async function reads(): Promise<void> {
     const apart = peerRoundTripMs === 0 ? "" : `, ${peerRoundTripMs} ms for a round trip between processes`;
     const places = ["the leader", "an observer", ...(peerRoundTripMs === 0 ? [] : ["an observer beside puts"])];
     for (const [i, place] of places.entries())
-      await rowsOf(seen)(`linearizable read at ${place}, 1 client${apart}`, 0.9, 1, (times) => times[i]!, " ms");
+      await rowsOf(seen)(
+        `linearizable read at ${place}, 1 client${apart}`,
+        i === 1 && apart === "" ? 1 : 0.9,
+        1,
+        (times) => times[i]!,
+        " ms",
+      );
   }
 }
 
@@ -284,19 +307,6 @@ function audienceAt(
   keysOf: WatcherPoolOptions["keysOf"],
 ): WatcherPoolOptions {
   return { ports: readers.map(({ port }) => port), connections, watchers: WATCHERS, keysOf };
-}
-
-/** Waits up to five seconds for the servers to finish earlier work, such as cleaning up closed watchers. */
-async function untilQuiet(servers: readonly MeasuredServer[]): Promise<void> {
-  for (let look = 0; look < 50; look++) {
-    const before = cpuSecondsOf(servers);
-    await sleep(100);
-    if (cpuSecondsOf(servers) - before < 0.025) return;
-  }
-}
-
-function cpuSecondsOf(servers: readonly MeasuredServer[]): number {
-  return servers.reduce((sum, server) => sum + server.cpuSeconds(), 0);
 }
 
 function mediansOf<Field extends string>(all: Record<Field | "cpuMicrosPerCall", number>[], field: Field): Figures {

@@ -6,23 +6,25 @@
  * measured. Then the updates continue for ten seconds, with a compaction every second, or as soon as the previous one
  * has finished.
  */
+
 import { SeededRandom } from "@quorate/platform/simulated";
 import { ClosedLoop, countedLoop, type LoadResult, type LoopOptions, sleep } from "./load/closed-loop.ts";
 import { compactRepeatedly, revisionOf } from "./load/compactions.ts";
-import { interleaved, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, rateOf, rowsOf } from "./load/compare.ts";
 import { callOnce } from "./load/connection.ts";
 import { idleDiskBytes, steadyDiskBytes } from "./load/disk-use.ts";
 import { Objects } from "./load/kubernetes-objects.ts";
 import { POD_BYTES, PODS } from "./load/pod-resource.ts";
 import { compactionCall, NO_FIELDS, PATHS } from "./load/requests.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
+import { ROUNDS, scaled, setting } from "./load/settings.ts";
 
-const COUNT = Number(process.env.BENCH_PODS ?? 30_000);
+const COUNT = setting("BENCH_PODS", 30_000);
 const UPDATES_PER_POD = 4;
-const COMPACT_EVERY_MS = 1000;
+const COMPACT_EVERY_MS = scaled(1000);
 /** The warm-up lasts until the first compaction that has something to remove is requested. */
 const WARMUP_MS = 2 * COMPACT_EVERY_MS;
-const COMPACTING_MS = 10_000;
+const COMPACTING_MS = scaled(10_000);
 const MEGABYTE = 1e6;
 
 interface Seen {
@@ -32,13 +34,13 @@ interface Seen {
   readonly defragmentedBytes: number;
 }
 
-const seen = await interleaved(roundsOr(2), (kind) => withServer(kind, measure));
+const seen = await interleaved(ROUNDS, (kind) => withServer(kind, measure));
 const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
 const share = ({ alone, compacting }: Seen): number => (100 * compacting.perSecond) / alone.perSecond;
 const disk = `disk for ${Math.round((COUNT * POD_BYTES) / MEGABYTE)} MB of pods`;
 await rate("pod updates, 12 kB, 10 connections x 10", 1.5, 2.8, (each) => rateOf(each.alone), "/s");
 await rate("pod updates while compactions run", 5, 14, (each) => rateOf(each.compacting), "/s");
-await rate("pod updates while compactions run, share of those without", 1, 4.9, share, " %");
+await rate("pod updates while compactions run, share of those without", 1, 1.2, share, " %", { bound: 85 });
 await row(`${disk} after a compaction, log included`, 1, 7.5, (each) => each.compactedBytes / MEGABYTE, " MB");
 await row(`${disk} after a defragmentation, log included`, 1, 2.6, (each) => each.defragmentedBytes / MEGABYTE, " MB");
 

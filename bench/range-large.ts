@@ -1,10 +1,12 @@
 /** Measures a range read of 100,000 keys of 256 B: the time to the first byte and to the last. */
+
 import { RangeRequest } from "@quorate/api/messages";
 import { preload } from "./load/closed-loop.ts";
-import { interleaved, ROUNDS, rowsOf } from "./load/compare.ts";
+import { interleaved, rowsOf } from "./load/compare.ts";
 import { receive } from "./load/connection.ts";
 import { ALL_KEYS, KEYS, PATHS } from "./load/requests.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
+import { ROUNDS } from "./load/settings.ts";
 
 const REPEATS = 3;
 
@@ -19,7 +21,7 @@ await row("range of 100k keys, first byte", 10, 50, (each) => each.firstByteMs, 
 
 /** Returns the best of several runs, since the first also warms the caches. */
 async function measure({ port }: MeasuredServer): Promise<Times> {
-  await preload(port, KEYS);
+  await preload(port, KEYS, 100);
   const all: Times[] = [];
   for (let i = 0; i < REPEATS; i++) all.push(await once(port));
   return all.reduce((best, times) => (times.wallMs < best.wallMs ? times : best));

@@ -1,155 +1,155 @@
 /**
- * `npm run bench`: runs every benchmark (or those named as arguments) and records the results in RESULTS.md, with the
- * commit, the machine, the versions and the disk's fsync latency, without which the results are meaningless. Each run's
- * table is also appended to a page in the directory `out`, with each benchmark's duration; if a benchmark fails, the
- * table goes only there.
+ * `npm run bench`: builds this checkout, measures every row, and writes RESULTS.md, its chart and the README's table.
+ *
+ *   npm run bench                    all rows. After an interruption or a failure, it measures those that are missing
+ *   npm run bench -- --fresh         discards the saved rows first
+ *   npm run bench -- --large         also the large databases, which write 10 GB in each round
+ *   npm run bench NAME…              only these files of bench/; prints their table, and saves nothing
  *
  *   ETCD=/path/to/etcd               the etcd to compare with; `none`: no etcd
- *   BEFORE=/path/to/dist/quorate.js  another build of Quorate to measure, in a column of its own
- *   BENCH_ROUNDS=1                   the number of rounds for every benchmark, instead of its default
+ *   BEFORE=/path/to/dist/quorate.js  an earlier build of Quorate, against which each row is checked for a loss
  *   BENCH_DIR=/path                  a directory on the disk to be measured
+ *   BENCH_ROUNDS=1                   the number of rounds; default: 5
+ *   BENCH_SCALE=0.1                  shrinks data sets and durations, to try the benchmarks out
  *
- * `large-store` writes 10 GB to each server, and runs only if it is named.
+ * The rows are saved in the directory `out`, with a report that includes BEFORE's columns. The committed pages are
+ * written only from five rounds or more at full size.
  */
-import { execFileSync, spawnSync } from "node:child_process";
-import {
-  appendFileSync,
-  closeSync,
-  fdatasyncSync,
-  mkdirSync,
-  mkdtempSync,
-  openSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-  writeSync,
-} from "node:fs";
-import { cpus, loadavg, release, tmpdir, totalmem } from "node:os";
+import { execFileSync } from "node:child_process";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import { join } from "node:path";
-import { type Answer, cellOf, figure, median, OTHERS, ratioTo } from "./load/compare.ts";
-import { KINDS, otherVersions } from "./load/servers.ts";
+import { parseArgs } from "node:util";
+import { drawings, IMAGES } from "../docs/scripts/drawings.ts";
+import { sleep } from "./load/closed-loop.ts";
+import { isBelow, lossOf, type Row, ratioCellOf } from "./load/rows.ts";
+import { KINDS, type ServerKind, withServer } from "./load/servers.ts";
+import { ROUNDS, scaled } from "./load/settings.ts";
+import { fileOf, runBenchmark } from "./suite/benchmark-process.ts";
+import { ENTRIES, type Entry } from "./suite/benchmarks.ts";
+import { circumstancesOf, identityNow, measureFsyncMicros, ROOT, whyUnpublished } from "./suite/circumstances.ts";
+import { HEADLINES, summaryOf, tableOf, withFigures } from "./suite/pages.ts";
+import { SavedRun } from "./suite/saved-run.ts";
 
-const BENCHMARKS = [
-  "put",
-  "range",
-  "txn",
-  "json-api",
-  "range-large",
-  "watch",
-  "slow-watchers",
-  "lease",
-  "upkeep",
-  "loop-hold",
-  "snapshot",
-  "start",
-  "start-cpu",
-  "busy",
-  "auth",
-  "pods",
-  "encrypted-disk",
-  "node-leases",
-  "cold-reads",
-  "cluster-put",
-  "cluster-failover",
-  "cluster-catch-up",
-  "cluster-memory",
-  "cluster-steady",
-  "observers",
-];
-const OUT = join(import.meta.dirname, "out");
-const ANSWERS = join(OUT, "answers.jsonl");
-const TABLES = join(OUT, "tables.md");
-const RESULTS = join(import.meta.dirname, "RESULTS.md");
+const SAVED = join(import.meta.dirname, "out/run");
+const REPORT = join(import.meta.dirname, "out/report.md");
+/** How long a member runs before it has saved its compile cache. */
+const COMPILE_CACHE_MS = 6000;
+/** A benchmark is killed after this many times its estimated duration. */
+const OVERRUN_MAX = 4;
 
-const asked = process.argv.length > 2 ? process.argv.slice(2) : BENCHMARKS;
-// Fail early if a server binary is missing.
-const heading = circumstances();
-mkdirSync(OUT, { recursive: true });
-writeFileSync(ANSWERS, "");
-const outcomes = asked.map(ask);
-const answers = readFileSync(ANSWERS, "utf8")
-  .split("\n")
-  .filter((line) => line !== "")
-  .map((line) => JSON.parse(line) as Answer);
-const figures = `${heading}\n\n${table(answers)}`;
-const times = outcomes.map(({ text }) => text).join(", ");
-appendFileSync(TABLES, `${figures}\n\n${times}\n\n`);
-if (outcomes.every(({ isAnswered }) => isAnswered)) {
-  writeResults(figures);
-} else {
-  console.error(`bench: ${times}. RESULTS.md is unchanged; what was answered is in ${TABLES}`);
-  process.exitCode = 1;
-}
+const FLAG = { type: "boolean", default: false } as const;
+const { values: flags, positionals: named } = parseArgs({
+  options: { fresh: FLAG, large: FLAG },
+  allowPositionals: true,
+});
+for (const name of named) if (!existsSync(fileOf(name))) refuse(`there is no benchmark "${name}" in bench/`);
+if (process.env.QUORATE === undefined)
+  execFileSync(process.execPath, [join(ROOT, "build/build.js")], { stdio: "inherit" });
+if (named.length > 0) await runNamed();
+else await runAll(ENTRIES.filter(({ isLarge }) => flags.large || !isLarge));
 
-function ask(benchmark: string): { readonly isAnswered: boolean; readonly text: string } {
-  const startedMs = performance.now();
-  const { status } = spawnSync(process.execPath, [join(import.meta.dirname, `${benchmark}.ts`)], { stdio: "inherit" });
-  const seconds = Math.round((performance.now() - startedMs) / 1000);
-  const text = `${benchmark} ${status === 0 ? "took" : "failed after"} ${seconds} s`;
-  console.log(`bench: ${text}`);
-  return { isAnswered: status === 0, text };
-}
-
-/**
- * Replaces the first table of RESULTS.md, or the benchmark's own table if it ran alone and has one. The rest of the
- * page is kept.
- */
-function writeResults(figures: string): void {
-  const before = readFileSync(RESULTS, "utf8");
-  const own = `<!-- figures of ${asked.join(" ")}: written by bench/run.ts -->`;
-  const begin = before.includes(own) ? own : "<!-- figures: written by bench/run.ts -->";
-  const end = "<!-- end of figures -->";
-  const from = before.indexOf(begin);
-  const to = before.indexOf(end, from);
-  if (from < 0 || to < from) throw new Error("RESULTS.md has lost the marks around its figures");
-  const text = `${begin}\n\n${figures}\n\n${end}`;
-  writeFileSync(RESULTS, before.slice(0, from) + text + before.slice(to + end.length));
-}
-
-function circumstances(): string {
-  const git = (...args: string[]): string => execFileSync("git", args, { encoding: "utf8" }).trim();
-  const dirty = git("status", "--porcelain", "--untracked-files=no") === "" ? "" : " plus uncommitted changes";
-  return [
-    `- commit ${git("rev-parse", "--short=12", "HEAD")}${dirty}, ${new Date().toISOString().slice(0, 10)}`,
-    `- ${cpus().length} x ${cpus()[0]!.model}, ${Math.round(totalmem() / 2 ** 30)} GiB, Linux ${release().split("-")[0]}, load average ${loadavg()[0]!.toFixed(2)}`,
-    `- ${[...otherVersions(), `Node ${process.version}`].join(", ")}`,
-    `- fdatasync of 4 KiB: p50 ${Math.round(flushMicros())} us`,
-  ].join("\n");
-}
-
-function table(rows: readonly Answer[]): string {
-  const hasEtcd = KINDS.includes("etcd");
-  const head = [
-    "question",
-    ...KINDS.map((kind) => (kind === "quorate" ? "Quorate" : kind)),
-    ...OTHERS.map((other) => (other === "etcd" ? "ratio (rounds)" : "to before (rounds)")),
-    ...(hasEtcd ? ["at least", "goal"] : []),
-  ];
-  const body = rows.map((answer) => {
-    const { question: benchmark, seen } = answer;
-    const ratios = OTHERS.map((other) => {
-      const { ofMedians, least, most } = ratioTo(other, answer);
-      const mark = other === "etcd" && ofMedians < benchmark.least ? " **below**" : "";
-      return `**${figure(ofMedians)}x** (${figure(least)} to ${figure(most)})${mark}`;
-    });
-    const owed = hasEtcd ? [`${benchmark.least}x`, `${benchmark.aim}x`] : [];
-    return [benchmark.name, ...KINDS.map((kind) => cellOf(seen[kind])), ...ratios, ...owed];
-  });
-  return [head, head.map(() => "---"), ...body].map((cells) => `| ${cells.join(" | ")} |`).join("\n");
-}
-
-function flushMicros(): number {
-  const directory = mkdtempSync(join(process.env.BENCH_DIR ?? tmpdir(), "bench-flush-"));
-  const file = openSync(join(directory, "f"), "w");
-  const page = Buffer.alloc(4096, 1);
-  const times: number[] = [];
-  for (let i = 0; i < 300; i++) {
-    const startedMs = performance.now();
-    writeSync(file, page, 0, page.length, (i % 64) * page.length);
-    fdatasyncSync(file);
-    times.push((performance.now() - startedMs) * 1000);
+async function runNamed(): Promise<void> {
+  const rows: Row[] = [];
+  await fillCompileCaches();
+  for (const name of named) {
+    if (!(await runBenchmark({ name, environment: {}, limitMs: null, onRow: (row) => rows.push(row) })))
+      process.exitCode = 1;
   }
-  closeSync(file);
-  rmSync(directory, { recursive: true });
-  return median(times.slice(100));
+  console.log(`\n${tableOf(rows, KINDS)}`);
+}
+
+async function runAll(entries: readonly Entry[]): Promise<void> {
+  if (flags.fresh) rmSync(SAVED, { recursive: true, force: true });
+  const run = new SavedRun(SAVED, identityNow());
+  const requireSameIdentity = (): void => {
+    const conflict = run.conflictWith(identityNow());
+    if (conflict !== null) refuse(`${conflict}; \`npm run bench -- --fresh\` discards that run`);
+  };
+  const missing = (): Entry[] => entries.filter(({ name }) => run.outcomeOf(name)?.isComplete !== true);
+  requireSameIdentity();
+  const unpublished = whyUnpublished();
+  if (unpublished !== null) console.log(`bench: RESULTS.md will stay unchanged, because ${unpublished}`);
+  if (missing().length > 0) await fillCompileCaches();
+  for (const entry of missing()) {
+    await measure(entry, run);
+    requireSameIdentity();
+  }
+
+  const rows = entries.flatMap(({ name }) => run.outcomeOf(name)!.rows);
+  const heading = circumstancesOf(entries.map(({ name }) => run.outcomeOf(name)!.fsyncMicros));
+  const report = [...sectionsOf(entries, run, KINDS)].map(([section, figures]) => `## ${section}\n\n${figures}`);
+  writeFileSync(REPORT, `${[heading, ...report].join("\n\n")}\n`);
+  for (const row of rows) {
+    if (row.seen.etcd.length > 0 && isBelow(row)) console.log(`bench: below: ${row.benchmark.name}`);
+    if (row.seen.before.length > 0 && lossOf(row) !== null)
+      console.log(`bench: ${lossOf(row)}: ${row.benchmark.name}: ${ratioCellOf("before", row).replaceAll("*", "")}`);
+  }
+  console.log(`bench: the tables are in ${REPORT}`);
+  if (unpublished === null) publish(heading, sectionsOf(entries, run, ["etcd", "quorate"]), rows);
+  const failed = missing().map(({ name }) => name);
+  if (failed.length > 0) refuse(`${failed.join(", ")} failed; the same command measures only what is missing`);
+}
+
+/** Runs one benchmark, and saves each row as it arrives. */
+async function measure({ name, seconds, isLarge }: Entry, run: SavedRun): Promise<void> {
+  const rows = new Map(run.outcomeOf(name)?.rows.map((row) => [row.benchmark.name, row]));
+  const fsyncMicros = measureFsyncMicros();
+  const save = (isComplete: boolean): void => run.save(name, { rows: [...rows.values()], isComplete, fsyncMicros });
+  const startedMs = performance.now();
+  const isComplete = await runBenchmark({
+    name,
+    environment: { QUORATE_BENCH_MEASURED: JSON.stringify([...rows.keys()]), ...(isLarge ? { ETCD: "none" } : {}) },
+    limitMs: OVERRUN_MAX * seconds * 1000 * Math.max(1, ROUNDS / 5),
+    onRow: (row) => {
+      rows.set(row.benchmark.name, row);
+      save(false);
+    },
+  });
+  save(isComplete);
+  const tookSeconds = Math.round((performance.now() - startedMs) / 1000);
+  console.log(`bench: ${name} ${isComplete ? "took" : "failed after"} ${tookSeconds} s`);
+}
+
+/** Returns each section's table by its heading, with the names of the benchmarks whose rows are missing. */
+function sectionsOf(entries: readonly Entry[], run: SavedRun, kinds: readonly ServerKind[]): Map<string, string> {
+  const sections = new Map<string, string>();
+  for (const [section, own] of Map.groupBy(entries, (entry) => entry.section)) {
+    const rows = own.flatMap(({ name }) => run.outcomeOf(name)!.rows);
+    const failed = own.filter(({ name }) => !run.outcomeOf(name)!.isComplete).map(({ name }) => `\`${name}\``);
+    const table = tableOf(
+      rows,
+      kinds.filter((kind) => kind !== "etcd" || !own[0]!.isLarge),
+    );
+    const note =
+      failed.length === 0 ? "" : `\n\nRows of ${failed.join(", ")} are missing, because the benchmark failed.`;
+    const date = own[0]!.isLarge ? `Commit ${identityNow().commit}, ${ROUNDS} rounds.\n\n` : "";
+    sections.set(section, date + table + note);
+  }
+  return sections;
+}
+
+function publish(heading: string, sections: ReadonlyMap<string, string>, rows: readonly Row[]): void {
+  const absent = HEADLINES.find(([name]) => !rows.some(({ benchmark }) => benchmark.name === name));
+  if (absent !== undefined) refuse(`RESULTS.md is unchanged, because the README needs the row "${absent[0]}"`);
+  const [results, readme] = [join(import.meta.dirname, "RESULTS.md"), join(ROOT, "README.md")];
+  let page = withFigures(readFileSync(results, "utf8"), "Circumstances", heading);
+  for (const [section, figures] of sections) page = withFigures(page, section, figures);
+  writeFileSync(
+    readme,
+    withFigures(readFileSync(readme, "utf8"), "Performance", summaryOf(rows, availableParallelism())),
+  );
+  writeFileSync(results, page);
+  for (const [name, content] of Object.entries(drawings())) writeFileSync(join(IMAGES, name), content);
+  console.log("bench: RESULTS.md, its chart and the README's table are written");
+}
+
+/** Starts each build once, because only the first start after an installation has to compile the code. */
+async function fillCompileCaches(): Promise<void> {
+  for (const kind of KINDS) if (kind !== "etcd") await withServer(kind, () => sleep(scaled(COMPILE_CACHE_MS)));
+}
+
+function refuse(message: string): never {
+  console.error(`bench: ${message}`);
+  process.exit(1);
 }

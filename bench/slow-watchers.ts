@@ -3,11 +3,13 @@
  * each on its own, read their creation response and nothing more, while 100 MB of events are written. The result is the
  * server's additional RSS per watch, compared with the same writes without watches.
  */
+
 import { type ClientHttp2Session, connect } from "node:http2";
 import { WatchRequest } from "@quorate/api/messages";
 import { closedLoop, sleep } from "./load/closed-loop.ts";
-import { compare, type Measurement } from "./load/compare.ts";
+import { compare } from "./load/compare.ts";
 import { noiseOf, PATHS, putCall } from "./load/requests.ts";
+import type { Measurement } from "./load/rows.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
 
 const KEY = Buffer.from("bench/watched");

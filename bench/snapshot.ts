@@ -3,11 +3,13 @@
  * the put latency during it compared with no snapshot. 10 connections x 10. BENCH_SNAPSHOT_KEYS sets a smaller key
  * count.
  */
+
 import { closedLoop, preload, sleep } from "./load/closed-loop.ts";
-import { interleaved, roundsOr, rowsOf } from "./load/compare.ts";
+import { interleaved, rowsOf } from "./load/compare.ts";
 import { receive } from "./load/connection.ts";
 import { NO_FIELDS, PATHS, scatteredPuts } from "./load/requests.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
+import { ROUNDS } from "./load/settings.ts";
 
 const KEYS = Number(process.env.BENCH_SNAPSHOT_KEYS ?? 1_000_000);
 /** The wait for the background cleanup that follows loading the keys. */
@@ -23,8 +25,7 @@ interface Seen {
   readonly duringP99Ms: number;
 }
 
-const rounds = roundsOr(2);
-const row = rowsOf(await interleaved(rounds, (kind) => withServer(kind, measure)));
+const row = rowsOf(await interleaved(ROUNDS, (kind) => withServer(kind, measure)));
 const keys = KEYS === 1_000_000 ? "1M keys" : `${KEYS} keys`;
 await row(`snapshot of ${keys}`, 0.33, 1, (each) => each.seconds, " s");
 await row(`RSS growth while ${keys} are streamed (at most 64 MB)`, 1, 1, (each) => each.grownBytes / MEGABYTE, " MB");

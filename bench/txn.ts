@@ -1,9 +1,9 @@
 /**
- * Measures transaction throughput. Each has one comparison; half succeed and put 256 B, and half fail and read. 10
- * connections x 100, random keys out of 100,000.
+ * Measures transaction throughput. A mixed one has one comparison; half succeed and put 256 B, and half fail and
+ * read. A large one has 100 puts of 256 B, to keys that are spread over the key space of 100,000.
  */
 import { CompareResult } from "@quorate/api";
-import { CallTemplate, keyOf, noiseOf, txnCall, VALUE_BYTES } from "./load/requests.ts";
+import { CallTemplate, KEYS, keyOf, noiseOf, putsTemplate, txnCall, VALUE_BYTES } from "./load/requests.ts";
 import { compareThroughput } from "./load/throughput.ts";
 
 /** Every key's mod revision is above the first and below the second. */
@@ -16,3 +16,10 @@ const templates = [ALWAYS_ABOVE, NEVER_ABOVE].map(
 let n = 0;
 const next = () => templates[n++ % 2]!.filledAtRandom();
 await compareThroughput({ name: "txn mixed, 10 connections x 100", least: 3, aim: 5, next }, { isFilled: true });
+
+const PUTS = 100;
+const KEY_STEP = KEYS / PUTS;
+const puts = putsTemplate(PUTS);
+const nextPuts = () => puts.filled(Math.floor(Math.random() * KEY_STEP), PUTS * n++, KEY_STEP);
+const name = `txn of ${PUTS} puts, 10 connections x 10`;
+await compareThroughput({ name, inFlight: 10, least: 1, aim: 3, next: nextPuts }, { isFilled: false });

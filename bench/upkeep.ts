@@ -2,14 +2,17 @@
  * Measures the maximum put latency during a compaction and during a defragmentation. 10 connections x 10, and 150,000
  * keys with two revisions each, half of which the compaction removes.
  */
+
 import { closedLoop, type LoadResult, preload, sleep } from "./load/closed-loop.ts";
-import { type Figures, interleaved, roundsOr, rowsOf } from "./load/compare.ts";
+import { revisionOf } from "./load/compactions.ts";
+import { interleaved, rowsOf } from "./load/compare.ts";
 import { callOnce } from "./load/connection.ts";
 import { type Call, compactionCall, NO_FIELDS, PATHS, scatteredPuts } from "./load/requests.ts";
+import type { Figures } from "./load/rows.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
+import { ROUNDS, scaled } from "./load/settings.ts";
 
-const KEYS = 150_000;
-const ROUNDS = roundsOr(3);
+const KEYS = scaled(150_000);
 
 interface Seen {
   readonly compact: LoadResult;
@@ -20,10 +23,11 @@ const row = rowsOf(await interleaved(ROUNDS, (kind) => withServer(kind, measure)
 await row("longest put during a compaction", 1, 10, (each) => longestOf(each.compact), " ms");
 await row("longest put during a defragmentation", 1, 10, (each) => longestOf(each.defragment), " ms");
 
-async function measure({ port }: MeasuredServer): Promise<Seen> {
-  await preload(port, KEYS);
-  await preload(port, KEYS);
-  const compact = await during(port, compactionCall(2 * KEYS));
+async function measure(server: MeasuredServer): Promise<Seen> {
+  const { port } = server;
+  await preload(port, KEYS, 100);
+  await preload(port, KEYS, 100);
+  const compact = await during(port, compactionCall(await revisionOf(server)));
   const defragment = await during(port, { path: PATHS.defragment, message: NO_FIELDS });
   return { compact, defragment };
 }
@@ -36,7 +40,15 @@ function during(port: number, call: Call): Promise<LoadResult> {
     await sleep(500);
   };
   const next = scatteredPuts(KEYS);
-  return closedLoop({ port, connections: 10, inFlight: 10, warmupMs: 1000, measureMs: 2000, meanwhile, next });
+  return closedLoop({
+    port,
+    connections: 10,
+    inFlight: 10,
+    warmupMs: scaled(1000),
+    measureMs: scaled(2000),
+    meanwhile,
+    next,
+  });
 }
 
 function longestOf({ longestMs, p50Ms, p99Ms }: LoadResult): Figures {

@@ -2,17 +2,20 @@
  * Measures watch fan-out: the time from one put until the last of 10,000 watchers of its key has the event. The
  * watchers either share streams (100 streams of 100 watchers), or have one each (100 connections of 100 streams).
  */
+
 import { WatchRequest } from "@quorate/api/messages";
-import { compare, type Measurement } from "./load/compare.ts";
+import { compare } from "./load/compare.ts";
 import { LoadConnection, MessageReader, type StreamSink } from "./load/connection.ts";
 import { noiseOf, PATHS, putCall } from "./load/requests.ts";
+import type { Measurement } from "./load/rows.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
+import { scaled } from "./load/settings.ts";
 
 const KEY = Buffer.from("bench/watched");
 const WATCHERS = 10_000;
 /** The number of unmeasured puts that warm up both servers and this load generator. */
-const WARMUP_PUTS = 30;
-const PUTS = 31;
+const WARMUP_PUTS = scaled(20);
+const PUTS = scaled(15);
 const SHAPES = [
   { name: "one put to 10k watchers, shared streams", connections: 100, streams: 1, watchers: 100, least: 4, aim: 8 },
   { name: "one put to 10k watchers, own streams", connections: 100, streams: 100, watchers: 1, least: 5, aim: 12 },

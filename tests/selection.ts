@@ -6,7 +6,7 @@
 import { globSync } from "node:fs";
 
 export const UNIT_TESTS = "packages/*/src/**/*.test.ts";
-const OF_TOOLS_AND_EXAMPLES = "{build,checks,docs/scripts,examples,packages/sim/mutants}/**/*.test.ts";
+const OF_TOOLS_AND_EXAMPLES = "{bench,build,checks,docs/scripts,examples,packages/sim/mutants}/**/*.test.ts";
 const WITH_REAL_PROCESSES = "tests/**/*.test.ts";
 /** Slow unit test files that start many processes. */
 const LONG_UNIT_TESTS = [

@@ -5,7 +5,7 @@
  */
 import { performance } from "node:perf_hooks";
 import { LoadConnection, type StreamSink, Verdicts } from "./connection.ts";
-import { type Call, numberedPut } from "./requests.ts";
+import { type Call, numberedPut, putsTemplate } from "./requests.ts";
 import { StreamMap } from "./stream-map.ts";
 
 export interface LoopOptions {
@@ -114,13 +114,15 @@ export class ClosedLoop {
     }
   }
 
-  /** Measures the calls that are answered until `meanwhile` has resolved. */
+  /** Measures the calls that are answered until `meanwhile` has resolved, and waits up to five seconds for the first. */
   async measure(meanwhile: () => Promise<unknown>, server?: { cpuSeconds(): number }): Promise<LoadResult> {
     const cpuBefore = server?.cpuSeconds() ?? 0;
     const histogram = new LatencyHistogram();
     this.#histogram = histogram;
     const startedMs = performance.now();
     await meanwhile();
+    const endMs = performance.now() + REST_LIMIT_MS;
+    while (histogram.total === 0 && this.#isBusy && performance.now() < endMs) await sleep(1);
     this.#histogram = null;
     const tookMs = performance.now() - startedMs;
     const cpuSeconds = (server?.cpuSeconds() ?? 0) - cpuBefore;
@@ -245,22 +247,30 @@ class LatencyHistogram {
     if (ms > this.#longestMs) this.#longestMs = ms;
   }
 
-  /** Returns the latency at quantile `share` (0 to 1), in milliseconds. */
+  /** Returns the latency at quantile `share` (0 to 1), in milliseconds; NaN if nothing was recorded. */
   quantileMs(share: number): number {
     let seen = 0;
     for (let i = 0; i < BUCKETS; i++) {
       seen += this.#counts[i]!;
-      if (seen >= share * this.#total) return Math.exp((i + 0.5) * LOG_WIDTH) / 1000;
+      if (seen > 0 && seen >= share * this.#total) return Math.exp((i + 0.5) * LOG_WIDTH) / 1000;
     }
     return Number.NaN;
   }
 }
 
-/** Writes keys 0 to count-1 in ascending order with 256-byte values, as fast as the server accepts them. */
-export async function preload(port: number, count: number): Promise<void> {
-  let n = 0;
-  const next = (): Call => numberedPut(n, n++);
-  await closedLoop({ port, connections: 5, inFlight: 100, total: count, warmupMs: 0, measureMs: 0, next });
+/**
+ * Writes keys 0 to count-1 in ascending order with 256-byte values, as fast as the server accepts them. With
+ * `putsPerTxn` above 1, of which `count` must be a multiple, the puts are sent in transactions.
+ */
+export async function preload(port: number, count: number, putsPerTxn = 1): Promise<void> {
+  const template = putsTemplate(putsPerTxn);
+  let n = -putsPerTxn;
+  const next = (): Call => {
+    n += putsPerTxn;
+    return putsPerTxn === 1 ? numberedPut(n, n) : template.filled(n, n, 1);
+  };
+  const inFlight = putsPerTxn > 10 ? 10 : 100;
+  await closedLoop({ port, connections: 5, inFlight, total: count / putsPerTxn, warmupMs: 0, measureMs: 0, next });
 }
 
 export function sleep(ms: number): Promise<void> {

@@ -1,7 +1,9 @@
 /** Reads of single keys that a member has not read since its start, each key once. The system's page cache has the files. */
+
 import { closedLoop, countedLoop, type LoadResult } from "./closed-loop.ts";
 import type { Call } from "./requests.ts";
 import type { MeasuredServer } from "./servers.ts";
+import { scaled } from "./settings.ts";
 import { shuffled } from "./shuffle.ts";
 
 export interface ColdReads {
@@ -10,9 +12,9 @@ export interface ColdReads {
   readonly many: LoadResult;
 }
 
-const WARMUP_MS = 1500;
-const ONE_CLIENT_READS = 10_000;
-const MANY_READS = 200_000;
+const WARMUP_MS = scaled(1500);
+const ONE_CLIENT_READS = 5000;
+const MANY_READS = 50_000;
 /** The maximum fraction of the keys that is read, so that caching adjacent keys helps little. */
 const SHARE_READ_MAX = 0.25;
 

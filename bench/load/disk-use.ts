@@ -1,8 +1,10 @@
 /** Measures a member's disk usage: the blocks allocated to its whole data directory, including the WAL. */
+
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { sleep } from "./closed-loop.ts";
 import type { MeasuredServer } from "./servers.ts";
+import { scaled } from "./settings.ts";
 
 /** The wait for an idle member, which releases its write-only resources after ten seconds without writes. */
 const IDLE_MS = 12_000;
@@ -16,7 +18,7 @@ const STEADY_LIMIT_MS = 60_000;
 /** Returns the disk usage in bytes, after waiting for the cleanup that the server does once writes have stopped. */
 export async function idleDiskBytes(server: MeasuredServer): Promise<number> {
   const untilPurgeMs = ETCD_PURGE_MS - (server.uptimeMs % ETCD_PURGE_MS) + ETCD_PURGE_DELAY_MS;
-  await sleep(server.kind === "etcd" ? untilPurgeMs : IDLE_MS - STEADY_MS);
+  await sleep(scaled(server.kind === "etcd" ? untilPurgeMs : IDLE_MS - STEADY_MS));
   return steadyDiskBytes(server);
 }
 
@@ -26,7 +28,7 @@ export async function steadyDiskBytes({ place }: MeasuredServer): Promise<number
   let bytes = allocatedBytes(place.dataDirectory);
   for (;;) {
     const before = bytes;
-    await sleep(STEADY_MS);
+    await sleep(scaled(STEADY_MS));
     bytes = allocatedBytes(place.dataDirectory);
     if (bytes === before || performance.now() > endMs) return bytes;
   }

@@ -27,6 +27,7 @@ export const PATHS = {
   hashKv: "/etcdserverpb.Maintenance/HashKV",
   status: "/etcdserverpb.Maintenance/Status",
   snapshot: "/etcdserverpb.Maintenance/Snapshot",
+  memberList: "/etcdserverpb.Cluster/MemberList",
   memberAdd: "/etcdserverpb.Cluster/MemberAdd",
   memberRemove: "/etcdserverpb.Cluster/MemberRemove",
 } as const;
@@ -47,8 +48,8 @@ export function keyOf(n: number): Buffer {
 }
 
 /**
- * The source of values that differ from call to call. A value of 256 B does not compress by itself, but sixteen of them
- * together deflate to a third.
+ * The source of values that differ from call to call: 64 KiB of an arithmetic sequence, of which each value is a slice.
+ * These values are compressible: Quorate stores a million of 256 B in about a fifth of their size.
  */
 const NOISE = Buffer.from(Uint8Array.from({ length: 65536 }, (_, i) => (Math.imul(i + 1, 2654435761) >>> 13) & 0xff));
 export function noiseOf(n: number, sizeBytes: number): Buffer {

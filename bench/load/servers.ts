@@ -10,7 +10,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { MemberAddRequest, MemberRemoveRequest, StatusResponse } from "@quorate/api/messages";
+import { MemberAddRequest, MemberListResponse, MemberRemoveRequest, StatusResponse } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { initialClusterOf, type MemberLocation, memberFlags } from "@quorate/local-cluster/member-flags";
 import { isServing } from "@quorate/local-cluster/member-probes";
@@ -34,8 +34,8 @@ export interface ServerOptions {
 }
 
 const ETCD = process.env.ETCD ?? "etcd";
-const QUORATE = process.env.QUORATE ?? join(import.meta.dirname, "../../dist/quorate.js");
-const BEFORE = process.env.BEFORE ?? "";
+export const QUORATE: string = process.env.QUORATE ?? join(import.meta.dirname, "../../dist/quorate.js");
+export const BEFORE: string = process.env.BEFORE ?? "";
 
 /** The servers measured in this run, in the order in which they are interleaved. */
 export const KINDS: readonly ServerKind[] = [
@@ -57,6 +57,7 @@ const STATUS_LIMIT_MS = 5000;
  * interval, 5 s.
  */
 const CHANGE_LIMIT_MS = 30_000;
+const ETCD_RETRIES = 10;
 
 export class MeasuredServer extends MemberProcess {
   readonly kind: ServerKind;
@@ -188,9 +189,9 @@ export class MeasuredServer extends MemberProcess {
     };
   }
 
-  /** Stops it and removes its data. */
+  /** Kills it and removes its data. */
   async dispose(): Promise<void> {
-    await this.stop();
+    await this.end("SIGKILL");
     rmSync(this.place.dataDirectory, { recursive: true, force: true });
   }
 }
@@ -242,7 +243,7 @@ export class MeasuredCluster {
       for (const member of members) await member.untilReady();
       return await use(cluster);
     } finally {
-      await Promise.all([...cluster.observers, ...members].map((each) => each.stop()));
+      await Promise.all([...cluster.observers, ...members].map((each) => each.end("SIGKILL")));
       rmSync(directory, { recursive: true, force: true });
     }
   }
@@ -291,12 +292,33 @@ export class MeasuredCluster {
     return this.members.find((member) => member !== leader)!;
   }
 
+  /**
+   * Replaces a follower with a member that has no data, and passes it to `use`, which starts it. In an idle cluster,
+   * etcd's new member often does not serve after its snapshot until the next write. So if `use` throws, etcd gets
+   * another attempt.
+   */
+  async withNewMember<T>(use: (member: MeasuredServer) => Promise<T>): Promise<T> {
+    const member = await this.aFollower();
+    for (let attemptsLeft = this.kind === "etcd" ? ETCD_RETRIES : 0; ; attemptsLeft--) {
+      await this.#replace(member);
+      try {
+        return await use(member);
+      } catch (error) {
+        if (attemptsLeft === 0) throw error;
+        console.error(`${error}; trying again`);
+        await member.end("SIGKILL");
+      }
+    }
+  }
+
   /** Stops the member, removes it, deletes its data and adds it again, without starting it. */
-  async replace(member: MeasuredServer): Promise<void> {
-    const ID = (await member.status()).header!.memberId;
+  async #replace(member: MeasuredServer): Promise<void> {
+    await member.stop();
     await member.dispose();
     const { port } = await this.leader();
     const { peerUrl } = member.place;
+    const { members } = MemberListResponse.decode(await callOnce(port, { path: PATHS.memberList, message: NO_FIELDS }));
+    const { ID } = members.find(({ peerURLs }) => peerURLs.includes(peerUrl))!;
     await this.#change(port, { path: PATHS.memberRemove, message: MemberRemoveRequest.encode({ ID }) });
     await this.#change(port, { path: PATHS.memberAdd, message: MemberAddRequest.encode({ peerURLs: [peerUrl] }) });
   }
@@ -337,14 +359,10 @@ function tlsFlags(directory: string, httpUrl: string): string[] {
   ];
 }
 
-/** Returns a version string, such as "etcd 3.7.1", for each measured server other than this checkout's. */
-export function otherVersions(): string[] {
-  const firstLine = (program: string, ...args: string[]): string =>
-    execFileSync(program, [...args, "--version"], { encoding: "utf8" }).split("\n")[0]!;
-  return [
-    ...(KINDS.includes("etcd") ? [firstLine(ETCD).replace(" Version:", "")] : []),
-    ...(KINDS.includes("before") ? [`before: ${firstLine(process.execPath, BEFORE)}`] : []),
-  ];
+/** Returns a version string, such as "etcd 3.7.1", or null if etcd is not measured. */
+export function etcdVersion(): string | null {
+  if (!KINDS.includes("etcd")) return null;
+  return execFileSync(ETCD, ["--version"], { encoding: "utf8" }).split("\n")[0]!.replace(" Version:", "");
 }
 
 /**

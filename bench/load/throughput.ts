@@ -1,8 +1,11 @@
 /** The shared harness of the throughput and latency benchmarks that differ only in their request. */
+
 import { closedLoop, preload } from "./closed-loop.ts";
-import { type Benchmark, compare, type Measurement } from "./compare.ts";
+import { compare } from "./compare.ts";
 import { type Call, KEYS } from "./requests.ts";
+import type { Benchmark, Measurement } from "./rows.ts";
 import { withServer } from "./servers.ts";
+import { scaled, setting } from "./settings.ts";
 
 export interface Shape extends Pick<Benchmark, "name" | "least" | "aim"> {
   /** Default: 10. */
@@ -10,13 +13,13 @@ export interface Shape extends Pick<Benchmark, "name" | "least" | "aim"> {
   /** The calls in flight per connection. Default: 100. */
   readonly inFlight?: number;
   readonly isTls?: boolean;
+  /** True to warm up for 1.5 s and measure for 4 s, instead of 1 s and 2 s. Default: false. */
+  readonly isLong?: boolean;
   next(): Call;
 }
 
-const WARMUP_MS = 1500;
-/** A longer warm-up for a single client, whose low request rate takes longer to trigger JIT compilation. */
-const WARMUP_ONE_CLIENT_MS = 10_000;
-const MEASURE_MS = Number(process.env.BENCH_MEASURE_MS ?? 4000);
+const SHORT = { warmupMs: scaled(1000), measureMs: setting("BENCH_MEASURE_MS", 2000) };
+const LONG = { warmupMs: scaled(1500), measureMs: setting("BENCH_MEASURE_MS", 4000) };
 
 /** Compares the throughput of single members. With `isFilled`, each member is preloaded with all {@link KEYS}. */
 export async function compareThroughput(shape: Shape, { isFilled }: { isFilled: boolean }): Promise<void> {
@@ -25,7 +28,7 @@ export async function compareThroughput(shape: Shape, { isFilled }: { isFilled: 
     return withServer(
       kind,
       async (server) => {
-        if (isFilled) await preload(server.port, KEYS);
+        if (isFilled) await preload(server.port, KEYS, 100);
         return measureThroughput(shape, server.port, server);
       },
       { isTls },
@@ -35,13 +38,14 @@ export async function compareThroughput(shape: Shape, { isFilled }: { isFilled: 
 
 /** Measures throughput. For a single client, the result is the inverse of the median latency. */
 export async function measureThroughput(
-  { connections = 10, inFlight = 100, isTls = false, next }: Shape,
+  { connections = 10, inFlight = 100, isTls = false, isLong = false, next }: Shape,
   port: number | readonly number[],
   server: { cpuSeconds(): number },
 ): Promise<Measurement> {
   const isOneClient = connections === 1 && inFlight === 1;
-  const warmupMs = isOneClient ? WARMUP_ONE_CLIENT_MS : WARMUP_MS;
-  const options = { port, connections, inFlight, isTls, warmupMs, measureMs: MEASURE_MS, server, next };
+  // A single client's low request rate would take long to trigger JIT compilation.
+  if (isOneClient) await closedLoop({ port, connections: 10, inFlight: 10, isTls, ...SHORT, measureMs: 0, next });
+  const options = { port, connections, inFlight, isTls, ...(isLong ? LONG : SHORT), server, next };
   const { perSecond, p50Ms, p99Ms, cpuMicrosPerCall } = await closedLoop(options);
   return { value: isOneClient ? 1000 / p50Ms : perSecond, unit: "/s", p50Ms, p99Ms, cpuMicrosPerCall };
 }

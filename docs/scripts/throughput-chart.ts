@@ -10,7 +10,7 @@ const ROWS = [
     "one member, 1,000 in flight",
   ],
   ["One member", "put 256 B, 10 connections x 100", "Puts, one member", "256 B, 1,000 in flight"],
-  ["Three members", "put 256 B, 10 connections x 100", "Puts, three members", "256 B, 1,000 in flight"],
+  ["Three members", "three members: put 256 B, 10 connections x 100", "Puts, three members", "256 B, 1,000 in flight"],
   [
     "Kubernetes workloads",
     "pod updates, 12 kB, 10 connections x 10",
@@ -26,6 +26,8 @@ const LONGEST_BAR = 485;
 /** @throws Error if `results`, the text of bench/RESULTS.md, lacks a charted row. */
 export function throughputChart(results: string): string {
   const rows = ROWS.map(([section, name, label, detail]) => ({ label, detail, ...ratesOf(results, section, name) }));
+  const [, rounds, cores] = /, (\w+ rounds?)\n- (\d+) cores/.exec(results) ?? [];
+  if (rounds === undefined) throw new Error("bench/RESULTS.md does not state its rounds and cores");
   const highest = Math.max(...rows.flatMap(({ etcd, quorate }) => [etcd, quorate]));
   const bar = (y: number, server: string, rate: number, color: Color): string[] => {
     const width = Math.round((10 * LONGEST_BAR * rate) / highest) / 10;
@@ -53,7 +55,7 @@ export function throughputChart(results: string): string {
     text([AXIS_X, bottom + 10], "0", { size: 12, color: "gray" }),
     text(
       [430, bottom + 40],
-      "Servers and load generator on 2 shared cores, one round. Method and all figures: bench/RESULTS.md",
+      `Servers and load generator on ${cores} shared cores, ${rounds}. Method and all figures: bench/RESULTS.md`,
       { color: "gray" },
     ),
   ]);

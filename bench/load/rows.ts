@@ -1,0 +1,122 @@
+/**
+ * A row of the results, and its statistics. Servers are compared within each round, where the machine's speed was most
+ * alike. A row's ratio is the median of those ratios, and its spread reaches from the lowest to the highest.
+ */
+import type { ServerKind } from "./servers.ts";
+
+/** What a row must reach besides its ratio. */
+export interface Conditions {
+  /** True if the ratio must hold in the worst round, and not only in the median. Default: false. */
+  readonly isForEveryRound?: boolean;
+  /** The worst value that Quorate may have, in the row's unit. Default: none. */
+  readonly bound?: number;
+  /** The most CPU time that Quorate may use for a call, in microseconds. Default: no limit. */
+  readonly cpuMicrosMax?: number;
+}
+
+export interface Benchmark extends Conditions {
+  readonly name: string;
+  /** The minimum ratio to etcd that Quorate must keep, and its target ratio. */
+  readonly least: number;
+  readonly aim: number;
+  /** Whether a higher or a lower value is the better one; the ratio printed is always "how many times better". */
+  readonly better: "higher" | "lower";
+}
+
+export interface Measurement {
+  readonly value: number;
+  readonly unit: string;
+  readonly p50Ms?: number;
+  readonly p99Ms?: number;
+  readonly longestMs?: number;
+  readonly cpuMicrosPerCall?: number;
+  readonly [extra: string]: number | string | undefined;
+}
+
+/** The values that one result row extracts from a measurement shared with other rows. */
+export type Figures = Pick<Measurement, "value" | "p50Ms" | "p99Ms" | "longestMs" | "cpuMicrosPerCall">;
+
+/** One element for each round; none for a server that was not measured. */
+export type ByServer<Seen> = Readonly<Record<ServerKind, readonly Seen[]>>;
+
+export interface Row {
+  readonly benchmark: Benchmark;
+  readonly seen: ByServer<Measurement>;
+}
+
+/** How many times better Quorate is than another server: in the median, the worst and the best round. */
+export interface Ratio {
+  readonly median: number;
+  readonly worst: number;
+  readonly best: number;
+}
+
+export function ratioTo(other: ServerKind, { benchmark, seen }: Row): Ratio {
+  const rounds = seen[other].map(({ value: theirs }, i) => {
+    const ours = seen.quorate[i]!.value;
+    return benchmark.better === "higher" ? ours / theirs : theirs / ours;
+  });
+  return { median: median(rounds), worst: Math.min(...rounds), best: Math.max(...rounds) };
+}
+
+/** Returns false if a round has no value, or a rate of zero, either of which would make the ratio meaningless. */
+export function hasAllFigures({ benchmark, seen }: Row): boolean {
+  const values = Object.values(seen).flatMap((rounds) => rounds.map(({ value }) => value));
+  return values.every((value) => Number.isFinite(value) && (benchmark.better === "lower" || value > 0));
+}
+
+/** Returns true if the row misses its minimum ratio to etcd, or one of its conditions. */
+export function isBelow(row: Row): boolean {
+  const { least, better, isForEveryRound = false, bound, cpuMicrosMax } = row.benchmark;
+  const ratio = ratioTo("etcd", row);
+  const value = medianOf(row.seen.quorate, "value");
+  return (
+    (isForEveryRound ? ratio.worst : ratio.median) < least ||
+    (bound !== undefined && (better === "higher" ? value < bound : value > bound)) ||
+    (cpuMicrosMax !== undefined && medianOf(row.seen.quorate, "cpuMicrosPerCall") > cpuMicrosMax)
+  );
+}
+
+/** Compares Quorate with its earlier build. A row is "lost" if its loss is larger than its spread. */
+export function lossOf(row: Row): "lost" | "worse in every round" | null {
+  const { median, worst, best } = ratioTo("before", row);
+  if (1 - median > best - worst) return "lost";
+  return best < 1 ? "worse in every round" : null;
+}
+
+export function median(values: readonly number[]): number {
+  const sorted = [...values].sort((a, b) => a - b);
+  const middle = sorted.length >> 1;
+  return sorted.length % 2 === 1 ? sorted[middle]! : (sorted[middle - 1]! + sorted[middle]!) / 2;
+}
+
+/** The median of one field over the rounds; NaN where it was not measured. */
+export function medianOf(measurements: readonly Measurement[], field: keyof Figures): number {
+  return median(measurements.map((each) => each[field] ?? Number.NaN));
+}
+
+/** Formats the medians of one server's rounds as a table cell. */
+export function cellOf(kind: ServerKind, { benchmark, seen }: Row): string {
+  const of = (field: keyof Figures): string => figure(medianOf(seen[kind], field));
+  const { unit, p50Ms, longestMs, cpuMicrosPerCall } = seen[kind][0]!;
+  const parts = [`${of("value")}${unit}`];
+  if (benchmark.isForEveryRound === true) {
+    const worstOf = benchmark.better === "higher" ? Math.min : Math.max;
+    parts.push(`worst round ${figure(worstOf(...seen[kind].map(({ value }) => value)))}${unit}`);
+  }
+  if (p50Ms !== undefined) parts.push(`p50 ${of("p50Ms")} ms, p99 ${of("p99Ms")} ms`);
+  if (longestMs !== undefined) parts.push(`longest ${of("longestMs")} ms`);
+  if (cpuMicrosPerCall !== undefined) parts.push(`${of("cpuMicrosPerCall")} us CPU`);
+  return parts.join("; ");
+}
+
+/** Formats the ratio to another server with its spread. */
+export function ratioCellOf(other: ServerKind, row: Row): string {
+  const { median, worst, best } = ratioTo(other, row);
+  return `**${figure(median)}x** (${figure(worst)} to ${figure(best)})`;
+}
+
+export function figure(value: number): string {
+  if (value >= 100) return Math.round(value).toLocaleString("en-US");
+  return value >= 10 ? value.toFixed(1) : value.toPrecision(3);
+}

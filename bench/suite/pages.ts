@@ -1,0 +1,70 @@
+/** Formats rows as the tables of RESULTS.md and of the README, and puts them between the marks on those pages. */
+import { cellOf, figure, isBelow, lossOf, medianOf, type Row, ratioCellOf, ratioTo } from "../load/rows.ts";
+import type { ServerKind } from "../load/servers.ts";
+
+/** The rows of the README's table: the name in RESULTS.md, and the label in the README. */
+export const HEADLINES: readonly (readonly [string, string])[] = [
+  ["put 256 B, 10 connections x 100", "Puts, one member, 1,000 in flight"],
+  ["three members: put 256 B, 10 connections x 100", "Puts, three members, 1,000 in flight"],
+  ["put 256 B, 1 client", "Puts of one client"],
+  ["range one key, linearizable, 10 connections x 100", "Linearizable reads, 1,000 in flight"],
+  ["pod updates, 12 kB, 10 connections x 10", "Kubernetes pod updates"],
+  ["updates of 1,000,000 node leases, 100 in flight: p99", "p99 of node lease updates"],
+  ["three members: leader killed, until the next write", "Failover after the leader is killed"],
+  ["RSS after loading 1M keys", "Memory with a million keys"],
+  ["RSS idle, empty", "Memory of an empty member"],
+];
+
+/** Returns the table of `rows`, with a column for each of `kinds`. */
+export function tableOf(rows: readonly Row[], kinds: readonly ServerKind[]): string {
+  const columns: [string, (row: Row) => string][] = [["benchmark", (row) => row.benchmark.name]];
+  for (const kind of kinds) columns.push([kind === "quorate" ? "Quorate" : kind, (row) => cellOf(kind, row)]);
+  if (kinds.includes("before")) {
+    const markOf = (row: Row): string => (lossOf(row) === null ? "" : ` **${lossOf(row)}**`);
+    columns.push(["to before (spread)", (row) => ratioCellOf("before", row) + markOf(row)]);
+  }
+  if (kinds.includes("etcd")) {
+    columns.push(
+      ["ratio (spread)", (row) => ratioCellOf("etcd", row) + (isBelow(row) ? " **below**" : "")],
+      ["at least", leastOf],
+      ["goal", (row) => `${row.benchmark.aim}x`],
+    );
+  }
+  return markdown([columns.map(([head]) => head), ...rows.map((row) => columns.map(([, cell]) => cell(row)))]);
+}
+
+function leastOf({ benchmark: { least, isForEveryRound, bound, cpuMicrosMax }, seen }: Row): string {
+  return [
+    `${least}x${isForEveryRound === true ? " in every round" : ""}`,
+    ...(bound === undefined ? [] : [`${bound}${seen.quorate[0]!.unit}`]),
+    ...(cpuMicrosMax === undefined ? [] : [`${cpuMicrosMax} us CPU`]),
+  ].join(", ");
+}
+
+/** Returns the README's table and the sentences below it. `rows` must include the {@link HEADLINES}. */
+export function summaryOf(rows: readonly Row[], cores: number): string {
+  const lines = HEADLINES.map(([name, label]) => {
+    const row = rows.find(({ benchmark }) => benchmark.name === name)!;
+    const of = (kind: ServerKind): string => figure(medianOf(row.seen[kind], "value")) + row.seen[kind][0]!.unit;
+    return [label, of("etcd"), of("quorate"), ratioCellOf("etcd", row)];
+  });
+  const compared = rows.filter(({ seen }) => seen.etcd.length > 0);
+  const behind = compared.filter((row) => ratioTo("etcd", row).median < 1);
+  return `${markdown([["", "etcd", "Quorate", "times better (spread)"], ...lines])}
+
+These are medians of ${compared[0]!.seen.etcd.length} interleaved rounds, on ${cores} cores that the servers share with the load generator.
+[The benchmarks](bench/RESULTS.md) have the method and all ${compared.length} comparisons. etcd is ahead in ${behind.length} of them.`;
+}
+
+/** Replaces the text between the marks named `name`. Throws if the page lacks them. */
+export function withFigures(page: string, name: string, figures: string): string {
+  const begin = `<!-- ${name}: written by bench/run.ts -->`;
+  const from = page.indexOf(begin);
+  const to = page.indexOf("<!-- end of figures -->", from);
+  if (from < 0 || to < 0) throw new Error(`the page has lost the marks around "${name}"`);
+  return `${page.slice(0, from)}${begin}\n\n${figures}\n\n${page.slice(to)}`;
+}
+
+function markdown([head = [], ...body]: readonly (readonly string[])[]): string {
+  return [head, head.map(() => "---"), ...body].map((cells) => `| ${cells.join(" | ")} |`).join("\n");
+}
