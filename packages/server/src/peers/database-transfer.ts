@@ -18,7 +18,6 @@
  *
  *   GET  /members/key-index  200 with the unmodified file; anything else: no checkpoint is available
  */
-import { createReadStream } from "node:fs";
 import { open } from "node:fs/promises";
 import type { ServerResponse } from "node:http";
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
@@ -28,7 +27,7 @@ import { NO_BYTES, throwIfBroken } from "@quorate/platform";
 import { encodeSnapshot, NO_NODE, type NodeId } from "@quorate/raft";
 import { type HttpResponse, text } from "../http/responses.ts";
 import { CHECKSUM_TRAILER, sendFile } from "./file-transfer.ts";
-import { CHECKPOINT_BYTES, CHECKPOINT_IDLE_TIMEOUT_MS, OUTGOING_SNAPSHOTS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";
+import { CHECKPOINT_BYTES, CHECKPOINT_IDLE_TIMEOUT_MS, OUTGOING_SNAPSHOTS } from "./limits.ts";
 import type { PeerCall } from "./router.ts";
 import { FILES_FORMAT } from "./routes.ts";
 import type { TransportDeps } from "./transport-deps.ts";
@@ -97,7 +96,6 @@ export class DatabaseDonor {
       this.#responses.set(to, response);
     }
     request.resume();
-    const file = createReadStream(snapshot.path, { highWaterMark: SNAPSHOT_CHUNK_BYTES });
     response.on("close", () => {
       if (this.#responses.get(to) === response) this.#responses.delete(to);
       snapshot.release();
@@ -108,12 +106,11 @@ export class DatabaseDonor {
       "x-quorate-snapshot": Buffer.from(encodeSnapshot({ data: NO_BYTES, metadata })).toString("base64"),
       trailer: CHECKSUM_TRAILER,
     });
-    sendFile(response, { file, sizeBytes: snapshot.sizeBytes, timers, stallMs: 6 * timeouts.writeMs }).catch(
-      (error: unknown) => {
-        log.warn("failed to send the database", { ...fields, error });
-        response.destroy();
-      },
-    );
+    const { path: file, sizeBytes } = snapshot;
+    sendFile(response, { file, sizeBytes, timers, stallMs: 6 * timeouts.writeMs }).catch((error: unknown) => {
+      log.warn("failed to send the database", { ...fields, error });
+      response.destroy();
+    });
   }
 
   async handleCheckpoint({ response, respond }: PeerCall): Promise<void> {
@@ -126,8 +123,12 @@ export class DatabaseDonor {
       const sizeBytes = (await handle?.stat())?.size ?? 0;
       if (handle === null || sizeBytes > CHECKPOINT_BYTES) return respond(NO_CHECKPOINT);
       response.writeHead(200, { "content-type": "application/octet-stream", "content-length": sizeBytes });
-      const file = handle.createReadStream({ highWaterMark: SNAPSHOT_CHUNK_BYTES, autoClose: false });
-      await sendFile(response, { file, sizeBytes, timers: this.#deps.timers, stallMs: CHECKPOINT_IDLE_TIMEOUT_MS });
+      await sendFile(response, {
+        file: handle,
+        sizeBytes,
+        timers: this.#deps.timers,
+        stallMs: CHECKPOINT_IDLE_TIMEOUT_MS,
+      });
     } catch (error) {
       throwIfBroken(error);
       response.destroy();

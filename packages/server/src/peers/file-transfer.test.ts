@@ -4,12 +4,11 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
-import { Readable } from "node:stream";
-import { type TestContext, test } from "node:test";
+import { after, type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Timers } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
@@ -23,11 +22,15 @@ import { HttpClient } from "./http-client.ts";
 type Give = (response: ServerResponse) => void;
 
 const BYTES = randomBytes(3_000_000);
+const SOURCE_DIRECTORY = mkdtempSync(`${tmpdir()}/file-transfer-`);
+const SOURCE = `${SOURCE_DIRECTORY}/source`;
+writeFileSync(SOURCE, BYTES);
+after(() => rmSync(SOURCE_DIRECTORY, { recursive: true }));
 const LOCAL = { memberId: 1n, clusterId: 7n, serverVersion: "3.7.1", minClusterVersion: "3.0.0", peerUrls: [] };
 
 function giving(sizeBytes: number): Give {
   return (response) => {
-    const outgoing = { file: Readable.from([BYTES]), sizeBytes, timers: new MachineTimers(), stallMs: 60_000 };
+    const outgoing = { file: SOURCE, sizeBytes, timers: new MachineTimers(), stallMs: 60_000 };
     sendFile(response, outgoing).catch(() => response.destroy());
   };
 }

@@ -4,23 +4,22 @@
  * as eight hex digits. etcd neither sends nor reads this trailer, and a body with a Content-Length has no trailers.
  *
  * Invariants:
- * - the sender holds one chunk in memory. The receiver holds two buffers: one is being written while the other fills;
+ * - each side holds two buffers: one is being written while the other fills;
  * - if the file does not have the expected size, the body gets no trailer and is not terminated, so the receiver cannot
  *   mistake it for complete;
  * - a stalled transfer fails on both sides.
  */
 import type { FileHandle } from "node:fs/promises";
 import type { IncomingMessage, OutgoingMessage } from "node:http";
-import type { Readable } from "node:stream";
 import { crc32 } from "node:zlib";
 import type { Timer, Timers } from "@quorate/platform";
-import { SNAPSHOT_PIECE_BYTES, SNAPSHOT_PIECE_CHUNKS } from "./limits.ts";
+import { SNAPSHOT_CHUNK_BYTES, SNAPSHOT_PIECE_BYTES, SNAPSHOT_PIECE_CHUNKS } from "./limits.ts";
 
 export const CHECKSUM_TRAILER = "X-Quorate-Crc32";
 
 export interface OutgoingFile {
-  /** The stream to send. It is destroyed when the transfer finishes or fails. */
-  readonly file: Readable;
+  /** The file's path, or an open file that the caller closes. */
+  readonly file: string | FileHandle;
   readonly sizeBytes: number;
   /** Bytes to send before the file. Default: none. */
   readonly prefix?: Buffer;
@@ -33,40 +32,69 @@ export interface OutgoingFile {
  * Sends the file, and resolves when the entire body has been handed to the operating system. If it rejects, the caller
  * must destroy `out`.
  */
-export function sendFile(
-  out: OutgoingMessage,
-  { file, sizeBytes, prefix, timers, stallMs }: OutgoingFile,
-): Promise<void> {
+export function sendFile(out: OutgoingMessage, outgoing: OutgoingFile): Promise<void> {
+  const { timers, stallMs } = outgoing;
   let stall: Timer | null = null;
+  let hasEnded = false;
+  let abandonWrite = (): void => {};
   const sent = new Promise<void>((resolve, reject) => {
-    let checksum = prefix === undefined ? 0 : crc32(prefix);
-    let sentBytes = 0;
+    if (out.destroyed) return reject(new Error("connection closed"));
+    out.on("close", () => reject(new Error("connection closed"))).on("finish", resolve);
     const moved = (): void => {
       stall?.cancel();
       stall = timers.after(stallMs, () => reject(new Error("i/o timeout")));
     };
-    file.on("error", reject);
-    if (out.destroyed) return reject(new Error("connection closed"));
-    out.on("close", () => reject(new Error("connection closed"))).on("finish", resolve);
-    out.on("drain", () => file.resume());
+    const write = (chunk: Buffer): Promise<boolean> =>
+      new Promise((done) => {
+        if (hasEnded) return done(false);
+        moved();
+        abandonWrite = () => done(false);
+        out.write(chunk, (error) => done(!error));
+      });
     moved();
-    if (prefix !== undefined) out.write(prefix);
-    file.on("data", (chunk: Buffer) => {
-      moved();
-      checksum = crc32(chunk, checksum);
-      sentBytes += chunk.length;
-      if (!out.write(chunk)) file.pause();
-    });
-    file.on("end", () => {
-      if (sentBytes !== sizeBytes) return reject(new Error(`snapshot file has ${sentBytes} bytes, not ${sizeBytes}`));
+    writeBody(outgoing, write).then((checksum) => {
+      if (checksum === null || hasEnded) return reject(new Error("connection closed"));
       out.addTrailers({ [CHECKSUM_TRAILER]: checksumText(checksum) });
       out.end();
-    });
+    }, reject);
   });
   return sent.finally(() => {
+    hasEnded = true;
     stall?.cancel();
-    file.destroy();
+    abandonWrite();
   });
+}
+
+/**
+ * Passes the prefix and the file to `write`, one chunk at a time, and resolves with their checksum. `write` resolves
+ * when its chunk may be overwritten; if it resolves with false, this function stops and resolves with null. Reusing the
+ * buffers spares a large member several full garbage collections (bench/cluster-catch-up.ts).
+ */
+async function writeBody(
+  { file, sizeBytes, prefix }: OutgoingFile,
+  write: (chunk: Buffer) => Promise<boolean>,
+): Promise<number | null> {
+  // A static import of this module would load node:readline at every startup.
+  const handle = typeof file === "string" ? await process.getBuiltinModule("node:fs/promises").open(file) : file;
+  try {
+    const buffers = [Buffer.allocUnsafeSlow(SNAPSHOT_CHUNK_BYTES), Buffer.allocUnsafeSlow(SNAPSHOT_CHUNK_BYTES)];
+    let checksum = prefix === undefined ? 0 : crc32(prefix);
+    let writing = prefix === undefined ? Promise.resolve(true) : write(prefix);
+    let sentBytes = 0;
+    for (; ; buffers.reverse()) {
+      const { buffer, bytesRead } = await handle.read(buffers[0]!, 0, SNAPSHOT_CHUNK_BYTES, sentBytes);
+      if (!(await writing)) return null;
+      if (bytesRead === 0) break;
+      const chunk = buffer.subarray(0, bytesRead);
+      checksum = crc32(chunk, checksum);
+      sentBytes += bytesRead;
+      writing = write(chunk);
+    }
+    if (sentBytes !== sizeBytes) throw new Error(`snapshot file has ${sentBytes} bytes, not ${sizeBytes}`);
+    return checksum;
+  } finally {
+    if (handle !== file) await handle.close();
+  }
 }
 
 /** The connection broke or stalled before the body ended. */

@@ -13,7 +13,6 @@
  * when that transfer finishes.
  */
 
-import { createReadStream } from "node:fs";
 import type { ClientRequest } from "node:http";
 import { headerOf, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot } from "@quorate/member";
@@ -26,7 +25,7 @@ import type { PeerSeries } from "../metrics/peer-metrics.ts";
 import { readSmallBody } from "./dialer.ts";
 import { CHECKSUM_TRAILER, sendFile } from "./file-transfer.ts";
 import { HttpClient } from "./http-client.ts";
-import { OUTGOING_SNAPSHOTS, SNAPSHOT_CHUNK_BYTES, SNAPSHOT_RESPONSE_TIMEOUT_MS } from "./limits.ts";
+import { OUTGOING_SNAPSHOTS, SNAPSHOT_RESPONSE_TIMEOUT_MS } from "./limits.ts";
 import { encodeFrame } from "./message-frames.ts";
 import type { Peer } from "./peer.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
@@ -149,9 +148,8 @@ class Transfer {
       });
     });
     const { timers, timeouts } = deps;
-    const file = createReadStream(snapshot.path, { highWaterMark: SNAPSHOT_CHUNK_BYTES });
     const outgoing = {
-      file,
+      file: snapshot.path,
       sizeBytes: snapshot.sizeBytes,
       prefix: this.#envelope,
       timers,
