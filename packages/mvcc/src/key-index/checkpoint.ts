@@ -95,11 +95,12 @@ export class CheckpointSave {
     if (left <= 0) return false;
     let leaf = tree.seek(this.#lastKey, 0, this.#lastKeyLength) ? tree.seekPage : NONE;
     let index = tree.seekIndex;
+    const isAtKey = leaf !== NONE && index < tree.countOf(leaf);
+    if (isAtKey && this.#slab.compare(tree.slotAt(leaf, index), this.#lastKey, 0, this.#lastKeyLength, 0) === 0)
+      index++;
     for (; leaf !== NONE; leaf = tree.nextLeaf(leaf)) {
       for (const count = tree.countOf(leaf); index < count; index++) {
         const slot = tree.slotAt(leaf, index);
-        const isLast = this.#slab.compare(slot, this.#lastKey, 0, this.#lastKeyLength, 0) === 0;
-        if (isLast) continue;
         this.#saveKey(slot);
         left -= 1 + this.#saveRevisions(left) + Math.floor(this.#slab.length(slot) / KEY_BYTES_PER_UNIT);
         if (left <= 0) {
