@@ -130,7 +130,7 @@ export const STORAGE: readonly KnownBug[] = [
       {
         file: "mvcc/src/store/index-restore.ts",
         find: "this.#left = budget;",
-        put: "this.#left = budget;\n    this.#state.index.portionAfter = this.lastMain;",
+        put: "this.#left = budget;\n    this.index.portionAfter = this.lastMain;",
       },
       {
         file: KEY_INDEX,

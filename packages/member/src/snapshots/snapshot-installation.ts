@@ -8,7 +8,7 @@
  *  2. The file becomes a second database, next to the one in use (state-machine/databases.ts). It is rejected unless its
  *     index and members are exactly those that the message announces.
  *  3. The key index, leases, users and the rest are loaded from it, about a millisecond per event-loop turn. Meanwhile the
- *     old state keeps serving, and an unusable file changes nothing.
+ *     old state keeps serving, and an unusable file changes nothing. The key index is begun during step 2 (early-index.ts).
  *  4. The message is passed to Raft. Raft accepts the snapshot unless its log has reached that index meanwhile, in which case
  *     the database is removed. From here on, no entry is applied to the old state.
  *  5. When the current WAL write has completed, consensus/wal-writer.ts calls {@link install}. The old state is no longer
@@ -21,6 +21,7 @@
  */
 
 import { ascending, type Membership } from "@quorate/membership";
+import type { IndexRestore } from "@quorate/mvcc";
 import { assert, throwIfBroken } from "@quorate/platform";
 import {
   type HardState,
@@ -38,6 +39,7 @@ import { AppliedState, type AppliedStateOptions, confStateJson } from "../state-
 import type { Databases } from "../state-machine/databases.ts";
 import { readerOver } from "../state-machine/index-checkpoint.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
+import { EarlyIndex } from "./early-index.ts";
 import { lacksWritesOf } from "./snapshot-divergence.ts";
 
 /** This member cannot use a snapshot that it has received. */
@@ -83,6 +85,8 @@ export class SnapshotInstallation {
   #isInProgress = false;
   /** The state loaded from the received snapshot; null until loading is complete. */
   #received: AppliedState | null = null;
+  /** Null unless a database is being built from a snapshot that came without a checkpoint. */
+  #earlyIndex: EarlyIndex | null = null;
   #isStopped = false;
 
   constructor(
@@ -139,11 +143,15 @@ export class SnapshotInstallation {
       return;
     }
     this.#isInProgress = true;
+    const { timers } = this.#options;
+    if (checkpoint === undefined) this.#earlyIndex = new EarlyIndex(databases, path, timers, this.#sliceRecords);
     databases.receive(path, metadata.index, (error, storage) => {
+      const restore = this.#earlyIndex?.finish();
+      this.#earlyIndex = null;
       if (error !== null || storage === null) return this.#reject(error!, done);
       let state: AppliedState;
       try {
-        state = this.#stateOver(storage, metadata, checkpoint);
+        state = this.#stateOver(storage, metadata, checkpoint, restore);
       } catch (cause) {
         throwIfBroken(cause);
         databases.discard(storage);
@@ -182,7 +190,12 @@ export class SnapshotInstallation {
   /** Rejects further snapshots. An installation that has already begun still completes. */
   stop(): void {
     this.#isStopped = true;
+    this.#earlyIndex?.finish();
     if (this.#received !== null) this.#discard(this.#received);
+  }
+
+  get #sliceRecords(): number {
+    return Math.min(RESTORE_SLICE_RECORDS, this.#options.applyBudget ?? RESTORE_SLICE_RECORDS);
   }
 
   /**
@@ -193,8 +206,9 @@ export class SnapshotInstallation {
     storage: AppliedState["backend"]["storage"],
     metadata: SnapshotMetadata,
     checkpoint?: Uint8Array,
+    restore?: IndexRestore,
   ): AppliedState {
-    const state = new AppliedState(storage, this.#options, checkpoint && readerOver(checkpoint));
+    const state = new AppliedState(storage, this.#options, checkpoint && readerOver(checkpoint), restore);
     // Reject a database format that this server does not support: once installed, the database would be rejected at the
     // next start.
     if (!state.storageVersion.isSupported) throw new UselessSnapshot(state.storageVersion.unsupportedReason);
@@ -217,11 +231,10 @@ export class SnapshotInstallation {
    */
   #restore(state: AppliedState, message: Message, done: (error: Error | null) => void): void {
     const { consensus } = this.#deps;
-    const records = Math.min(RESTORE_SLICE_RECORDS, this.#options.applyBudget ?? RESTORE_SLICE_RECORDS);
     const step = (): void => {
       if (this.#isStopped) return;
       try {
-        if (state.opening.step(records)) return this.#options.timers.nextTurn(step);
+        if (state.opening.step(this.#sliceRecords)) return this.#options.timers.nextTurn(step);
         if (this.#isFromRemoved(message)) throw new UselessSnapshot(FROM_REMOVED);
       } catch (cause) {
         throwIfBroken(cause);

@@ -14,6 +14,7 @@ import {
   RevisionStorage,
   type RevisionStorageOptions,
   removeDirectory,
+  SnapshotRecords,
   type Storage,
   StorageCorruptError,
 } from "@quorate/mvcc";
@@ -58,7 +59,9 @@ export function databasesIn(disk: Disk, directory: string): string[] {
   return names.sort().map((name) => `${directory}/${name}`);
 }
 
-export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "onCorruption" | "removeFile"> {
+export class DatabaseSet
+  implements Pick<Databases, "receive" | "openRecords" | "discard" | "onCorruption" | "removeFile">
+{
   readonly #options: DatabaseSetOptions;
   readonly #disk: Disk;
   /** The directories of the open databases. */
@@ -101,6 +104,10 @@ export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "onC
       if (storage !== null) this.#directories.set(storage, directory);
       done(error, storage);
     });
+  }
+
+  openRecords(path: string): SnapshotRecords | null {
+    return SnapshotRecords.open(this.#disk, path);
   }
 
   discard(storage: Storage): void {

@@ -10,6 +10,7 @@ import { compareVersions, Membership, parseVersion, VERSIONS, type Version } fro
 import {
   Backend,
   type CheckpointReader,
+  type IndexRestore,
   rowKeyOfName,
   type Storage,
   Store,
@@ -52,8 +53,8 @@ export class AppliedState {
     return state;
   }
 
-  /** The state is usable once {@link opening} has completed. */
-  constructor(storage: Storage, options: AppliedStateOptions, checkpoint?: CheckpointReader) {
+  /** The state is usable once {@link opening} has completed. See StoreOptions for `checkpoint` and `restore`. */
+  constructor(storage: Storage, options: AppliedStateOptions, checkpoint?: CheckpointReader, restore?: IndexRestore) {
     const { clusterId, heartbeatMs, electionTicks, clock, log } = options;
     const backend = new Backend({ storage, ...options.recordMemory });
     this.backend = backend;
@@ -85,6 +86,7 @@ export class AppliedState {
       leases: this.lessor,
       log,
       ...(checkpoint === undefined ? {} : { checkpoint }),
+      ...(restore === undefined ? {} : { restore }),
     });
   }
 

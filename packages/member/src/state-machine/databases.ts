@@ -2,7 +2,7 @@
  * A member's databases and the snapshot files created from them. There is one database, except while a snapshot from
  * the leader is being installed. startup/database-set.ts keeps them in sibling directories.
  */
-import type { Storage, StorageCorruptError } from "@quorate/mvcc";
+import type { SnapshotRecords, Storage, StorageCorruptError } from "@quorate/mvcc";
 
 export interface Databases {
   /**
@@ -10,6 +10,8 @@ export interface Databases {
    * called, but not yet in use: startup selects it only if the WAL records that the snapshot at `index` was installed.
    */
   receive(path: string, index: number, done: (error: Error | null, storage: Storage | null) => void): void;
+  /** Opens a snapshot file for scanning its records, like SnapshotRecords.open. The caller closes the result. */
+  openRecords(path: string): SnapshotRecords | null;
   /** Closes and removes a database that was replaced or never used. */
   discard(storage: Storage): void;
   /**

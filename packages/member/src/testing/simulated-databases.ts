@@ -4,6 +4,7 @@
  * threads is queued, and runs when the caller triggers it.
  */
 import {
+  type SnapshotRecords,
   type Storage,
   StorageCorruptError,
   type StoragePlatform,
@@ -83,6 +84,10 @@ export class SimulatedDatabases implements Databases {
 
   receive(path: string, index: number, done: (error: Error | null, storage: Storage | null) => void): void {
     this.#set!.receive(path, index, done);
+  }
+
+  openRecords(path: string): SnapshotRecords | null {
+    return this.#set!.openRecords(path);
   }
 
   discard(storage: Storage): void {

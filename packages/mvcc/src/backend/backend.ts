@@ -20,6 +20,7 @@ import { CompactedRevisionList } from "./compacted-revision-list.ts";
 import { RecordBuffer } from "./record-buffer.ts";
 import { RevisionMetadataTable } from "./revision-metadata.ts";
 import {
+  type RecordHead,
   RecordSpan,
   type RecordVisitor,
   type Storage,
@@ -451,7 +452,7 @@ class MergingVisitor implements RecordVisitor {
   #limit = { main: Number.POSITIVE_INFINITY, sub: 0 };
   /** True once the caller's visitor has stopped the scan. */
   isEnded = false;
-  skipsValues = false;
+  visitHead: RecordVisitor["visitHead"];
 
   constructor(backend: Backend) {
     this.#backend = backend;
@@ -460,7 +461,7 @@ class MergingVisitor implements RecordVisitor {
   begin(visitor: RecordVisitor, recordBuffer: RecordBuffer): void {
     this.#visitor = visitor;
     this.isEnded = false;
-    this.skipsValues = visitor.skipsValues === true;
+    this.visitHead = visitor.visitHead === undefined ? undefined : this.#forwardHead;
     if (!recordBuffer.firstUnflushed(this.#limit)) this.startMemoryPhase();
   }
 
@@ -493,6 +494,13 @@ class MergingVisitor implements RecordVisitor {
     if (this.#visitor!.visit(main, sub, isTombstone, bytes, start, end)) return true;
     this.isEnded = true;
     return false;
+  }
+
+  #forwardHead(main: number, sub: number, head: RecordHead): boolean {
+    if (this.#isBeyondLimit(main, sub)) return false;
+    if (this.#backend.isDropped(main, sub, false)) return true;
+    this.isEnded = !this.#visitor!.visitHead!(main, sub, head);
+    return !this.isEnded;
   }
 }
 

@@ -168,12 +168,24 @@ export interface RecordVisitor {
    */
   skip?(main: number, sub: number, isTombstone: boolean, sizeBytes: number, fileId: number): boolean;
   /**
-   * If true, the bytes of each record's value are unspecified, which saves decompressing them. The value's length and
-   * all other fields are intact, and checksums are verified all the same. Default false.
+   * If present, a storage may call this method instead of `visit` for a put without a lease, which saves decompressing
+   * the value. Checksums are verified all the same. `head` is borrowed until return. Returns false to stop the scan.
    */
-  readonly skipsValues?: boolean;
+  readonly visitHead?: ((main: number, sub: number, head: RecordHead) => boolean) | undefined;
   /** Called for each record of a scan. Returns false to stop the scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean;
+}
+
+/** The fields that precede the value in the record of a put. */
+export interface RecordHead {
+  /** The key is `bytes[keyStart, keyEnd)`, and is not empty. */
+  readonly bytes: Uint8Array;
+  readonly keyStart: number;
+  readonly keyEnd: number;
+  readonly createRevision: number;
+  readonly version: number;
+  /** The size of the whole record. */
+  readonly sizeBytes: number;
 }
 
 /** An atomic change to storage, applied in this order: add records, remove dropped records, change tables. */

@@ -108,6 +108,11 @@ export class KeyIndex {
     return this.#nodes.count;
   }
 
+  /** False if no revision with a lease has ever been in the index. */
+  get hasHadLeases(): boolean {
+    return this.#nodes.hasHadLeases;
+  }
+
   /** Returns the memory allocated outside the JavaScript heap, including free blocks, in bytes. */
   memoryBytes(): number {
     const { memoryBytes } = this.#nodes;
@@ -180,7 +185,7 @@ export class KeyIndex {
     hasLease: boolean,
   ): number {
     const flags = leaseFlag(hasLease);
-    const slot = this.#tree.find(buffer, start, end);
+    const slot = this.#tree.findNearby(buffer, start, end);
     if (slot === NONE) {
       return this.#add(buffer, start, end, main, sub, createRevision, version, position, sizeBytes, flags);
     }

@@ -9,15 +9,18 @@ import { seededBelow } from "./testing/naive-index.ts";
 class Fixture {
   readonly slab = new KeySlab();
   readonly tree = new KeyTree(this.slab);
+  #insertionCount = 0;
 
   find(key: string): number {
     const bytes = Buffer.from(key, "latin1");
     return this.tree.find(bytes, 0, bytes.length);
   }
 
+  /** Uses both kinds of search in turn, two insertions at a time. */
   insert(key: string): boolean {
     const bytes = Buffer.from(key, "latin1");
-    if (this.tree.find(bytes, 0, bytes.length) !== NONE) return false;
+    const search = this.#insertionCount++ % 4 < 2 ? "findNearby" : "find";
+    if (this.tree[search](bytes, 0, bytes.length) !== NONE) return false;
     this.tree.insertHere(this.slab.allocate(bytes, 0, bytes.length, 0));
     return true;
   }
@@ -113,6 +116,21 @@ describe("the tree against a sorted array", () => {
       assert.equal(fixture.slab.memoryBytes, 0, "no separator is left behind");
     });
   }
+
+  test("keys that follow a neighbor are found and inserted in order, across splits and removals", () => {
+    const below = seededBelow(6);
+    const fixture = new Fixture();
+    const reference = new Set<string>();
+    for (let step = 0, n = 0; step < 60_000; step++) {
+      n = below(200) === 0 ? below(100_000) : Math.abs(n + below(9) - 2);
+      const key = `${n % 50_000 < 25_000 ? "/registry/pods/" : "/r"}${n}`;
+      assert.equal(fixture.insert(key), !reference.has(key));
+      reference.add(key);
+      if (below(4) === 0 && reference.delete(key)) fixture.remove(key);
+    }
+    assert.equal(fixture.tree.verify(), reference.size);
+    assert.deepEqual(fixture.keysFrom("", reference.size + 1), [...reference].sort());
+  });
 
   test("a deep tree stays ordered when whole ranges are removed", () => {
     const below = seededBelow(4);

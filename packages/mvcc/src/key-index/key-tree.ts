@@ -93,6 +93,10 @@ export class KeyTree {
    * #search.
    */
   #known = 0;
+  /** True if the last search has confirmed that its key has the common prefix of the page where it ended. */
+  #hasPrefix = false;
+  /** True if the search path still leads to its leaf, because no page has been split or removed since the search. */
+  #isPathValid = false;
 
   /**
    * The position of the last insertion. An insertion directly after it indicates that keys are arriving in ascending
@@ -116,6 +120,22 @@ export class KeyTree {
   find(buffer: Uint8Array, start: number, end: number): number {
     this.#descend(buffer, start, end);
     return this.#isMatch ? this.slotAt(this.seekPage, this.seekIndex) : NONE;
+  }
+
+  /**
+   * Like {@link find}, but looks first in the leaf of the previous search. That is faster for keys that often follow a
+   * neighbor, as the stored records of a bulk load do (bench/cluster-catch-up.ts).
+   */
+  findNearby(buffer: Uint8Array, start: number, end: number): number {
+    if (!this.#isPathValid) return this.find(buffer, start, end);
+    const level = this.#height - 1;
+    const leaf = this.#pathPages[level]!;
+    this.#known = 0;
+    const index = this.#search(leaf, buffer, start, end);
+    this.#pathIndexes[level] = index;
+    if (this.#isMatch) return this.slotAt(leaf, index);
+    const belongsHere = index > 0 && (index < this.#read(leaf, COUNT) || this.#read(leaf, NEXT) === NONE);
+    return belongsHere ? NONE : this.find(buffer, start, end);
   }
 
   /**
@@ -184,6 +204,7 @@ export class KeyTree {
 
   /** Inserts a key, given by its ID (`slot`), that is greater than every key in the tree. */
   append(slot: number): void {
+    this.#hasPrefix = false;
     let page = this.#root;
     for (let level = 0; level < this.#height; level++) {
       const count = this.#read(page, COUNT);
@@ -202,6 +223,7 @@ export class KeyTree {
     const leaf = this.seekPage;
     this.#removeEntry(leaf, this.seekIndex);
     this.#lastPage = NONE;
+    this.#isPathValid = false;
     const count = this.#read(leaf, COUNT);
     if (count === 0) {
       this.#unlinkLeaf(leaf);
@@ -316,6 +338,8 @@ export class KeyTree {
   /** Searches from the root to a leaf, recording the path and setting #isMatch. */
   #descend(buffer: Uint8Array, start: number, end: number): void {
     this.#isMatch = false;
+    this.#hasPrefix = false;
+    this.#isPathValid = this.#height > 0;
     this.#known = 0;
     const leafLevel = this.#height - 1;
     let page = this.#root;
@@ -351,6 +375,7 @@ export class KeyTree {
     const skip = words[wordsAt + SKIP]!;
     const known = this.#known;
     this.#isMatch = false;
+    this.#hasPrefix = false;
     if (count === 0) return 0;
 
     const head = headOf(buffer, start + skip, end);
@@ -372,6 +397,7 @@ export class KeyTree {
       const shared = this.#slab.sharedPrefix(first, buffer, start, end, known, skip);
       if (shared < skip) return this.#slab.compare(first, buffer, start, end, shared) > 0 ? 0 : count;
     }
+    this.#hasPrefix = true;
     const position = isTie ? this.#searchTies(page, index, buffer, start, end) : index;
     if (position > 0 && position < count && skip > known) this.#known = skip;
     return position;
@@ -413,11 +439,12 @@ export class KeyTree {
     const page = this.#pathPages[level]!;
     const index = this.#pathIndexes[level]!;
     if (this.#read(page, COUNT) < LEAF_MAX) {
-      this.#insertEntry(page, index, slot);
+      this.#insertEntry(page, index, slot, this.#hasPrefix);
       this.#lastPage = page;
       this.#lastIndex = index;
       return;
     }
+    this.#isPathValid = false;
     const isAfterLast = page === this.#lastPage && index === this.#lastIndex + 1;
     const isAtEnd = index === LEAF_MAX && this.#read(page, NEXT) === NONE;
     const right = this.#splitLeaf(page, isAfterLast || isAtEnd ? index : LEAF_MAX / 2);
@@ -515,7 +542,8 @@ export class KeyTree {
     this.#write(page, COUNT, index);
   }
 
-  #insertEntry(page: number, index: number, ref: number): void {
+  /** `hasPrefix` is true if the entry is known to have the page's common prefix. */
+  #insertEntry(page: number, index: number, ref: number, hasPrefix = false): void {
     const words = this.#words[page >>> PAGE_SHIFT]!;
     const heads = this.#heads[page >>> PAGE_SHIFT]!;
     const wordsAt = (page & PAGE_MASK) * PAGE_WORDS;
@@ -524,7 +552,7 @@ export class KeyTree {
     const skip = words[wordsAt + SKIP]!;
     // A page with one key has that whole key as its common prefix. Each further key can only shorten the prefix.
     const length = this.#slab.length(ref);
-    const shared = count === 0 ? length : this.#sharedWithFirst(words[wordsAt + REFS]!, ref, skip);
+    const shared = count === 0 ? length : hasPrefix ? skip : this.#sharedWithFirst(words[wordsAt + REFS]!, ref, skip);
     if (count === 0) words[wordsAt + SKIP] = length;
     else if (shared < skip) this.#setSkip(page, shared);
     if (index < count) {

@@ -101,6 +101,12 @@ export class RevisionNodes {
   #freshCount = 0;
   #count = 0;
   #totalBytes = 0;
+  /** The union of the flags of all nodes ever allocated. */
+  #seenFlags = 0;
+
+  get hasHadLeases(): boolean {
+    return (this.#seenFlags & HAS_LEASE) !== 0;
+  }
 
   /** The number of allocated nodes. */
   get count(): number {
@@ -143,6 +149,7 @@ export class RevisionNodes {
     words[at + 7] = sub;
     words[at + 8] = older;
     words[at + 9] = sizeBytes;
+    this.#seenFlags |= flags;
     this.#totalBytes += this.countedBytes(node);
     return node;
   }
@@ -269,6 +276,7 @@ export class RevisionNodes {
     words[to + 7] = from.getUint32(at + 20, true);
     words[to + 8] = older;
     words[to + 9] = from.getUint32(at + 24, true);
+    this.#seenFlags |= flags;
     this.#totalBytes += this.countedBytes(node);
     return node;
   }

@@ -176,6 +176,8 @@ test("an unreadable sector fails only the reads of its own block, although reads
   };
   assert.throws(() => collect(storages.open()), { kind: "StorageDamaged", revisions: { first: 92, last: 101 } });
   assert.deepEqual(unreadable(storages.open()), [92, 93, 94, 95, 96, 97, 98, 99, 100, 101]);
+  await new Promise((done) => storages.open().writeSnapshot("/snapshot", done, { form: "files" }));
+  assert.deepEqual(storages.corruptions.at(-1)?.revisions, { first: 92, last: 101 });
 });
 
 test("a missing or truncated file is detected at startup, and nothing is deleted", async () => {

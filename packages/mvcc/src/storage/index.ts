@@ -6,6 +6,7 @@ export { fillFrom } from "./database-builder.ts";
 export { ANY_FORMAT, FORMAT, fillDirectory, formatOf, removeDirectory, writeFormat } from "./database-directory.ts";
 export { RevisionStorage, type RevisionStorageOptions } from "./revision-storage.ts";
 export { singleThreadPlatform } from "./single-thread-platform.ts";
+export { SnapshotRecords } from "./snapshot-records.ts";
 export type {
   SerializedError,
   StorageDisk,

@@ -8,16 +8,16 @@
  * members. Blocks with no live records are sent as zeros.
  */
 
+import { crc32 } from "node:zlib";
 import { type Disk, type DiskFile, throwIfBroken } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
 import type { ProgressCheck } from "../backend/snapshot-file.ts";
-import { SnapshotCorruptError, StorageCorruptError } from "../backend/storage.ts";
+import { SnapshotCorruptError } from "../backend/storage.ts";
 import { appendChecksum, isIntact } from "./block.ts";
-import { DICTIONARY_BYTES_MAX } from "./compression.ts";
 import type { Fill } from "./database-directory.ts";
 import type { Catalog } from "./file-catalog.ts";
 import { withFile } from "./manifest.ts";
-import { RecordReader } from "./record-reader.ts";
+import type { RecordReader } from "./record-reader.ts";
 import type { RevisionFile } from "./revision-file.ts";
 
 const MAGIC = Buffer.from("QUORATE2");
@@ -37,28 +37,61 @@ export function isPacked(snapshot: DiskFile): boolean {
  */
 export function packFiles(catalog: Catalog, reader: RecordReader, into: DiskFile, check: ProgressCheck): number {
   const edit = catalog.toEdit(catalog.tables.toSection());
-  const piece = new Writer(2 * PIECE_BYTES);
+  const head = new Writer(HEAD_BYTES + edit.length + CHECKSUM_BYTES);
+  head.raw(MAGIC, 0, MAGIC.length);
+  head.position = head.buffer.writeUInt32LE(edit.length, head.position);
+  head.raw(edit, 0, edit.length);
+  appendChecksum(head, 0, 0, 0);
   let writtenBytes = 0;
-  const flush = (): void => {
-    into.write(piece.buffer, 0, piece.position, writtenBytes);
-    writtenBytes += piece.position;
-    piece.reset();
+  const write = (bytes: Uint8Array): void => {
+    into.write(bytes, 0, bytes.length, writtenBytes);
+    writtenBytes += bytes.length;
     check(writtenBytes);
   };
-  piece.raw(MAGIC, 0, MAGIC.length);
-  piece.position = piece.buffer.writeUInt32LE(edit.length, piece.position);
-  piece.raw(edit, 0, edit.length);
-  appendChecksum(piece, 0, 0, 0);
+  write(head.bytes());
+  const buffer = new Uint8Array(PIECE_BYTES);
   for (const file of catalog.files) {
-    piece.raw(reader.dictionaryOf(file), 0, file.dictionaryBytes);
-    for (let block = 0; block < file.blockCount; block++) {
-      const sizeBytes = file.offsetOf(block + 1) - file.offsetOf(block);
-      piece.raw(file.isDead(block) ? new Uint8Array(sizeBytes) : reader.scannedBlock(file, block), 0, sizeBytes);
-      if (piece.position >= PIECE_BYTES) flush();
+    write(reader.dictionaryOf(file));
+    for (const piece of piecesOf(file, buffer)) {
+      readLiveBlocks(reader, file, piece);
+      write(piece.bytes);
     }
   }
-  flush();
   return writtenBytes;
+}
+
+/** Consecutive blocks of a file, which are read and written at once (bench/cluster-catch-up.ts). */
+interface Piece {
+  /** The piece consists of the blocks [first, end). */
+  readonly first: number;
+  readonly end: number;
+  /** Space for exactly those blocks. */
+  readonly bytes: Uint8Array;
+}
+
+/** Splits a file's blocks into pieces that fit into `buffer`. A larger block is a piece with its own memory. */
+function* piecesOf(file: RevisionFile, buffer: Uint8Array): Generator<Piece> {
+  for (let first = 0, end = 1; first < file.blockCount; first = end++) {
+    const start = file.offsetOf(first);
+    while (end < file.blockCount && file.offsetOf(end + 1) - start <= buffer.length) end++;
+    const sizeBytes = file.offsetOf(end) - start;
+    yield { first, end, bytes: sizeBytes <= buffer.length ? buffer.subarray(0, sizeBytes) : new Uint8Array(sizeBytes) };
+  }
+}
+
+/** Returns the part of a piece that holds the blocks [from, to). */
+function bytesOfBlocks(file: RevisionFile, { first, bytes }: Piece, from: number, to: number): Uint8Array {
+  return bytes.subarray(file.offsetOf(from) - file.offsetOf(first), file.offsetOf(to) - file.offsetOf(first));
+}
+
+/** Fills a piece with its verified blocks, and with zeros for the blocks that have no live records. */
+function readLiveBlocks(reader: RecordReader, file: RevisionFile, piece: Piece): void {
+  for (let from = piece.first, to = from + 1; from < piece.end; from = to++) {
+    const isDead = file.isDead(from);
+    while (to < piece.end && file.isDead(to) === isDead) to++;
+    if (isDead) bytesOfBlocks(file, piece, from, to).fill(0);
+    else reader.readBlocks(file, from, to, bytesOfBlocks(file, piece, from, to));
+  }
 }
 
 /**
@@ -67,40 +100,50 @@ export function packFiles(catalog: Catalog, reader: RecordReader, into: DiskFile
  */
 export function unpackFiles(disk: Disk, directory: string, snapshot: DiskFile, check: ProgressCheck): Fill {
   return (catalog) => {
-    const head = readHead(snapshot);
-    const edit = head.subarray(HEAD_BYTES, -CHECKSUM_BYTES);
-    try {
-      catalog.applyFirst(edit);
-    } catch (error) {
-      throwIfBroken(error);
-      throw new SnapshotCorruptError(snapshot.path, `offset ${HEAD_BYTES}`, (error as Error).message);
-    }
-    const expectedBytes = head.length + catalog.total("diskBytes");
-    if (snapshot.sizeBytes() !== expectedBytes) {
-      const detail = `it has ${snapshot.sizeBytes()} bytes instead of ${expectedBytes}`;
-      throw new SnapshotCorruptError(snapshot.path, "its end", detail);
-    }
-    const piece = Buffer.allocUnsafeSlow(PIECE_BYTES);
-    let position = head.length;
-    const copy = (to: DiskFile, start: number, end: number): void => {
-      for (let at = start; at < end; at += PIECE_BYTES) {
-        const sizeBytes = Math.min(PIECE_BYTES, end - at);
-        snapshot.read(piece, sizeBytes, position);
-        to.write(piece, 0, sizeBytes, at);
-        position += sizeBytes;
-        check(position);
-      }
+    let position = readCatalog(snapshot, catalog);
+    const read = (into: Uint8Array): Uint8Array => {
+      snapshot.read(into, into.length, position);
+      position += into.length;
+      check(position);
+      return into;
     };
+    const buffer = new Uint8Array(PIECE_BYTES);
     for (const file of catalog.files) {
       withFile(disk.open(`${directory}/${file.name}`, "create"), (to) => {
-        copy(to, 0, file.dictionaryBytes);
-        copy(to, DICTIONARY_BYTES_MAX, file.endOffset);
+        const dictionary = read(new Uint8Array(file.dictionaryBytes));
+        if (crc32(dictionary) !== file.dictionaryChecksum) throw corruptionIn(snapshot, file, 0, "the dictionary");
+        to.write(dictionary, 0, dictionary.length, 0);
+        for (const piece of piecesOf(file, buffer)) {
+          read(piece.bytes);
+          checkLiveBlocks(snapshot, file, piece);
+          to.write(piece.bytes, 0, piece.bytes.length, file.offsetOf(piece.first));
+        }
         to.sync();
       });
-      checkFile(new RecordReader({ disk, directory, catalog }), file, snapshot.path);
     }
     return catalog.tables.toSection();
   };
+}
+
+/**
+ * Reads a native snapshot's catalog into the empty `catalog`, and returns the offset of the first file. Throws
+ * SnapshotCorruptError.
+ */
+export function readCatalog(snapshot: DiskFile, catalog: Catalog): number {
+  const head = readHead(snapshot);
+  const edit = head.subarray(HEAD_BYTES, -CHECKSUM_BYTES);
+  try {
+    catalog.applyFirst(edit);
+  } catch (error) {
+    throwIfBroken(error);
+    throw new SnapshotCorruptError(snapshot.path, `offset ${HEAD_BYTES}`, (error as Error).message);
+  }
+  const expectedBytes = head.length + catalog.total("diskBytes");
+  if (snapshot.sizeBytes() !== expectedBytes) {
+    const detail = `it has ${snapshot.sizeBytes()} bytes instead of ${expectedBytes}`;
+    throw new SnapshotCorruptError(snapshot.path, "its end", detail);
+  }
+  return head.length;
 }
 
 function readHead(snapshot: DiskFile): Buffer {
@@ -114,15 +157,14 @@ function readHead(snapshot: DiskFile): Buffer {
   throw new SnapshotCorruptError(snapshot.path, "its beginning", "the list of files fails its checksum");
 }
 
-function checkFile(reader: RecordReader, file: RevisionFile, snapshotPath: string): void {
-  try {
-    reader.dictionaryOf(file);
-    for (let block = 0; block < file.blockCount; block++) if (!file.isDead(block)) reader.scannedBlock(file, block);
-  } catch (error) {
-    // Report the corruption as the snapshot's, not as corruption of this member's database.
-    if (!(error instanceof StorageCorruptError)) throw error;
-    throw new SnapshotCorruptError(snapshotPath, `${file.name}, offset ${error.offset}`, error.detail);
-  } finally {
-    reader.close();
+function checkLiveBlocks(snapshot: DiskFile, file: RevisionFile, piece: Piece): void {
+  for (let block = piece.first; block < piece.end; block++) {
+    const offset = file.offsetOf(block);
+    if (file.isDead(block) || isIntact(bytesOfBlocks(file, piece, block, block + 1), file.id, offset)) continue;
+    throw corruptionIn(snapshot, file, offset, "a block");
   }
+}
+
+function corruptionIn(snapshot: DiskFile, file: RevisionFile, offset: number, part: string): SnapshotCorruptError {
+  return new SnapshotCorruptError(snapshot.path, `${file.name}, offset ${offset}`, `${part} fails its checksum`);
 }

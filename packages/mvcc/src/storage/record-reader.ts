@@ -9,19 +9,23 @@
  */
 import { crc32 } from "node:zlib";
 import { type Clock, type Disk, type DiskFile, NO_BYTES } from "@quorate/platform";
-import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
+import { type RecordSpan, type RecordVisitor, StorageCorruptError } from "../backend/storage.ts";
 import { BlockCursor, isIntact } from "./block.ts";
 import { Decompressor } from "./compression.ts";
 import type { Catalog } from "./file-catalog.ts";
 import { NEAR_BYTES, ReadAhead } from "./read-ahead.ts";
-import { headBytesOf } from "./record-head.ts";
+import { RecordHeadDecoder } from "./record-head.ts";
 import type { RevisionFile } from "./revision-file.ts";
 import { SlowReadDetector } from "./slow-read-detector.ts";
+
+export type ReadableFile = Pick<DiskFile, "read" | "close">;
 
 export interface RecordReaderOptions {
   readonly disk: Disk;
   readonly directory: string;
   readonly catalog: Catalog;
+  /** Opens a revision file. Default: the file of that name in `directory`. */
+  readonly open?: (file: RevisionFile) => ReadableFile;
   /** The size of the block cache, in bytes. Default: no cache. */
   readonly cacheBytes?: number;
   /** The maximum number of open files. Default 2. */
@@ -60,14 +64,14 @@ interface CachedFile {
 export class RecordReader {
   readonly slowReads: SlowReadDetector = new SlowReadDetector();
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #disk: Disk;
+  readonly #openFile: (file: RevisionFile) => ReadableFile;
   readonly #directory: string;
   readonly #catalog: Catalog;
   readonly #cacheBytes: number;
   readonly #openFilesMax: number;
   readonly #cachedFilesMax: number;
   /** The open files, in the order in which they were opened. */
-  readonly #open = new Map<RevisionFile, DiskFile>();
+  readonly #open = new Map<RevisionFile, ReadableFile>();
   readonly #cachedFiles = new Map<RevisionFile, CachedFile>();
   /** The offset at which the most recently decompressed record starts in its buffer. */
   #decompressedStart = 0;
@@ -89,12 +93,13 @@ export class RecordReader {
   /** Scans have a separate read-ahead buffer, because a scan's visitor may do point reads. */
   readonly #ahead = new ReadAhead((file, into, block) => this.#fill(file, into, file.offsetOf(block), block));
   readonly #scanned = new BlockCursor();
-  /** The expected size of the next record's head (record-head.ts); -1 if the whole record is expected to be needed. */
+  readonly #head = new RecordHeadDecoder();
+  /** The size of the last record's head (record-head.ts), which predicts the next; -1 if the whole record was needed. */
   #headBytes = -1;
 
   constructor(options: RecordReaderOptions) {
     this.#clock = options.clock ?? { monotonicMs: () => 0 };
-    this.#disk = options.disk;
+    this.#openFile = options.open ?? ((file) => options.disk.open(`${options.directory}/${file.name}`, "read"));
     this.#directory = options.directory;
     this.#catalog = options.catalog;
     this.#cacheBytes = options.cacheBytes ?? 0;
@@ -134,7 +139,7 @@ export class RecordReader {
     const cursor = this.#scanned;
     // Decompressing a record verifies the dictionary of a newly opened file, even if the visitor skips every record.
     let mustVerifyDictionary = visitor.skip !== undefined;
-    const skipsValues = visitor.skipsValues === true;
+    const wantsHeads = visitor.visitHead !== undefined;
     for (let block = file.blockOf(main, sub); block < file.blockCount; block++) {
       if (file.isDead(block)) continue;
       const bytes = this.scannedBlock(file, block);
@@ -146,9 +151,13 @@ export class RecordReader {
           mustVerifyDictionary = false;
         }
         if (visitor.skip?.(cursor.main, cursor.sub, cursor.isTombstone, cursor.sizeBytes, file.id)) continue;
+        const triesHead = wantsHeads && !cursor.isTombstone;
         let record = bytes;
-        if (cursor.isCompressed) {
-          record = skipsValues ? this.#decompressHead(file, block, cursor) : this.#decompress(file, block, cursor);
+        if (triesHead) record = this.#readHead(file, block, cursor);
+        else if (cursor.isCompressed) record = this.#decompress(file, block, cursor);
+        if (triesHead && this.#headBytes >= 0) {
+          if (visitor.visitHead!(cursor.main, cursor.sub, this.#head)) continue;
+          return false;
         }
         const start = cursor.isCompressed ? this.#decompressedStart : cursor.start;
         if (!visitor.visit(cursor.main, cursor.sub, cursor.isTombstone, record, start, start + cursor.sizeBytes)) {
@@ -162,6 +171,24 @@ export class RecordReader {
   /** Returns a verified block, with read-ahead for sequential access. The bytes are borrowed until the next call. */
   scannedBlock(file: RevisionFile, block: number): Uint8Array {
     return this.#checked(file, block, this.#ahead.bytesOf(file, block));
+  }
+
+  /** Reads the blocks [first, end) into `into`, which must have exactly their size, and verifies them. */
+  readBlocks(file: RevisionFile, first: number, end: number, into: Uint8Array): void {
+    const origin = file.offsetOf(first);
+    let isRead = true;
+    try {
+      this.#fill(file, into, origin, first);
+    } catch (error) {
+      if (!(error instanceof StorageCorruptError)) throw error;
+      // Read each block by itself, so that an unreadable sector is reported for its own block.
+      isRead = false;
+    }
+    for (let block = first; block < end; block++) {
+      const bytes = into.subarray(file.offsetOf(block) - origin, file.offsetOf(block + 1) - origin);
+      if (!isRead) this.#fill(file, bytes, file.offsetOf(block), block);
+      this.#checked(file, block, bytes);
+    }
   }
 
   /** Reads and verifies the file's compression dictionary. */
@@ -266,14 +293,21 @@ export class RecordReader {
     if (readBytes < into.length) throw file.corruptionError(this.#directory, "the file is truncated", block);
   }
 
-  /** Decompresses a record, except perhaps for the bytes of its value. Hot path: see bench/cluster-catch-up.ts. */
-  #decompressHead(file: RevisionFile, block: number, cursor: BlockCursor): Uint8Array {
+  /**
+   * Decodes a record's head into `#head` and sets `#headBytes`. If that is then -1, the returned buffer holds the whole
+   * record. Hot path: see bench/cluster-catch-up.ts.
+   */
+  #readHead(file: RevisionFile, block: number, cursor: BlockCursor): Uint8Array {
     const { sizeBytes } = cursor;
+    if (!cursor.isCompressed) {
+      this.#headBytes = this.#head.decode(cursor.bytes, cursor.start, cursor.end, cursor.end);
+      return cursor.bytes;
+    }
     let neededBytes = this.#headBytes < 0 ? sizeBytes : Math.min(this.#headBytes + HEAD_SLACK_BYTES, sizeBytes);
     for (; ; neededBytes = sizeBytes) {
       const record = this.#decompress(file, block, cursor, neededBytes);
       const start = this.#decompressedStart;
-      this.#headBytes = headBytesOf(record, start, start + neededBytes, start + sizeBytes);
+      this.#headBytes = this.#head.decode(record, start, start + neededBytes, start + sizeBytes);
       if (this.#headBytes >= 0 || neededBytes === sizeBytes) return record;
     }
   }
@@ -300,12 +334,12 @@ export class RecordReader {
     return cached;
   }
 
-  #opened(file: RevisionFile): DiskFile {
+  #opened(file: RevisionFile): ReadableFile {
     let handle = this.#open.get(file);
     if (handle !== undefined) return handle;
     if (this.#open.size >= this.#openFilesMax) this.#closeFile(this.#open.keys().next().value!);
     try {
-      handle = this.#disk.open(`${this.#directory}/${file.name}`, "read");
+      handle = this.#openFile(file);
     } catch (error) {
       throw this.#asCorruption(error, file);
     }

@@ -11,13 +11,13 @@
 
 import { crc32c } from "@quorate/crc32c";
 import { assert, throwIfBroken } from "@quorate/platform";
-import { RecordSpan, type RecordVisitor, type Storage } from "../backend/storage.ts";
+import { type RecordHead, RecordSpan, type RecordVisitor, type Storage } from "../backend/storage.ts";
 import type { CheckpointSave } from "../key-index/checkpoint.ts";
 import { KeyIndex } from "../key-index/key-index.ts";
 import { NONE } from "../key-index/limits.ts";
 import { type Compactor, storedCompactions } from "./compactor.ts";
 import { RecordView } from "./key-value.ts";
-import { NEVER_COMPACTED, type StoreState } from "./state.ts";
+import { NEVER_COMPACTED, RevisionBumps, type StoreState } from "./state.ts";
 
 /**
  * The default number of records added to the key index in one step of rebuilding it, the same as etcd's restore chunk
@@ -27,34 +27,49 @@ export const RESTORE_CHUNK_RECORDS = 10_000;
 
 const ON_DISK = -1;
 
-/** Incrementally adds the records after revision (afterMain, afterSub) to the index. */
+/** Incrementally adds records to a key index, in ascending order. */
 export class IndexRestore implements RecordVisitor {
-  /** The revision of the last record indexed. It starts as the constructor's (afterMain, afterSub). */
+  readonly index: KeyIndex;
+  readonly bumps: RevisionBumps = new RevisionBumps();
+  /** The revision of the last record indexed. */
   lastMain: number;
   lastSub: number;
-  readonly skipsValues = true;
-  readonly #state: StoreState;
   readonly #view = new RecordView();
   #left = 0;
 
-  constructor(state: StoreState, afterMain: number, afterSub: number) {
-    this.#state = state;
-    this.lastMain = afterMain;
-    this.lastSub = afterSub;
+  /** Continues after the last record of `checkpoint`. Default: starts with an empty index. */
+  constructor(checkpoint: Checkpoint | null = null) {
+    this.index = checkpoint?.index ?? new KeyIndex();
+    this.lastMain = checkpoint?.lastMain ?? 0;
+    this.lastSub = checkpoint?.lastSub ?? -1;
   }
 
-  /** Indexes `budget` records. Returns false when there are no more. */
-  step(budget: number): boolean {
+  /**
+   * Indexes the next `budget` records of `source`. Returns false when there are no more. The source may differ between
+   * calls if it has the same records.
+   */
+  step(source: Pick<Storage, "scanRecords">, budget: number): boolean {
     this.#left = budget;
-    this.#state.backend.scanRecords(this.lastMain, this.lastSub + 1, this);
+    source.scanRecords(this.lastMain, this.lastSub + 1, this);
     return this.#left === 0;
   }
 
   /** Indexes one record. Called by the record scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     const size = end - start;
-    if (size === 0 && !isTombstone) this.#state.bumps.add(main);
+    if (size === 0 && !isTombstone) this.bumps.add(main);
     else this.#add(main, sub, isTombstone, bytes, start, size);
+    return this.#advance(main, sub);
+  }
+
+  /** Indexes one put without a lease. Called by the record scan. */
+  visitHead(main: number, sub: number, head: RecordHead): boolean {
+    const { bytes, keyStart, keyEnd, createRevision, version, sizeBytes } = head;
+    this.index.restorePut(bytes, keyStart, keyEnd, main, sub, createRevision, version, ON_DISK, sizeBytes, false);
+    return this.#advance(main, sub);
+  }
+
+  #advance(main: number, sub: number): boolean {
     this.lastMain = main;
     this.lastSub = sub;
     return --this.#left > 0;
@@ -63,7 +78,7 @@ export class IndexRestore implements RecordVisitor {
   #add(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, size: number): void {
     const view = this.#view;
     view.parse(bytes, start, start + size, main, sub);
-    const { index } = this.#state;
+    const { index } = this;
     if (isTombstone) {
       index.restoreTombstone(bytes, view.keyStart, view.keyEnd, main, sub, ON_DISK, size);
     } else {
@@ -104,6 +119,7 @@ export class LeaseAttachment {
    */
   step(budget: number): boolean {
     const { index } = this.#state;
+    if (!index.hasHadLeases) return false;
     this.#cursor = index.visitSlice(this.#cursor, budget, (slot) => {
       if (index.hasLease(slot)) this.#attach(slot);
     });

@@ -1,7 +1,7 @@
 /** The replicated key-value store. Start with store.ts. */
 export type { CompactionWaiter } from "./compactor.ts";
 export type { KvHash, TablesHashing } from "./hash.ts";
-export type { CheckpointReader, CheckpointTask, CheckpointWriter } from "./index-restore.ts";
+export { type CheckpointReader, type CheckpointTask, type CheckpointWriter, IndexRestore } from "./index-restore.ts";
 export { RecordCorruptError, RecordView } from "./key-value.ts";
 export type { KeyVersion, KeyVersions, RangeResult, RangeScan, VersionsInput } from "./range.ts";
 export type { ReadTxn } from "./read-txn.ts";

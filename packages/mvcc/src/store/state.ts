@@ -46,7 +46,7 @@ export class StoreState {
   readonly leases: LeaseRegistry;
   readonly log: Log;
   readonly counts: OperationCounts = new OperationCounts();
-  readonly bumps: RevisionBumps = new RevisionBumps();
+  readonly bumps: RevisionBumps;
   /** Must be notified of every key creation and deletion once the store is open. */
   readonly createRevisionCache: CreateRevisionCache;
   /** The main revision of the last committed write transaction. */
@@ -58,8 +58,9 @@ export class StoreState {
   readonly #span = new RecordSpan();
   readonly #view = new RecordView();
 
-  constructor(index: KeyIndex, backend: Backend, leases: LeaseRegistry, log: Log) {
+  constructor(index: KeyIndex, bumps: RevisionBumps, backend: Backend, leases: LeaseRegistry, log: Log) {
     this.index = index;
+    this.bumps = bumps;
     this.backend = backend;
     this.leases = leases;
     this.log = log;
@@ -147,7 +148,7 @@ export const noLeases: LeaseRegistry = {
  * marks the new revision with an empty record. That record belongs to no key and is invisible to ranges and watchers.
  * But etcd compacts and hashes it as a change to the empty key, and members must agree on hashes.
  */
-class RevisionBumps {
+export class RevisionBumps {
   /** The revisions to which snapshot restores have bumped the store's revision, in ascending order. */
   readonly #mains: number[] = [];
 

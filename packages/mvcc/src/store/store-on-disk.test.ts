@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { silentLog } from "@quorate/platform";
 import { Backend } from "../backend/backend.ts";
+import { SnapshotRecords } from "../storage/snapshot-records.ts";
 import { SimulatedStorages } from "../storage/testing/simulated-storages.ts";
+import { IndexRestore } from "./index-restore.ts";
 import { Store } from "./store.ts";
 import { decodeAll, deleteRange, put, range, TestLeases } from "./testing/harness.ts";
 
@@ -84,6 +86,37 @@ test("a store returns the same results from disk as from memory, and again after
   it = open(storages);
   assert.deepEqual([it.store.compactRevision, hashOf(it.store)], [180, compacted]);
   await it.close();
+});
+
+test("an index that was begun on a snapshot file, up to any record, is completed from the snapshot's database", async () => {
+  const storages = new SimulatedStorages(1);
+  const source = open(storages);
+  for (let i = 0; i < 600; i++) {
+    const key = `k${String((i * 7) % 150).padStart(3, "0")}`;
+    if (i % 9 === 4) source.store.deleteRange(deleteRange(key));
+    else source.store.put(put(key, `${i}-${"v".repeat(i)}`, { lease: BigInt(i % 3) }));
+  }
+  source.store.compact(400);
+  while (source.store.compactionStep(100)) await source.flush();
+  await source.flush();
+  assert.ok(storages.files().length > 2);
+  const { storage: original } = source.store.backend;
+  assert.equal(await new Promise((done) => original.writeSnapshot("/snapshot", done, { form: "files" })), null);
+  const storage = await storages.readSnapshot("/snapshot", "/copy").read;
+  const contentsOf = ({ store, leases }: Pick<Opened, "store" | "leases">): unknown => {
+    const { revision, index } = store;
+    const records = [400, 500, 0].map((revision) => decodeAll(store.range(range("\0", "\0", { revision })).records));
+    return [records, revision, index.revisionCount, index.historyBytes, hashOf(store), leases.attachments()];
+  };
+  for (const count of [1, 50, 200, 1000]) {
+    const restore = new IndexRestore();
+    const records = SnapshotRecords.open(storages.disk, "/snapshot")!;
+    assert.equal(restore.step(records, count), count < 1000);
+    records.close();
+    const leases = new TestLeases([1n, 2n]);
+    const store = Store.open({ backend: new Backend({ storage }), leases, log: silentLog, restore });
+    assert.deepEqual(contentsOf({ store, leases }), contentsOf(source));
+  }
 });
 
 function currentValue(it: Opened, key: string): string | undefined {

@@ -32,7 +32,7 @@ import {
 import type { Backend } from "../backend/backend.ts";
 import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
 import { KeyIndexCheckpointError } from "../key-index/checkpoint.ts";
-import { KeyIndex } from "../key-index/key-index.ts";
+import type { KeyIndex } from "../key-index/key-index.ts";
 import { NONE } from "../key-index/limits.ts";
 import { type CompactionWaiter, Compactor } from "./compactor.ts";
 import { CompactionHashes, type KvHash, KvHashing, TablesHashing } from "./hash.ts";
@@ -76,6 +76,11 @@ export interface StoreOptions {
    * checkpoint that does not match the records is logged and ignored.
    */
   checkpoint?: CheckpointReader;
+  /**
+   * A rebuild of the key index that has begun on a copy of the storage's records. The store takes it over and continues
+   * it, and ignores `checkpoint`. Default: none.
+   */
+  restore?: IndexRestore;
   /** The number of records indexed per scan. Default 10000. */
   restoreChunkRecords?: number;
 }
@@ -114,11 +119,11 @@ export class Store {
   static startOpening(options: StoreOptions): StoreOpening {
     const { backend, leases, log } = options;
     assert(backend.unflushedCount === 0, "a store is opened on what is in storage");
-    const checkpoint = options.checkpoint === undefined ? null : loadCheckpoint(backend, options.checkpoint, log);
-    const state = new StoreState(checkpoint?.index ?? new KeyIndex(), backend, leases, log);
+    const { checkpoint } = options;
+    const restore = options.restore ?? new IndexRestore(checkpoint && loadCheckpoint(backend, checkpoint, log));
+    const state = new StoreState(restore.index, restore.bumps, backend, leases, log);
     const store = new Store(state);
     store.#compactor.restore();
-    const restore = new IndexRestore(state, checkpoint?.lastMain ?? 0, checkpoint?.lastSub ?? -1);
     return new StoreOpening(store, state, restore);
   }
 
@@ -491,7 +496,7 @@ export class StoreOpening {
     if (this.#isDone) return false;
     if (this.#restore === null) {
       this.#isDone = !this.#leases.step(budgetRecords);
-    } else if (!this.#restore.step(budgetRecords)) {
+    } else if (!this.#restore.step(this.#state.backend, budgetRecords)) {
       const state = this.#state;
       state.lastSub = Math.max(0, this.#restore.lastSub);
       // Compaction may have removed the newest revisions' records, if they were tombstones. Include the compact

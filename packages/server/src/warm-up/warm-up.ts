@@ -313,6 +313,7 @@ const unused = (): never => {
 };
 const NO_DATABASES: Databases = {
   receive: unused,
+  openRecords: unused,
   discard: unused,
   onCorruption: () => {},
   outgoingPath: unused,
