@@ -77,7 +77,7 @@ test("a direct write to a destroyed socket writes nothing, even once its descrip
 
 test("a socket without Node's private properties is read and written as usual", async () => {
   const socket = new PassThrough() as unknown as Socket;
-  assert.equal(new SharedReadBuffer().attach(socket, { receive: assert.fail }), false);
+  assert.equal(new SharedReadBuffer().attach(socket, { receive: () => assert.fail() }), false);
   assert.equal(directWriter(socket)(Buffer.from("lost"), 4), 0);
   socket.end("kept");
   assert.equal(Buffer.concat(await socket.toArray()).toString(), "kept");
