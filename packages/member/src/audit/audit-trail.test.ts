@@ -117,11 +117,11 @@ test("the fast path writes the same line as the general one", () => {
 
 test("the lines of one turn keep their order, whichever path writes them, and every slot is released", () => {
   const fixture = new Fixture();
-  for (let turn = 0; turn < 20; turn++) {
+  for (let turn = 0; turn < 4; turn++) {
     const expected: [string, number][] = [];
-    for (let i = 0; i < 700; i++) {
+    for (let i = 0; i < 5000; i++) {
       // A key with a quote takes the general path.
-      const key = `${i % 311 === 5 ? '"' : ""}${turn}/${i}/`.padEnd(120, "k");
+      const key = `${i % 3001 === 5 ? '"' : ""}${turn}/${i}/`.padEnd(120, "k");
       expected.push([key, ++fixture.store.revision]);
       fixture.callInTurn("Put", PutRequest.encode({ key: bytes(key) }));
       fixture.callInTurn("Range", PutRequest.encode({ key: bytes(key) }));

@@ -5,8 +5,8 @@
  *   {"time":"…","member":"…",…,"key":"   app/k   ","outcome":"ok","revision":123   45}\n
  *   └────────────── head ────────────┘   └ key ┘ └─────────── tail ────────────┘
  *
- * Lines are formatted in batches, into a small buffer that stays in the CPU's cache. A line that is formatted between
- * two entries of the Raft log, straight into the queue, costs more than twice as much. Hot path: bench/audit-log.ts.
+ * The lines of an event-loop turn are formatted together, after its responses are sent, when the loop would often wait
+ * for the clients anyway. They go through a small buffer that stays in the CPU's cache. Hot path: bench/audit-log.ts.
  */
 import { NO_BYTES } from "@quorate/platform";
 import { KEY_OFFSET, type KeySlots } from "./key-slots.ts";
@@ -17,7 +17,7 @@ export const PLAIN_REVISION_MIN = 10;
 /** The size of the longest subject of a plain line. */
 export const PLAIN_SUBJECT_BYTES_MAX = 4096;
 /** The most lines in a batch. They share one reading of the clock. */
-const BATCH_LINES = 256;
+const BATCH_LINES = 2048;
 /** The formatted lines are moved to the queue when they have this size. */
 const FORMATTED_BYTES = 8192;
 const TAIL_START = '","outcome":"ok","revision":';
@@ -37,7 +37,11 @@ export class PlainLines {
   readonly #startOf: (timeMs: number) => string;
   /** The lines that wait to be formatted. */
   #count = 0;
-  readonly #subjects = new Array<Uint8Array>(BATCH_LINES).fill(NO_BYTES);
+  /** The subjects of the waiting lines, without consecutive repeats, and each line's index into them. */
+  readonly #subjects: Uint8Array[] = [];
+  readonly #subjectIndexes = new Int32Array(BATCH_LINES);
+  #lastSubject: Uint8Array = NO_BYTES;
+  #lastSubjectIndex = -1;
   readonly #keySlots = new Int32Array(BATCH_LINES);
   readonly #revisions = new Float64Array(BATCH_LINES);
   /** The start of a line, up to its subject. It is formatted once for each second. */
@@ -78,7 +82,11 @@ export class PlainLines {
    */
   add(subject: Uint8Array, slot: number, revision: number): void {
     const i = this.#count++;
-    this.#subjects[i] = subject;
+    if (subject !== this.#lastSubject) {
+      this.#lastSubject = subject;
+      this.#lastSubjectIndex = this.#subjects.push(subject) - 1;
+    }
+    this.#subjectIndexes[i] = this.#lastSubjectIndex;
     this.#keySlots[i] = slot;
     this.#revisions[i] = revision;
     if (i === BATCH_LINES - 1) this.flush();
@@ -86,8 +94,11 @@ export class PlainLines {
 
   /** Formats the waiting lines into the queue, and releases their slots. */
   flush(): void {
+    if (this.#count === 0) return;
     for (let i = 0; i < this.#count; ) i = this.#formatFrom(i);
     this.#count = 0;
+    this.#subjects.length = 0;
+    this.#lastSubject = NO_BYTES;
   }
 
   /** Queues some waiting lines from number `first` on. Returns the number of the next line. */
@@ -99,19 +110,20 @@ export class PlainLines {
     const bytes = this.#formatted;
     const view = this.#formattedView;
     const tail = this.#tail;
-    // `head` is the start and `subject` in an earlier line of `bytes`, or null until a second line shares them.
-    let subject: Uint8Array = NO_BYTES;
+    // `head` is a view of the head of an earlier line in `bytes`, or null until a second line has the same subject.
+    let subjectIndex = -1;
     let head: Uint8Array | null = null;
     let headAt = 0;
     let headLength = 0;
     let at = 0;
     let i = first;
     for (; i < count && at < FORMATTED_BYTES; i++) {
-      if (this.#subjects[i] === subject) {
+      if (this.#subjectIndexes[i] === subjectIndex) {
         head ??= new Uint8Array(bytes.buffer, headAt, headLength);
         bytes.set(head, at);
       } else {
-        subject = this.#subjects[i]!;
+        subjectIndex = this.#subjectIndexes[i]!;
+        const subject = this.#subjects[subjectIndex]!;
         head = null;
         headAt = at;
         headLength = start.length + subject.length;
