@@ -176,6 +176,7 @@ class ChunkedBody implements BodySource {
         this.#call.cutOff();
         return null;
       }
+      if (this.#batch?.isComplete === true && this.#recordsLeft > 0) return this.#takeFrom(this.#batch, maxBytes);
       try {
         this.#fill(Math.min(maxBytes, CHUNK_BYTES));
       } catch (error) {
@@ -236,7 +237,8 @@ class ChunkedBody implements BodySource {
         this.#pin.release();
         return;
       } else if (this.#batch !== null) {
-        this.#continueBatch(this.#batch, list, goalBytes);
+        this.#batch.step(this.#recordsLeft);
+        this.#recordsLeft = 0;
       } else if (this.#nextRecord === this.#scatterCheckAt) {
         this.#beginBatch(list, null);
       } else if (this.#nextRecord < list.records.length) {
@@ -261,18 +263,15 @@ class ChunkedBody implements BodySource {
     this.#scatterCheckAt = from + SCATTER_CHECK_RECORDS;
   }
 
-  #continueBatch(batch: ScatteredRecords, list: DeferredRecords, goalBytes: number): void {
-    if (!batch.isComplete) {
-      batch.step(this.#recordsLeft);
-      this.#recordsLeft = 0;
-      return;
+  /** Returns the next bytes of a complete batch, and begins the next batch after the last of them. */
+  #takeFrom(batch: ScatteredRecords, maxBytes: number): Uint8Array {
+    const bytes = batch.take(Math.min(maxBytes, CHUNK_BYTES));
+    this.#recordsLeft -= copyingCost(1, bytes.length);
+    if (batch.isSent) {
+      this.#nextRecord = batch.end;
+      this.#beginBatch(this.#written.lists[this.#nextList]!, batch);
     }
-    const before = this.#chunk.position;
-    batch.sendTo(this.#chunk, goalBytes - before);
-    this.#recordsLeft -= copyingCost(1, this.#chunk.position - before);
-    if (!batch.isSent) return;
-    this.#nextRecord = batch.end;
-    this.#beginBatch(list, batch);
+    return bytes;
   }
 }
 

@@ -6,10 +6,10 @@ import { SimulatedMember } from "../testing/simulated-member.ts";
 
 const RANGE = "/etcdserverpb.KV/Range";
 const ALL = { key: Buffer.from([0]), rangeEnd: Buffer.from([0]), serializable: true };
-const KEYS = 9001;
+const KEYS = 16_001;
 
 const keyOf = (i: number): Buffer => Buffer.from(`k${100_000 + i}`);
-/** Values of many sizes, 19 MB in all, which is more than one batch. */
+/** Values of many sizes, 37 MB in all, which is more than one batch. */
 const valueAt = (i: number): Buffer => Buffer.alloc(i % 997 === 500 ? 300_000 : (i * 31) % 4000, `value ${i} `);
 
 /** Returns a member whose records are on disk, in an order that is unrelated to the order of their keys. */

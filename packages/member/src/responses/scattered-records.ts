@@ -10,11 +10,11 @@
  */
 import type { RecordList } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
-import { varintSize, type Writer, writeVarint } from "@quorate/protobuf";
+import { varintSize, writeVarint } from "@quorate/protobuf";
 
-const BATCH_BYTES_MAX = 16 * 1024 * 1024;
-/** Sorting this many records, which cannot be done in slices, takes a few milliseconds. */
-const BATCH_RECORDS_MAX = 64 * 1024;
+const BATCH_BYTES_MAX = 32 * 1024 * 1024;
+/** Sorting this many records, which cannot be done in slices, takes about ten milliseconds. */
+const BATCH_RECORDS_MAX = 128 * 1024;
 /** Laying out this many records costs about as much as copying one. */
 const LAID_OUT_PER_COPY = 8;
 /** A record larger than this counts as several against the budget of a step. */
@@ -65,11 +65,11 @@ export class ScatteredRecords {
     else this.#copy(this.#order, budget);
   }
 
-  /** Appends the next bytes of the complete batch to `writer`, at most `maxBytes`. */
-  sendTo(writer: Writer, maxBytes: number): void {
-    const end = Math.min(this.#sentBytes + maxBytes, this.#offsets[this.#count]!);
-    writer.raw(this.#bytes, this.#sentBytes, end);
-    this.#sentBytes = end;
+  /** Returns the next bytes of the complete batch, at most `maxBytes`. They are valid until the next batch's step. */
+  take(maxBytes: number): Uint8Array {
+    const start = this.#sentBytes;
+    this.#sentBytes = Math.min(start + maxBytes, this.#offsets[this.#count]!);
+    return this.#bytes.subarray(start, this.#sentBytes);
   }
 
   #layOut(budget: number): void {
@@ -89,12 +89,20 @@ export class ScatteredRecords {
   #copy(order: Uint32Array, budget: number): void {
     const records = this.#records;
     const bytes = this.#bytes;
+    const offsets = this.#offsets;
+    const first = this.#copiedCount;
+    // The tags and lengths are written in a loop of their own. Its cache misses overlap, and the copying then has none.
     for (let left = budget * SMALL_RECORD_BYTES; left > 0 && this.#copiedCount < this.#count; ) {
       const record = order[this.#copiedCount++]!;
-      const at = this.#offsets[record - this.#from]!;
+      const at = offsets[record - this.#from]!;
+      const sizeBytes = records.sizeBytes(record);
       bytes[at] = this.#tag;
-      const end = records.copy(record, bytes, writeVarint(bytes, at + 1, records.sizeBytes(record)));
-      left -= Math.max(end - at, SMALL_RECORD_BYTES);
+      writeVarint(bytes, at + 1, sizeBytes);
+      left -= Math.max(sizeBytes, SMALL_RECORD_BYTES);
+    }
+    for (let i = first; i < this.#copiedCount; i++) {
+      const record = order[i]!;
+      records.copy(record, bytes, offsets[record - this.#from + 1]! - records.sizeBytes(record));
     }
   }
 }

@@ -131,24 +131,24 @@ export class RecordList {
   }
 
   /**
-   * Returns the indexes [from, to), at most 65,536 of them, sorted by their records' revisions. Extreme revisions are
+   * Returns the indexes [from, to), at most 131,072 of them, sorted by their records' revisions. Extreme revisions are
    * clamped, which only makes the order less exact.
    */
   storageOrder(from: number, to: number): Uint32Array {
-    assert(to - from <= 0x1_0000, "an index fits in 16 bits");
+    assert(to - from <= 0x2_0000, "an index fits in 17 bits");
     const { index, revision } = this.#state;
     const { nodes } = this.#nodes;
-    // Each sort key has 64 bits, because typed arrays sort natively: main (32), sub (16) and index (16). The halves are
+    // Each sort key has 64 bits, because typed arrays sort natively: main (32), sub (15) and index (17). The halves are
     // in little-endian order; another byte order would only spoil the sorting.
     const words = new Uint32Array(2 * (to - from));
     for (let i = 0; i < to - from; i++) {
       const node = nodes[from + i]!;
-      words[2 * i] = (Math.min(index.sub(node), 0xffff) << 16) | i;
+      words[2 * i] = (Math.min(index.sub(node), 0x7fff) << 17) | i;
       words[2 * i + 1] = Math.max(0, index.main(node) - revision + 0x7fff_ffff);
     }
     new BigUint64Array(words.buffer).sort();
     const order = new Uint32Array(to - from);
-    for (let i = 0; i < order.length; i++) order[i] = from + (words[2 * i]! & 0xffff);
+    for (let i = 0; i < order.length; i++) order[i] = from + (words[2 * i]! & 0x1_ffff);
     return order;
   }
 
