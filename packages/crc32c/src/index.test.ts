@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { crc32c, crc32cCombine } from "./index.ts";
+import { crc32c, crc32cPrefixes, crc32cShift } from "./index.ts";
 
 test("crc32c matches the vectors of RFC 3720 appendix B.4", () => {
   assert.equal(crc32c(new Uint8Array(32)), 0x8a9136aa);
@@ -19,9 +19,16 @@ test("crc32c continued over any split equals crc32c of the whole", () => {
 test("the combined checksums of two parts equal crc32c of the whole, whatever the second part's length", () => {
   const bytes = Buffer.alloc(0x101_0200, "a text whose length is a prime.");
   for (const cut of [0, 1, 17]) {
-    for (const length of [0, 1, 255, 256, 257, 12_345, 0x1_0000, 0x2_0103, 0x101_0101]) {
+    for (const length of [0, 1, 63, 64, 255, 256, 257, 12_345, 0x1_0000, 0x2_0103, 0x101_0101]) {
       const [first, second] = [crc32c(bytes, 0, 0, cut), crc32c(bytes, 0, cut, cut + length)];
-      assert.equal(crc32cCombine(first, second, length), crc32c(bytes, 0, 0, cut + length), `${cut}, ${length}`);
+      assert.equal((crc32cShift(first, length) ^ second) >>> 0, crc32c(bytes, 0, 0, cut + length), `${cut}, ${length}`);
     }
   }
+});
+
+test("crc32cPrefixes stores the checksum of every prefix", () => {
+  const bytes = Buffer.from("the checksums of prefixes");
+  const crcs = new Int32Array(bytes.length + 1);
+  assert.equal(crc32cPrefixes(bytes, crc32c(bytes, 0, 0, 3), 3, bytes.length, crcs, 4), crc32c(bytes) | 0);
+  for (let end = 4; end <= bytes.length; end++) assert.equal(crcs[end], crc32c(bytes, 0, 0, end) | 0);
 });

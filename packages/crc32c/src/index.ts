@@ -71,34 +71,70 @@ function fill(tables: Int32Array): void {
 }
 
 /**
- * Four tables of 256 entries, filled at the first use. Entry n of table k is the factor by which appending n · 256^k
- * bytes multiplies a checksum: x^(8 · n · 256^k) modulo the polynomial.
+ * Like {@link crc32c}, and also stores the checksum after each byte, from `into[at]` on. The stored checksums and the
+ * result are signed 32-bit numbers.
  */
-const APPEND_FACTORS = new Int32Array(4 * 256);
-
-/**
- * Returns the checksum of a then b, given the checksum of each and the length of b, which must be below 2^32. Takes as
- * long as checksumming a few hundred bytes. Hot path: see bench/pods.ts.
- */
-export function crc32cCombine(crcOfA: number, crcOfB: number, bytesOfB: number): number {
-  if (APPEND_FACTORS[0] === 0) fillAppendFactors();
-  let crc = crcOfA | 0;
-  for (let table = 0, left = bytesOfB; left !== 0; table += 256, left >>>= 8) {
-    crc = multiply(crc, APPEND_FACTORS[table + (left & 255)]!);
+export function crc32cPrefixes(
+  bytes: Uint8Array,
+  crc: number,
+  start: number,
+  end: number,
+  into: Int32Array,
+  at: number,
+): number {
+  const t = TABLES;
+  if (t[1] === 0) fill(t);
+  let c = ~crc;
+  for (let i = start; i < end; i++) {
+    c = t[(c ^ bytes[i]!) & 255]! ^ (c >>> 8);
+    into[at + i - start] = ~c;
   }
-  return (crc ^ crcOfB) >>> 0;
+  return ~c;
 }
 
-function fillAppendFactors(): void {
+/** {@link crc32cShift} splits a byte count into digits of this many bits. */
+const DIGIT_BITS = 6;
+const DIGITS = 1 << DIGIT_BITS;
+/** The size of a table that multiplies by one factor: 16 products for each of a checksum's eight nibbles. */
+const PRODUCTS = 8 * 16;
+/**
+ * For each position and value of a digit, the table that multiplies by x^(8 · the digit's count of bytes). A position's
+ * tables are filled at its first use. Tables of nibbles stay in the CPU's cache, which tables of bytes would not.
+ */
+const SHIFTS = new Int32Array(Math.ceil(32 / DIGIT_BITS) * DIGITS * PRODUCTS);
+
+/**
+ * Returns what a checksum contributes once `sizeBytes` (below 2^32) more bytes follow, as a signed 32-bit number: the
+ * checksum of a then b is `crc32cShift(crc32c(a), b.length) ^ crc32c(b)`. Takes as long as checksumming a few dozen
+ * bytes. Hot path: see bench/pods.ts.
+ */
+export function crc32cShift(crc: number, sizeBytes: number): number {
+  const t = SHIFTS;
+  let c = crc | 0;
+  for (let first = 0, left = sizeBytes; left !== 0; first += DIGITS * PRODUCTS, left >>>= DIGIT_BITS) {
+    if (t[first + 1] === 0) fillShifts(first);
+    const at = first + (left & (DIGITS - 1)) * PRODUCTS;
+    c =
+      t[at + (c & 15)]! ^
+      t[at + 16 + ((c >>> 4) & 15)]! ^
+      t[at + 32 + ((c >>> 8) & 15)]! ^
+      t[at + 48 + ((c >>> 12) & 15)]! ^
+      t[at + 64 + ((c >>> 16) & 15)]! ^
+      t[at + 80 + ((c >>> 20) & 15)]! ^
+      t[at + 96 + ((c >>> 24) & 15)]! ^
+      t[at + 112 + (c >>> 28)]!;
+  }
+  return c;
+}
+
+/** Fills the tables of one digit position, which start at `first`. */
+function fillShifts(first: number): void {
   const one = 1 << 31;
   let step = one >>> 8;
-  for (let table = 0; table < APPEND_FACTORS.length; table += 256) {
-    let factor = one;
-    for (let n = 0; n < 256; n++) {
-      APPEND_FACTORS[table + n] = factor;
-      factor = multiply(factor, step);
-    }
-    step = factor;
+  for (let left = (first / (DIGITS * PRODUCTS)) * DIGIT_BITS; left > 0; left--) step = multiply(step, step);
+  for (let digit = 0, factor = one; digit < DIGITS; digit++, factor = multiply(factor, step)) {
+    for (let i = 0; i < PRODUCTS; i++)
+      SHIFTS[first + digit * PRODUCTS + i] = multiply((i & 15) << (4 * (i >> 4)), factor);
   }
 }
 

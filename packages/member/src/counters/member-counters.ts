@@ -183,7 +183,7 @@ export class CompactionTimes {
     const pending = store.pendingCompactions;
     const startedMs = this.#clock.monotonicMs();
     this.#startedMs ??= startedMs;
-    const hasMore = store.compactionStep(budget);
+    const hasMore = store.compactionStep(budget, true);
     const endedMs = this.#clock.monotonicMs();
     if (store.counts.recordSlices > recordSlices) this.recordPauseMs.observe(endedMs - startedMs);
     if (store.counts.indexSlices > indexSlices) this.indexPauseMs.observe(endedMs - startedMs);

@@ -32,7 +32,7 @@ export interface CompactionOptions {
   readonly finished: () => void;
 }
 
-/** The interval at which `mayContinue` is polled. */
+/** The interval at which a compaction that must pause, or waits for storage, is polled. */
 const RETRY_MS = 20;
 
 const RECORDS_PER_WRITE = 3;
@@ -67,7 +67,7 @@ export class CompactionDriver {
 
   readonly #step = (): void => {
     if (this.#isStopped) return;
-    if (!this.#options.mayContinue()) {
+    if (this.#store.isCompactionWaiting || !this.#options.mayContinue()) {
       this.#options.timers.after(RETRY_MS, this.#step);
       return;
     }

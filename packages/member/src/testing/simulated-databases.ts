@@ -175,6 +175,7 @@ export class SimulatedDatabases implements Databases {
       const { send: ask, end } = machine.startWriter(setup);
       return {
         send: (request, answered) => {
+          if (request.kind === "digest") return ask(request, answered);
           this.#work.set(setup.directory, request.kind === "commit" ? "commit" : "tidying");
           const steps = this.reclaimSteps.get(setup.directory) ?? 0;
           if (request.kind !== "commit") this.reclaimSteps.set(setup.directory, steps + 1);
@@ -207,16 +208,17 @@ export class SimulatedDatabases implements Databases {
     };
     const readRecord = storage.readRecord.bind(storage);
     const scanRecords = storage.scanRecords.bind(storage);
+    const digestRecords = storage.digestRecords?.bind(storage);
+    if (digestRecords !== undefined) {
+      storage.digestRecords = (request, done) =>
+        digestRecords(request, (digests) => done(this.corruptRevisions === null ? digests : new Float64Array(0)));
+    }
     storage.readRecord = (main, ...rest) => {
       check(main);
       return readRecord(main, ...rest);
     };
     storage.scanRecords = (main, sub, visitor) =>
       scanRecords(main, sub, {
-        skip: (each, ...rest) => {
-          check(each);
-          return visitor.skip?.(each, ...rest) === true;
-        },
         visit: (each, ...rest) => {
           check(each);
           return visitor.visit(each, ...rest);

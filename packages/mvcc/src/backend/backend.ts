@@ -478,12 +478,6 @@ class MergingVisitor implements RecordVisitor {
     this.#visitor = null;
   }
 
-  skip(main: number, sub: number, isTombstone: boolean, sizeBytes: number, fileId: number): boolean {
-    if (this.#visitor!.skip === undefined || this.#isBeyondLimit(main, sub)) return false;
-    if (this.#backend.isDropped(main, sub, isTombstone)) return true;
-    return this.#visitor!.skip(main, sub, isTombstone, sizeBytes, fileId);
-  }
-
   #isBeyondLimit(main: number, sub: number): boolean {
     return main > this.#limit.main || (main === this.#limit.main && sub >= this.#limit.sub);
   }

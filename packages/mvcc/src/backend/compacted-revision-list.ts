@@ -12,9 +12,15 @@ export class CompactedRevisionList {
    * The revisions, each as two numbers: `main`, and `sub * 2 + (isTombstone ? 1 : 0)`. The array starts small because
    * each flush creates lists that mostly stay empty. Typed arrays of up to 64 bytes need no separate allocation.
    */
-  #pairs = new Float64Array(2 * 4);
-  #table = new Int32Array(2 * 4);
+  #pairs: Float64Array;
+  #table: Int32Array;
   #length = 0;
+
+  /** @param capacity the number of revisions that can be added before the list has to grow; a power of two. */
+  constructor(capacity = 4) {
+    this.#pairs = new Float64Array(2 * capacity);
+    this.#table = new Int32Array(2 * capacity);
+  }
 
   get length(): number {
     return this.#length;

@@ -68,6 +68,13 @@ export interface Storage {
    */
   scanRecords(main: number, sub: number, visitor: RecordVisitor): void;
   /**
+   * Verifies the first committed records of a range on another thread, and passes their digests ({@link DIGEST_FIELDS})
+   * to `done`, which owns them and is never called synchronously. The digests are those of all records that are stored
+   * when `done` is called, up to the last digest. There are none if the range has no committed record, or if its first
+   * record cannot be digested for any reason; {@link scanRecords} then tells why.
+   */
+  digestRecords?(request: DigestRequest, done: (digests: Float64Array) => void): void;
+  /**
    * Makes the batch durable atomically. Only one commit may run at a time. The batch and its buffers are borrowed until
    * `done`, which is never called synchronously. An empty batch does no I/O. After any failure other than
    * {@link StorageFullError}, every later commit reports the same failure.
@@ -160,13 +167,22 @@ export class RecordSpan {
   position = -1;
 }
 
+/** Asks for the digests of consecutive records. */
+export interface DigestRequest {
+  /** The revision from which on, and the main revision up to which, records are digested. */
+  readonly from: RecordPosition;
+  readonly lastMain: number;
+  /** If false, the digests' CRCs are unspecified, and the records are only verified. */
+  readonly needsCrcs: boolean;
+}
+
+/**
+ * A record's digest is what a compaction needs to know of it, as this many numbers: `main`; `sub` × 2, plus 1 for a
+ * tombstone; its size in bytes; and its CRC-32C.
+ */
+export const DIGEST_FIELDS = 4;
+
 export interface RecordVisitor {
-  /**
-   * Called before `visit` for a record in a file, after its stored bytes have passed their checksum. Returns true if
-   * the visitor does not need the bytes; the record is then neither decompressed nor visited. The same revision and
-   * `fileId` always denote the same stored bytes. A storage without files never calls this method.
-   */
-  skip?(main: number, sub: number, isTombstone: boolean, sizeBytes: number, fileId: number): boolean;
   /**
    * If present, a storage may call this method instead of `visit` for a put without a lease, which saves decompressing
    * the value. Checksums are verified all the same. `head` is borrowed until return. Returns false to stop the scan.

@@ -78,6 +78,13 @@ export function writeContents(
   }
 }
 
+/** Like {@link writeContents}, for the current record of another block, whose stored bytes are copied as they are. */
+export function copyContents(writer: Writer, { bytes, start, end, sizeBytes, isCompressed }: BlockCursor): void {
+  writer.varint(sizeBytes * 2 + (isCompressed ? 1 : 0));
+  if (isCompressed) writer.varint(end - start);
+  writer.raw(bytes, start, end);
+}
+
 /** Iterates over the records of a block whose checksum has been verified. The fields describe the current record. */
 export class BlockCursor {
   bytes: Uint8Array = NO_BYTES;

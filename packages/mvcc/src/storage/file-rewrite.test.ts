@@ -1,48 +1,61 @@
+/** Tests rewrites in which the new file inherits the dictionary of the file that it replaces. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { collect, Rng, recordBytes } from "../backend/testing/records.ts";
 import { record } from "../backend/testing/snapshot-suite.ts";
-import { batchOf, commit, defragment, dropsOf } from "../backend/testing/storage-suite.ts";
+import { batchOf, close, commit, defragment, dropsOf } from "../backend/testing/storage-suite.ts";
 import { SimulatedStorages } from "./testing/simulated-storages.ts";
 
-/** Commits 3 MB of records at once, then drops `tenths` of them, spread over all files. */
-async function afterHeavyWrites(tenths: number, freeBytes = Number.POSITIVE_INFINITY) {
-  const storages = new SimulatedStorages(1, 4 * 1024 * 1024);
-  storages.freeBytes = freeBytes;
+const MAINS = Array.from({ length: 600 }, (_, i) => 2 + i);
+
+/** Opens a database of one file, whose dictionary starts with the secret in revision 2. */
+async function withSecret() {
+  const storages = new SimulatedStorages(1, 2 ** 23);
   const storage = storages.open();
-  const mains = Array.from({ length: 300 }, (_, i) => 2 + i);
-  await commit(storage, batchOf(mains.map((main) => [`${main}/0`, record(main, "v".repeat(10_000))])));
-  const dropped = mains.filter((main) => main % 10 < tenths).map((main) => `${main}/0`);
-  await commit(storage, { ...batchOf([]), drops: dropsOf(...dropped) });
-  const droppedShare = async (): Promise<number> => {
+  const rng = new Rng(1);
+  const textOf = (main: number): string =>
+    `${main === 2 ? "a secret" : ""}${Buffer.from(recordBytes(rng, 100)).toString("hex")}${"common text ".repeat(main % 7 === 0 ? 0 : 50)}`;
+  await commit(storage, batchOf(MAINS.map((main) => [`${main}/0`, record(main, textOf(main))])));
+  const kept = collect(storage).filter((_, i) => i % 3 === 1);
+  const drops = dropsOf(...MAINS.filter((_, i) => i % 3 !== 1).map((main) => `${main}/0`));
+  const dropMost = async (): Promise<void> => {
+    await commit(storage, { ...batchOf([]), drops });
     await storages.idle();
-    return 1 - storage.sizeInUseBytes() / storage.sizeBytes();
   };
-  return { storage, droppedShare };
+  const hasSecret = (): boolean =>
+    storages.files().some((path) => Buffer.from(storages.disk.contents(path)).includes("a secret"));
+  return { storages, storage, kept, dropMost, hasSecret };
 }
 
-test("heavy writes defer the rewriting of files until the member is idle", async () => {
-  const { storage, droppedShare } = await afterHeavyWrites(4);
-  assert.ok((await droppedShare()) > 0.39);
-  storage.releaseIdleResources();
-  assert.ok((await droppedShare()) <= 1 / 7);
+test("a defragmentation erases a dropped record from an inherited dictionary, also after a restart", async () => {
+  const { storages, storage, kept, dropMost, hasSecret } = await withSecret();
+  const before = storages.files();
+  await dropMost();
+  assert.notDeepEqual(storages.files(), before);
+  assert.deepEqual([hasSecret(), collect(storage)], [true, kept]);
+  assert.ok(storage.sizeInUseBytes() >= (storage.sizeBytes() * 6) / 7);
+  const { length } = storages.files();
+  await close(storage);
+  const reopened = storages.open();
+  assert.deepEqual([length, collect(reopened)], [1, kept]);
+  await defragment(reopened);
+  assert.deepEqual([hasSecret(), collect(reopened), reopened.sizeBytes()], [false, kept, reopened.sizeInUseBytes()]);
 });
 
-test("deferred rewriting starts after a few small commits", async () => {
-  const { storage, droppedShare } = await afterHeavyWrites(4);
-  for (const main of [400, 401, 402]) await commit(storage, batchOf([[`${main}/0`, record(main)]]));
-  assert.ok((await droppedShare()) <= 1 / 7);
+test("records can be appended to a file with an inherited dictionary, which is deleted with its last record", async () => {
+  const { storages, storage, kept, dropMost } = await withSecret();
+  await dropMost();
+  await commit(storage, batchOf([["1000/0", record(1000, "common text ".repeat(50))]]));
+  assert.deepEqual([storages.files().length, collect(storage).slice(0, -1)], [1, kept]);
+  await commit(storage, { ...batchOf([]), drops: dropsOf(...[...MAINS, 1000].map((main) => `${main}/0`)) });
+  await storages.idle();
+  assert.deepEqual([storages.files(), storage.sizeBytes()], [[], storage.tableBytes()]);
 });
 
-test("heavy writes do not defer rewriting beyond half of the database", async () => {
-  assert.ok((await (await afterHeavyWrites(8)).droppedShare()) <= 1 / 2);
-});
-
-test("heavy writes do not defer rewriting on a volume with little free space", async () => {
-  assert.ok((await (await afterHeavyWrites(4, 16 * 1024 * 1024)).droppedShare()) <= 1 / 7);
-});
-
-test("heavy writes do not defer a defragmentation", async () => {
-  const { storage, droppedShare } = await afterHeavyWrites(4);
-  await defragment(storage);
-  assert.equal(await droppedShare(), 0);
+test("a corrupt dictionary is reported and not inherited", async () => {
+  const { storages, dropMost } = await withSecret();
+  const before = storages.files();
+  storages.flip(before[0]!, 10);
+  await dropMost();
+  assert.deepEqual([storages.files(), storages.corruptions.length], [before, 1]);
 });

@@ -5,56 +5,26 @@
  * Files are rewritten, emptiest first, as long as dropped records make up more than a seventh of the database. When
  * keys are updated repeatedly, as in Kubernetes, a compaction leaves old files almost empty, so little is copied.
  *
- * Under heavy writes, rewriting is deferred until half of the database is dropped, if the volume has room for that.
- * Most records that an earlier rewrite would copy are dropped by one of the next compactions anyway (bench/pods.ts).
+ * Compressing the records anew is most of the cost (bench/pods.ts). So the replacement of a single large file inherits
+ * that file's dictionary, and the records are copied as they are stored. A dictionary holds samples of records that may
+ * have been dropped. An inherited one therefore counts as dropped bytes, which makes a defragmentation replace it.
  */
-import type { Disk } from "@quorate/platform";
-import type { RecordVisitor, StorageBatch } from "../backend/storage.ts";
+import { assert, type Disk, NO_BYTES } from "@quorate/platform";
+import type { RecordVisitor } from "../backend/storage.ts";
+import type { BlockCursor } from "./block.ts";
 import type { Catalog } from "./file-catalog.ts";
 import { FileWriter } from "./file-writer.ts";
 import type { RecordReader } from "./record-reader.ts";
 import type { RevisionFile } from "./revision-file.ts";
 
 const DROPPED_SHARE_MAX = 1 / 7;
-const DEFERRED_DROPPED_SHARE_MAX = 1 / 2;
-/** Rewriting is deferred only while this many full revision files, and twice the database, fit into the free space. */
-const DEFERRAL_FREE_FILES = 8;
 /** The space of compacted records is not worth reclaiming while it is below this fraction of a full revision file. */
 const WORTHWHILE_SHARE = 1 / 32;
 
 /** True if compacted records take up enough of the database that files should be rewritten to reclaim the space. */
-export function isWasteful(catalog: Catalog, fileBytes: number, isDeferring: boolean): boolean {
-  const share = isDeferring ? DEFERRED_DROPPED_SHARE_MAX : DROPPED_SHARE_MAX;
-  return catalog.total("droppedBytes") > Math.max(catalog.total("sizeBytes") * share, fileBytes * WORTHWHILE_SHARE);
-}
-
-/** True if the volume has so much free space that rewriting may be deferred under heavy writes. */
-export function hasRoomToDefer(catalog: Catalog, fileBytes: number, freeBytes: number): boolean {
-  return freeBytes >= 2 * catalog.total("diskBytes") + DEFERRAL_FREE_FILES * fileBytes;
-}
-
-/** A commit is triggered at least once a second, so a commit of this many bytes of records indicates heavy writes. */
-const HEAVY_COMMIT_BYTES = 2 * 1024 * 1024;
-/** Heavy writes have ended after this many smaller commits in a row. One is not enough: a caller may force a flush. */
-const LIGHT_COMMITS = 4;
-
-/** Tells from the sizes of recent commits whether the database is under heavy writes. */
-export class WriteLoad {
-  #lightCommits = LIGHT_COMMITS;
-
-  get isHeavy(): boolean {
-    return this.#lightCommits < LIGHT_COMMITS;
-  }
-
-  committing({ regions }: StorageBatch): void {
-    const sizeBytes = regions.reduce((sum, { start, end }) => sum + end - start, 0);
-    this.#lightCommits = sizeBytes >= HEAVY_COMMIT_BYTES ? 0 : this.#lightCommits + 1;
-  }
-
-  /** Notes that the writes have stopped. */
-  idle(): void {
-    this.#lightCommits = LIGHT_COMMITS;
-  }
+export function isWasteful(catalog: Catalog, fileBytes: number): boolean {
+  const toleratedBytes = Math.max(catalog.total("sizeBytes") * DROPPED_SHARE_MAX, fileBytes * WORTHWHILE_SHARE);
+  return catalog.total("droppedBytes") > toleratedBytes;
 }
 
 /**
@@ -65,6 +35,19 @@ export function emptiestOf(files: readonly RevisionFile[], isDefragmenting: bool
   const shareOf = (file: RevisionFile): number => file.droppedBytes / file.sizeBytes;
   const worthwhile = files.filter((file) => shareOf(file) > (isDefragmenting ? 0 : DROPPED_SHARE_MAX));
   return worthwhile.sort((one, other) => shareOf(other) - shareOf(one));
+}
+
+/** A database with more files than this merges neighbors whenever it rewrites one. */
+export const FEW_FILES = 16;
+/** A dictionary is inherited only by records that take this many times its size on disk. */
+const BYTES_PER_INHERITED_BYTE = 2;
+
+/** True if the file's live records are large enough to justify keeping its dictionary. */
+export function isDictionaryWorthKeeping({ dictionaryBytes, diskBytes, liveBytes, sizeBytes }: RevisionFile): boolean {
+  const liveDiskBytes = ((diskBytes - dictionaryBytes) * liveBytes) / sizeBytes;
+  // The dictionary alone must not make the new file worth rewriting again.
+  const isBelowLimit = dictionaryBytes < liveBytes * DROPPED_SHARE_MAX;
+  return dictionaryBytes > 0 && isBelowLimit && liveDiskBytes >= dictionaryBytes * BYTES_PER_INHERITED_BYTE;
 }
 
 /** Returns an upper bound on the bytes written by rewriting these files. */
@@ -107,6 +90,7 @@ export class Rewrite implements RecordVisitor {
   readonly sources: readonly RevisionFile[];
   /** The records dropped from the source files during the rewrite, in the format of StorageBatch.drops. */
   readonly drops: number[] = [];
+  readonly #isInheriting: boolean;
   readonly #reader: RecordReader;
   readonly #writer: FileWriter;
   #nextSource = 0;
@@ -115,10 +99,24 @@ export class Rewrite implements RecordVisitor {
   /** The current call to `step` stops copying when the new file reaches this size. */
   #untilBytes = 0;
 
-  constructor(disk: Disk, directory: string, reader: RecordReader, sources: readonly RevisionFile[], to: RevisionFile) {
+  /**
+   * @param inherited the dictionary of the only source, if the new file inherits it; otherwise null. It is copied.
+   */
+  constructor(
+    disk: Disk,
+    directory: string,
+    reader: RecordReader,
+    sources: readonly RevisionFile[],
+    to: RevisionFile,
+    inherited: Uint8Array | null,
+  ) {
+    assert(inherited === null || sources.length === 1, "a dictionary is inherited from the only source");
     this.sources = sources;
     this.#reader = reader;
-    this.#writer = new FileWriter(disk, directory, to);
+    this.#writer = new FileWriter(disk, directory, to, inherited ?? NO_BYTES);
+    this.#isInheriting = inherited !== null;
+    to.sizeBytes = inherited?.length ?? 0;
+    to.droppedBytes = to.sizeBytes;
   }
 
   /** The new file. It has no blocks if all records were dropped before they were copied. */
@@ -138,15 +136,27 @@ export class Rewrite implements RecordVisitor {
   step(budgetBytes: number): boolean {
     this.#untilBytes = this.file.sizeBytes + budgetBytes;
     for (; this.source !== undefined; this.#nextSource++) {
-      if (!this.#reader.scanFile(this.source, this.#nextMain, this.#nextSub, this)) return true;
+      const isComplete = this.#isInheriting
+        ? this.#reader.scanStored(this.source, this.#nextMain, this.#nextSub, this.#copy)
+        : this.#reader.scanFile(this.source, this.#nextMain, this.#nextSub, this);
+      if (!isComplete) return true;
     }
     this.#writer.sync();
     return false;
   }
 
-  /** Copies one record. Called by the file scan. */
+  /** Compresses one record anew. Called by the file scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     this.#writer.add(main, sub, isTombstone, bytes, start, end);
+    return this.#advance(main, sub);
+  }
+
+  readonly #copy = (record: BlockCursor): boolean => {
+    this.#writer.copy(record);
+    return this.#advance(record.main, record.sub);
+  };
+
+  #advance(main: number, sub: number): boolean {
     this.#nextMain = main;
     this.#nextSub = sub + 1;
     return this.file.sizeBytes < this.#untilBytes;

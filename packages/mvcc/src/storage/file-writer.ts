@@ -5,7 +5,7 @@
 import { crc32 } from "node:zlib";
 import { type Disk, type DiskFile, NO_BYTES } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
-import { appendChecksum, isFull, writeContents } from "./block.ts";
+import { appendChecksum, type BlockCursor, copyContents, isFull, writeContents } from "./block.ts";
 import { Compressor } from "./compression.ts";
 import type { Catalog } from "./file-catalog.ts";
 import type { RevisionFile } from "./revision-file.ts";
@@ -43,7 +43,10 @@ export class FileWriter {
   #commitOffset: number;
   #syncOffset = 0;
 
-  /** Creates the file if it has no blocks yet. Otherwise appends to it, using its existing `dictionary`. */
+  /**
+   * Creates the file if it has no blocks yet, and otherwise appends to it. `dictionary` is the file's dictionary, or the
+   * one that a new file starts with.
+   */
   constructor(disk: Disk, directory: string, file: RevisionFile, dictionary: Uint8Array = NO_BYTES) {
     this.file = file;
     this.#handle = disk.open(`${directory}/${file.name}`, file.blockCount === 0 ? "create" : "write");
@@ -57,6 +60,19 @@ export class FileWriter {
    * Hot path: see bench/put.ts.
    */
   add(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void {
+    this.#beginRecord(main, sub, isTombstone);
+    writeContents(this.#pending, this.#compressor, bytes, start, end);
+    this.#endRecord(main, sub, end - start);
+  }
+
+  /** Like {@link add}, for a stored record of the file with whose dictionary this file has started. */
+  copy(record: BlockCursor): void {
+    this.#beginRecord(record.main, record.sub, record.isTombstone);
+    copyContents(this.#pending, record);
+    this.#endRecord(record.main, record.sub, record.sizeBytes);
+  }
+
+  #beginRecord(main: number, sub: number, isTombstone: boolean): void {
     const pending = this.#pending;
     if (this.#recordCount === 0) {
       this.#firstMain = main;
@@ -64,8 +80,11 @@ export class FileWriter {
     }
     pending.varint(this.#recordCount === 0 ? main : main - this.file.lastMain);
     pending.varint(sub * 2 + (isTombstone ? 1 : 0));
-    writeContents(pending, this.#compressor, bytes, start, end);
-    this.file.addRecord(main, sub, end - start);
+  }
+
+  #endRecord(main: number, sub: number, sizeBytes: number): void {
+    const pending = this.#pending;
+    this.file.addRecord(main, sub, sizeBytes);
     this.#isSynced = false;
     if (!isFull(pending.position - this.#blockStart, ++this.#recordCount)) return;
     this.#endBlock();

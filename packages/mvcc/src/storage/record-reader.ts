@@ -137,8 +137,6 @@ export class RecordReader {
   /** Like {@link scan}, within one file. Returns false if the visitor stopped the scan. */
   scanFile(file: RevisionFile, main: number, sub: number, visitor: RecordVisitor): boolean {
     const cursor = this.#scanned;
-    // Decompressing a record verifies the dictionary of a newly opened file, even if the visitor skips every record.
-    let mustVerifyDictionary = visitor.skip !== undefined;
     const wantsHeads = visitor.visitHead !== undefined;
     for (let block = file.blockOf(main, sub); block < file.blockCount; block++) {
       if (file.isDead(block)) continue;
@@ -146,11 +144,6 @@ export class RecordReader {
       cursor.open(bytes, 0, bytes.length, file.firstOrdinalOf(block));
       while (cursor.next()) {
         if (cursor.isBefore(main, sub) || file.isDropped(cursor.ordinal)) continue;
-        if (mustVerifyDictionary && cursor.isCompressed) {
-          this.#decompress(file, block, cursor);
-          mustVerifyDictionary = false;
-        }
-        if (visitor.skip?.(cursor.main, cursor.sub, cursor.isTombstone, cursor.sizeBytes, file.id)) continue;
         const triesHead = wantsHeads && !cursor.isTombstone;
         let record = bytes;
         if (triesHead) record = this.#readHead(file, block, cursor);
@@ -166,6 +159,29 @@ export class RecordReader {
       }
     }
     return true;
+  }
+
+  /** Like {@link scanFile}, but visits the records as they are stored. The cursor is borrowed until `visit` returns. */
+  scanStored(file: RevisionFile, main: number, sub: number, visit: (record: BlockCursor) => boolean): boolean {
+    const cursor = this.#scanned;
+    for (let block = file.blockOf(main, sub); block < file.blockCount; block++) {
+      if (file.isDead(block)) continue;
+      const bytes = this.scannedBlock(file, block);
+      cursor.open(bytes, 0, bytes.length, file.firstOrdinalOf(block));
+      while (cursor.next()) {
+        if (!cursor.isBefore(main, sub) && !file.isDropped(cursor.ordinal) && !visit(cursor)) return false;
+      }
+    }
+    return true;
+  }
+
+  /** Returns the file's decompressor, after reading and verifying its dictionary if that is not cached. */
+  decompressorOf(file: RevisionFile): Decompressor {
+    const cached = this.#cachedFile(file);
+    // Reload the dictionary if it has grown, which happens while the last file is being appended to.
+    if (cached.decompressor?.recordStart !== file.dictionaryBytes)
+      cached.decompressor = new Decompressor(this.dictionaryOf(file));
+    return cached.decompressor;
   }
 
   /** Returns a verified block, with read-ahead for sequential access. The bytes are borrowed until the next call. */
@@ -314,12 +330,9 @@ export class RecordReader {
 
   #decompress(file: RevisionFile, block: number, cursor: BlockCursor, neededBytes = cursor.sizeBytes): Uint8Array {
     const { bytes, start, end, sizeBytes } = cursor;
-    const cached = this.#cachedFile(file);
-    // Reload the dictionary if it has grown, which happens while the last file is being appended to.
-    if (cached.decompressor?.recordStart !== file.dictionaryBytes)
-      cached.decompressor = new Decompressor(this.dictionaryOf(file));
-    this.#decompressedStart = cached.decompressor.recordStart;
-    const record = cached.decompressor.decompress(bytes, start, end, sizeBytes, neededBytes);
+    const decompressor = this.decompressorOf(file);
+    this.#decompressedStart = decompressor.recordStart;
+    const record = decompressor.decompress(bytes, start, end, sizeBytes, neededBytes);
     if (record === null) throw file.corruptionError(this.#directory, "a record cannot be decompressed", block);
     return record;
   }

@@ -9,6 +9,7 @@
  *     applies the edit to its catalog ◀──────── edit; whether there is space to reclaim
  *     done(null)
  *     reclaim space ("tidy") ─────────────────▶ one short step at a time, between commits, until done
+ *     digestRecords ──────────────────────────▶ verifies and hashes records for a compaction, between commits too
  *
  *     writeSnapshot ──────────────────────────▶ a separate thread (snapshot-tasks.ts); commits continue, reclamation waits
  *
@@ -23,6 +24,7 @@
 import { assert, type Log, silentLog } from "@quorate/platform";
 import {
   DefragmentError,
+  type DigestRequest,
   type RecordSpan,
   type RecordVisitor,
   SnapshotCorruptError,
@@ -39,7 +41,6 @@ import {
 } from "../backend/storage.ts";
 import { openDirectory } from "./database-directory.ts";
 import type { Catalog } from "./file-catalog.ts";
-import { WriteLoad } from "./file-rewrite.ts";
 import { FILE_BYTES } from "./file-writer.ts";
 import { MANIFEST, putNewManifestInPlace, writeNewManifest } from "./manifest.ts";
 import { Tables } from "./metadata-tables.ts";
@@ -123,13 +124,15 @@ export class RevisionStorage implements Storage {
   /** True while the writer is handling a request or shutting down. */
   #isBusy = false;
   #needsReclaim = false;
-  readonly #writeLoad = new WriteLoad();
   /**
    * True if one step of disk space reclamation must run before the next commit, so that back-to-back commits cannot
    * starve reclamation.
    */
   #isReclaimNext = false;
   #commit: { readonly batch: StorageBatch; readonly done: Done } | null = null;
+  /** Pending digest requests in FIFO order. One may run before the next commit, so that commits cannot starve them. */
+  readonly #digestQueue: { readonly range: DigestRequest; readonly done: (digests: Float64Array) => void }[] = [];
+  #isDigestNext = false;
   /** Pending snapshots and defragmentations in FIFO order. The first is running or about to start. */
   readonly #maintenanceQueue: (Defragmentation | Snapshot)[] = [];
   #failure: StorageFailedError | null = null;
@@ -252,8 +255,11 @@ export class RevisionStorage implements Storage {
     assert(!this.#isClosing, "a closed storage receives no requests");
     assert(this.#commit === null, "one commit at a time");
     this.#commit = { batch, done };
-    // An empty commit does not reach the writer, which would miss the end of the heavy writes.
-    if (!isEmptyBatch(batch)) this.#writeLoad.committing(batch);
+    this.#advance();
+  }
+
+  digestRecords(range: DigestRequest, done: (digests: Float64Array) => void): void {
+    this.#digestQueue.push({ range, done });
     this.#advance();
   }
 
@@ -273,13 +279,8 @@ export class RevisionStorage implements Storage {
     return { cancel: () => cancel(snapshot) };
   }
 
-  /** Starts the space reclamation that heavy writes have deferred, or stops the writer thread if it has no work. */
+  /** Stops the writer thread if it has no work. */
   releaseIdleResources(): void {
-    if (this.#writeLoad.isHeavy && !this.#isBusy) {
-      this.#writeLoad.idle();
-      this.#needsReclaim = true;
-      this.#advance();
-    }
     const hasWork = this.#isBusy || this.#needsReclaim || this.#maintenanceQueue.length > 0;
     if (!hasWork && !this.#isClosing) this.#endWriter();
   }
@@ -295,6 +296,8 @@ export class RevisionStorage implements Storage {
   /** Starts the next pending operation, if any. Called after every state change. */
   #advance(): void {
     if (this.#isBusy) return;
+    const mayDigest = !this.#isClosing && this.#failure === null && !this.#isManifestCorrupt;
+    if (this.#digestQueue.length > 0 && !mayDigest) return this.#runWithoutWriter(() => this.#endDigest(null));
     if (this.#isManifestCorrupt) {
       if (this.#maintenanceQueue[0]?.kind === "snapshot" && this.#maintenanceQueue[0].running !== null) return;
       if (this.#writer !== null) return this.#endWriter();
@@ -305,7 +308,9 @@ export class RevisionStorage implements Storage {
     if (maintenance?.kind === "snapshot" && maintenance.running === null) this.#beginSnapshot(maintenance);
     const mayReclaim = maintenance?.kind !== "snapshot" && !this.#isClosing && this.#failure === null;
     const wantsReclaim = mayReclaim && (this.#needsReclaim || maintenance !== undefined);
-    if (this.#commit !== null && !(wantsReclaim && this.#isReclaimNext)) this.#beginCommit(this.#commit.batch);
+    const isDigestDue = this.#isDigestNext || (this.#commit === null && !wantsReclaim);
+    if (this.#digestQueue.length > 0 && isDigestDue) this.#beginDigest();
+    else if (this.#commit !== null && !(wantsReclaim && this.#isReclaimNext)) this.#beginCommit(this.#commit.batch);
     else if (wantsReclaim) this.#reclaim(maintenance ?? null);
     else if (maintenance?.kind === "defragmentation") this.#runWithoutWriter(() => this.#endDefragmentation(CANCELLED));
     else if (maintenance === undefined && this.#closed !== null) this.#close(this.#closed);
@@ -317,16 +322,28 @@ export class RevisionStorage implements Storage {
       const obstacle = report?.obstacle ?? null;
       this.#commit = null;
       this.#isReclaimNext = true;
+      this.#isDigestNext = true;
       done(obstacle === null ? this.#failure : new StorageFullError(obstacle.detail, obstacle.code));
     };
-    if (isEmptyBatch(batch) || this.#failure !== null) this.#runWithoutWriter(end);
+    const isEmpty = batch.recordCount === 0 && batch.drops.length === 0 && batch.changes.length === 0;
+    if (isEmpty || this.#failure !== null) this.#runWithoutWriter(end);
     else this.#send({ kind: "commit", batch }, end);
+  }
+
+  #beginDigest(): void {
+    this.#isDigestNext = false;
+    this.#send({ kind: "digest", range: this.#digestQueue[0]!.range }, (report) => this.#endDigest(report));
+  }
+
+  #endDigest(report: WriterReport | null): void {
+    this.#digestQueue.shift()!.done(report?.digests ?? new Float64Array(0));
   }
 
   #reclaim(defragmentation: Defragmentation | null): void {
     const kind = defragmentation?.isBegun === false ? "defragment" : "tidy";
     if (defragmentation !== null) defragmentation.isBegun = true;
     this.#isReclaimNext = false;
+    this.#isDigestNext ||= this.#commit === null;
     this.#send({ kind }, (report) => {
       if (defragmentation !== null && report?.isDefragmenting !== true)
         this.#endDefragmentation(report?.obstacle ?? null);
@@ -391,7 +408,7 @@ export class RevisionStorage implements Storage {
       retriesCommits: true,
     });
     this.#isBusy = true;
-    this.#writer.send({ ...request, hasHeavyWrites: this.#writeLoad.isHeavy }, (response) => {
+    this.#writer.send(request, (response) => {
       if (response.kind === "failed" && this.#detectCorruptManifest(response.problem)) return this.#resume(() => {});
       if (response.kind === "done") this.#applyReport(response, request);
       else {
@@ -513,10 +530,6 @@ export class RevisionStorage implements Storage {
     if (error instanceof StorageCorruptError) this.#options.onCorruption?.(error);
     return error;
   }
-}
-
-function isEmptyBatch(batch: StorageBatch): boolean {
-  return batch.recordCount === 0 && batch.drops.length === 0 && batch.changes.length === 0;
 }
 
 function cancel(snapshot: Snapshot): void {

@@ -24,10 +24,24 @@
 import type { DiskFile } from "@quorate/platform";
 import { CompactedRevisionList } from "../backend/compacted-revision-list.ts";
 import { FRAME_HEADER_BYTES, FrameView } from "../backend/record-frame.ts";
-import { isInRange, type StorageBatch, StorageCorruptError, type UnreadableDrop } from "../backend/storage.ts";
+import {
+  type DigestRequest,
+  isInRange,
+  type StorageBatch,
+  StorageCorruptError,
+  type UnreadableDrop,
+} from "../backend/storage.ts";
 import { removeUncommitted } from "./database-directory.ts";
 import type { Catalog } from "./file-catalog.ts";
-import { emptiestOf, hasRoomToDefer, isWasteful, neededBytesOf, Rewrite, withNeighbors } from "./file-rewrite.ts";
+import {
+  emptiestOf,
+  FEW_FILES,
+  isDictionaryWorthKeeping,
+  isWasteful,
+  neededBytesOf,
+  Rewrite,
+  withNeighbors,
+} from "./file-rewrite.ts";
 import { Appender, sealedBytesOf } from "./file-writer.ts";
 import {
   appendEdit,
@@ -38,6 +52,7 @@ import {
   writeNewManifest,
 } from "./manifest.ts";
 import { sectionOf, Tables } from "./metadata-tables.ts";
+import { DIGEST_OVERHEAD_BYTES, RecordDigester } from "./record-digester.ts";
 import { RecordReader } from "./record-reader.ts";
 import type { RevisionFile } from "./revision-file.ts";
 import {
@@ -61,6 +76,12 @@ import {
  */
 const STEP_SHARE = 1 / 64;
 const MANIFEST_GROWTH_SHARE = 1 / 512;
+/**
+ * The bytes digested per request, as a fraction of a full revision file: 8 MiB by default. After a commit, a request
+ * digests at least a multiple of what was committed, so that a compaction keeps up with back-to-back commits.
+ */
+const DIGEST_SHARE = 1 / 16;
+const DIGESTS_PER_WRITE = 3;
 /**
  * The disk space that space reclamation leaves free for commits and the WAL, as a fraction of a full revision file: 4
  * MiB by default. The reserve is small, because only reclamation can free a disk that is filling up.
@@ -163,7 +184,7 @@ interface Rejection {
   count: number;
 }
 
-type Change = Partial<Pick<WriterReport, "edit" | "section" | "obstacle">>;
+type Change = Partial<Pick<WriterReport, "edit" | "section" | "obstacle" | "digests">>;
 
 interface NewManifest {
   readonly section: Uint8Array;
@@ -201,8 +222,9 @@ class WritableDatabase {
    * so that reclamation keeps up with any write load.
    */
   #committedBytes = 0;
-  /** True while rewriting is deferred because of heavy writes (file-rewrite.ts). */
-  #isDeferring = false;
+  /** The work of digesting the last commit's records, in bytes; 0 if records were digested since. */
+  #undigestedBytes = 0;
+  #digester: RecordDigester | null = null;
 
   constructor(platform: StorageDisk, { directory, manifestBytes, fileBytes }: WriterSetup) {
     const { disk } = platform;
@@ -219,11 +241,9 @@ class WritableDatabase {
   }
 
   handle(request: WriterRequest): WriterReport {
+    if (request.kind === "digest") return this.report({ digests: this.#digest(request.range) });
     if (request.kind === "defragment") this.#defragmentedId = this.#catalog.nextFileId;
     this.#isOutOfResources = false;
-    this.#isDeferring =
-      request.hasHeavyWrites === true &&
-      hasRoomToDefer(this.#catalog, this.#fileBytes, this.#platform.freeBytes(this.#directory));
     const change = request.kind === "commit" ? this.#commit(request.batch) : this.#reclaim();
     return this.report(change);
   }
@@ -277,9 +297,17 @@ class WritableDatabase {
 
   #commit(batch: StorageBatch): Change {
     unlessFull(() => this.#append(batch));
+    this.#undigestedBytes = this.#committedBytes + batch.recordCount * DIGEST_OVERHEAD_BYTES;
     for (const drop of batch.unreadableDrops ?? []) this.#dropUnreadable(drop);
     this.#drop(batch.drops);
     return this.#persistEdit([], sectionOf(batch.changes));
+  }
+
+  #digest(range: DigestRequest): Float64Array {
+    const budgetBytes = Math.max(this.#fileBytes * DIGEST_SHARE, this.#undigestedBytes * DIGESTS_PER_WRITE);
+    this.#undigestedBytes = 0;
+    this.#digester ??= new RecordDigester(this.#platform, this.#catalog, this.#reader);
+    return this.#digester.digest(range, budgetBytes);
   }
 
   #append(batch: StorageBatch): void {
@@ -308,13 +336,9 @@ class WritableDatabase {
     if (this.#appender.file !== null || last === undefined) return;
     if (last.sizeBytes >= sealedBytesOf(this.#catalog, this.#fileBytes)) return;
     if (this.#rewrite?.sources.includes(last) || this.#corruptFiles.has(last)) return;
-    try {
-      this.#appender.resume(this.#reader.dictionaryOf(last));
-    } catch (error) {
-      // If the last file is corrupt, new records go to a new file instead. The corruption is reported when the corrupt
-      // file is next read.
-      if (!(error instanceof StorageCorruptError)) throw error;
-    }
+    // If the last file is corrupt, new records go to a new file instead.
+    const dictionary = this.#intactDictionaryOf(last);
+    if (dictionary !== null) this.#appender.resume(dictionary);
   }
 
   #drop(drops: ArrayLike<number>): void {
@@ -399,8 +423,7 @@ class WritableDatabase {
       files.filter((file) => file.id < this.#defragmentedId),
       true,
     );
-    if (older.length > 0) return older;
-    return isWasteful(this.#catalog, this.#fileBytes, this.#isDeferring) ? emptiestOf(files, false) : [];
+    return older.length > 0 || !isWasteful(this.#catalog, this.#fileBytes) ? older : emptiestOf(files, false);
   }
 
   /**
@@ -410,14 +433,29 @@ class WritableDatabase {
   #beginRewrite(): Rewrite | null {
     const files = this.#toRewrite();
     if (files[0] === undefined) return null;
-    const sealedBytes = sealedBytesOf(this.#catalog, this.#fileBytes);
-    let sources = withNeighbors(this.#catalog.files, files[0], sealedBytes, (other) => !this.#corruptFiles.has(other));
+    const all = this.#catalog.files;
+    let mayInherit = this.#defragmentedId === 0 && isDictionaryWorthKeeping(files[0]);
+    const mayMove = (other: RevisionFile): boolean =>
+      !this.#corruptFiles.has(other) && !(mayInherit && all.length <= FEW_FILES);
+    let sources = withNeighbors(all, files[0], sealedBytesOf(this.#catalog, this.#fileBytes), mayMove);
     if (this.#platform.freeBytes(this.#directory) < 2 * neededBytesOf(sources) + this.#fileBytes * RESERVE_SHARE) {
       sources = files.sort((one, other) => neededBytesOf([one]) - neededBytesOf([other])).slice(0, 1);
+      mayInherit = false;
     }
     this.#checkSpace("rewriting a file", neededBytesOf(sources));
     if (sources.includes(this.#appender.file!)) this.#appender.close();
-    return new Rewrite(this.#platform.disk, this.#directory, this.#reader, sources, this.#catalog.newFile());
+    const inherited = mayInherit && sources.length === 1 ? this.#intactDictionaryOf(sources[0]!) : null;
+    return new Rewrite(this.#platform.disk, this.#directory, this.#reader, sources, this.#catalog.newFile(), inherited);
+  }
+
+  /** Returns the file's dictionary, or null if it is corrupt. That corruption is reported when a record is next read. */
+  #intactDictionaryOf(file: RevisionFile): Uint8Array | null {
+    try {
+      return this.#reader.dictionaryOf(file);
+    } catch (error) {
+      if (!(error instanceof StorageCorruptError)) throw error;
+      return null;
+    }
   }
 
   #finishRewrite({ sources, file, drops }: Rewrite): Change {

@@ -6,6 +6,7 @@
  */
 import { type Clock, type Disk, isNoSpace, throwIfBroken } from "@quorate/platform";
 import {
+  type DigestRequest,
   type RevisionRange,
   SnapshotCorruptError,
   type SnapshotForm,
@@ -69,12 +70,7 @@ export interface WriterSetup {
   readonly retriesCommits?: boolean;
 }
 
-export type WriterRequest = WriterOperation & {
-  /** True if the writer may defer the rewriting of files because of heavy writes (file-rewrite.ts). Default: false. */
-  readonly hasHeavyWrites?: boolean;
-};
-
-type WriterOperation =
+export type WriterRequest =
   | { readonly kind: "commit"; readonly batch: StorageBatch }
   /**
    * Runs one step of disk space reclamation. The step may delete files and replace the manifest (the database's
@@ -85,7 +81,9 @@ type WriterOperation =
    * Starts a defragmentation. The space reclamation ("tidy") requests that follow then free the space of all compacted
    * records, even in files that normal reclamation would skip.
    */
-  | { readonly kind: "defragment" };
+  | { readonly kind: "defragment" }
+  /** Implements Storage.digestRecords. Changes nothing. */
+  | { readonly kind: "digest"; readonly range: DigestRequest };
 
 export type WriterResponse = WriterReport | { readonly kind: "failed"; readonly problem: SerializedError };
 
@@ -111,6 +109,8 @@ export interface WriterReport {
    * defragmentation in progress.
    */
   readonly obstacle: SerializedError | null;
+  /** The result of a "digest" request. */
+  readonly digests?: Float64Array;
 }
 
 export type Task =

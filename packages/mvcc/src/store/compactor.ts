@@ -30,7 +30,6 @@ import { assert } from "@quorate/platform";
 import { REVISION_KEY_BYTES, type Revision, readRevisionKey, writeRevisionKey } from "../backend/revision-key.ts";
 import type { Storage } from "../backend/storage.ts";
 import { type CompactionHashes, KvHashing } from "./hash.ts";
-import { KeptRecordCache } from "./kept-record-cache.ts";
 import { NODES_PER_RECORD, RecordSweep } from "./record-sweep.ts";
 import { CompactedError, FutureRevisionError } from "./requests.ts";
 import { NEVER_COMPACTED, type StoreState } from "./state.ts";
@@ -55,8 +54,6 @@ export class Compactor {
   #finished: number = NEVER_COMPACTED;
   /** The revisions that reads in progress have pinned (protected from compaction), each with its reference count. */
   readonly #pins = new Map<number, number>();
-  /** The large records that the last finished compaction kept. The next compaction consumes this cache. */
-  #keptRecords = new KeptRecordCache();
 
   constructor(state: StoreState, hashes: CompactionHashes) {
     this.#state = state;
@@ -110,6 +107,11 @@ export class Compactor {
    */
   get isStuck(): boolean {
     return this.#jobs[0]?.isStuck === true;
+  }
+
+  /** True if the current compaction can do nothing until storage's thread has read more records. */
+  get isWaiting(): boolean {
+    return this.#jobs[0]?.sweep?.isWaiting === true;
   }
 
   /** Replaces all queued compactions with a single compaction at the newest compact revision. */
@@ -167,15 +169,15 @@ export class Compactor {
    * Continues compacting, for about as long as processing `budget` records takes. Returns true if more work can be done
    * now. Returns false if no compaction is queued, or if a reader's pinned revision blocks the next compaction, in
    * which case the caller retries after an unpin. Throws StorageCorruptError once when a compaction gets stuck on
-   * unreadable records.
+   * unreadable records. See Store.compactionStep for `mayWait`.
    */
-  step(budget: number): boolean {
+  step(budget: number, mayWait: boolean): boolean {
     const job = this.#jobs[0];
     if (job === undefined || job.isStuck || this.isBlockedByPin) return false;
     const { index, backend, counts } = this.#state;
     job.sweep ??= this.#sweepOf(job);
     if (job.cursor === 0) counts.recordSlices++;
-    if (!job.sweep.step(budget)) {
+    if (!job.sweep.step(budget, mayWait)) {
       counts.indexSlices++;
       job.cursor = index.compactSlice(job.revision, job.cursor, budget * NODES_PER_RECORD);
     }
@@ -193,7 +195,7 @@ export class Compactor {
   #sweepOf({ revision, previous }: Job): RecordSweep {
     const state = this.#state;
     const hashing = previous === null ? null : new KvHashing(state, { revision, compactRevision: previous });
-    return new RecordSweep(state, revision, hashing, this.#keptRecords);
+    return new RecordSweep(state, revision, hashing);
   }
 
   #finish(job: Job): void {
@@ -202,8 +204,7 @@ export class Compactor {
     const { bumps, backend } = this.#state;
     bumps.compact(job.revision, (main) => backend.drop(main, 0, false));
     backend.put("meta", FINISHED, encodeRevision(job.revision));
-    const { hashing, keptRecords } = job.sweep!;
-    this.#keptRecords = keptRecords;
+    const { hashing } = job.sweep!;
     if (hashing?.isComparable === true) this.#hashes.add(hashing);
   }
 }

@@ -20,7 +20,7 @@
  * that decision. So the hash can be computed incrementally while the store is in use. Only compactions beyond C must
  * wait, and Store holds them back.
  */
-import { crc32c, crc32cCombine } from "@quorate/crc32c";
+import { crc32c, crc32cShift } from "@quorate/crc32c";
 import { REVISION_KEY_BYTES, writeRevisionKey } from "../backend/revision-key.ts";
 import { type RecordVisitor, type Storage, TABLES, type Table } from "../backend/storage.ts";
 import type { KeyIndex } from "../key-index/key-index.ts";
@@ -154,10 +154,11 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
     if (main > this.compactRevision || (isNeeded && !isTombstone)) this.#add(main, sub, isTombstone, bytes, start, end);
   }
 
-  /** Like {@link take}, for a put that the compaction keeps, given the size and the CRC-32C of its record. */
-  takeKeptPut(main: number, sub: number, sizeBytes: number, crc: number): void {
-    this.#addRevisionKey(main, sub, false);
-    this.#hash = crc32cCombine(this.#hash, crc, sizeBytes);
+  /** Like {@link take}, given the size and the CRC-32C of a record that is not empty. */
+  takeDigest(main: number, sub: number, isTombstone: boolean, isKept: boolean, sizeBytes: number, crc: number): void {
+    if (main <= this.compactRevision && (!isKept || isTombstone)) return;
+    this.#addRevisionKey(main, sub, isTombstone);
+    this.#hash = (crc32cShift(this.#hash, sizeBytes) ^ crc) >>> 0;
   }
 
   #add(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void {

@@ -6,33 +6,39 @@
  * without rewriting. The key index must not be compacted until this phase ends, because the scan uses the index to
  * decide which records to keep.
  *
+ * A sweep that needs more than one step leaves the reading and hashing of records to storage's thread, and gets only
+ * their digests (digest-stream.ts). It looks their revisions up in lists made from the key index (compaction-plan.ts).
+ * From the first record that this cannot decide, such as an unflushed or corrupt one, it reads the records itself.
+ *
  * Invariants:
  * - Every stored block up to the compact revision is read and verified, so a compaction also detects bit rot.
- * - No record is dropped on the word of the cache of kept records (kept-record-cache.ts) alone. Its key is read from its
- *   own bytes, or the key index confirms the cached key.
+ * - Both ways keep, drop and hash the same records, in the same order.
  */
-import { crc32c } from "@quorate/crc32c";
-import { quoted } from "@quorate/platform";
+import { NO_BYTES, quoted } from "@quorate/platform";
 import type { MetadataSweep } from "../backend/revision-metadata.ts";
 import { type RecordVisitor, StorageCorruptError } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
 import type { CompactionFilter } from "../key-index/old-revision-cache.ts";
+import { CompactionPlan } from "./compaction-plan.ts";
 import { NeededRecordSearch } from "./corrupt-records.ts";
+import { DigestStream } from "./digest-stream.ts";
 import type { KvHashing } from "./hash.ts";
-import { CACHED_RECORD_BYTES_MIN, KeptRecordCache } from "./kept-record-cache.ts";
 import { RecordView } from "./key-value.ts";
 import type { StoreState } from "./state.ts";
 
 /**
  * The cost of compaction work, relative to processing one small record. Traversing NODES_PER_RECORD revision nodes in
- * the key index takes as long as one such record, and so does decompressing and hashing BYTES_PER_RECORD bytes, or
- * verifying the blocks of SKIPPED_BYTES_PER_RECORD bytes. These ratios limit the work of one compaction step.
+ * the key index takes as long as one such record, and so does reading and hashing BYTES_PER_RECORD bytes. These ratios
+ * limit the work of one compaction step.
  */
 export const NODES_PER_RECORD = 4;
 const BYTES_PER_RECORD = 4096;
-const SKIPPED_BYTES_PER_RECORD = 16_384;
-/** Traversing more of a key's revisions than this takes longer than reading the key from the record. */
-const SEARCHED_REVISIONS_MAX = 16;
+
+/** What a sweep needs while storage's thread reads the records. */
+interface Offloading {
+  readonly digests: DigestStream;
+  readonly plan: CompactionPlan;
+}
 
 export class RecordSweep implements RecordVisitor {
   /** The compaction hash in progress. Null if no hash is computed, or if unreadable records had to be skipped. */
@@ -44,11 +50,8 @@ export class RecordSweep implements RecordVisitor {
    * out whether the compaction must keep any of those records.
    */
   #corrupt: { readonly error: StorageCorruptError; readonly search: NeededRecordSearch } | null = null;
-  /** The large records that this compaction has kept so far, and those that the previous compaction kept. */
-  readonly keptRecords: KeptRecordCache = new KeptRecordCache();
-  readonly #keptBefore: KeptRecordCache;
-  /** The file that holds the record that the scan visits next; null if the record is not read from a file. */
-  #fileId: number | null = null;
+  #offloading: Offloading | null = null;
+  #isFirstScan = true;
   readonly #state: StoreState;
   readonly #revision: number;
   readonly #kept: CompactionFilter;
@@ -64,8 +67,7 @@ export class RecordSweep implements RecordVisitor {
   #left = 0;
   #isDone = false;
 
-  constructor(state: StoreState, revision: number, hashing: KvHashing | null, keptBefore: KeptRecordCache) {
-    this.#keptBefore = keptBefore;
+  constructor(state: StoreState, revision: number, hashing: KvHashing | null) {
     this.#state = state;
     this.#revision = revision;
     this.#kept = state.index.compactionFilter(revision);
@@ -73,31 +75,75 @@ export class RecordSweep implements RecordVisitor {
     this.hashing = hashing;
   }
 
-  /** Processes about `budget` records, or fewer if they are large. Returns false when the sweep is complete. */
-  step(budget: number): boolean {
+  /** True if the next step would do nothing, because it needs digests that storage has not yet delivered. */
+  get isWaiting(): boolean {
+    return this.#offloading?.plan.isDone === true && this.#offloading.digests.isWaiting;
+  }
+
+  /**
+   * Processes about `budget` records, or fewer if they are large. Returns false when the sweep is complete. Storage's
+   * thread is used only if `mayWait` is true.
+   */
+  step(budget: number, mayWait: boolean): boolean {
     if (this.#isDone) return false;
     if (this.#corrupt !== null) return this.#skipCorrupt(this.#corrupt.error, this.#corrupt.search, budget);
     if (this.hashing?.prepare(budget)) return true;
+    if (this.#offloading?.plan.isDone === false) {
+      this.#offloading.plan.step(budget * NODES_PER_RECORD);
+      return true;
+    }
     const { backend, counts } = this.#state;
     const kept = this.#kept;
     // `#left` limits the work that this call may do. `walked` counts all index nodes traversed since the compaction
     // began, including in earlier calls. Raise the limit by their cost, so that only the nodes traversed in this call
     // count against it.
     this.#left = budget + kept.walked / NODES_PER_RECORD;
-    this.#scan();
+    if (this.#offloading !== null) this.#takeDigests(this.#offloading);
+    const isScanning = this.#offloading === null && this.#hasTime();
+    if (isScanning) this.#scan();
     const toDelete = this.#toDelete;
     for (let i = 0; i < toDelete.length; i += 3) backend.drop(toDelete[i]!, toDelete[i + 1]!, toDelete[i + 2] === 1);
     counts.compactedRecords += toDelete.length / 3;
     toDelete.length = 0;
     // If the scan stopped before using up this step's work limit, it has reached the last record or passed the compact
     // revision.
-    this.#isDone = this.#hasTime() && this.#corrupt === null && this.blockingError === null;
+    const isIntact = this.#corrupt === null && this.blockingError === null;
+    this.#isDone = isScanning && isIntact && this.#hasTime();
     if (this.#isDone) this.#metadataSweep.finish();
+    else if (this.#isFirstScan && isIntact && mayWait) this.#startOffloading();
+    this.#isFirstScan = false;
     return !this.#isDone;
   }
 
+  #startOffloading(): void {
+    const { backend, index } = this.#state;
+    if (backend.storage.digestRecords === undefined || !CompactionPlan.isAffordable(index)) return;
+    const from = { main: this.#nextMain, sub: this.#nextSub };
+    const digests = new DigestStream(backend, { from, lastMain: this.#revision, needsCrcs: this.hashing !== null });
+    this.#offloading = { digests, plan: new CompactionPlan(index, this.#revision, this.#kept) };
+  }
+
+  /** Decides about the records whose digests have arrived. Hot path: see bench/pods.ts. */
+  #takeDigests({ digests, plan }: Offloading): void {
+    while (digests.next()) {
+      const { main, sub, isTombstone, sizeBytes } = digests;
+      if (sizeBytes === 0 && !isTombstone) {
+        if (!this.visit(main, sub, false, NO_BYTES, 0, 0)) return;
+        continue;
+      }
+      const isKept = plan.kept.has(main, sub, isTombstone);
+      // What happens to a record that the index lacks depends on its key (see #slotOf).
+      if (!isKept && !plan.dropped.has(main, sub, isTombstone)) {
+        digests.close();
+        break;
+      }
+      this.hashing?.takeDigest(main, sub, isTombstone, isKept, sizeBytes, digests.crc);
+      if (!this.#pass(main, sub, isTombstone, isKept, 1)) return;
+    }
+    if (!digests.isWaiting) this.#offloading = null;
+  }
+
   #scan(): void {
-    this.#fileId = null;
     try {
       this.#state.backend.scanRecords(this.#nextMain, this.#nextSub, this);
     } catch (error) {
@@ -132,66 +178,24 @@ export class RecordSweep implements RecordVisitor {
     return true;
   }
 
-  /**
-   * Handles a record without its bytes, if the previous compaction kept the same stored copy. Called by the record
-   * scan. Hot path: see bench/pods.ts.
-   */
-  skip(main: number, sub: number, _isTombstone: boolean, sizeBytes: number, fileId: number): boolean {
-    const cache = this.#keptBefore;
-    // Only `visit` can stop the scan, so the last record of a step goes there.
-    const isCached = sizeBytes >= CACHED_RECORD_BYTES_MIN && this.#hasTime() && cache.find(main, sub, fileId);
-    const isKept = isCached && this.#kept.keeps(cache.slot, main, sub);
-    if (isKept) {
-      this.#keepLarge(main, sub, sizeBytes, fileId, cache.slot, cache.crc);
-    } else if (isCached && this.#hasRevision(cache.slot, main, sub)) {
-      // The record is not newer than the previous compact revision, so the hash covers it only if it is kept.
-      this.#toDelete.push(main, sub, 0);
-    } else {
-      this.#fileId = fileId;
-      return false;
-    }
-    this.#advance(main, sub, isKept, 1 + sizeBytes / SKIPPED_BYTES_PER_RECORD);
-    return true;
-  }
-
-  /** True if (main, sub) is among the key's newest revisions, which proves that its record belongs to that key. */
-  #hasRevision(slot: number, main: number, sub: number): boolean {
-    const { index } = this.#state;
-    let node = index.newest(slot);
-    for (let left = SEARCHED_REVISIONS_MAX; left > 0 && node !== NONE; left--, node = index.older(node)) {
-      if (index.main(node) === main && index.sub(node) === sub) return true;
-    }
-    return false;
-  }
-
   /** Hashes one record and decides whether to drop it. Called by the record scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     if (main > this.#revision) return false;
-    const fileId = this.#fileId;
-    this.#fileId = null;
     const slot = this.#slotOf(main, sub, isTombstone, bytes, start, end);
     const isKeptByIndex = slot !== NONE && this.#kept.keeps(slot, main, sub);
-    if (isKeptByIndex && !isTombstone && fileId !== null && end - start >= CACHED_RECORD_BYTES_MIN) {
-      this.#keepLarge(main, sub, end - start, fileId, slot, crc32c(bytes, 0, start, end));
-    } else {
-      this.hashing?.take(main, sub, isTombstone, isKeptByIndex, bytes, start, end);
-    }
+    this.hashing?.take(main, sub, isTombstone, isKeptByIndex, bytes, start, end);
     const isKept = isKeptByIndex || slot === NONE;
+    return this.#pass(main, sub, isTombstone, isKept, 1 + (end - start) / BYTES_PER_RECORD);
+  }
+
+  /** Keeps or drops a record, and moves past it. Returns false if the step has reached its work limit. */
+  #pass(main: number, sub: number, isTombstone: boolean, isKept: boolean, cost: number): boolean {
     if (!isKept) this.#toDelete.push(main, sub, isTombstone ? 1 : 0);
-    this.#advance(main, sub, isKept, 1 + (end - start) / BYTES_PER_RECORD);
-    return this.#hasTime();
-  }
-
-  #keepLarge(main: number, sub: number, sizeBytes: number, fileId: number, slot: number, crc: number): void {
-    this.hashing?.takeKeptPut(main, sub, sizeBytes, crc);
-    this.keptRecords.add(main, sub, fileId, slot, crc);
-  }
-
-  #advance(main: number, sub: number, isKept: boolean, cost: number): void {
     this.#metadataSweep.visit(main, isKept);
     this.#nextMain = main;
     this.#nextSub = sub + 1;
     this.#left -= cost;
+    return this.#hasTime();
   }
 
   #hasTime(): boolean {

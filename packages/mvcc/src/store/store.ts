@@ -390,10 +390,18 @@ export class Store {
    * more work can be done now. Returns false if the compaction is finished, or must wait for a read in progress at an
    * older revision. Call this only between Raft entries, because it marks all changes so far as ready to flush, under
    * the current applied index.
+   *
+   * With `mayWait`, the compaction leaves most of its work to storage's thread. The caller must then let that thread's
+   * responses arrive between steps (see {@link isCompactionWaiting}).
    */
-  compactionStep(budget: number): boolean {
+  compactionStep(budget: number, mayWait = false): boolean {
     assert(!this.#write.isOpen, "compaction steps come between transactions");
-    return this.#compactor.step(budget);
+    return this.#compactor.step(budget, mayWait);
+  }
+
+  /** True if a compaction step would do nothing, because storage's thread has yet to read the next records. */
+  get isCompactionWaiting(): boolean {
+    return this.#compactor.isWaiting;
   }
 
   /**

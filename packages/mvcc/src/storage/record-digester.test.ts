@@ -1,0 +1,94 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { crc32c } from "@quorate/crc32c";
+import { DIGEST_FIELDS, type Storage } from "../backend/storage.ts";
+import { Rng, recordBytes } from "../backend/testing/records.ts";
+import { record } from "../backend/testing/snapshot-suite.ts";
+import { batchOf, close, commit, defragment, dropsOf } from "../backend/testing/storage-suite.ts";
+import { CompressedCrc } from "./compressed-crc.ts";
+import { SimulatedStorages } from "./testing/simulated-storages.ts";
+
+const MAINS = Array.from({ length: 300 }, (_, i) => 2 + i);
+const ALL = { from: { main: 0, sub: 0 }, lastMain: 1_000_000, needsCrcs: true };
+
+async function filled() {
+  const storages = new SimulatedStorages(1, 2 ** 23);
+  const storage = storages.open();
+  const rng = new Rng(1);
+  const textOf = (): string => Buffer.from(recordBytes(rng, 150)).toString("hex") + "common text ".repeat(110);
+  await commit(storage, batchOf(MAINS.map((main) => [`${main}/0`, record(main, textOf())])));
+  return { storages, storage };
+}
+
+async function digestsOf(storage: Storage): Promise<number[]> {
+  const all: number[] = [];
+  for (;;) {
+    const from = { main: (all.at(-DIGEST_FIELDS) ?? -1) + 1, sub: 0 };
+    const digests = await new Promise<Float64Array>((done) => storage.digestRecords!({ ...ALL, from }, done));
+    if (digests.length === 0) return all;
+    all.push(...digests);
+  }
+}
+
+function expectedOf(storage: Storage): number[] {
+  const all: number[] = [];
+  storage.scanRecords(0, 0, {
+    visit: (main, sub, _, bytes, start, end) => all.push(main, sub * 2, end - start, crc32c(bytes, 0, start, end)) > 0,
+  });
+  return all;
+}
+
+test("a large record is hashed again only if a rewrite has compressed it anew", async (t) => {
+  const { storages, storage } = await filled();
+  const { mock } = t.mock.method(CompressedCrc.prototype, "crcOf");
+  const hashedCount = async (): Promise<number> => {
+    mock.resetCalls();
+    assert.deepEqual(await digestsOf(storage), expectedOf(storage));
+    return mock.callCount();
+  };
+  assert.deepEqual([await hashedCount(), await hashedCount()], [300, 0]);
+  const before = storages.files();
+  const drops = dropsOf(...MAINS.filter((main) => main % 5 > 1).map((main) => `${main}/0`));
+  await commit(storage, { ...batchOf([]), drops });
+  await storages.idle();
+  assert.notDeepEqual(storages.files(), before);
+  assert.equal(await hashedCount(), 0);
+  await defragment(storage);
+  assert.equal(await hashedCount(), 120);
+});
+
+test("digests end before a corrupt block, and the storage stays usable", async () => {
+  const { storages, storage } = await filled();
+  const expected = expectedOf(storage);
+  const path = storages.files()[0]!;
+  storages.flip(path, storages.disk.contents(path).length - 20_000);
+  const digests = await digestsOf(storage);
+  assert.ok(digests.length > 0 && digests.length < expected.length);
+  assert.deepEqual(digests, expected.slice(0, digests.length));
+  await commit(storage, batchOf([["1000/0", record(1000)]]));
+});
+
+test("back-to-back commits and digest requests take turns", async () => {
+  const { storage } = await filled();
+  const order: string[] = [];
+  const commits = async (): Promise<void> => {
+    for (const main of [1000, 1001, 1002]) {
+      await commit(storage, batchOf([[`${main}/0`, record(main)]]));
+      order.push("commit");
+    }
+  };
+  const digest = (left: number): void =>
+    storage.digestRecords(ALL, () => order.push("digest") > 0 && left > 1 && digest(left - 1));
+  const committed = commits();
+  digest(3);
+  await committed;
+  assert.deepEqual(order, ["commit", "digest", "commit", "digest", "commit"]);
+});
+
+test("digest requests that are pending when the storage is closed get no digests", async () => {
+  const { storage } = await filled();
+  const lengths: number[] = [];
+  for (let i = 0; i < 2; i++) storage.digestRecords(ALL, ({ length }) => lengths.push(length));
+  await close(storage);
+  assert.deepEqual(lengths, [300 * DIGEST_FIELDS, 0]);
+});
