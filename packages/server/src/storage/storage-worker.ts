@@ -33,6 +33,11 @@ export interface StorageWorkerData {
 const PAUSE_MS_MAX = 20;
 /** Node has no sched_yield, so the thread yields its core by sleeping this long. */
 const YIELD_MS = 0.02;
+/**
+ * A member starts a flush at 16 MiB (write-behind.ts), so a commit of this many bytes has waited for this thread. The
+ * thread then does not sleep until it has caught up, because the member would soon hold back writes (bench/pods.ts).
+ */
+const BEHIND_BYTES = 20 * 1024 * 1024;
 
 const { work, isSynced } = workerData as StorageWorkerData;
 const port = parentPort!;
@@ -51,7 +56,10 @@ if (work.kind === "task") {
   }
 } else {
   const never = new Int32Array(new SharedArrayBuffer(4));
-  const sleep = (ms: number): void => void Atomics.wait(never, 0, 0, ms);
+  let isBehind = false;
+  const sleep = (ms: number): void => {
+    if (!isBehind) Atomics.wait(never, 0, 0, ms);
+  };
   const yielder = new CpuYielder({ monotonicMs: () => performance.now(), yield: () => sleep(YIELD_MS) });
   const writer = new StorageWriter({ ...machine, worked: (sizeBytes) => yielder.worked(sizeBytes) }, work.setup);
   port.on("message", (request: WriterRequest | null) => {
@@ -60,10 +68,14 @@ if (work.kind === "task") {
       port.close();
       return;
     }
+    if (request.kind === "commit") {
+      isBehind = request.batch.regions.reduce((sum, { start, end }) => sum + end - start, 0) > BEHIND_BYTES;
+    }
     const startedMs = performance.now();
     yielder.begin();
     const answer = writer.handle(request);
-    if (request.kind !== "commit") sleep(Math.min(performance.now() - startedMs, PAUSE_MS_MAX));
+    const isReclaiming = request.kind === "tidy" || request.kind === "defragment";
+    if (isReclaiming) sleep(Math.min(performance.now() - startedMs, PAUSE_MS_MAX));
     port.postMessage(answer);
   });
 }
