@@ -20,6 +20,7 @@ const DENIAL: AuditEvent = { ...WRITE, outcome: "denied" };
 
 class Fixture {
   nowMs = 0;
+  caller: unknown = "nobody";
   readonly queue = new LineQueue(() => {});
   readonly trail: AuditTrail;
   readonly store = { revision: 77 };
@@ -65,7 +66,13 @@ class Fixture {
 
   callInTurn(name: string, request: Uint8Array, status = { code: 0, message: "" }, run?: (record: CallRecord) => void) {
     const path = name.startsWith("/") ? name : `/etcdserverpb.KV/${name}`;
-    const call = { path, connection: {}, owner: null, state: "nobody", metadata: () => "" } as unknown as ObservedCall;
+    const call = {
+      path,
+      connection: {},
+      owner: null,
+      state: this.caller,
+      metadata: () => "",
+    } as unknown as ObservedCall;
     this.#auditor.callStarted(call);
     this.#auditor.messageReceived(call.path, request.length, call, request, 0);
     run?.(call.audit as CallRecord);
@@ -118,16 +125,19 @@ test("the fast path writes the same line as the general one", () => {
 test("the lines of one turn keep their order, whichever path writes them, and every slot is released", () => {
   const fixture = new Fixture();
   for (let turn = 0; turn < 4; turn++) {
-    const expected: [string, number][] = [];
+    const expected: [string | null, string, number][] = [];
     for (let i = 0; i < 5000; i++) {
       // A key with a quote takes the general path.
-      const key = `${i % 3001 === 5 ? '"' : ""}${turn}/${i}/`.padEnd(120, "k");
-      expected.push([key, ++fixture.store.revision]);
+      const key = `${i % 3001 === 5 ? '"' : ""}${turn}/${i}/`.padEnd(i % 127, "k");
+      // Runs of one user have every length from 1 up. The last user's name is too long for the fast path.
+      const user = i === 4990 ? "é".repeat(1000) : "u".repeat(Math.floor(Math.sqrt(2 * i)) % 9);
+      fixture.caller = user === "" ? "nobody" : { user };
+      expected.push([user === "" ? null : user, key, ++fixture.store.revision]);
       fixture.callInTurn("Put", PutRequest.encode({ key: bytes(key) }));
       fixture.callInTurn("Range", PutRequest.encode({ key: bytes(key) }));
     }
     assert.deepEqual(
-      fixture.lines().map(({ key, revision }) => [key, revision]),
+      fixture.lines().map(({ user, key, revision }) => [user, key, revision]),
       expected,
     );
   }

@@ -10,7 +10,7 @@ import { userOf } from "../interceptors/caller-identity.ts";
 import type { MemberView } from "../member-view.ts";
 import { LocalCall } from "../services/locks/in-process-calls.ts";
 import type { AuditTrail, Via } from "./audit-trail.ts";
-import { AUDITED_METHODS, type AuditedMethod } from "./audited-methods.ts";
+import { AUDITED_METHODS } from "./audited-methods.ts";
 import { type AuditedConnection, type AuditedState, authMethodOf, CallRecord } from "./call-record.ts";
 import { KEY_OFFSET, type KeySlots, NO_SLOT } from "./key-slots.ts";
 import { AUDIT_UNAVAILABLE } from "./outcomes.ts";
@@ -36,9 +36,7 @@ export class CallAuditor implements RpcHooks {
   readonly #authenticator: Authenticator;
   readonly #connectionOf: (peer: ServerPeer) => AuditedConnection;
   readonly #slots: KeySlots;
-  /** One-entry caches: consecutive calls usually have the same method and connection. */
-  #lastPath = "";
-  #lastMethod: AuditedMethod = PUT_METHOD;
+  /** A one-entry cache: consecutive calls usually have the same connection. */
   #lastPeer: ServerPeer | null = null;
   #lastConnection: AuditedConnection | null = null;
 
@@ -66,18 +64,17 @@ export class CallAuditor implements RpcHooks {
     this.#next.callStarted?.(call);
     const carrier = call.audit as CallCarrier | undefined;
     if (carrier !== undefined && call instanceof LocalCall) return;
-    const method = this.#methodOf(call);
-    const { reads } = this.#trail;
     // The certificate is read now, because a closed connection has none.
-    this.#connection(call);
-    const mayBePlain = method === PUT_METHOD || (method === RANGE_METHOD && (reads.isNone || reads.isAll));
+    if (call.connection !== this.#lastPeer) this.#connection(call);
+    const { path } = call;
+    const mayBePlain = path === PUT || (path === RANGE && (this.#trail.reads.isNone || this.#trail.reads.isAll));
     call.audit = mayBePlain && carrier === undefined ? NO_SLOT : this.#recordOf(call, carrier?.handOver() ?? "grpc");
   }
 
   messageReceived(path: string, bytes: number, call: ObservedCall, buffer: Uint8Array, start: number): void {
     this.#next.messageReceived?.(path, bytes, call, buffer, start);
     if (call.audit === NO_SLOT) {
-      const slot = this.#slots.take(this.#methodOf(call) === PUT_METHOD, buffer, start, start + bytes);
+      const slot = this.#slots.take(path === PUT, buffer, start, start + bytes);
       call.audit = slot === NO_SLOT ? this.#recordOf(call, "grpc") : slot;
       if (slot !== NO_SLOT) return;
     }
@@ -118,7 +115,7 @@ export class CallAuditor implements RpcHooks {
    * needs a {@link CallRecord} after all.
    */
   #logPlain(call: ObservedCall, slot: number): boolean {
-    const method = this.#methodOf(call);
+    const method = call.path === PUT ? PUT_METHOD : RANGE_METHOD;
     if (method !== PUT_METHOD && this.#trail.reads.isNone) {
       this.#slots.release(slot);
       return true;
@@ -140,14 +137,7 @@ export class CallAuditor implements RpcHooks {
 
   #recordOf(call: ObservedCall, via: Via): CallRecord {
     const { remote } = this.#connection(call);
-    return new CallRecord(this.#trail, this.state, asServerCall(call), this.#methodOf(call), remote, via);
-  }
-
-  #methodOf({ path }: Pick<ObservedCall, "path">): AuditedMethod {
-    if (path !== this.#lastPath) this.#lastMethod = AUDITED_METHODS.get(path)!;
-    // The next call probably passes this very string, which compares faster than an equal one.
-    this.#lastPath = path;
-    return this.#lastMethod;
+    return new CallRecord(this.#trail, this.state, asServerCall(call), AUDITED_METHODS.get(call.path)!, remote, via);
   }
 
   #connection({ connection }: ObservedCall): AuditedConnection {

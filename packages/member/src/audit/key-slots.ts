@@ -48,20 +48,22 @@ export class KeySlots {
     const { bytes, view } = this;
     bytes[slot] = KEY_TAG;
     bytes[slot + 1] = length;
-    let from = start + KEY_OFFSET;
-    let to = slot + KEY_OFFSET;
+    // `| 0` keeps the offsets in integer registers, without a check for overflow.
+    const keyStart = (start + KEY_OFFSET) | 0;
+    const to = (slot + KEY_OFFSET) | 0;
     const source = buffer === this.#source ? this.#sourceView : this.#viewOf(buffer);
-    for (; from + 4 <= keyEnd; from += 4, to += 4) {
-      const word = source.getInt32(from, true);
+    let i = 0;
+    for (; i + 4 <= length; i += 4) {
+      const word = source.getInt32((keyStart + i) | 0, true);
       if (!isPlainWord(word)) return NO_SLOT;
-      view.setInt32(to, word, true);
+      view.setInt32((to + i) | 0, word, true);
     }
-    for (; from < keyEnd; from++, to++) {
-      const byte = buffer[from]!;
+    for (; i < length; i++) {
+      const byte = buffer[keyStart + i]!;
       if (!isPlainByte(byte)) return NO_SLOT;
-      bytes[to] = byte;
+      bytes[to + i] = byte;
     }
-    this.#nextSlot = to;
+    this.#nextSlot = to + length;
     this.#counts[this.#page]!++;
     return slot;
   }

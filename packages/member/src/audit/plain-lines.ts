@@ -19,14 +19,14 @@ export const PLAIN_SUBJECT_BYTES_MAX = 4096;
 /** The most lines in a batch. They share one reading of the clock. */
 const BATCH_LINES = 2048;
 /** The formatted lines are moved to the queue when they have this size. */
-const FORMATTED_BYTES = 8192;
+const FORMATTED_BYTES = 16_384;
 const TAIL_START = '","outcome":"ok","revision":';
 /** Room for the tail with the digits of 2^53. */
 const TAIL_BYTES = 48;
-/** Room for a line without its start: the subject, the key, the tail and the line's end. */
-const LINE_REST_BYTES_MAX = PLAIN_SUBJECT_BYTES_MAX + 128 + TAIL_BYTES + 4;
-/** The characters "00}\n" as a little-endian word. */
-const LINE_END = 0x0a7d3030;
+/** Room for the end of one line and for the next, without its start: a subject, and two keys, tails and line ends. */
+const LINE_REST_BYTES_MAX = PLAIN_SUBJECT_BYTES_MAX + 2 * (128 + TAIL_BYTES + 4);
+/** The characters "00}\n" to "99}\n" as little-endian words. */
+const LINE_ENDS = Int32Array.from({ length: 100 }, (_, i) => 0x0a7d3030 + Math.floor(i / 10) + ((i % 10) << 8));
 /** The characters "000Z" as a little-endian word, and their offset in a line. */
 const MILLISECONDS = 0x5a303030;
 const MILLISECONDS_OFFSET = '{"time":"2000-01-01T00:00:00.'.length;
@@ -49,8 +49,8 @@ export class PlainLines {
   #second = Number.NaN;
   #formatted: Uint8Array = NO_BYTES;
   #formattedView: DataView = new DataView(new ArrayBuffer(0));
-  /** All its bytes are below 0x7f, as are those of a key, so no word of either is a NaN, whose bits may change. */
-  readonly #tail = new DataView(Buffer.alloc(TAIL_BYTES, TAIL_START).buffer);
+  /** The tail in its first `#tailLength` bytes. It is copied whole, and what follows overwrites the excess. */
+  readonly #tail = new Uint8Array(Buffer.alloc(TAIL_BYTES, TAIL_START));
   #tailLength = TAIL_START.length;
   /** The revision that `#tail` stands for, with zeros as its last two digits. */
   #tailRevision = 0;
@@ -106,49 +106,50 @@ export class PlainLines {
     const count = this.#count;
     const slots = this.#slots;
     const keys = slots.view;
-    const start = this.#start;
+    const subjectIndexes = this.#subjectIndexes;
     const bytes = this.#formatted;
     const view = this.#formattedView;
-    const tail = this.#tail;
-    // `head` is a view of the head of an earlier line in `bytes`, or null until a second line has the same subject.
-    let subjectIndex = -1;
-    let head: Uint8Array | null = null;
-    let headAt = 0;
-    let headLength = 0;
-    let at = 0;
-    let i = first;
-    for (; i < count && at < FORMATTED_BYTES; i++) {
-      if (this.#subjectIndexes[i] === subjectIndex) {
-        head ??= new Uint8Array(bytes.buffer, headAt, headLength);
-        bytes.set(head, at);
-      } else {
-        subjectIndex = this.#subjectIndexes[i]!;
-        const subject = this.#subjects[subjectIndex]!;
-        head = null;
-        headAt = at;
-        headLength = start.length + subject.length;
-        bytes.set(start, at);
-        bytes.set(subject, at + start.length);
-      }
-      at += headLength;
-      // Key and tail are copied in whole words. What follows overwrites the excess.
+    // A tail and the next head, from earlier in `bytes`. Between the keys of one subject, only two digits of it change.
+    let joint: Uint8Array | null = null;
+    let at = this.#writeHead(first, 0);
+    for (let i = first; ; ) {
+      // The key is copied in whole words, and the tail overwrites the excess. No word is a NaN, whose bits could change,
+      // because no byte of a plain key is above 0x7e.
       const slot = this.#keySlots[i]!;
       const keyLength = slots.keyLength(slot);
       for (let k = 0; k < keyLength; k += 8)
         view.setFloat64(at + k, keys.getFloat64(slot + KEY_OFFSET + k, true), true);
-      at += keyLength;
       slots.release(slot);
-      const revision = this.#revisions[i]!;
-      if (revision < this.#tailRevision || revision >= this.#tailRevision + 100) this.#formatTail(revision);
-      for (let k = 0; k < this.#tailLength; k += 8) view.setFloat64(at + k, tail.getFloat64(k, true), true);
-      at += this.#tailLength;
-      const rest = (revision - this.#tailRevision) | 0;
-      const tens = (rest / 10) | 0;
-      view.setInt32(at, LINE_END + tens + ((rest - 10 * tens) << 8), true);
-      at += 4;
+      const tailAt = at + keyLength;
+      let rest = this.#revisions[i]! - this.#tailRevision;
+      if (rest < 0 || rest >= 100) {
+        rest = this.#formatTail(this.#revisions[i]!);
+        joint = null;
+      }
+      const digitsAt = tailAt + this.#tailLength;
+      const isLast = ++i === count || at >= FORMATTED_BYTES;
+      const isSameSubject = !isLast && subjectIndexes[i] === subjectIndexes[i - 1];
+      if (isSameSubject && joint !== null) {
+        bytes.set(joint, tailAt);
+        at = tailAt + joint.length;
+      } else {
+        bytes.set(this.#tail, tailAt);
+        at = isLast ? digitsAt + 4 : this.#writeHead(i, digitsAt + 4);
+        joint = isSameSubject ? new Uint8Array(view.buffer, tailAt, at - tailAt) : null;
+      }
+      view.setInt32(digitsAt, LINE_ENDS[rest | 0]!, true);
+      if (!isLast) continue;
+      this.#queue.addBytes(new Uint8Array(view.buffer, 0, at));
+      return i;
     }
-    this.#queue.addBytes(new Uint8Array(bytes.buffer, 0, at));
-    return i;
+  }
+
+  /** Writes the head of waiting line number `i` at the offset `at`, and returns the offset after it. */
+  #writeHead(i: number, at: number): number {
+    const subject = this.#subjects[this.#subjectIndexes[i]!]!;
+    this.#formatted.set(this.#start, at);
+    this.#formatted.set(subject, at + this.#start.length);
+    return at + this.#start.length + subject.length;
   }
 
   #beginSecond(second: number): void {
@@ -160,10 +161,12 @@ export class PlainLines {
     this.#formattedView = new DataView(this.#formatted.buffer);
   }
 
-  #formatTail(revision: number): void {
+  /** Formats the tail for `revision`, and returns the value of its last two digits. */
+  #formatTail(revision: number): number {
     const digits = String(revision);
-    this.#tailRevision = revision - (revision % 100);
+    this.#tailRevision = Math.floor(revision / 100) * 100;
     this.#tailLength = TAIL_START.length + digits.length - 2;
-    for (let i = 0; i < digits.length - 2; i++) this.#tail.setUint8(TAIL_START.length + i, digits.charCodeAt(i));
+    for (let i = 0; i < digits.length - 2; i++) this.#tail[TAIL_START.length + i] = digits.charCodeAt(i);
+    return revision - this.#tailRevision;
   }
 }
