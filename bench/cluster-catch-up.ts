@@ -26,8 +26,8 @@ await withEach<MeasuredCluster | null, void>(
   (kind, use) => (kind === "etcd" ? withLoadedCluster(kind, use) : use(null)),
   (keptOf) =>
     compare({ name: added, least: 1.5, aim: 2, better: "lower" }, (kind) => {
-      // etcd's cluster takes long to load, and stays for all rounds. Quorate's is loaded for each round, because an idle
-      // cluster renews its checkpoints of the key index, from which a new member catches up faster.
+      // etcd's cluster takes long to load, and stays for all rounds. Quorate's is loaded for each round, so that it is
+      // measured while the other members write their checkpoints of the key index, which is its worse case.
       const kept = keptOf(kind);
       return kept === null ? withLoadedCluster(kind, replaceFollower) : replaceFollower(kept);
     }),
