@@ -40,6 +40,11 @@ export class ReadAhead {
     return this.#buffer.subarray(file.offsetOf(block) - origin, file.offsetOf(block + 1) - origin);
   }
 
+  /** Forgets the buffered blocks. */
+  discard(): void {
+    this.#file = null;
+  }
+
   #read(file: RevisionFile, block: number): void {
     const start = file.offsetOf(block);
     const lastBytes = file === this.#file ? file.offsetOf(this.#end) - file.offsetOf(this.#start) : 0;

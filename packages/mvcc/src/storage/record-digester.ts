@@ -44,6 +44,8 @@ export class RecordDigester {
       this.#crcs = new CrcCache();
       this.#lastCached.main = -1;
     }
+    // Blocks that the previous compaction has read ahead may have become corrupt on the disk since.
+    this.#reader.discardReadAhead();
     const digests: number[] = [];
     let leftBytes = budgetBytes;
     const visit = (file: RevisionFile, record: BlockCursor): boolean => {

@@ -175,6 +175,11 @@ export class RecordReader {
     return true;
   }
 
+  /** Makes the next scan read its blocks from the disk, even if an earlier scan has read them ahead. */
+  discardReadAhead(): void {
+    this.#ahead.discard();
+  }
+
   /** Returns the file's decompressor, after reading and verifying its dictionary if that is not cached. */
   decompressorOf(file: RevisionFile): Decompressor {
     const cached = this.#cachedFile(file);

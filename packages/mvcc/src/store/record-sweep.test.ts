@@ -129,3 +129,17 @@ test("a compaction detects bit rot in a record whose CRC is cached, and gets stu
   await it.compact();
   assert.deepEqual([it.store.pendingCompactions, collect(it.storage).length], [0, 201]);
 });
+
+test("a compaction detects bit rot in a block that the previous compaction has read ahead", async () => {
+  const it = open(64 * 1024 * 1024);
+  const random = new SeededRandom(1);
+  // The record of "old" makes the first step, on the caller's thread, read another part of the file.
+  it.store.put(put("old"));
+  for (let i = 0; i < 1000; i++) it.store.put(put(`k${i < 500 ? i % 3 : i}`, noise(random, 300)));
+  await it.flush();
+  it.store.compact(500);
+  await it.finish(() => 10);
+  const path = it.storages.files()[0]!;
+  it.storages.flip(path, it.storages.disk.contents(path).length - 120_000);
+  await assert.rejects(it.compact(), StorageCorruptError);
+});
