@@ -42,6 +42,7 @@ import type { RegistryController } from "../pki/registry-controller.ts";
 import { JoinListener } from "./join-listener.ts";
 import { joinRegistryOf } from "./join-registry.ts";
 import { JoiningMember } from "./joining-member.ts";
+import { untilPromoted } from "./promotion-wait.ts";
 
 /**
  * How often the member checks whether its certificate needs renewal. A machine that was suspended for months, or whose
@@ -329,12 +330,14 @@ export class JoinController {
       // A disaster recovery (`cluster rescue` or `cluster restore`) gives the member a new ID and makes it a voter, so
       // there is no promotion to wait for.
       // A member that already votes does not ask either, because a rotation of the CA may have revoked its token.
-      const isVoter = member.state.membership.voters().some(({ id }) => id === member.id);
-      if (joinToken !== null && decodeJoinToken(joinToken).memberId === member.id && !isVoter) {
-        await new JoiningMember(joinToken, this.#peerUrl, {
-          ...this.#deps,
-          isStopping: () => member.isStopping,
-        }).untilVoter(member.state.membership);
+      const isVoter = (): boolean => member.state.membership.voters().some(({ id }) => id === member.id);
+      if (joinToken !== null && decodeJoinToken(joinToken).memberId === member.id && !isVoter()) {
+        await untilPromoted(timers, isVoter, (isAbandoned) =>
+          new JoiningMember(joinToken, this.#peerUrl, {
+            ...this.#deps,
+            isStopping: () => member.isStopping || isAbandoned(),
+          }).untilVoter(member.state.membership),
+        );
       }
       while (!member.isStopping) {
         const others = member.state.membership.voters().filter(({ id }) => id !== member.id);
