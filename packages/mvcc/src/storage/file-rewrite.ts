@@ -5,7 +5,7 @@
  * Files are rewritten, emptiest first, as long as dropped records make up more than a seventh of the database. When
  * keys are updated repeatedly, as in Kubernetes, a compaction leaves old files almost empty, so little is copied.
  *
- * Compressing the records anew is most of the cost (bench/pods.ts). So the replacement of a single large file inherits
+ * Recompressing the records is most of the cost (bench/pods.ts). So the replacement of a single large file inherits
  * that file's dictionary, and the records are copied as they are stored. A dictionary holds samples of records that may
  * have been dropped. An inherited one therefore counts as dropped bytes, which makes a defragmentation replace it.
  */
@@ -145,7 +145,7 @@ export class Rewrite implements RecordVisitor {
     return false;
   }
 
-  /** Compresses one record anew. Called by the file scan. */
+  /** Recompresses one record. Called by the file scan. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     this.#writer.add(main, sub, isTombstone, bytes, start, end);
     return this.#advance(main, sub);

@@ -38,7 +38,7 @@ function expectedOf(storage: Storage): number[] {
   return all;
 }
 
-test("a large record is hashed again only if a rewrite has compressed it anew", async (t) => {
+test("a large record is hashed again only if a rewrite has recompressed it", async (t) => {
   const { storages, storage } = await filled();
   const { mock } = t.mock.method(CompressedCrc.prototype, "crcOf");
   const hashedCount = async (): Promise<number> => {
