@@ -5,8 +5,8 @@
  *   {"time":"…","member":"…",…,"key":"   app/k   ","outcome":"ok","revision":123   45}\n
  *   └────────────── head ────────────┘   └ key ┘ └─────────── tail ────────────┘
  *
- * The lines of an event-loop turn are formatted together, after its responses are sent, when the loop would often wait
- * for the clients anyway. They go through a small buffer that stays in the CPU's cache. Hot path: bench/audit-log.ts.
+ * The lines of an event-loop turn are formatted together after its responses are sent, into a small reused buffer.
+ * Hot path: bench/audit-log.ts.
  */
 import { NO_BYTES } from "@quorate/platform";
 import { KEY_OFFSET, type KeySlots } from "./key-slots.ts";
@@ -110,7 +110,7 @@ export class PlainLines {
     const bytes = this.#formatted;
     const view = this.#formattedView;
     // A tail and the next head, from earlier in `bytes`. Between the keys of one subject, only two digits of it change.
-    let joint: Uint8Array | null = null;
+    let tailAndHead: Uint8Array | null = null;
     let at = this.#writeHead(first, 0);
     for (let i = first; ; ) {
       // The key is copied in whole words, and the tail overwrites the excess. No word is a NaN, whose bits could change,
@@ -124,18 +124,18 @@ export class PlainLines {
       let rest = this.#revisions[i]! - this.#tailRevision;
       if (rest < 0 || rest >= 100) {
         rest = this.#formatTail(this.#revisions[i]!);
-        joint = null;
+        tailAndHead = null;
       }
       const digitsAt = tailAt + this.#tailLength;
       const isLast = ++i === count || at >= FORMATTED_BYTES;
       const isSameSubject = !isLast && subjectIndexes[i] === subjectIndexes[i - 1];
-      if (isSameSubject && joint !== null) {
-        bytes.set(joint, tailAt);
-        at = tailAt + joint.length;
+      if (isSameSubject && tailAndHead !== null) {
+        bytes.set(tailAndHead, tailAt);
+        at = tailAt + tailAndHead.length;
       } else {
         bytes.set(this.#tail, tailAt);
         at = isLast ? digitsAt + 4 : this.#writeHead(i, digitsAt + 4);
-        joint = isSameSubject ? new Uint8Array(view.buffer, tailAt, at - tailAt) : null;
+        tailAndHead = isSameSubject ? new Uint8Array(view.buffer, tailAt, at - tailAt) : null;
       }
       view.setInt32(digitsAt, LINE_ENDS[rest | 0]!, true);
       if (!isLast) continue;
