@@ -866,6 +866,11 @@ export class Raft {
     return null;
   }
 
+  /** True if this leader would replace a proposed configuration change with an empty entry, because one may be unapplied. */
+  get hasPendingConfChange(): boolean {
+    return this.#pendingConfIndex > this.raftLog.applied && !this.#disableConfChangeValidation;
+  }
+
   /** Whether a configuration change may enter the log at `index`. */
   #acceptConfChange(entry: Entry, index: Index): boolean {
     const change = asV2(confChangeOf(entry));

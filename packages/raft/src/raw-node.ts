@@ -223,6 +223,11 @@ export class RawNode {
     return isCurrent && !tracker.isJoint() ? tracker.config.voters : null;
   }
 
+  /** True if this node leads, and accepts no configuration change until it has applied more entries. */
+  get hasPendingConfChange(): boolean {
+    return this.#raft.hasPendingConfChange;
+  }
+
   /** Advances the logical clock by one tick. All timeouts are configured in ticks. */
   tick(): void {
     this.#raft.tick();

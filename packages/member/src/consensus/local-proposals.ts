@@ -72,7 +72,9 @@ export class LocalProposals {
   proposeAll(): void {
     for (const { change, isWanted } of this.#confChanges.splice(0)) {
       if (!isWanted()) continue;
-      if (!isAccepted(() => this.#raft.proposeConfChange(change))) this.#callbacks.changeDropped(change);
+      // Raft silently ignores a change while another is pending, so its caller would wait for a timeout.
+      if (this.#raft.hasPendingConfChange || !isAccepted(() => this.#raft.proposeConfChange(change)))
+        this.#callbacks.changeDropped(change);
     }
     if (this.#proposals.length === 0 || this.#throttle.mustWait) return;
     const proposals = this.#takeProposals();

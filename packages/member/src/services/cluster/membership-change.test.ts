@@ -85,3 +85,14 @@ test("a voter is not removed if that would leave no reachable quorum", async () 
   );
   assert.equal(voters(cluster).length, 3);
 });
+
+test("of two concurrent requests for the same promotion, neither waits for a timeout", async () => {
+  const cluster = await healthy(3);
+  addLearner(cluster, "m4");
+  await cluster.join("m4");
+  cluster.advance(6000);
+  const change = { toAdd: [peerUrlOf("m4")], toRemove: [] };
+  advanceMembershipChange(cluster.leader.member, change, () => {});
+  assert.equal(ask(cluster, change), "raft proposal dropped");
+  assert.equal(ask(cluster, change), "done");
+});
