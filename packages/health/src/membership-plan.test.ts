@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Change, type MemberState, planOf, removesLastKnownVoter } from "./membership-plan.ts";
+import { type Change, type MemberState, memberStatesOf, planOf, removesLastKnownVoter } from "./membership-plan.ts";
+import type { ClusterReport } from "./report.ts";
 
 /**
  * Builds members a, b, c … from one letter each: L leader, v voter, d voter that is down, l caught-up learner, s
@@ -101,4 +102,41 @@ test("clients need time only before the last running voter that they know is rem
   assert.ok(isLast("vdLv", "Lv"));
   assert.ok(!isLast("vLv", "Lv"));
   assert.ok(!isLast("dLv", "dL"));
+});
+
+/** Returns the kinds of the steps that remove `goes`. `keys` has a letter for each CA key of each member, or "?". */
+function removalSteps(word: string, keys: readonly string[], goes: string): string {
+  const members = seats(word).map((each, i) => ({ ...each, caKeys: keys[i] === "?" ? undefined : [...keys[i]!] }));
+  const { steps, refusal } = planOf(members, { toAdd: [], toRemove: [...goes] });
+  assert.equal(refusal, null);
+  return steps.map(({ step, text }) => (step.kind === "wait-for-key" ? text : step.kind)).join();
+}
+
+test("the last holder of a CA key is removed only after a remaining voter has fetched that key", () => {
+  const waits = (who: string, from: string): string => `wait until ${who} has fetched the CA key from ${from}`;
+  assert.equal(removalSteps("Lv", ["k", ""], "a"), `${waits("b", "a")},hand-over,remove`);
+  assert.equal(removalSteps("vL", ["kn", "k"], "a"), `${waits("b", "a")},remove`);
+  assert.equal(removalSteps("vvL", ["k", "k", ""], "ab"), `${waits("c", "a")},remove,remove`);
+  assert.equal(removalSteps("vdLv", ["k", "?", "", ""], "a"), `${waits("c", "a")},remove`);
+  assert.equal(removalSteps("vLl", ["k", "", "k"], "a"), `${waits("b", "a")},remove`);
+});
+
+test("a removal does not wait for a CA key that is safe, lost, unreported or on a voter that is down", () => {
+  assert.equal(removalSteps("vLv", ["k", "", "k"], "a"), "remove");
+  assert.equal(removalSteps("vLv", ["kn", "k", "n"], "a"), "remove");
+  assert.equal(removalSteps("vL", ["", ""], "a"), "remove");
+  assert.equal(removalSteps("vL", ["k", "?"], "a"), "remove");
+  assert.equal(removalSteps("vL", ["?", ""], "a"), "remove");
+  assert.equal(removalSteps("dLv", ["k", "", ""], "a"), "remove");
+});
+
+test("a CA key that a rotation has replaced counts for no member", () => {
+  const cas = [
+    { rotationCount: 1, phase: "trust", heldKeys: { old: true, next: false } },
+    { rotationCount: 1, phase: "reissue", heldKeys: { next: true } },
+    undefined,
+  ];
+  const members = cas.map((ca, i) => ({ id: `${i}`, clientUrls: [], kind: "reported", report: { ca } }));
+  const keys = memberStatesOf({ members } as unknown as ClusterReport).map(({ caKeys }) => caKeys);
+  assert.deepEqual(keys, [[], ["next"], undefined]);
 });

@@ -10,14 +10,17 @@
  * 4. Promote the learner.
  *
  * To remove a member:
- * 1. If it is the leader, transfer the leadership.
- * 2. Remove the member.
+ * 1. If it holds a key of the built-in CA that no remaining voter holds, wait until one has fetched that key.
+ * 2. If it is the leader, transfer the leadership.
+ * 3. Remove the member.
  *
  * Invariants:
  * - A step is rejected unless a quorum of the voters is reachable after it.
  * - A learner that reports being an observer (read replica) is never promoted.
  * - A reachable voter is removed only after its replacement is a voter, unless the replacement needs its address.
+ * - A reachable voter is not removed while it holds a CA key that all reachable remaining voters report lacking.
  */
+import { caReportOf } from "./findings/ca-rotation.ts";
 import { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";
 import { type ClusterReport, entriesBehind, isObserverMember, leaderOf, nameOf } from "./report.ts";
 
@@ -35,6 +38,11 @@ export interface MemberState {
   readonly isCaughtUp: boolean;
   /** True if the member is an observer (read replica) that is in the member list as a learner. Default false. */
   readonly isObserver?: boolean;
+  /**
+   * The fingerprints of the built-in CA's current keys that the member holds; a rotation has two such keys. Undefined
+   * if the member does not say: it is down, runs an older release, or has no built-in CA.
+   */
+  readonly caKeys?: readonly string[] | undefined;
 }
 
 export interface Change {
@@ -52,6 +60,8 @@ export interface Change {
 export type Step =
   | { readonly kind: "add"; readonly peerUrl: string }
   | { readonly kind: "wait" | "promote" | "remove"; readonly member: MemberState }
+  /** Wait until `member` has fetched the CA keys of `from`, which is removed next. */
+  | { readonly kind: "wait-for-key"; readonly member: MemberState; readonly from: MemberState }
   | { readonly kind: "hand-over"; readonly member: MemberState; readonly to: MemberState };
 
 export type NextStep = Step | { readonly kind: "done" } | { readonly kind: "refused"; readonly why: string };
@@ -69,11 +79,14 @@ export interface Plan {
  */
 export function memberStatesOf(report: ClusterReport, earlier: ClusterReport = report): MemberState[] {
   const leader = leaderOf(report);
+  // A member that lags in a rotation still holds a key that the others have deleted, and will never fetch.
+  const currentKeys = Object.keys(caReportOf(report.members)?.heldKeys ?? {});
   return report.members.map((member) => {
     const { id, name, peerUrls, clientUrls, isLearner, kind } = member;
     const isReachable = kind === "reported" || kind === "foreign";
     const behind = entriesBehind(member, report, earlier) ?? FAR_BEHIND_ENTRIES;
     const isCaughtUp = isReachable && clientUrls.length > 0 && behind < FAR_BEHIND_ENTRIES;
+    const heldKeys = member.report?.ca?.heldKeys;
     return {
       id,
       name,
@@ -83,6 +96,7 @@ export function memberStatesOf(report: ClusterReport, earlier: ClusterReport = r
       isReachable,
       isCaughtUp,
       isObserver: isObserverMember(member),
+      caKeys: heldKeys && currentKeys.filter((key) => heldKeys[key] === true),
     };
   });
 }
@@ -145,6 +159,8 @@ export function stepText(step: Step): string {
       return `add ${placeOf(step.peerUrl)} as a learner, which has no vote`;
     case "wait":
       return `wait until ${memberName(step.member)} has caught up`;
+    case "wait-for-key":
+      return `wait until ${memberName(step.member)} has fetched the CA key from ${memberName(step.from)}`;
     case "promote":
       return `give ${memberName(step.member)} its vote`;
     case "remove":
@@ -185,6 +201,8 @@ function wantedStep(members: readonly MemberState[], { toAdd, toRemove, removesF
     .filter(({ id }) => toRemove.includes(id))
     .sort((a, b) => Number(a.isReachable) - Number(b.isReachable) || Number(a.isLeader) - Number(b.isLeader));
   const leave = (member: MemberState): Step => {
+    const recipient = keyRecipient(member, members, toRemove);
+    if (recipient !== undefined) return { kind: "wait-for-key", member: recipient, from: member };
     const to = staying.find(({ isLearner, isCaughtUp }) => !isLearner && isCaughtUp);
     return member.isLeader && to !== undefined ? { kind: "hand-over", member, to } : { kind: "remove", member };
   };
@@ -211,6 +229,23 @@ function wantedStep(members: readonly MemberState[], { toAdd, toRemove, removesF
   return first?.isReachable === true && leaving.length > missing.length ? leave(first) : { kind: "add", peerUrl };
 }
 
+/** Returns the voter that must fetch a CA key before `leaving` is removed; undefined if the removal loses no key. */
+function keyRecipient(
+  leaving: MemberState,
+  members: readonly MemberState[],
+  toRemove: readonly string[],
+): MemberState | undefined {
+  // Nothing can be fetched from a voter that is down, and its removal leaves the key on its disk.
+  if (leaving.isLearner || !leaving.isReachable) return undefined;
+  const others = members.filter((each) => each !== leaving && !each.isLearner && each.isReachable);
+  const staying = others.filter(({ id }) => !toRemove.includes(id));
+  // Until the first new member votes, the voters that leave later have to carry the key.
+  const candidates = staying.length > 0 ? staying : others;
+  // A voter that does not report its keys would be awaited forever, so it counts as a holder.
+  const isLacking = (key: string): boolean => candidates.every(({ caKeys }) => caKeys?.includes(key) === false);
+  return leaving.caKeys?.some(isLacking) === true ? candidates[0] : undefined;
+}
+
 function membersAfter(members: readonly MemberState[], step: Step): readonly MemberState[] {
   if (step.kind === "add") {
     const { peerUrl } = step;
@@ -219,6 +254,10 @@ function membersAfter(members: readonly MemberState[], step: Step): readonly Mem
   }
   if (step.kind === "remove") return members.filter((member) => member !== step.member);
   if (step.kind === "hand-over") return members.map((member) => ({ ...member, isLeader: member === step.to }));
+  if (step.kind === "wait-for-key") {
+    const caKeys = [...(step.member.caKeys ?? []), ...(step.from.caKeys ?? [])];
+    return members.map((member) => (member === step.member ? { ...member, caKeys } : member));
+  }
   const changed = step.kind === "promote" ? { isLearner: false } : { isReachable: true, isCaughtUp: true };
   return members.map((member) => (member === step.member ? { ...member, ...changed } : member));
 }

@@ -25,6 +25,12 @@ export interface CaReport {
   readonly waitingMembers: readonly string[];
   /** The names of the removed voters that have not confirmed the deletion of the current CA key. */
   readonly removedKeyHolders: readonly string[];
+  /**
+   * Whether this member holds each CA key that a voter needs, by the CA's fingerprint: the issuing CA's, and during a
+   * rotation also the next CA's. A member that knows of its removal reports that it holds none. Absent if the member
+   * runs an older Quorate release.
+   */
+  readonly heldKeys?: Readonly<Record<string, boolean>>;
 }
 
 /** Why a member or observer refuses every client certificate of the built-in CA. */

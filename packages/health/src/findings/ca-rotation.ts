@@ -1,5 +1,5 @@
 /** Findings about the built-in CA's key: a rotation that is due, unfinished, or whose old clients are still accepted. */
-import type { ReportedMember } from "../report.ts";
+import type { ReportedMember, SelfReport } from "../report.ts";
 import type { CaReport } from "../security-reports.ts";
 import { type Finding, finding } from "./finding.ts";
 
@@ -45,7 +45,9 @@ export function keyLeftFinding(names: readonly string[]): Finding {
 }
 
 /** Returns the report that is furthest ahead, because members learn of each step at slightly different times. */
-export function caReportOf(members: readonly ReportedMember[]): CaReport | undefined {
+export function caReportOf(
+  members: readonly { readonly report: Pick<SelfReport, "ca"> | null }[],
+): CaReport | undefined {
   const phases = ["none", "trust", "reissue", "retired", "dropped"];
   return members
     .flatMap(({ report }) => report?.ca ?? [])

@@ -96,6 +96,8 @@ const RECONFIG_CHECK_DELAY_MS = 7_000;
  */
 const CLIENT_DISCOVERY_MS = 7_000;
 
+const KEY_NOT_FETCHED = "the removal would lose the key; the log output of the voter that lacks it says why";
+
 const ALL_NEW_WARNING =
   "No voter keeps its address. Only Quorate's library follows while it runs: give etcd's clients, such as kube-apiserver, and running " +
   '"ctl" commands the new addresses too, or they lose the cluster at the last step.';
@@ -233,7 +235,8 @@ export class ChangeExecutor {
             this.#rollBack(change, error.message),
           );
         }
-        problem = isAwaited ? "it has not happened" : await this.#runStep(step, report as StatusReport);
+        if (step.kind === "wait-for-key") problem = KEY_NOT_FETCHED;
+        else problem = isAwaited ? "it has not happened" : await this.#runStep(step, report as StatusReport);
         if (problem === "") {
           // Pause briefly, because the member that is polled next may apply this membership change slightly later than
           // the leader.

@@ -55,6 +55,7 @@ export function advanceMembershipChange(
       return done({ kind: "not yet", why: step.why });
     case "add":
     case "wait":
+    case "wait-for-key":
       return done({ kind: "not yet", why: stepText(step) });
     case "promote":
       new Reconfiguration(member).promote(idOf(step.member), null, resume);
@@ -71,6 +72,10 @@ export function advanceMembershipChange(
   member.flush();
 }
 
+/**
+ * The leader does not know who holds the built-in CA's key. A voter that it removes keeps that key unless another voter
+ * holds it (lifecycle/src/pki/key-handover.ts).
+ */
 function membersSeenByLeader({
   id: ownId,
   state,
