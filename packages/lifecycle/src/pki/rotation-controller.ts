@@ -297,6 +297,14 @@ export class RotationController {
     await this.record(withDeletion(this.#state, this.installer.latestCaIn(this.#state), key));
   }
 
+  /** Returns whether this member holds the issuing CA's key and the newest CA's, by fingerprint. An unreadable key is not held. */
+  heldKeys(): Record<string, boolean> {
+    const latest = this.installer.latestCaIn(this.#state);
+    const cas = new Set([this.succession?.issuer.fingerprint ?? latest, latest]);
+    const isHeld = (ca: string): boolean => this.#logged(() => this.#deps.store.keyOf(ca) !== null) ?? false;
+    return Object.fromEntries([...cas].map((ca) => [ca, isHeld(ca)]));
+  }
+
   /** Returns the removed voters that may still have the key of the newest CA. */
   removedHolders(): KeyedMember[] {
     const { host } = this.#deps;

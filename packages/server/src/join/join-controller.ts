@@ -22,9 +22,11 @@ import type { SplitDetector } from "@quorate/lifecycle/identity/split-brain-dete
 import { hostOf } from "@quorate/lifecycle/join/join-service";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { planEntry, planStart } from "@quorate/lifecycle/join/start-plan";
+import { KeyFetcher } from "@quorate/lifecycle/pki/key-handover";
 import { peerRoleOf } from "@quorate/lifecycle/pki/peer-role";
 import type { ScaleDown } from "@quorate/lifecycle/stateful-set/scale-down";
 import { type Bootstrap, BootstrapError, type Member, type WalIdentity } from "@quorate/member";
+import { idText } from "@quorate/membership";
 import { type Clock, type Disk, type Intervals, type Log, sleep, type Timers, throwIfBroken } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import type { Handshakes } from "../bootstrap/discovery-handshake.ts";
@@ -42,7 +44,6 @@ import type { RegistryController } from "../pki/registry-controller.ts";
 import { JoinListener } from "./join-listener.ts";
 import { joinRegistryOf } from "./join-registry.ts";
 import { JoiningMember } from "./joining-member.ts";
-import { untilPromoted } from "./promotion-wait.ts";
 
 /**
  * How often the member checks whether its certificate needs renewal. A machine that was suspended for months, or whose
@@ -51,6 +52,8 @@ import { untilPromoted } from "./promotion-wait.ts";
 const RENEW_EVERY_MS = 5_000;
 const KEY_TIMEOUT_MS = 5_000;
 const RETRY_MS = 200;
+/** The first requests for the CA key can fail harmlessly, because the other voters may not have applied the promotion. */
+const KEY_FAILURES_BEFORE_WARNING = 25;
 const SYNC_POLL_MS = 20;
 /**
  * A starting member usually learns of a leader within this time. If the member does not, it asks its peers whether it
@@ -82,6 +85,8 @@ export class JoinController {
   readonly #deps: JoinControllerDeps;
   #hasWarned = false;
   #isServing = false;
+  #isFetchingKey = false;
+  #isRemoved = false;
   /** The handler of discovery handshakes. Null without --join-secret, in which case its module is not loaded. */
   #handshakes: Handshakes | null = null;
   /**
@@ -256,17 +261,24 @@ export class JoinController {
   }
 
   /**
-   * Call when the member starts serving. Starts the periodic certificate renewal, and the promotion to voter if needed.
-   * `knowsRevocations` returns true once the certificate registry is synced.
+   * Call when the member starts serving. Starts the periodic certificate renewal and, if needed, the promotion to voter
+   * and the fetch of the CA key. `knowsRevocations` returns true once the certificate registry is synced.
    */
   serve(member: Member, client: PeerClient, intervals: Intervals, knowsRevocations: () => boolean): void {
     this.#isServing = true;
-    intervals.every(RENEW_EVERY_MS, () => this.#renew());
-    if (!this.#ca.hasKey || this.#ca.invitation !== null) void this.#becomeVoter(member, client, knowsRevocations);
+    intervals.every(RENEW_EVERY_MS, () => {
+      this.#renew();
+      if (!this.#ca.hasKey) void this.#fetchKey(member, client, knowsRevocations);
+    });
+    if (this.#ca.hasKey && this.#ca.invitation === null) return;
+    // The fetch does not wait for the response to the request for promotion, which can be lost.
+    void this.#requestPromotion(member, knowsRevocations);
+    void this.#fetchKey(member, client, knowsRevocations);
   }
 
-  /** Call when the member applies its own removal from the Raft log. Deletes the CA key and its own key. */
+  /** Call when the member was removed and a remaining voter holds the CA key. Deletes the CA key and its own key. */
   removed(): void {
+    this.#isRemoved = true;
     this.#ca.deleteAllKeys();
   }
 
@@ -319,45 +331,69 @@ export class JoinController {
     }
   }
 
-  async #becomeVoter(member: Member, client: PeerClient, knowsRevocations: () => boolean): Promise<void> {
+  async #requestPromotion(member: Member, knowsRevocations: () => boolean): Promise<void> {
     const { timers, log } = this.#deps;
     const { invitation: joinToken } = this.#ca;
     // Other machines trust a quorum of voters to know every revocation.
     while (!knowsRevocations() && !member.isStopping) await sleep(timers, SYNC_POLL_MS);
-    if (member.isStopping) return;
+    // A member that already votes does not ask, because a rotation of the CA may have revoked its token.
+    const isOver = (): boolean => member.isStopping || isVoter(member);
     try {
-      // Wait for promotion only if this member joined with the stored token, that is, if the token names its member ID.
-      // A disaster recovery (`cluster rescue` or `cluster restore`) gives the member a new ID and makes it a voter, so
-      // there is no promotion to wait for.
-      // A member that already votes does not ask either, because a rotation of the CA may have revoked its token.
-      const isVoter = (): boolean => member.state.membership.voters().some(({ id }) => id === member.id);
-      if (joinToken !== null && decodeJoinToken(joinToken).memberId === member.id && !isVoter()) {
-        await untilPromoted(timers, isVoter, (isAbandoned) =>
-          new JoiningMember(joinToken, this.#peerUrl, {
-            ...this.#deps,
-            isStopping: () => member.isStopping || isAbandoned(),
-          }).untilVoter(member.state.membership),
-        );
-      }
-      while (!member.isStopping) {
-        const others = member.state.membership.voters().filter(({ id }) => id !== member.id);
-        const urls = others.flatMap(({ peerUrls }) => peerUrls);
-        const { fingerprint } = this.#ca;
-        const answer = this.#ca.hasKey
-          ? ({ kind: "answered", keyPem: this.#ca.keyPem } as const)
-          : await client.caKey(urls, fingerprint.toString("hex"), KEY_TIMEOUT_MS);
-        // A rotation may have replaced the CA during the request.
-        if (answer.kind === "answered" && fingerprint.equals(this.#ca.fingerprint)) {
-          this.#ca.becomeVoter(answer.keyPem);
-          this.#renew();
-          log.info("this member votes now, and can invite others");
-          return;
-        }
-        await sleep(timers, RETRY_MS);
-      }
+      // Ask only if this member joined with the stored token, that is, if the token names its member ID. A disaster
+      // recovery (`cluster rescue` or `cluster restore`) gives the member a new ID and makes it a voter.
+      if (isOver() || joinToken === null || decodeJoinToken(joinToken).memberId !== member.id) return;
+      const joining = new JoiningMember(joinToken, this.#peerUrl, { ...this.#deps, isStopping: isOver });
+      await joining.untilVoter(member.state.membership);
     } catch (error) {
       throwIfBroken(error);
-      if (!member.isStopping) log.warn("this member could not be promoted to a voter", { error });
+      if (!isOver()) log.warn("this member could not be promoted to a voter", { error });
     }
   }
+
+  /** Retries until this member is a voter and has stored the CA key, which an operator may also copy here. */
+  async #fetchKey(member: Member, client: PeerClient, knowsRevocations: () => boolean): Promise<void> {
+    if (this.#isFetchingKey) return;
+    this.#isFetchingKey = true;
+    const { timers, log } = this.#deps;
+    const ca = this.#ca;
+    let problem = "";
+    const warn = (error: Error): void => {
+      if (error.message !== problem) log.warn("this voter cannot get the CA key; retrying", { error });
+      problem = error.message;
+    };
+    let failureCount = 0;
+    const fetcher = new KeyFetcher({
+      host: {
+        id: idText(member.id),
+        members: () => member.state.membership.members().map((each) => ({ ...each, id: idText(each.id) })),
+      },
+      issuer: () => ca.fingerprint.toString("hex"),
+      fetchKey: async (urls, fingerprint) => {
+        const answer = await client.caKey(urls, fingerprint, KEY_TIMEOUT_MS);
+        if (answer.kind === "answered") return answer.keyPem;
+        if (++failureCount === KEY_FAILURES_BEFORE_WARNING) warn(new Error(`no voter sends it: ${answer.message}`));
+        return null;
+      },
+    });
+    const isOver = (): boolean => member.isStopping || this.#isRemoved;
+    while (!knowsRevocations() && !isOver()) await sleep(timers, SYNC_POLL_MS);
+    for (; !isOver(); await sleep(timers, RETRY_MS)) {
+      try {
+        const keyPem = ca.hasKey && isVoter(member) ? ca.keyPem : await fetcher.attempt();
+        if (keyPem === null || isOver()) continue;
+        ca.becomeVoter(keyPem);
+        this.#renew();
+        log.info("this member votes now, and can invite others");
+        break;
+      } catch (error) {
+        throwIfBroken(error);
+        warn(error as Error);
+      }
+    }
+    this.#isFetchingKey = false;
+  }
+}
+
+function isVoter(member: Member): boolean {
+  return member.state.membership.voters().some(({ id }) => id === member.id);
 }

@@ -8,6 +8,7 @@ import type { TLSSocket } from "node:tls";
 import type { CaReport } from "@quorate/health";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
+import { handoverOf } from "@quorate/lifecycle/pki/key-handover";
 import { MemberKeys } from "@quorate/lifecycle/pki/member-keys";
 import { type OldClient, oldClientsOf, Sightings } from "@quorate/lifecycle/pki/old-clients";
 import { type Pins, RotationAdmin } from "@quorate/lifecycle/pki/rotation-admin";
@@ -42,6 +43,8 @@ export interface MemberRotationDeps {
 const PEER_TIMEOUT_MS = 5000;
 /** How long a removed member delays its exit for each request about the CA key to which no voter responds. */
 const CONFIRM_TIMEOUT_MS = 5000;
+/** How long a voter that is down delays a removed member's exit. `cluster remove` waits 10 s for the key's deletion. */
+const REPORT_TIMEOUT_MS = 3000;
 const PHASES: readonly CaReport["phase"][] = ["none", "trust", "reissue", "retired", "dropped"];
 
 /** ProcessRotation (process-rotation.ts) documents the public methods. */
@@ -53,6 +56,7 @@ export class MemberRotation {
   readonly #controller: RotationController;
   readonly #admin: RotationAdmin;
   readonly #sightings = new Sightings();
+  #isLeaving = false;
 
   /** Writes nothing before {@link start}. */
   constructor(deps: MemberRotationDeps) {
@@ -100,8 +104,35 @@ export class MemberRotation {
     });
   }
 
-  async isDeletionAwaited(): Promise<boolean> {
-    return this.#ca.hasKey && this.#askVoters("GET");
+  async mayDeleteKeys(hasAppliedRemoval: boolean): Promise<boolean> {
+    const { config, log } = this.#deps;
+    // This is set before the others are asked, so that two removed voters cannot each rely on the other's key.
+    this.#isLeaving = true;
+    if (!this.#ca.hasKey) return hasAppliedRemoval;
+    const own = this.#caReport();
+    const [isRemovalCertain, remaining] = await Promise.all([
+      hasAppliedRemoval || this.#askVoters("GET"),
+      this.#reportsOfVoters(),
+    ]);
+    const handover = handoverOf(own, remaining);
+    if (handover === "incomplete" || (handover === "unknown" && isRemovalCertain)) {
+      log.warn(
+        "this removed member keeps the CA key, because no remaining voter is known to hold it: if none has the file " +
+          "authority/authority.key in its data directory, copy these files into that directory of one voter, and then wipe this disk",
+        { files: `${config.directory}/authority*.key` },
+      );
+    }
+    return isRemovalCertain && handover === "complete";
+  }
+
+  async #reportsOfVoters(): Promise<CaReport[]> {
+    const { member, client } = this.#deps;
+    const { membership } = member.state;
+    const others = membership.voters().filter(({ id }) => id !== member.id);
+    const outcomes = await Promise.all(
+      others.map((each) => client.report(each, membership.clusterId, REPORT_TIMEOUT_MS)),
+    );
+    return outcomes.flatMap((each) => (each.kind === "reported" ? (each.report.ca ?? []) : []));
   }
 
   async confirmDeletion(): Promise<void> {
@@ -130,14 +161,20 @@ export class MemberRotation {
   }
 
   report(): { readonly ca: CaReport } {
+    const ca = this.#caReport();
+    if (!this.#isLeaving) return { ca };
+    return { ca: { ...ca, heldKeys: Object.fromEntries(Object.keys(ca.heldKeys ?? {}).map((key) => [key, false])) } };
+  }
+
+  #caReport(): CaReport {
     const status = this.#admin.status();
-    const ca = {
+    return {
       rotationCount: this.#controller.succession?.latest.plan.generation ?? 0,
       phase: PHASES[status?.phase ?? 0] ?? "dropped",
       waitingMembers: status?.waitingMembers ?? [],
       removedKeyHolders: this.#controller.removedHolders().map(({ id, name }) => name || id),
+      heldKeys: this.#controller.heldKeys(),
     };
-    return { ca };
   }
 
   handlers(): RouteHandlers {

@@ -13,10 +13,10 @@ export interface ProcessRotation {
   /** Returns the handlers of its routes on the peer port. */
   handlers(): RouteHandlers;
   /**
-   * Resolves with true if a voter of this cluster says that this member was removed a moment ago, and so should delete the
-   * CA key. Never rejects.
+   * Call when this member has been removed. Resolves with true if it should delete its keys: it has applied its removal
+   * or a voter says that it was removed a moment ago, and a remaining voter holds the CA key. Never rejects.
    */
-  isDeletionAwaited(): Promise<boolean>;
+  mayDeleteKeys(hasAppliedRemoval: boolean): Promise<boolean>;
   /**
    * Call when this member has been removed, and has deleted its keys. Resolves when a voter has recorded that, or when
    * none has responded in time. Never rejects.
@@ -39,7 +39,7 @@ export function rotationOf(
     start: (intervals) => rotation.start(intervals),
     report: () => ({}),
     handlers: () => ({}),
-    isDeletionAwaited: async () => false,
+    mayDeleteKeys: async (hasAppliedRemoval) => hasAppliedRemoval,
     confirmDeletion: async () => {},
   };
 }

@@ -376,8 +376,7 @@ export class RunningServer {
     // expect this member under another ID. So ask the peers first, unless the member's own Raft log contains its
     // removal.
     if (!this.isRemoved) await Promise.all([this.#recovery.askOthers(), this.#opened.identityMonitor.settled()]);
-    const mustDelete =
-      !this.#isStopping && (this.isRemoved || (await this.#opened.rotation?.isDeletionAwaited()) === true);
+    const mustDelete = !this.#isStopping && (await this.#opened.rotation?.mayDeleteKeys(this.isRemoved)) === true;
     if (mustDelete && !this.#isStopping) await this.#deleteKeys();
     this.#interrupt({ kind: "removed" });
   }

@@ -2,6 +2,7 @@
  * The built-in CA in a simulated member's process: the production rotation controller and its admin, and the routes of the
  * peer port. It stands in for server/src/pki/registry-controller.ts and member-rotation.ts. The member list comes from Raft.
  */
+import { KeyFetcher } from "@quorate/lifecycle/pki/key-handover";
 import { MemberKeys } from "@quorate/lifecycle/pki/member-keys";
 import type {
   FetchOutcome,
@@ -41,6 +42,7 @@ export class MemberPki extends PkiProcess implements PeerRoutes {
   readonly #controller: RotationController;
   readonly #keys: MemberKeys;
   readonly #rotationHost: RotationHost;
+  readonly #keyFetcher: KeyFetcher;
   #isFetchingKey = false;
   /** The processes of the observers that replicate from this member. */
   readonly downstream: Set<PkiProcess> = new Set();
@@ -74,6 +76,11 @@ export class MemberPki extends PkiProcess implements PeerRoutes {
       log: this.log,
     };
     this.#controller = new RotationController({ ...deps, fetchKey: (urls, ca) => this.#fetchKey(urls, ca) });
+    this.#keyFetcher = new KeyFetcher({
+      host: this.#rotationHost,
+      issuer: () => files.trust.issuer,
+      fetchKey: (urls, ca) => this.#fetchKey(urls, ca),
+    });
     this.admin = new RotationAdmin(this.#controller, {
       ...deps,
       issuer: () => ({ fingerprint: files.trust.issuer, certificate: fakeCa(files.trust.issuer).certificate }),
@@ -200,13 +207,9 @@ export class MemberPki extends PkiProcess implements PeerRoutes {
   /** Fetches the CA key of a cluster that has never been rotated, as a new voter does. */
   async #fetchIssuersKey(): Promise<void> {
     const { files } = this.host;
-    if (this.#isFetchingKey || files.keys.length > 0 || !this.isVoter || this.#controller.succession !== null) return;
-    const { issuer } = files.trust;
-    const urls = this.members().flatMap(({ id, isVoter, peerUrls }) =>
-      isVoter && id !== this.selfId() ? peerUrls : [],
-    );
+    if (this.#isFetchingKey || files.keys.length > 0 || this.#controller.succession !== null) return;
     this.#isFetchingKey = true;
-    if ((await this.#fetchKey(urls, issuer)) !== null && files.trust.issuer === issuer) files.becomeVoter(this.process);
+    if ((await this.#keyFetcher.attempt()) !== null) files.becomeVoter(this.process);
     this.#isFetchingKey = false;
   }
 }

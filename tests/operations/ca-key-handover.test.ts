@@ -1,0 +1,74 @@
+/** The cluster keeps its CA key when the only voter that holds it is removed. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, it } from "node:test";
+import { withoutNamespaces } from "../harness/network.ts";
+import { sleep, until } from "../harness/processes.ts";
+import { expectExit, type Machine, Machines } from "./simulated-machines.ts";
+
+const VOTES = /this member votes now/;
+
+const keyOf = ({ dataDirectory }: Machine): string => join(dataDirectory, "authority", "authority.key");
+
+/** Deletes a voter's CA key, and makes it fail to store the key again until the returned function is called. */
+function withholdKey(machine: Machine): () => void {
+  const temporaryFile = `${keyOf(machine)}.new`;
+  mkdirSync(temporaryFile);
+  rmSync(keyOf(machine));
+  return () => rmSync(temporaryFile, { recursive: true });
+}
+
+describe("the removal of the CA key's last holder", { skip: withoutNamespaces(), timeout: 150_000 }, () => {
+  let machines: Machines;
+  /** The cluster's only voter between the scenarios. */
+  let holder: Machine;
+  const scene = (name: string, play: () => Promise<void>): unknown => it(name, () => machines.during(play));
+  const addVoter = async (): Promise<Machine> => {
+    const added = await (await machines.add()).serveWithPrintedCommand(holder.type("cluster", "invite"));
+    await added.untilLogged(VOTES);
+    return added;
+  };
+
+  before(async () => {
+    machines = new Machines();
+    holder = await machines.add();
+    await holder.serve(["--address", holder.address]).untilLogged(/ready to serve client requests/);
+  });
+  after(() => machines.dispose());
+
+  scene("waits in `cluster remove` until the remaining voter has fetched the key", async () => {
+    const next = await addVoter();
+    const release = withholdKey(next);
+    const removal = next.type("cluster", "remove", holder.address, "--yes");
+    const waiting = `... wait until ${next.address} has fetched the CA key from ${holder.address}`;
+    await removal.until("it waits for the key", () => removal.output.includes(waiting));
+    await next.untilLogged(/this voter cannot get the CA key/);
+    await sleep(1000);
+    assert.doesNotMatch(removal.output, /\.\.\. (hand leadership|remove)/);
+    release();
+    assert.doesNotMatch(await expectExit(removal), /has not confirmed/);
+    await holder.untilExited();
+    assert.deepEqual([existsSync(keyOf(holder)), existsSync(keyOf(next))], [false, true]);
+    holder = next;
+  });
+
+  scene("leaves the key on a voter that MemberRemove removes, and the logged remedy restores it", async () => {
+    const next = await addVoter();
+    const release = withholdKey(next);
+    const list = await next.run("ctl member list");
+    const [id] = list
+      .split("\n")
+      .find((line) => line.includes(`//${holder.address}:`))!
+      .split(",");
+    // The cluster rejects the removal until its members have been connected for 5 seconds.
+    await until("the voter is removed", async () => (await next.type("ctl", "member", "remove", id!).end()).code === 0);
+    const log = await holder.untilExited();
+    const [, files] = /this removed member keeps the CA key.*"files": ?"([^"]+)"/.exec(log) ?? assert.fail(log);
+    release();
+    execFileSync("sh", ["-c", `cp ${files} "$0"`, join(next.dataDirectory, "authority")], { cwd: holder.directory });
+    holder = next;
+    await addVoter();
+  });
+});
