@@ -7,13 +7,16 @@ import { after, before, describe, it } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
 import { sleep, until } from "../harness/processes.ts";
 import { expectExit, type Machine, Machines } from "./simulated-machines.ts";
+import { Pods } from "./simulated-pods.ts";
 
 const VOTES = /this member votes now/;
 
-const keyOf = ({ dataDirectory }: Machine): string => join(dataDirectory, "authority", "authority.key");
+type Voter = Pick<Machine, "dataDirectory">;
+
+const keyOf = ({ dataDirectory }: Voter): string => join(dataDirectory, "authority", "authority.key");
 
 /** Deletes a voter's CA key, and makes it fail to store the key again until the returned function is called. */
-function withholdKey(machine: Machine): () => void {
+function withholdKey(machine: Voter): () => void {
   const temporaryFile = `${keyOf(machine)}.new`;
   mkdirSync(temporaryFile);
   rmSync(keyOf(machine));
@@ -70,5 +73,29 @@ describe("the removal of the CA key's last holder", { skip: withoutNamespaces(),
     execFileSync("sh", ["-c", `cp ${files} "$0"`, join(next.dataDirectory, "authority")], { cwd: holder.directory });
     holder = next;
     await addVoter();
+  });
+});
+
+describe("a StatefulSet's scale-down", { skip: withoutNamespaces(), timeout: 150_000 }, () => {
+  it("deletes a leaving pod's CA key only if a remaining pod holds it", async (t) => {
+    const pods = new Pods();
+    t.after(() => pods.dispose());
+    const voterAt = (ordinal: number): Voter => ({ dataDirectory: pods.volumeOf(ordinal) });
+    const holders = (): number[] => [0, 1, 2].filter((ordinal) => existsSync(keyOf(voterAt(ordinal))));
+    const scaleDownTo = async (replicas: number): Promise<void> => {
+      pods.replicas = replicas;
+      await pods.end("SIGTERM", replicas);
+      assert.match(pods.at(replicas).process.log, /this member has left the cluster/);
+    };
+    await pods.during(async () => {
+      await pods.start(0, 1, 2);
+      for (const ordinal of [0, 1, 2]) await pods.untilLogged(ordinal, /this member votes now|created a CA/);
+      withholdKey(voterAt(0));
+      await scaleDownTo(2);
+      assert.deepEqual(holders(), [1]);
+      await scaleDownTo(1);
+      assert.deepEqual(holders(), [1]);
+      assert.equal(pods.at(1).process.log.match(/this removed member keeps the CA key/g)?.length, 1);
+    });
   });
 });

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
@@ -83,6 +83,8 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
     await pods.end("SIGTERM", 1, 2, 3);
     for (const ordinal of [1, 2, 3]) assert.match(pods.at(ordinal).process.log, /this member has left the cluster/);
     assert.equal((await pods.at(3).process.ended()).code, 0, "close() resolves");
+    const hasKey = (ordinal: number): boolean => existsSync(`${pods.volumeOf(ordinal)}/authority/authority.key`);
+    assert.deepEqual([0, 1, 2, 3].filter(hasKey), [0]);
     await assertMembers(0);
   });
 

@@ -70,6 +70,7 @@ export class RunningServer {
    */
   #isStopping = false;
   #hasStarted = false;
+  #keyDeletion: Promise<void> | null = null;
   /** Settles when the member is ready, is stopping, or has failed. */
   readonly #ready: Promise<void>;
   #becameReady: () => void = () => {};
@@ -297,7 +298,7 @@ export class RunningServer {
     const { joinController, log } = this.#opened;
     if (this.#isStopping || joinController === null || !(await joinController.leave())) return;
     log.info("this member has left the cluster");
-    await this.#deleteKeys();
+    await this.#giveUpKeys(true);
     this.#interrupt({ kind: "removed" });
   }
 
@@ -376,14 +377,24 @@ export class RunningServer {
     // expect this member under another ID. So ask the peers first, unless the member's own Raft log contains its
     // removal.
     if (!this.isRemoved) await Promise.all([this.#recovery.askOthers(), this.#opened.identityMonitor.settled()]);
-    const mustDelete = !this.#isStopping && (await this.#opened.rotation?.mayDeleteKeys(this.isRemoved)) === true;
-    if (mustDelete && !this.#isStopping) await this.#deleteKeys();
+    if (!this.#isStopping) await this.#giveUpKeys(this.isRemoved);
     this.#interrupt({ kind: "removed" });
   }
 
-  async #deleteKeys(): Promise<void> {
-    this.#opened.joinController?.removed();
-    await this.#opened.rotation?.confirmDeletion();
+  /**
+   * Deletes a removed member's keys, unless the cluster would lose the CA key. A member that leaves in a scale-down
+   * learns of its removal twice, and the second call waits for the first.
+   */
+  #giveUpKeys(isRemovalCertain: boolean): Promise<void> {
+    this.#keyDeletion ??= this.#deleteKeysIfSafe(isRemovalCertain);
+    return this.#keyDeletion;
+  }
+
+  async #deleteKeysIfSafe(isRemovalCertain: boolean): Promise<void> {
+    const { joinController, rotation } = this.#opened;
+    if ((await rotation?.mayDeleteKeys(isRemovalCertain)) !== true || this.#isStopping) return;
+    joinController?.removed();
+    await rotation?.confirmDeletion();
   }
 
   #interrupt(interruption: Interruption): void {
