@@ -34,3 +34,17 @@ test("a removed voter with the CA key is noted if any member knows of it, unless
   ]);
   assert.deepEqual(findingsOf(left, { rotationCount: 2 }), []);
 });
+
+test("if every voter lacks the CA key, the advice is to copy it back instead of rotating", () => {
+  const memberOf = (isHeld: boolean | undefined, isLearner = false): ReportedMember => {
+    const heldKeys = isHeld === undefined ? undefined : { ca: isHeld };
+    const ca = { rotationCount: 0, phase: "none", waitingMembers: [], removedKeyHolders: ["m3"], heldKeys };
+    return { isLearner, report: { ca } } as unknown as ReportedMember;
+  };
+  const [missing, ...others] = caRotationFindings([memberOf(false), memberOf(undefined, true)]);
+  assert.deepEqual([missing?.kind, missing?.severity, others], ["ca-key-missing", "degraded", []]);
+  assert.match(missing!.advice!, /removed voter \(m3\)/);
+  const down = { isLearner: false, report: null } as ReportedMember;
+  for (const other of [memberOf(true), memberOf(undefined), down])
+    assert.equal(caRotationFindings([memberOf(false), other])[0]?.kind, "ca-key-left");
+});

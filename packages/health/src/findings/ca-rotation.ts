@@ -1,4 +1,4 @@
-/** Findings about the built-in CA's key: a rotation that is due, unfinished, or whose old clients are still accepted. */
+/** Findings about the built-in CA's key: no voter holds it, or a rotation is due, is unfinished, or still accepts old clients. */
 import type { ReportedMember, SelfReport } from "../report.ts";
 import type { CaReport } from "../security-reports.ts";
 import { type Finding, finding } from "./finding.ts";
@@ -8,6 +8,8 @@ const ROTATE = "certificates --rotate-ca";
 export function caRotationFindings(members: readonly ReportedMember[]): Finding[] {
   const report = caReportOf(members);
   if (report === undefined) return [];
+  // The other findings recommend commands that need the key.
+  if (members.every((each) => each.isLearner || holdsNoKey(each))) return [keyMissingFinding(report)];
   const { phase, waitingMembers, removedKeyHolders } = report;
   if (phase === "trust" || phase === "reissue") {
     const joining = phase === "trust" ? "No machine can join until it has advanced. " : "";
@@ -32,6 +34,20 @@ export function caRotationFindings(members: readonly ReportedMember[]): Finding[
     );
   }
   return found;
+}
+
+/** False also if the member is down, or does not report its keys. */
+function holdsNoKey({ report }: ReportedMember): boolean {
+  const heldKeys = report?.ca?.heldKeys;
+  return heldKeys !== undefined && !Object.values(heldKeys).includes(true);
+}
+
+function keyMissingFinding({ removedKeyHolders }: CaReport): Finding {
+  const names = removedKeyHolders.length > 0 ? ` (${removedKeyHolders.join(", ")})` : "";
+  const title = "No voter holds the CA key, so no certificate can be issued or renewed, and no machine can join.";
+  return finding("degraded", "ca-key-missing", title, {
+    advice: `Copy authority/authority*.key from the data directory of a removed voter${names} into that of one voter, before you wipe its disk. No restart is needed.`,
+  });
 }
 
 /** Returns the advice to rotate the CA because the removed voters with these names may have its key. */

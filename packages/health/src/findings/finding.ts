@@ -19,6 +19,7 @@ export type FindingKind =
   | "backups-shared"
   | "behind"
   | "ca-key-left"
+  | "ca-key-missing"
   | "ca-old-clients"
   | "ca-rotation"
   | "certificate"
