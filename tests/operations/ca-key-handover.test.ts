@@ -69,6 +69,7 @@ describe("the removal of the CA key's last holder", { skip: withoutNamespaces(),
     await until("the voter is removed", async () => (await next.type("ctl", "member", "remove", id!).end()).code === 0);
     const log = await holder.untilExited();
     const [, files] = /this removed member keeps the CA key.*"files": ?"([^"]+)"/.exec(log) ?? assert.fail(log);
+    assert.doesNotMatch(log, /data-dir used by this member must be removed/);
     assert.match(await next.run("cluster status", 1), /No voter holds the CA key/);
     release();
     execFileSync("sh", ["-c", `cp ${files} "$0"`, join(next.dataDirectory, "authority")], { cwd: holder.directory });

@@ -306,7 +306,7 @@ export class Move {
 
   /**
    * Proposes `peerUrl` as this member's peer URL. Resolves with "lost" if there is no outcome within `limitMs`, as when
-   * Raft drops the proposal because another membership change is in progress.
+   * the leader ignores a follower's proposal because another membership change is in progress.
    */
   #propose(peerUrl: string, limitMs: number): Promise<"applied" | "rejected" | "lost"> {
     const { member } = this.#options;

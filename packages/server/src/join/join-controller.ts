@@ -276,6 +276,11 @@ export class JoinController {
     void this.#fetchKey(member, client, knowsRevocations);
   }
 
+  /** True if the data directory holds the CA key. */
+  get hasCaKey(): boolean {
+    return this.#ca.hasKey;
+  }
+
   /** Call when the member was removed and a remaining voter holds the CA key. Deletes the CA key and its own key. */
   removed(): void {
     this.#isRemoved = true;

@@ -187,7 +187,11 @@ function signingCa(dataDirectory: string): BuiltInCa {
   const ca = new BuiltInCa(`${dataDirectory}/authority`);
   if (hasObserverState(dataDirectory))
     throw new Error("this is an observer, and only voters can do that: run it on the machine of one");
-  if (!ca.hasKey) throw new Error("this member has no vote yet, and only voters can do that: try again soon");
+  if (!ca.hasKey) {
+    throw new Error(
+      "this member has no vote yet or has not fetched the CA key: try again soon, or see `quorate cluster status`",
+    );
+  }
   try {
     accessSync(`${ca.directory}/authority.key`, constants.R_OK);
     return ca;

@@ -147,6 +147,11 @@ export class RunningServer {
     return state.membership.isRemoved(id);
   }
 
+  /** True if the data directory holds the built-in CA's key. A removed member keeps it if it may be the last copy. */
+  get hasCaKey(): boolean {
+    return this.#opened.joinController?.hasCaKey ?? false;
+  }
+
   /**
    * Starts the member. Resolves with true when it serves clients, or with false if it has to stop instead. Rejects with
    * the cause if startup fails.

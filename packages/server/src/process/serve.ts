@@ -223,8 +223,9 @@ class ProcessLifecycle implements ServerListener {
   #logRemoval(): void {
     const { config, log } = this.#options;
     log.warn("server error", { error: REMOVED });
-    const { otherMembers, isRemoved, config: bound } = this.#server.current;
-    if (isRemoved) log.warn("data-dir used by this member must be removed", { "data-dir": config.dataDirectory });
+    const { otherMembers, isRemoved, hasCaKey, config: bound } = this.#server.current;
+    if (isRemoved && !hasCaKey)
+      log.warn("data-dir used by this member must be removed", { "data-dir": config.dataDirectory });
     const own = { name: config.name, peerUrls: bound.advertisePeerUrls, isInvited: config.builtInCa !== null };
     log.warn(returnAdvice(own, otherMembers, isRemoved ? "its log" : "others"));
   }
