@@ -45,14 +45,16 @@ async function secondsOf(server: MeasuredServer, total: number): Promise<number>
 /**
  * Both servers get the same number of puts, so they do the same periodic work, such as flushes and checkpoints. The CPU
  * time is taken over the whole round, so it includes what a server defers until after its turn.
+ *
+ * No server has two turns in a row. The other would be idle for half a second, and would then save its key index during
+ * a turn that is being measured.
  */
-async function measure(off: MeasuredServer, on: MeasuredServer): Promise<Round> {
+async function measure(off: MeasuredServer, on: MeasuredServer, isAuditedFirst: boolean): Promise<Round> {
   for (const server of [off, on]) await secondsOf(server, WARM_UP_PUTS);
   const sides = [off, on].map((server) => ({ server, seconds: 0, cpuSecondsBefore: server.cpuSeconds() }));
+  const order = isAuditedFirst ? sides.toReversed() : sides;
   for (let pair = 0; pair < PAIRS; pair++) {
-    for (const side of pair % 2 === 0 ? sides : sides.toReversed()) {
-      side.seconds += await secondsOf(side.server, TURN_PUTS);
-    }
+    for (const side of order) side.seconds += await secondsOf(side.server, TURN_PUTS);
   }
   const puts = PAIRS * TURN_PUTS;
   const [offTotals, onTotals] = sides.map(({ server, seconds, cpuSecondsBefore }) => ({
@@ -66,8 +68,9 @@ async function roundOf(isAuditedFirst: boolean): Promise<Round> {
   const directory = mkdtempSync(join(process.env.BENCH_DIR ?? tmpdir(), "quorate-bench-audit-"));
   const audited = process.argv.includes("--control") ? {} : { flags: [`--audit-log=${join(directory, "audit.log")}`] };
   try {
-    if (isAuditedFirst) return await withTarget(audited, (on) => withTarget({}, (off) => measure(off, on)));
-    return await withTarget({}, (off) => withTarget(audited, (on) => measure(off, on)));
+    if (isAuditedFirst)
+      return await withTarget(audited, (on) => withTarget({}, (off) => measure(off, on, isAuditedFirst)));
+    return await withTarget({}, (off) => withTarget(audited, (on) => measure(off, on, isAuditedFirst)));
   } finally {
     rmSync(directory, { recursive: true });
   }
