@@ -21,6 +21,7 @@ const DENIAL: AuditEvent = { ...WRITE, outcome: "denied" };
 class Fixture {
   nowMs = 0;
   caller: unknown = "nobody";
+  peer = { remote: WRITE.remote };
   readonly queue = new LineQueue(() => {});
   readonly trail: AuditTrail;
   readonly store = { revision: 77 };
@@ -40,8 +41,12 @@ class Fixture {
       isOutputFailing: () => false,
     });
     const member = { options: { maxTxnOps: 1000 }, state: { store: this.store, auth: this.auth } };
-    const connection = new AuditedConnection(WRITE.remote);
-    this.#auditor = new CallAuditor(this.trail, member as never, () => connection, {});
+    const connections = new Map<unknown, AuditedConnection>();
+    const connectionOf = (peer: unknown): AuditedConnection => {
+      if (!connections.has(peer)) connections.set(peer, new AuditedConnection((peer as Fixture["peer"]).remote));
+      return connections.get(peer)!;
+    };
+    this.#auditor = new CallAuditor(this.trail, member as never, connectionOf, {});
   }
 
   /** Ends the turn, removes the queued lines as the writer does, and checks that they are printable ASCII. */
@@ -68,7 +73,7 @@ class Fixture {
     const path = name.startsWith("/") ? name : `/etcdserverpb.KV/${name}`;
     const call = {
       path,
-      connection: {},
+      connection: this.peer,
       owner: null,
       state: this.caller,
       metadata: () => "",
@@ -143,6 +148,39 @@ test("the lines of one turn keep their order, whichever path writes them, and ev
   }
   const request = PutRequest.encode({ key: bytes("k".repeat(126)) });
   for (let i = 0; i < 8192 - 32; i++) assert.ok(fixture.trail.slots.take(true, request, 0, request.length) >= 0);
+});
+
+test("each plain line has its own call's address, user and method, whichever of them changes", () => {
+  const fixture = new Fixture("all");
+  const peers = ["10.0.0.1", "10.0.0.2"].map((host) => ({ remote: remoteOf(host) }));
+  const callers = [{ user: "alice" }, { user: "bob" }];
+  const expected: string[][] = [];
+  // Consecutive numbers of a Gray code differ in one bit. Each is used for a run of 150 calls.
+  for (let i = 0; i < 8 * 150; i++) {
+    const bits = Math.floor(i / 150) ^ Math.floor(i / 300);
+    const method = bits & 4 ? "Range" : "Put";
+    fixture.peer = peers[bits & 1]!;
+    fixture.caller = callers[(bits >> 1) & 1];
+    fixture.callInTurn(method, PutRequest.encode({ key: bytes(`k${i}`) }));
+    expected.push([fixture.peer.remote.address, callers[(bits >> 1) & 1]!.user, `KV/${method}`, `k${i}`]);
+  }
+  assert.deepEqual(
+    fixture.lines().map(({ address, user, method, key }) => [address, user, method, key]),
+    expected,
+  );
+  assert.equal(fixture.trail.lineCount, expected.length);
+});
+
+test("a put's line has its lease, whatever the size of its value", () => {
+  const fixture = new Fixture();
+  for (const sizeBytes of [0, 7, 14, 21].flatMap((bits) => [2 ** bits - 1, 2 ** bits, 2 ** bits + 1])) {
+    const put = { key: bytes("k"), value: Buffer.alloc(sizeBytes, 0x20) };
+    const lines = [0n, 5n].flatMap((lease) => fixture.call("Put", PutRequest.encode({ ...put, lease })));
+    assert.deepEqual(
+      lines.map(({ lease }) => lease),
+      [undefined, "5"],
+    );
+  }
 });
 
 test("a long key is truncated at a character, with its length", () => {

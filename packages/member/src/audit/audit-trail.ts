@@ -80,8 +80,7 @@ export class AuditTrail {
   readonly isRequired: boolean;
   /** The keys of the plain requests that are in progress, for {@link recordPlain}. */
   readonly slots: KeySlots = new KeySlots();
-  /** The numbers of lines that were queued, dropped for lack of room, and suppressed by the limit on rejections. */
-  lineCount = 0;
+  /** The numbers of lines that were dropped for lack of room, and suppressed by the limit on rejections. */
   droppedCount = 0;
   suppressedCount = 0;
   /** The number of requests that a required log has refused. */
@@ -95,6 +94,7 @@ export class AuditTrail {
   readonly #backlogBytesMax: number;
   readonly #memberText: string;
   readonly #limiter: RejectionLimiter;
+  #otherLineCount = 0;
   #summarizedMs: number;
   /** The dropped lines that no line has reported yet. */
   #gap: { readonly fromMs: number; lines: number; changes: number } | null = null;
@@ -118,6 +118,11 @@ export class AuditTrail {
     this.#memberText = fieldsText({ member: options.memberName });
     this.#summarizedMs = options.clock.monotonicMs();
     this.#limiter = new RejectionLimiter(this.#summarizedMs);
+  }
+
+  /** The number of lines that were queued. */
+  get lineCount(): number {
+    return this.#plainLines.lineCount + this.#otherLineCount;
   }
 
   /** True if requests that need a line must be refused now. */
@@ -151,10 +156,9 @@ export class AuditTrail {
    * later line.
    */
   recordPlain(subject: Uint8Array, slot: number, revision: number): boolean {
-    if (revision < PLAIN_REVISION_MIN || subject.length > PLAIN_SUBJECT_BYTES_MAX) return false;
-    if (this.#plainLines.isEmpty && !this.#beginBatch()) return false;
-    this.#plainLines.add(subject, slot, revision);
-    this.lineCount++;
+    const lines = this.#plainLines;
+    if (subject !== lines.subject && !this.#beginRun(subject, revision)) return false;
+    lines.add(slot, revision);
     return true;
   }
 
@@ -193,7 +197,7 @@ export class AuditTrail {
   #add(line: string): void {
     this.flush();
     this.#queue.add(line);
-    this.lineCount++;
+    this.#otherLineCount++;
   }
 
   #drop(isChange: boolean): void {
@@ -202,6 +206,14 @@ export class AuditTrail {
     if (isChange) this.#gap.changes++;
     this.droppedCount++;
     this.lastDroppedMs = this.#timeMs;
+  }
+
+  /** Begins a run of plain lines with one subject. Revisions do not fall within a run, so only the first is checked. */
+  #beginRun(subject: Uint8Array, revision: number): boolean {
+    if (revision < PLAIN_REVISION_MIN || subject.length > PLAIN_SUBJECT_BYTES_MAX) return false;
+    if (this.#plainLines.isEmpty && !this.#beginBatch()) return false;
+    this.#plainLines.beginRun(subject);
+    return true;
   }
 
   /** Begins a batch of plain lines. Returns false if the output lags. */

@@ -22,16 +22,16 @@ export interface CallCarrier {
   handOver(): Via;
 }
 
-const PUT = "/etcdserverpb.KV/Put";
-const RANGE = "/etcdserverpb.KV/Range";
-const PUT_METHOD = AUDITED_METHODS.get(PUT)!;
-const RANGE_METHOD = AUDITED_METHODS.get(RANGE)!;
+/** The method table's own strings, which V8 compares with a call's path by identity. */
+const PUT = AUDITED_METHODS.get("/etcdserverpb.KV/Put")!.row.path;
+const RANGE = AUDITED_METHODS.get("/etcdserverpb.KV/Range")!.row.path;
 
 type AuditedMember = Pick<MemberView, "flush" | "options" | "state">;
 
 export class CallAuditor implements RpcHooks {
   readonly state: AuditedState;
   readonly #trail: AuditTrail;
+  readonly #member: AuditedMember;
   readonly #next: RpcHooks;
   readonly #authenticator: Authenticator;
   readonly #connectionOf: (peer: ServerPeer) => AuditedConnection;
@@ -39,6 +39,11 @@ export class CallAuditor implements RpcHooks {
   /** A one-entry cache: consecutive calls usually have the same connection. */
   #lastPeer: ServerPeer | null = null;
   #lastConnection: AuditedConnection | null = null;
+  /** A one-entry cache: the subject of the last plain call, null if that was not logged, and what the subject depends on. */
+  #plainSubject: Uint8Array | null = null;
+  #plainPeer: ServerPeer | null = null;
+  #plainCaller: unknown = undefined;
+  #plainPath = "";
 
   /** Every event is also passed to the hooks `next`. `connectionOf` returns one object for each connection. */
   constructor(
@@ -49,6 +54,7 @@ export class CallAuditor implements RpcHooks {
   ) {
     this.#trail = trail;
     this.#slots = trail.slots;
+    this.#member = member;
     this.#next = next;
     this.#connectionOf = connectionOf;
     this.#authenticator = new Authenticator(member);
@@ -115,15 +121,25 @@ export class CallAuditor implements RpcHooks {
    * needs a {@link CallRecord} after all.
    */
   #logPlain(call: ObservedCall, slot: number): boolean {
-    const method = call.path === PUT ? PUT_METHOD : RANGE_METHOD;
-    if (method !== PUT_METHOD && this.#trail.reads.isNone) {
-      this.#slots.release(slot);
-      return true;
+    if (call.connection !== this.#plainPeer || call.state !== this.#plainCaller || call.path !== this.#plainPath) {
+      this.#cacheSubject(call);
     }
-    const user = userOf(call);
-    const subject = this.#connection(call).subjectOf(method, user, authMethodOf(asServerCall(call), user));
+    const subject = this.#plainSubject;
     // A put's response is sent before the next entry is applied, so the store is at the put's revision.
-    return this.#trail.recordPlain(subject, slot, this.state.revision());
+    if (subject !== null) return this.#trail.recordPlain(subject, slot, this.#member.state.store.revision);
+    this.#slots.release(slot);
+    return true;
+  }
+
+  #cacheSubject(call: ObservedCall): void {
+    this.#plainPeer = call.connection;
+    this.#plainCaller = call.state;
+    this.#plainPath = call.path;
+    this.#plainSubject = null;
+    if (call.path !== PUT && this.#trail.reads.isNone) return;
+    const user = userOf(call);
+    const auth = authMethodOf(asServerCall(call), user);
+    this.#plainSubject = this.#connection(call).subjectOf(AUDITED_METHODS.get(call.path)!, user, auth);
   }
 
   #ended(call: ObservedCall, record: CallRecord, code: number, message: string): void {
@@ -150,7 +166,7 @@ export class CallAuditor implements RpcHooks {
 
   connectionClosed(reason: string, protocol: "http1" | "http2"): void {
     this.#next.connectionClosed?.(reason, protocol);
-    this.#lastPeer = this.#lastConnection = null;
+    this.#lastPeer = this.#lastConnection = this.#plainPeer = null;
   }
 
   /**

@@ -107,14 +107,20 @@ function isPlainWord(word: number): boolean {
 function hasPlainRest(isPut: boolean, buffer: Uint8Array, start: number, end: number): boolean {
   let at = start;
   if (isPut && at < end && buffer[at] === VALUE_TAG) {
-    let length = 0;
-    for (let shift = 0, byte = 0x80; byte >= 0x80; shift += 7) {
-      if (++at >= end || shift > 21) return false;
-      byte = buffer[at]!;
-      length |= (byte & 0x7f) << shift;
-    }
-    at += 1 + length;
+    // Reads a length of up to three bytes. Each further byte takes back the continuation bit of the one before it.
+    if (at + 2 > end) return false;
+    let length = buffer[at + 1]!;
+    at += 2;
+    if (length >= 0x80 && at < end) length += (buffer[at++]! - 1) << 7;
+    if (length >= 0x4000 && at < end) length += (buffer[at++]! - 1) << 14;
+    if (length >= 0x200000) return false;
+    at += length;
   }
+  return at === end || hasPlainOptions(isPut, buffer, at, end);
+}
+
+function hasPlainOptions(isPut: boolean, buffer: Uint8Array, start: number, end: number): boolean {
+  let at = start;
   for (; at + 2 <= end; at += 2) {
     const tag = buffer[at]!;
     if ((tag & 0x87) !== 0 || buffer[at + 1]! >= 0x80 || (isPut && tag === LEASE_TAG)) return false;

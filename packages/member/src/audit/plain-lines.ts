@@ -32,22 +32,24 @@ const MILLISECONDS = 0x5a303030;
 const MILLISECONDS_OFFSET = '{"time":"2000-01-01T00:00:00.'.length;
 
 export class PlainLines {
+  /** The subject of the current run; null if the next line needs {@link beginRun}. */
+  subject: Uint8Array | null = null;
   readonly #queue: LineQueue;
   readonly #slots: KeySlots;
   readonly #startOf: (timeMs: number) => string;
-  /** The lines that wait to be formatted. */
+  /** The lines that wait to be formatted: their number, and the slot and revision of each. */
   #count = 0;
-  /** The subjects of the waiting lines, without consecutive repeats, and each line's index into them. */
-  readonly #subjects: Uint8Array[] = [];
-  readonly #subjectIndexes = new Int32Array(BATCH_LINES);
-  #lastSubject: Uint8Array = NO_BYTES;
-  #lastSubjectIndex = -1;
-  readonly #keySlots = new Int32Array(BATCH_LINES);
-  readonly #revisions = new Float64Array(BATCH_LINES);
+  readonly #waiting = new Float64Array(2 * BATCH_LINES);
+  /** The runs of waiting lines that share a subject: each run's subject and the number of its first line. */
+  readonly #runSubjects: Uint8Array[] = [];
+  readonly #runStarts: number[] = [];
+  #flushedCount = 0;
   /** The start of a line, up to its subject. It is formatted once for each second. */
   #start: Buffer = NO_BYTES;
   #second = Number.NaN;
+  /** Whole lines in its first `#formattedBytes` bytes. */
   #formatted: Uint8Array = NO_BYTES;
+  #formattedBytes = 0;
   #formattedView: DataView = new DataView(new ArrayBuffer(0));
   /** The tail in its first `#tailLength` bytes. It is copied whole, and what follows overwrites the excess. */
   readonly #tail = new Uint8Array(Buffer.alloc(TAIL_BYTES, TAIL_START));
@@ -60,6 +62,11 @@ export class PlainLines {
     this.#queue = queue;
     this.#slots = slots;
     this.#startOf = startOf;
+  }
+
+  /** The number of lines that were added. */
+  get lineCount(): number {
+    return this.#flushedCount + this.#count;
   }
 
   /** True if no line waits to be formatted. The time may then be set. */
@@ -76,80 +83,91 @@ export class PlainLines {
     this.#start.writeInt32LE(MILLISECONDS + digits, MILLISECONDS_OFFSET);
   }
 
+  /** Begins a run of at least one line. `subject` is kept, and must never change. */
+  beginRun(subject: Uint8Array): void {
+    this.subject = subject;
+    this.#runSubjects.push(subject);
+    this.#runStarts.push(this.#count);
+  }
+
   /**
-   * Adds a line, and takes over its slot. `subject` is kept, and must never change. The line reaches the queue with the
-   * next {@link flush}, or when {@link BATCH_LINES} lines are waiting.
+   * Adds a line to the current run, and takes over its slot. The line reaches the queue with the next {@link flush}, or
+   * when {@link BATCH_LINES} lines are waiting.
    */
-  add(subject: Uint8Array, slot: number, revision: number): void {
+  add(slot: number, revision: number): void {
     const i = this.#count++;
-    if (subject !== this.#lastSubject) {
-      this.#lastSubject = subject;
-      this.#lastSubjectIndex = this.#subjects.push(subject) - 1;
-    }
-    this.#subjectIndexes[i] = this.#lastSubjectIndex;
-    this.#keySlots[i] = slot;
-    this.#revisions[i] = revision;
+    this.#waiting[2 * i] = slot;
+    this.#waiting[2 * i + 1] = revision;
     if (i === BATCH_LINES - 1) this.flush();
   }
 
-  /** Formats the waiting lines into the queue, and releases their slots. */
+  /** Formats the waiting lines into the queue, releases their slots, and ends the run. */
   flush(): void {
     if (this.#count === 0) return;
-    for (let i = 0; i < this.#count; ) i = this.#formatFrom(i);
-    this.#count = 0;
-    this.#subjects.length = 0;
-    this.#lastSubject = NO_BYTES;
+    const starts = this.#runStarts;
+    starts.push(this.#count);
+    for (let run = 0; run + 1 < starts.length; run++)
+      this.#formatRun(this.#runSubjects[run]!, starts[run]!, starts[run + 1]!);
+    this.#queueFormatted();
+    this.#flushedCount += this.#count;
+    this.#count = starts.length = this.#runSubjects.length = 0;
+    this.subject = null;
   }
 
-  /** Queues some waiting lines from number `first` on. Returns the number of the next line. */
-  #formatFrom(first: number): number {
-    const count = this.#count;
+  /** Formats the waiting lines with the numbers `[first, end)`. */
+  #formatRun(subject: Uint8Array, first: number, end: number): void {
     const slots = this.#slots;
     const keys = slots.view;
-    const subjectIndexes = this.#subjectIndexes;
+    const waiting = this.#waiting;
     const bytes = this.#formatted;
     const view = this.#formattedView;
     // A tail and the next head, from earlier in `bytes`. Between the keys of one subject, only two digits of it change.
     let tailAndHead: Uint8Array | null = null;
-    let at = this.#writeHead(first, 0);
-    for (let i = first; ; ) {
+    let at = this.#writeHead(subject, this.#formattedBytes);
+    for (let i = first; i < end; ) {
       // The key is copied in whole words, and the tail overwrites the excess. No word is a NaN, whose bits could change,
       // because no byte of a plain key is above 0x7e.
-      const slot = this.#keySlots[i]!;
+      const slot = waiting[2 * i]! | 0;
+      const revision = waiting[2 * i + 1]!;
       const keyLength = slots.keyLength(slot);
       for (let k = 0; k < keyLength; k += 8)
         view.setFloat64(at + k, keys.getFloat64(slot + KEY_OFFSET + k, true), true);
       slots.release(slot);
       const tailAt = at + keyLength;
-      let rest = this.#revisions[i]! - this.#tailRevision;
+      let rest = revision - this.#tailRevision;
       if (rest < 0 || rest >= 100) {
-        rest = this.#formatTail(this.#revisions[i]!);
+        rest = this.#formatTail(revision);
         tailAndHead = null;
       }
       const digitsAt = tailAt + this.#tailLength;
-      const isLast = ++i === count || at >= FORMATTED_BYTES;
-      const isSameSubject = !isLast && subjectIndexes[i] === subjectIndexes[i - 1];
-      if (isSameSubject && tailAndHead !== null) {
+      const isFull = at >= FORMATTED_BYTES;
+      const isLast = ++i === end || isFull;
+      if (!isLast && tailAndHead !== null) {
         bytes.set(tailAndHead, tailAt);
         at = tailAt + tailAndHead.length;
       } else {
         bytes.set(this.#tail, tailAt);
-        at = isLast ? digitsAt + 4 : this.#writeHead(i, digitsAt + 4);
-        tailAndHead = isSameSubject ? new Uint8Array(view.buffer, tailAt, at - tailAt) : null;
+        at = isLast ? digitsAt + 4 : this.#writeHead(subject, digitsAt + 4);
+        tailAndHead = isLast || i + 1 === end ? null : new Uint8Array(view.buffer, tailAt, at - tailAt);
       }
       view.setInt32(digitsAt, LINE_ENDS[rest | 0]!, true);
       if (!isLast) continue;
-      this.#queue.addBytes(new Uint8Array(view.buffer, 0, at));
-      return i;
+      this.#formattedBytes = at;
+      if (isFull) this.#queueFormatted();
+      if (i < end) at = this.#writeHead(subject, 0);
     }
   }
 
-  /** Writes the head of waiting line number `i` at the offset `at`, and returns the offset after it. */
-  #writeHead(i: number, at: number): number {
-    const subject = this.#subjects[this.#subjectIndexes[i]!]!;
+  /** Writes a line's head at the offset `at`, and returns the offset after it. */
+  #writeHead(subject: Uint8Array, at: number): number {
     this.#formatted.set(this.#start, at);
     this.#formatted.set(subject, at + this.#start.length);
     return at + this.#start.length + subject.length;
+  }
+
+  #queueFormatted(): void {
+    if (this.#formattedBytes > 0) this.#queue.addBytes(this.#formatted.subarray(0, this.#formattedBytes));
+    this.#formattedBytes = 0;
   }
 
   #beginSecond(second: number): void {
