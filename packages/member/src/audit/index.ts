@@ -8,7 +8,7 @@ export { AUDITED_METHODS, type AuditKind } from "./audited-methods.ts";
 export { CallAuditor, type CallCarrier } from "./call-auditor.ts";
 export { AuditedConnection, type AuditedState, claimedName } from "./call-record.ts";
 export { type AuditFields, rangeFields } from "./json-fields.ts";
-export { type Batch, LineQueue, pageAligned } from "./line-queue.ts";
+export { type Batch, LineQueue } from "./line-queue.ts";
 export { AUDIT_UNAVAILABLE, type Outcome, type Verdict, verdictOf } from "./outcomes.ts";
 export type { AuditedReads } from "./read-selection.ts";
 export type { RequestAudit } from "./request-audit.ts";

@@ -4,14 +4,15 @@
  *   add ─▶ full buffers ── take ─▶ being written ── release ─▶ spare buffers
  */
 
-/** Whole lines in `bytes[0, length)`. `bytes` begins at a page boundary, as direct I/O requires. */
+/** Whole lines in `bytes[0, length)`. */
 export interface Batch {
   readonly bytes: Buffer;
   readonly length: number;
 }
 
-const BUFFER_BYTES = 512 * 1024;
-const SPARES_MAX = 3;
+/** Holds the lines of one write at full load, because each write costs the event loop time (bench/audit-log.ts). */
+const BUFFER_BYTES = 2 * 1024 * 1024;
+const SPARES_MAX = 2;
 
 export class LineQueue {
   /** The buffer that takes the next line, at the offset `used`. */
@@ -42,7 +43,8 @@ export class LineQueue {
     if (this.used + sizeBytes <= this.bytes.length) return;
     const isBatchFull = this.used > 0;
     this.#seal();
-    this.bytes = sizeBytes > BUFFER_BYTES ? pageAligned(sizeBytes) : (this.#spares.pop() ?? pageAligned(BUFFER_BYTES));
+    this.bytes =
+      (sizeBytes <= BUFFER_BYTES && this.#spares.pop()) || Buffer.allocUnsafeSlow(Math.max(sizeBytes, BUFFER_BYTES));
     this.#onLines(isBatchFull);
   }
 
@@ -62,11 +64,6 @@ export class LineQueue {
   /** Removes and returns the lines so far, oldest first. They count as backlog until {@link release}. */
   take(): Batch[] {
     this.#seal();
-    return this.takeFull();
-  }
-
-  /** Like {@link take}, but leaves the lines of the buffer that is being filled. */
-  takeFull(): Batch[] {
     return this.#full.splice(0);
   }
 
@@ -85,8 +82,3 @@ export class LineQueue {
 }
 
 const EMPTY: Buffer = Buffer.alloc(0);
-
-/** Allocates a buffer that begins at a page boundary. V8 allocates a resizable ArrayBuffer in whole pages. */
-export function pageAligned(sizeBytes: number): Buffer {
-  return Buffer.from(new ArrayBuffer(sizeBytes, { maxByteLength: sizeBytes }), 0, sizeBytes);
-}

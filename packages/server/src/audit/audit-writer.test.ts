@@ -2,16 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import type { Timers } from "@quorate/platform";
-import {
-  AuditWriter,
-  BATCH_MS,
-  BULK_WRITE_MS_MAX,
-  BUSY_CHECK_MS,
-  RENAME_GRACE_MS,
-  RETRY_MS,
-  SLOW_DISK_MS,
-  STALL_MS,
-} from "./audit-writer.ts";
+import { AuditWriter, BATCH_MS, BUSY_CHECK_MS, RENAME_GRACE_MS, RETRY_MS, STALL_MS } from "./audit-writer.ts";
 import type { AuditOutput } from "./outputs.ts";
 
 /** A writer with a simulated clock, and files on a simulated disk. */
@@ -20,9 +11,6 @@ class Fixture {
   freeBytes = Number.POSITIVE_INFINITY;
   hangs = false;
   isRenamed = false;
-  writeMs = 0;
-  /** For each write, whether it was a bulk write. */
-  readonly writes: boolean[] = [];
   readonly files = [""];
   readonly writer: AuditWriter;
   readonly #due = new Map<() => void, number>();
@@ -50,9 +38,7 @@ class Fixture {
     this.isRenamed = false;
     const i = this.files.length - 1;
     return {
-      write: async (bytes, start, end, isBulk) => {
-        this.writes.push(isBulk);
-        this.nowMs += this.writeMs;
+      write: async (bytes, start, end) => {
         if (this.hangs) await new Promise(() => {});
         if (this.freeBytes === 0) throw new Error("ENOSPC");
         const count = Math.min(this.freeBytes, end - start);
@@ -93,35 +79,17 @@ test("a renamed file gets the lines of a short grace period, and a new file the 
   assert.deepEqual(fixture.files, ["one\n", "two\n"]);
 });
 
-test("under load, the path is still checked, and the lines behind a full buffer follow it", async () => {
+test("under load, the path is still checked, and no line is lost", async () => {
   const fixture = Object.assign(new Fixture(), { isRenamed: true });
-  const line = `${"x".repeat(300_000)}\n`;
+  const line = `${"x".repeat(1_500_000)}\n`;
   let count = 0;
-  fixture.writer.queue.add(line);
-  for (; fixture.files.length === 1; count++) {
+  for (; fixture.files.length === 1; count += 2) {
     assert.ok(fixture.nowMs <= RENAME_GRACE_MS + 2 * BUSY_CHECK_MS);
+    fixture.writer.queue.add(line);
     fixture.writer.queue.add(line);
     await fixture.pass(BATCH_MS - 1);
   }
   assert.equal(fixture.files.join("").length, count * line.length);
-  await fixture.pass(BATCH_MS);
-  assert.equal(fixture.files.join("").length, (count + 1) * line.length);
-});
-
-test("only a single full buffer bypasses the page cache, and none after the disk was slow", async () => {
-  const fixture = new Fixture();
-  const writesOf = async (buffers: number) => {
-    for (let i = 0; i < buffers; i++) fixture.writer.queue.add(`${"x".repeat(300_000)}\n`);
-    await fixture.pass(0);
-    return fixture.writes.splice(0);
-  };
-  assert.deepEqual(await writesOf(2), [true]);
-  assert.deepEqual(await writesOf(2), [false, false]);
-  fixture.writeMs = BULK_WRITE_MS_MAX + 1;
-  assert.deepEqual(await writesOf(1), [true]);
-  assert.deepEqual(await writesOf(1), [false]);
-  fixture.nowMs += SLOW_DISK_MS;
-  assert.deepEqual(await writesOf(1), [true]);
 });
 
 test("an output that hangs is reported, and does not hold up the shutdown", async () => {

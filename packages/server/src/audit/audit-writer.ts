@@ -28,11 +28,9 @@ export const STALL_MS = 3000;
  * reports an error if one is there already.
  */
 export const RENAME_GRACE_MS = 1000;
-/** How often the path is checked for a rotation while full buffers are being written. */
+/** How often the path is checked for a rotation while at least {@link BUSY_BYTES} are waiting for each write. */
 export const BUSY_CHECK_MS = 200;
-/** A bulk write that takes longer shows a slow disk. The page cache then absorbs the lines for {@link SLOW_DISK_MS}. */
-export const BULK_WRITE_MS_MAX = 100;
-export const SLOW_DISK_MS = 60_000;
+const BUSY_BYTES = 256 * 1024;
 const LINE_FEED = 0x0a;
 
 export class AuditWriter {
@@ -52,7 +50,6 @@ export class AuditWriter {
   #timer: Timer | null = null;
   #checkedMs = Number.NEGATIVE_INFINITY;
   #renamedMs: number | null = null;
-  #slowUntilMs = Number.NEGATIVE_INFINITY;
   #mustReopen = false;
   #isClosed = false;
 
@@ -133,17 +130,14 @@ export class AuditWriter {
 
   async #attempt(): Promise<void> {
     try {
-      // Under load, a full buffer costs one write: no check of the path, and no write of the few lines behind it.
-      const isBusy = this.queue.hasFullBatch && !this.#isClosed && !this.#mustReopen;
+      const isBusy = this.queue.backlogBytes >= BUSY_BYTES && !this.#isClosed && !this.#mustReopen;
       const skipsCheck = isBusy && this.#deps.clock.monotonicMs() - this.#checkedMs < BUSY_CHECK_MS;
       if (this.#output !== null && !skipsCheck && (await this.#isRotated(this.#output))) await this.#closeOutput();
       this.#output ??= await this.#deps.open();
       // After an error the same lines are tried again. Taking more would start a buffer for each attempt.
-      if (this.#batches.length > 0) await this.#writeBatches(this.#output, false);
-      this.#batches.push(...(isBusy ? this.queue.takeFull() : this.queue.take()));
-      // Several full buffers mean that the output lags, and the page cache takes them faster than the disk.
-      const isBulk = isBusy && this.#batches.length === 1 && this.#progressMs >= this.#slowUntilMs;
-      await this.#writeBatches(this.#output, isBulk);
+      if (this.#batches.length > 0) await this.#writeBatches(this.#output);
+      this.#batches.push(...this.queue.take());
+      await this.#writeBatches(this.#output);
       this.#error = null;
     } catch (error) {
       this.#error = error as Error;
@@ -164,15 +158,12 @@ export class AuditWriter {
     return isAsked || nowMs - this.#renamedMs >= RENAME_GRACE_MS;
   }
 
-  async #writeBatches(output: AuditOutput, isBulk: boolean): Promise<void> {
+  async #writeBatches(output: AuditOutput): Promise<void> {
     for (let batch = this.#batches[0]; batch !== undefined; batch = this.#batches[0]) {
       while (this.#offset < batch.length) {
-        const startedMs = this.#progressMs;
-        const writtenBytes = await output.write(batch.bytes, this.#offset, batch.length, isBulk && this.#offset === 0);
+        const writtenBytes = await output.write(batch.bytes, this.#offset, batch.length);
         this.#offset += writtenBytes;
         this.#progressMs = this.#deps.clock.monotonicMs();
-        if (isBulk && this.#progressMs - startedMs > BULK_WRITE_MS_MAX)
-          this.#slowUntilMs = this.#progressMs + SLOW_DISK_MS;
       }
       this.#batches.shift();
       this.#offset = 0;

@@ -4,14 +4,13 @@ import { type FileHandle, open, stat } from "node:fs/promises";
 import { Socket } from "node:net";
 import { promisify } from "node:util";
 import { isMainThread } from "node:worker_threads";
-import { DirectAppender } from "./direct-appender.ts";
 
 export interface AuditOutput {
   /**
    * Writes some of the whole lines in `bytes[start, end)`, and resolves with the number of bytes written. Rejects with
-   * the system error. `isBulk` allows a file to bypass the page cache, and thus to wait for the disk.
+   * the system error.
    */
-  write(bytes: Buffer, start: number, end: number, isBulk: boolean): Promise<number>;
+  write(bytes: Buffer, start: number, end: number): Promise<number>;
   /** Says whether the path still names this output, nothing, or another file. A deleted file counts as replaced. */
   placement(): Promise<"in place" | "renamed" | "replaced">;
   /** Removes the last `sizeBytes`, a partial line that a failed write has left, if that is possible. */
@@ -86,22 +85,15 @@ class FileOutput implements AuditOutput {
   readonly #path: string;
   readonly #file: FileHandle;
   readonly #stats: Stats;
-  readonly #direct: DirectAppender | null;
-  /** The padding of a partial line at the end of the file. The caller's sizes do not include it. */
-  #cutPaddingBytes = 0;
 
   constructor(path: string, file: FileHandle, stats: Stats) {
     this.#path = path;
     this.#file = file;
     this.#stats = stats;
-    this.#direct = stats.isFile() ? new DirectAppender(file) : null;
   }
 
-  async write(bytes: Buffer, start: number, end: number, isBulk: boolean): Promise<number> {
-    const appended = isBulk ? await this.#direct?.append(bytes.subarray(start, end)) : null;
-    const writtenBytes = appended?.lineBytes ?? (await this.#file.write(bytes, start, end - start)).bytesWritten;
-    this.#cutPaddingBytes = appended?.cutPaddingBytes ?? 0;
-    return writtenBytes;
+  async write(bytes: Buffer, start: number, end: number): Promise<number> {
+    return (await this.#file.write(bytes, start, end - start)).bytesWritten;
   }
 
   async placement(): ReturnType<AuditOutput["placement"]> {
@@ -111,7 +103,7 @@ class FileOutput implements AuditOutput {
 
   async retract(sizeBytes: number): Promise<void> {
     const { size } = await this.#file.stat();
-    const lineStart = size - sizeBytes - this.#cutPaddingBytes;
+    const lineStart = size - sizeBytes;
     if (lineStart >= 0 && (await endsInsideLine(this.#path, size))) await this.#file.truncate(lineStart);
   }
 
@@ -120,7 +112,7 @@ class FileOutput implements AuditOutput {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#direct?.close(), this.#file.close()]);
+    await this.#file.close();
   }
 }
 
