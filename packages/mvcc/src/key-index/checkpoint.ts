@@ -25,6 +25,8 @@ const BLOCK_HEADER_BYTES = 8;
 const KEY_HEADER_BYTES = 8;
 const FOOTER_COUNTS_BYTES = 16;
 const KEY_BYTES_PER_UNIT = 128;
+/** The number of keys whose revisions are prefetched together. */
+const PREFETCH_KEYS = 32;
 const BLOCK_BYTES_MAX = KEY_HEADER_BYTES + KEY_BYTES_MAX;
 
 /** Thrown by KeyIndex.load if the input is truncated, corrupt, or not a checkpoint. */
@@ -64,6 +66,8 @@ export class CheckpointSave {
   /** The next revision node of the last key, if a step ended within that key's history; otherwise NONE. */
   #nextNode: number = NONE;
   #isDone = false;
+  /** The next node of each key that is being prefetched. */
+  readonly #prefetched = new Uint32Array(PREFETCH_KEYS);
 
   constructor(
     slab: KeySlab,
@@ -99,7 +103,12 @@ export class CheckpointSave {
     if (isAtKey && this.#slab.compare(tree.slotAt(leaf, index), this.#lastKey, 0, this.#lastKeyLength, 0) === 0)
       index++;
     for (; leaf !== NONE; leaf = tree.nextLeaf(leaf)) {
+      let prefetchedEnd = index;
       for (const count = tree.countOf(leaf); index < count; index++) {
+        if (index === prefetchedEnd) {
+          prefetchedEnd = Math.min(index + PREFETCH_KEYS, count);
+          this.#prefetch(leaf, index, prefetchedEnd, left);
+        }
         const slot = tree.slotAt(leaf, index);
         this.#saveKey(slot);
         left -= 1 + this.#saveRevisions(left) + Math.floor(this.#slab.length(slot) / KEY_BYTES_PER_UNIT);
@@ -114,6 +123,22 @@ export class CheckpointSave {
     this.#finish();
     this.#isDone = true;
     return true;
+  }
+
+  /**
+   * Reads about `limit` revision nodes, at most, of the keys `[start, end)` of `leaf` into the CPU's cache. A key's nodes
+   * are scattered, and each names the next. Following several keys in lockstep lets their cache misses overlap.
+   */
+  #prefetch(leaf: number, start: number, end: number, limit: number): void {
+    const next = this.#prefetched;
+    let count = end - start;
+    for (let i = 0; i < count; i++) next[i] = this.#slab.newest(this.#tree.slotAt(leaf, start + i));
+    for (let left = limit; count > 1 && left > 0; left -= count) {
+      let kept = 0;
+      for (let i = 0; i < count; i++) if (next[i] !== NONE) next[kept++] = next[i]!;
+      count = kept;
+      for (let i = 0; i < count; i++) next[i] = this.#nodes.older(next[i]!);
+    }
   }
 
   #remember(slot: number): void {
