@@ -49,9 +49,9 @@ class Fixture {
     });
   }
 
-  put(count: number): void {
+  put(count: number, keyCount = Number.POSITIVE_INFINITY): void {
     for (let i = 0; i < count; i++) {
-      const key = Buffer.from(`k${this.#index++}`);
+      const key = Buffer.from(`k${this.#index++ % keyCount}`);
       const write = this.store.begin();
       write.put(key, 0, key.length, key, 0, key.length, 0n);
       write.commit();
@@ -359,10 +359,10 @@ test("a quiet member writes the checkpoint long before it is due, and a busy one
   assert.equal(look(), 1);
   assert.ok(fixture.disk.exists(PATH));
   assert.equal(look(), 1);
-  fixture.put(600);
+  fixture.put(600, 20);
   assert.equal(look(), 1);
   assert.equal(look(), 2);
-  // That is less than a tenth of the keys.
+  // That is more than the number of keys, but less than a tenth of their revisions.
   fixture.put(30);
   assert.equal(look(), 2);
 });

@@ -22,7 +22,7 @@ export interface IndexCheckpointOptions {
   readonly dueRevisions?: number;
   /**
    * A nearly idle member saves its key index earlier: after this many key changes, if they also amount to at least a
-   * tenth of the number of keys. Default 50000.
+   * tenth of the revisions in the index, all of which a checkpoint writes. Default 50000.
    */
   readonly quietRevisions?: number;
   /** The most keys and revisions written per event-loop turn. Default 20000, about 4 ms. */
@@ -173,7 +173,7 @@ export class IndexCheckpointWriter {
     const changes = this.#changes;
     const isQuiet = changes - this.#checkedChanges < QUIET_CHANGES_MAX;
     this.#checkedChanges = changes;
-    if (!isQuiet || this.#writing !== null || this.#unsaved < Math.max(quietRevisions, this.#store.keyCount / 10))
+    if (!isQuiet || this.#writing !== null || this.#unsaved < Math.max(quietRevisions, this.#store.index.revisionCount / 10))
       return;
     // If the last attempt to start writing a checkpoint failed, wait for more key changes instead of retrying at every
     // check.
