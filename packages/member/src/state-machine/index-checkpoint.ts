@@ -173,7 +173,11 @@ export class IndexCheckpointWriter {
     const changes = this.#changes;
     const isQuiet = changes - this.#checkedChanges < QUIET_CHANGES_MAX;
     this.#checkedChanges = changes;
-    if (!isQuiet || this.#writing !== null || this.#unsaved < Math.max(quietRevisions, this.#store.index.revisionCount / 10))
+    if (
+      !isQuiet ||
+      this.#writing !== null ||
+      this.#unsaved < Math.max(quietRevisions, this.#store.index.revisionCount / 10)
+    )
       return;
     // If the last attempt to start writing a checkpoint failed, wait for more key changes instead of retrying at every
     // check.

@@ -23,7 +23,9 @@ test("a full collection reports its end, and prints no warning", async (t) => {
 
 test("code that a member caches under load is valid for the next start", () => {
   const startupTag = cachedDataVersionTag();
-  new V8Heap().collectYoung();
+  const heap = new V8Heap();
+  heap.collectYoung();
+  heap.allowGrowth(true);
   const loadedTag = cachedDataVersionTag();
   withStartupFlags(() => assert.equal(cachedDataVersionTag(), startupTag));
   assert.equal(cachedDataVersionTag(), loadedTag);

@@ -33,16 +33,25 @@ function setBufferLimit(isSet: boolean): void {
   if (process.version.startsWith("v24.")) setFlagsFromString(`--${isSet ? "" : "no-"}${BUFFER_LIMIT_FLAG}`);
 }
 
+/** Fixes the growth of the heap between two full collections, or leaves it to V8. It has been measured on Node 24 only. */
+function setFixedGrowth(isSet: boolean): void {
+  if (process.version.startsWith("v24.")) setFlagsFromString(`--heap-growing-percent=${isSet ? 200 : 0}`);
+}
+
 /** Calls `run` under the V8 flags that the process started with, so that the next start accepts code that it caches. */
 export function withStartupFlags(run: () => void): void {
+  whileUnset(setBufferLimit, () => whileUnset(setFixedGrowth, run));
+}
+
+function whileUnset(setFlag: (isSet: boolean) => void, run: () => void): void {
   // V8's flags cannot be read back, but the tag changes with them.
   const tag = cachedDataVersionTag();
-  setBufferLimit(false);
+  setFlag(false);
   const wasSet = cachedDataVersionTag() !== tag;
   try {
     run();
   } finally {
-    setBufferLimit(wasSet);
+    setFlag(wasSet);
   }
 }
 
@@ -70,6 +79,10 @@ export class V8Heap implements PacedHeap {
     // An eager measurement is Node's only way to start a collection that marks in the background. `gc` would block the
     // event loop for the whole collection.
     withoutWarnings(() => measureMemory({ execution: "eager" })).then(done, done);
+  }
+
+  allowGrowth(isAllowed: boolean): void {
+    setFixedGrowth(isAllowed);
   }
 
   busyShare(): number {

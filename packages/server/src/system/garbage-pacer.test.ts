@@ -13,6 +13,7 @@ class FakeHeap implements PacedHeap {
   youngCollections = 0;
   fullCollections = 0;
   trims = 0;
+  mayGrow = false;
   peakGarbageBytes = 0;
 
   sizes(): HeapSizes {
@@ -28,6 +29,10 @@ class FakeHeap implements PacedHeap {
     this.fullCollections++;
     this.oldGarbageBytes = 0;
     done();
+  }
+
+  allowGrowth(isAllowed: boolean): void {
+    this.mayGrow = isAllowed;
   }
 
   trim(): void {
@@ -76,6 +81,23 @@ test("free pages are trimmed only while the event loop has time to spare", () =>
 
 test("under a low memory limit, old buffers are collected however busy the event loop is", () => {
   assert.ok(heapWith({ busy: 0.9 }).run(0.25, 256 * MIB).peakGarbageBytes <= 56 * MIB);
+});
+
+test("the heap may grow freely only under sustained load, and with ample memory", () => {
+  assert.ok(!new FakeHeap().run(0).mayGrow);
+  assert.ok(!heapWith({ busy: 0.9 }).run(0, 256 * MIB).mayGrow);
+  const heap = heapWith({ busy: 0.9 });
+  const pacer = new GarbagePacer(heap, 16_384 * MIB);
+  const allocate = (turns: number): boolean => {
+    for (let i = 0; i < turns; i++) {
+      heap.youngBytes += 7 * MIB;
+      pacer.check();
+    }
+    return heap.mayGrow;
+  };
+  assert.deepEqual([allocate(10), allocate(30)], [false, true]);
+  for (let i = 0; i < 20; i++) pacer.check();
+  assert.ok(!heap.mayGrow);
 });
 
 test("a heap of many objects is collected only for a comparable amount of garbage", () => {

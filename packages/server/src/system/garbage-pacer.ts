@@ -8,6 +8,8 @@
  * - A full collection also frees the buffers that outlived two young collections. It pauses the event loop for several
  *   milliseconds, so it is started only while the loop has time to spare, at the beginning of a burst of load, or when
  *   memory is short.
+ * - After an idle period, V8 lets the heap grow by only a tenth between two full collections. Under load it would then
+ *   collect all the time, so the heap may grow freely once the load has outlasted a burst, unless memory is short.
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
  * The sizes were chosen with bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
@@ -25,6 +27,8 @@ export interface PacedHeap {
   collectYoung(): void;
   /** Starts an incremental collection of the whole heap, and calls `done` when it has finished. */
   startFullCollection(done: () => void): void;
+  /** Lets the heap triple between two of V8's full collections, or leaves that limit to V8 again. */
+  allowGrowth(isAllowed: boolean): void;
   /** Starts returning the C library's free pages to the operating system. */
   trim(): void;
   /** Returns the share of time, from 0 to 1, that the event loop was busy since the previous call. */
@@ -48,9 +52,11 @@ const OLD_GROWTH_SHARE = 1 / 8;
 const BUSY_SHARE_MAX = 0.5;
 /** The number of full collections at the beginning of a busy period. They keep a short burst from raising the peak. */
 const BURST_COLLECTIONS = 3;
+/** Load has outlasted a burst after this many young collections in a row without time to spare. */
+const SUSTAINED_COLLECTIONS = 16;
 /** Free pages are trimmed after this many young collections in a row with time to spare. */
 const TRIM_EVERY_COLLECTIONS = 3;
-/** Memory is short when old buffers have grown by this share of the memory limit. */
+/** Memory is short when old buffers have grown by this share of the memory limit, or a heap that may triple has that size. */
 const LIMIT_SHARE = 1 / 8;
 
 /** The heap is checked often while more than {@link QUIET_BYTES} are allocated between two checks. */
@@ -70,8 +76,11 @@ export class GarbagePacer {
   #liveBufferBytes = Number.POSITIVE_INFINITY;
   #isCollecting = false;
   #isBusy = false;
+  #isGrowthAllowed = false;
   /** The number of young collections in a row before which the event loop had time to spare. */
   #spareCollections = 0;
+  /** The number of young collections in a row before which the event loop was busy. */
+  #busyYoungCollections = 0;
   /** The number of full collections since the event loop last had time to spare. */
   #busyCollections = 0;
   #lastTotalBytes = 0;
@@ -96,12 +105,18 @@ export class GarbagePacer {
     }
     this.#quietChecks = Math.abs(totalBytes - this.#lastTotalBytes) > QUIET_BYTES ? 0 : this.#quietChecks + 1;
     this.#lastTotalBytes = totalBytes;
-    return this.#quietChecks < QUIET_CHECKS ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
+    const isActive = this.#quietChecks < QUIET_CHECKS;
+    if (!isActive) this.#busyYoungCollections = 0;
+    const mayGrow = this.#busyYoungCollections >= SUSTAINED_COLLECTIONS && totalBytes < this.#limitBytes * LIMIT_SHARE;
+    if (mayGrow !== this.#isGrowthAllowed) this.#heap.allowGrowth(mayGrow);
+    this.#isGrowthAllowed = mayGrow;
+    return isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
   }
 
   #collect(): void {
     this.#heap.collectYoung();
     this.#isBusy = this.#heap.busyShare() >= BUSY_SHARE_MAX;
+    this.#busyYoungCollections = this.#isBusy ? this.#busyYoungCollections + 1 : 0;
     if (this.#isBusy) this.#spareCollections = 0;
     else {
       this.#busyCollections = 0;
