@@ -206,3 +206,10 @@ test("a revoked join token stops every step up to the promotion, and no step run
   assert.equal((await answerTo("vote", { registry, known: [{ ...NEW, isLearner: false }] })).kind, "vote");
   assert.match(await refusal("certificate", { registry: { admitIssued: () => "revoked" } }), /gets a new key/);
 });
+
+test("a member that cannot read the CA key asks a joining member to try again", async (t) => {
+  t.mock.getter(authority, "joinTokenSecret", () => {
+    throw new Error("EACCES: permission denied");
+  });
+  assert.equal((await answerTo("certificate")).kind, "later");
+});

@@ -192,8 +192,19 @@ export class JoinService {
     this.#options = options;
   }
 
+  /** A failure of this member, such as an unreadable CA key, is logged and answered with "later". */
   async answer(asked: JoinRequest | ObserverRequest): Promise<JoinAnswer> {
-    const { host, authority, registry, clock, log } = this.#options;
+    try {
+      return await this.#decide(asked);
+    } catch (error) {
+      throwIfBroken(error);
+      this.#options.log.warn("cannot answer a new member", { wants: asked.wants, error });
+      return { kind: "later", why: "the member that was asked has failed; see its log output" };
+    }
+  }
+
+  async #decide(asked: JoinRequest | ObserverRequest): Promise<JoinAnswer> {
+    const { host, authority, registry, clock } = this.#options;
     if (this.#options.isServing?.() === false) return { kind: "later", why: "the member that was asked is starting" };
     if (!authority.hasKey) return this.#elsewhere((member) => !member.isLearner);
     const unsynced = registry?.unsyncedReason() ?? null;
@@ -225,21 +236,15 @@ export class JoinService {
         why: `the member at ${asked.peerUrl} still runs: stop it, or give this one another --address`,
       };
     }
-    try {
-      switch (asked.wants) {
-        case "certificate":
-          return this.#certify(asked, known);
-        case "place":
-          return await this.#addLearner(asked.peerUrl, memberId, known, there);
-        case "vote":
-          return await this.#vote(asked.peerUrl, replaces, known);
-        default:
-          return asked satisfies never;
-      }
-    } catch (error) {
-      throwIfBroken(error);
-      log.warn("cannot answer a new member", { "member-id": idText(memberId), error });
-      return { kind: "later", why: "the member that was asked has failed; see its log output" };
+    switch (asked.wants) {
+      case "certificate":
+        return this.#certify(asked, known);
+      case "place":
+        return this.#addLearner(asked.peerUrl, memberId, known, there);
+      case "vote":
+        return this.#vote(asked.peerUrl, replaces, known);
+      default:
+        return asked satisfies never;
     }
   }
 

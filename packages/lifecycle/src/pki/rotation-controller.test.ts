@@ -295,3 +295,14 @@ test("concurrent rotations, amid restarts and stale registries, converge on one 
     }
   }
 });
+
+test("a voter that cannot read its key file responds to its peers as one without the key", async (t) => {
+  const [cluster, a, b, c] = await clusterOfThree();
+  cluster.remove(b);
+  t.mock.method(a.store, "keyOf", () => {
+    throw new Error("EACCES: permission denied");
+  });
+  assert.equal(a.controller.keyFor(FIRST_CA, { signer: FIRST_CA, key: c.key }), null);
+  assert.equal(a.controller.awaitsDeletion(b.id, b.key), false);
+  assert.deepEqual(a.controller.heldKeys(), { [FIRST_CA]: false });
+});

@@ -264,14 +264,14 @@ export class RotationController {
    * member's, for the host of a current voter. `signer` is the CA that signed it, and `key` its public key.
    */
   keyFor(ca: string, caller: { readonly signer: string | null; readonly key: string }): string | null {
-    const { host, store } = this.#deps;
+    const { host } = this.#deps;
     const latest = this.succession?.latest;
     // A removed voter's certificate is still valid for its host, at which its replacement may run.
     if (hasLeft(this.#state, ca, caller.key, this.#keyedMembers(), (id) => host.isRemoved(id))) return null;
     const isVoter = ({ id }: { readonly id: string }): boolean =>
       this.#voters().some((voter) => voter.id === id || this.#keyed(voter).key === caller.key);
     const pins = latest?.fingerprint === ca ? pinsOf(latest, caller.key).filter(isVoter) : [];
-    const key = caller.signer === ca || pins.length > 0 ? store.keyOf(ca) : null;
+    const key = caller.signer === ca || pins.length > 0 ? this.#readableKey(ca) : null;
     // An attacker with the disk of a stopped voter can fetch the key without ever being connected.
     if (key !== null) this.record(withHolders(this.#state, ca, pins)).catch((error: unknown) => this.#warn(error));
     return key;
@@ -283,7 +283,7 @@ export class RotationController {
    */
   awaitsDeletion(id: string, key: string): boolean {
     const { host, store } = this.#deps;
-    return host.isRemoved(id) && this.#wasJustConnected(key) && store.keyOf(store.issuer()) !== null;
+    return host.isRemoved(id) && this.#wasJustConnected(key) && this.#readableKey(store.issuer()) !== null;
   }
 
   #wasJustConnected(key: string): boolean {
@@ -301,8 +301,12 @@ export class RotationController {
   heldKeys(): Record<string, boolean> {
     const latest = this.installer.latestCaIn(this.#state);
     const cas = new Set([this.succession?.issuer.fingerprint ?? latest, latest]);
-    const isHeld = (ca: string): boolean => this.#logged(() => this.#deps.store.keyOf(ca) !== null) ?? false;
-    return Object.fromEntries([...cas].map((ca) => [ca, isHeld(ca)]));
+    return Object.fromEntries([...cas].map((ca) => [ca, this.#readableKey(ca) !== null]));
+  }
+
+  /** Returns the key of the CA `ca`; null if this member lacks it, or cannot read it, which is logged. */
+  #readableKey(ca: string): string | null {
+    return this.#logged(() => this.#deps.store.keyOf(ca)) ?? null;
   }
 
   /** Returns the removed voters that may still have the key of the newest CA. */
