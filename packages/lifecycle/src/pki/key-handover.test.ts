@@ -51,3 +51,10 @@ test("the handover is complete only if each key of the removed voter has a remai
 test("a removed voter does not keep a key that a rotation has replaced", () => {
   assert.equal(handoverOf(reportOf({ old: true, next: false }), [reportOf({ next: true }, "reissue")]), "complete");
 });
+
+test("a removed voter that cannot read its key file deletes it only if a remaining voter holds the key", () => {
+  const [lacks, holds] = [reportOf({ ca: false }, "none"), reportOf({ ca: true }, "none")];
+  assert.equal(handoverOf(lacks, [lacks]), "incomplete");
+  assert.equal(handoverOf(lacks, []), "unknown");
+  assert.equal(handoverOf(lacks, [holds]), "complete");
+});

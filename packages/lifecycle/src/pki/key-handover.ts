@@ -54,11 +54,15 @@ export class KeyFetcher {
  */
 export type Handover = "complete" | "incomplete" | "unknown";
 
-/** `own` describes the removed voter's files. `remaining` are the reports of the voters that have responded. */
+/** `own` is the report of a removed voter that has a key file. `remaining` are those of the voters that have responded. */
 export function handoverOf(own: CaReport, remaining: readonly CaReport[]): Handover {
   const reporting = remaining.filter(({ heldKeys }) => heldKeys !== undefined);
   const currentKeys = Object.keys(caReportOf([own, ...reporting].map((ca) => ({ report: { ca } })))?.heldKeys ?? {});
   const isHeld = (key: string): boolean => reporting.some(({ heldKeys }) => heldKeys?.[key] === true);
-  if (currentKeys.every((key) => own.heldKeys?.[key] !== true || isHeld(key))) return "complete";
+  // If the file holds none of the keys, it may only be unreadable, as after a copy by root, and still be the last copy.
+  const ownKeys = own.heldKeys ?? {};
+  const isUnreadable = !Object.values(ownKeys).includes(true);
+  const mayHold = (key: string): boolean => (isUnreadable ? key in ownKeys : ownKeys[key] === true);
+  if (currentKeys.every((key) => !mayHold(key) || isHeld(key))) return "complete";
   return reporting.length > 0 ? "incomplete" : "unknown";
 }
