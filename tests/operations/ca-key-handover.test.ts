@@ -25,8 +25,9 @@ function withholdKey(machine: Voter): () => void {
 
 describe("the removal of the CA key's last holder", { skip: withoutNamespaces(), timeout: 150_000 }, () => {
   let machines: Machines;
-  /** The cluster's only voter between the scenarios. */
+  /** The voter whose key the next scenario starts from. */
   let holder: Machine;
+  let otherVoter: Machine;
   const scene = (name: string, play: () => Promise<void>): unknown => it(name, () => machines.during(play));
   const addVoter = async (): Promise<Machine> => {
     const added = await (await machines.add()).serveWithPrintedCommand(holder.type("cluster", "invite"));
@@ -74,7 +75,16 @@ describe("the removal of the CA key's last holder", { skip: withoutNamespaces(),
     release();
     execFileSync("sh", ["-c", `cp ${files} "$0"`, join(next.dataDirectory, "authority")], { cwd: holder.directory });
     holder = next;
-    await addVoter();
+    otherVoter = await addVoter();
+  });
+
+  scene("makes `cluster remove` advise copying the key instead of a rotation, if the holder is down", async () => {
+    const remaining = [otherVoter, await addVoter()];
+    for (const each of remaining) withholdKey(each);
+    await holder.kill();
+    const output = await otherVoter.run(`cluster remove ${holder.address} --yes`);
+    assert.match(output, /No voter holds the CA key.* before you wipe its disk/s);
+    assert.doesNotMatch(output, /--rotate-ca/);
   });
 });
 

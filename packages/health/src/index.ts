@@ -9,7 +9,7 @@ export {
 } from "./backup-reports.ts";
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
 export { backupsText } from "./findings/backups.ts";
-export { caReportOf, keyLeftFinding } from "./findings/ca-rotation.ts";
+export { caReportOf, keyLeftFinding, keyMissingFinding } from "./findings/ca-rotation.ts";
 export { expiresSoon, remainingText, timeText } from "./findings/certificates.ts";
 export { divergedIn } from "./findings/divergence.ts";
 export {

@@ -9,7 +9,8 @@ export function caRotationFindings(members: readonly ReportedMember[]): Finding[
   const report = caReportOf(members);
   if (report === undefined) return [];
   // The other findings recommend commands that need the key.
-  if (members.every((each) => each.isLearner || holdsNoKey(each))) return [keyMissingFinding(report)];
+  const missing = keyMissingFinding(members);
+  if (missing !== null) return [missing];
   const { phase, waitingMembers, removedKeyHolders } = report;
   if (phase === "trust" || phase === "reissue") {
     const joining = phase === "trust" ? "No machine can join until it has advanced. " : "";
@@ -42,11 +43,15 @@ function holdsNoKey({ report }: ReportedMember): boolean {
   return heldKeys !== undefined && !Object.values(heldKeys).includes(true);
 }
 
-function keyMissingFinding({ removedKeyHolders }: CaReport): Finding {
+/** Returns the advice to copy the CA key back if every voter reports that it lacks the key, and otherwise null. */
+export function keyMissingFinding(members: readonly ReportedMember[]): Finding | null {
+  const report = caReportOf(members);
+  if (report === undefined || !members.every((each) => each.isLearner || holdsNoKey(each))) return null;
+  const { removedKeyHolders } = report;
   const names = removedKeyHolders.length > 0 ? ` (${removedKeyHolders.join(", ")})` : "";
   const title = "No voter holds the CA key, so no certificate can be issued or renewed, and no machine can join.";
   return finding("degraded", "ca-key-missing", title, {
-    advice: `Copy authority/authority*.key from the data directory of a removed voter${names} into that of one voter, before you wipe its disk. No restart is needed.`,
+    advice: `Copy authority/authority*.key from the data directory of a removed voter${names} into that of one voter, before you wipe its disk. The member's user must be able to read them. No restart is needed.`,
   });
 }
 

@@ -30,6 +30,7 @@ import {
   inconclusiveAdvice,
   isQuorumKnownLost,
   keyLeftFinding,
+  keyMissingFinding,
   leaderOf,
   type MemberState,
   memberStatesOf,
@@ -176,7 +177,10 @@ export class ChangeExecutor {
     return true;
   }
 
-  /** Says what the members that were just removed still hold, and recommends a rotation if that is the CA key. */
+  /**
+   * Says what the members that were just removed still hold. If that is the CA key, recommends a rotation, or copying the
+   * key back if no voter has it.
+   */
   async #adviseRotation(before: StatusReport, after: StatusReport): Promise<void> {
     const removed = before.members.filter(({ id }) => !after.members.some((each) => each.id === id));
     const holdersIn = ({ members }: StatusReport): typeof removed =>
@@ -193,6 +197,8 @@ export class ChangeExecutor {
       if (isTracked || holders.includes(each)) continue;
       printLine(`The certificate of ${nameOf(each)} still gives full access: wipe its data directory, or revoke it.`);
     }
+    const missing = keyMissingFinding(after.members);
+    if (missing !== null) return printLine(sentencesOf(missing));
     if (holders.length === 0) return;
     const advice = keyLeftFinding(holders.map(nameOf));
     printLine(`${sentencesOf(advice)}\n  ${ownCommand()} cluster ${advice.clusterCommand}`);
