@@ -211,5 +211,5 @@ test("a member that cannot read the CA key asks a joining member to try again", 
   t.mock.getter(authority, "joinTokenSecret", () => {
     throw new Error("EACCES: permission denied");
   });
-  assert.equal((await answerTo("certificate")).kind, "later");
+  for (const wants of ["certificate", "observer"]) assert.equal((await answerTo(wants as never)).kind, "later");
 });

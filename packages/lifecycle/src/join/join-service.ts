@@ -187,6 +187,8 @@ const NO_MAJORITY =
 
 export class JoinService {
   readonly #options: JoinServiceOptions;
+  /** The last failure that was logged. Any caller can repeat a failure, so it is logged once. */
+  #problem = "";
 
   constructor(options: JoinServiceOptions) {
     this.#options = options;
@@ -198,7 +200,10 @@ export class JoinService {
       return await this.#decide(asked);
     } catch (error) {
       throwIfBroken(error);
-      this.#options.log.warn("cannot answer a new member", { wants: asked.wants, error });
+      const { message } = error as Error;
+      if (message !== this.#problem)
+        this.#options.log.warn("cannot answer a new member", { wants: asked.wants, error });
+      this.#problem = message;
       return { kind: "later", why: "the member that was asked has failed; see its log output" };
     }
   }
@@ -209,8 +214,10 @@ export class JoinService {
     if (!authority.hasKey) return this.#elsewhere((member) => !member.isLearner);
     const unsynced = registry?.unsyncedReason() ?? null;
     if (unsynced !== null) return { kind: "later", why: `the member that was asked admits nobody: ${unsynced}` };
+    // Read first, so that an unreadable key postpones an observer too, instead of rejecting it.
+    const { joinTokenSecret } = authority;
     if (asked.wants === "observer") return this.#options.admitObserver(asked);
-    if (!isGenuine(asked.code, authority.joinTokenSecret)) return refused(notGenuineText(asked.code, registry));
+    if (!isGenuine(asked.code, joinTokenSecret)) return refused(notGenuineText(asked.code, registry));
     const { memberId, replaces, untilMs } = decodeJoinToken(asked.code);
     if (memberId === FOR_OBSERVERS) {
       return refused(

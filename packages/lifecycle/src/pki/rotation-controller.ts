@@ -98,6 +98,8 @@ export class RotationController {
   #isDue = false;
   #isStopped = false;
   #problem = "";
+  /** Why the CA key was last unreadable, so that it is logged once. */
+  #keyProblem = "";
   /** The CA of the last rotation in which this member has taken all its steps. */
   #doneWith = "";
   /** The last failed attempt to fetch a new CA's key, and the IDs of the asked voters that had reported having it. */
@@ -306,7 +308,19 @@ export class RotationController {
 
   /** Returns the key of the CA `ca`; null if this member lacks it, or cannot read it, which is logged. */
   #readableKey(ca: string): string | null {
-    return this.#logged(() => this.#deps.store.keyOf(ca)) ?? null;
+    const { store, log } = this.#deps;
+    try {
+      const key = store.keyOf(ca);
+      if (key !== null) this.#keyProblem = "";
+      return key;
+    } catch (error) {
+      throwIfBroken(error);
+      const { message } = error as Error;
+      if (message !== this.#keyProblem)
+        log.warn("cannot read the CA key; this member's user must own its file", { error });
+      this.#keyProblem = message;
+      return null;
+    }
   }
 
   /** Returns the removed voters that may still have the key of the newest CA. */
