@@ -108,8 +108,9 @@ export class MemberRotation {
     const { config, log } = this.#deps;
     // This is set before the others are asked, so that two removed voters cannot each rely on the other's key.
     this.#isLeaving = true;
-    if (!this.#ca.hasKey) return hasAppliedRemoval;
     const own = this.#caReport();
+    // During a rotation, a new voter may hold only the next CA's key.
+    if (!this.#ca.hasKey && !Object.values(own.heldKeys ?? {}).includes(true)) return hasAppliedRemoval;
     const [isRemovalCertain, remaining] = await Promise.all([
       hasAppliedRemoval || this.#askVoters("GET"),
       this.#reportsOfVoters(),
@@ -121,7 +122,7 @@ export class MemberRotation {
           "authority/authority.key in its data directory, copy these files into that directory of one voter, and then wipe this disk",
         { files: `${config.directory}/authority*.key` },
       );
-    }
+    } else if (!isRemovalCertain) log.warn("this member keeps the CA key, because no voter has confirmed its removal");
     return isRemovalCertain && handover === "complete";
   }
 
