@@ -176,7 +176,8 @@ export async function openMember(options: OpenOptions): Promise<MemberResources>
     return await openTracked(options, resources);
   } catch (error) {
     if (!isDatabaseCorruption(error)) throw error;
-    resources.wal?.close();
+    const { wal } = resources;
+    if (wal !== null) await new Promise<void>((closed) => wal.close(closed));
     await Promise.all(resources.storages.map((storage) => new Promise((closed) => storage.close(closed))));
     throw error;
   }

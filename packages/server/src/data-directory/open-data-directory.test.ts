@@ -77,7 +77,7 @@ function openFor(config: Config, platform: Platform): Promise<OpenedMember> {
 }
 
 async function close({ parts, locks }: OpenedMember): Promise<void> {
-  parts.wal.close();
+  await new Promise<void>((resolve) => parts.wal.close(resolve));
   await new Promise<void>((resolve, reject) => {
     parts.state.backend.storage.close((error) => (error === null ? resolve() : reject(error)));
   });

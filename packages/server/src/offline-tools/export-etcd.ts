@@ -156,8 +156,8 @@ function writeDatabase({ parts }: OpenedMember, path: string): Promise<SnapshotI
 }
 
 /** Closes the WAL and the database, and keeps the locks. */
-export function closeFiles({ parts }: OpenedMember): Promise<void> {
-  parts.wal.close();
+export async function closeFiles({ parts }: OpenedMember): Promise<void> {
+  await new Promise<void>((resolve) => parts.wal.close(resolve));
   return closeDatabase(parts.state.backend.storage);
 }
 

@@ -125,7 +125,7 @@ async function imported(from: string, check: (parts: MemberResources, to: string
   try {
     check(parts, to);
   } finally {
-    parts.wal.close();
+    await new Promise<void>((resolve) => parts.wal.close(resolve));
     await new Promise<void>((resolve) => parts.state.backend.storage.close(() => resolve()));
     for (const lock of locks) lock.release();
   }

@@ -191,7 +191,7 @@ async function opened(check: (parts: MemberResources) => void, walDirectory?: st
   try {
     check(parts);
   } finally {
-    parts.wal.close();
+    await new Promise<void>((resolve) => parts.wal.close(resolve));
     await new Promise<void>((done) => parts.state.backend.storage.close(() => done()));
     for (const lock of locks) lock.release();
   }
