@@ -187,7 +187,7 @@ const NO_MAJORITY =
 
 export class JoinService {
   readonly #options: JoinServiceOptions;
-  /** The last failure that was logged. Any caller can repeat a failure, so it is logged once. */
+  /** Why the last request failed, or "". Any caller can repeat a failure, so it is logged once until an answer succeeds. */
   #problem = "";
 
   constructor(options: JoinServiceOptions) {
@@ -197,7 +197,9 @@ export class JoinService {
   /** A failure of this member, such as an unreadable CA key, is logged and answered with "later". */
   async answer(asked: JoinRequest | ObserverRequest): Promise<JoinAnswer> {
     try {
-      return await this.#decide(asked);
+      const answer = await this.#decide(asked);
+      this.#problem = "";
+      return answer;
     } catch (error) {
       throwIfBroken(error);
       const { message } = error as Error;
