@@ -46,7 +46,7 @@ async function secondsOf(server: MeasuredServer, total: number): Promise<number>
  * Both servers get the same number of puts, so they do the same periodic work, such as flushes and checkpoints. The CPU
  * time is taken over the whole round, so it includes what a server defers until after its turn.
  *
- * No server has two turns in a row. The other would be idle for half a second, and would then save its key index during
+ * No server has two turns in a row. The other would be idle for half a second, and could then save its key index during
  * a turn that is being measured.
  */
 async function measure(off: MeasuredServer, on: MeasuredServer, isAuditedFirst: boolean): Promise<Round> {

@@ -33,7 +33,7 @@ function setBufferLimit(isSet: boolean): void {
   if (process.version.startsWith("v24.")) setFlagsFromString(`--${isSet ? "" : "no-"}${BUFFER_LIMIT_FLAG}`);
 }
 
-/** Fixes the growth of the heap between two full collections, or leaves it to V8. It has been measured on Node 24 only. */
+/** Lets the heap triple between two full collections, or leaves its growth to V8. Measured on Node 24 only. */
 function setFixedGrowth(isSet: boolean): void {
   if (process.version.startsWith("v24.")) setFlagsFromString(`--heap-growing-percent=${isSet ? 200 : 0}`);
 }

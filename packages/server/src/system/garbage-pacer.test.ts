@@ -83,7 +83,7 @@ test("under a low memory limit, old buffers are collected however busy the event
   assert.ok(heapWith({ busy: 0.9 }).run(0.25, 256 * MIB).peakGarbageBytes <= 56 * MIB);
 });
 
-test("the heap may grow freely only under sustained load, and with ample memory", () => {
+test("the heap may triple only under sustained load, and with ample memory", () => {
   assert.ok(!new FakeHeap().run(0).mayGrow);
   assert.ok(!heapWith({ busy: 0.9 }).run(0, 256 * MIB).mayGrow);
   const heap = heapWith({ busy: 0.9 });

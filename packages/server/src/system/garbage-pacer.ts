@@ -8,8 +8,8 @@
  * - A full collection also frees the buffers that outlived two young collections. It pauses the event loop for several
  *   milliseconds, so it is started only while the loop has time to spare, at the beginning of a burst of load, or when
  *   memory is short.
- * - After an idle period, V8 lets the heap grow by only a tenth between two full collections. Under load it would then
- *   collect all the time, so the heap may grow freely once the load has outlasted a burst, unless memory is short.
+ * - After an idle period, V8 keeps the heap small, and runs several full collections a second under load. So once the
+ *   load has outlasted a burst, the heap may triple between two of them, unless memory is short.
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
  * The sizes were chosen with bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
@@ -56,7 +56,7 @@ const BURST_COLLECTIONS = 3;
 const SUSTAINED_COLLECTIONS = 16;
 /** Free pages are trimmed after this many young collections in a row with time to spare. */
 const TRIM_EVERY_COLLECTIONS = 3;
-/** Memory is short when old buffers have grown by this share of the memory limit, or a heap that may triple has that size. */
+/** Memory is short when old buffers have grown by this share of the memory limit. A heap of that size may not triple. */
 const LIMIT_SHARE = 1 / 8;
 
 /** The heap is checked often while more than {@link QUIET_BYTES} are allocated between two checks. */
@@ -82,7 +82,7 @@ export class GarbagePacer {
   /** The number of young collections in a row before which the event loop was busy. */
   #busyYoungCollections = 0;
   /** The number of full collections since the event loop last had time to spare. */
-  #busyCollections = 0;
+  #busyFullCollections = 0;
   #lastTotalBytes = 0;
   #quietChecks = 0;
 
@@ -119,7 +119,7 @@ export class GarbagePacer {
     this.#busyYoungCollections = this.#isBusy ? this.#busyYoungCollections + 1 : 0;
     if (this.#isBusy) this.#spareCollections = 0;
     else {
-      this.#busyCollections = 0;
+      this.#busyFullCollections = 0;
       if (++this.#spareCollections % TRIM_EVERY_COLLECTIONS === 0) this.#heap.trim();
     }
     if (this.#isFullCollectionDue()) this.#startFullCollection();
@@ -132,12 +132,12 @@ export class GarbagePacer {
     // The cost of a full collection grows with the objects, so a larger heap must promise to free more.
     const worthBytes = Math.max(OLD_BYTES_MIN, this.#oldObjectBytes / 2, this.#liveBufferBytes * OLD_GROWTH_SHARE);
     if (grownBytes < worthBytes) return false;
-    return this.#busyCollections < BURST_COLLECTIONS || grownBytes >= this.#limitBytes * LIMIT_SHARE;
+    return this.#busyFullCollections < BURST_COLLECTIONS || grownBytes >= this.#limitBytes * LIMIT_SHARE;
   }
 
   #startFullCollection(): void {
     this.#isCollecting = true;
-    this.#busyCollections++;
+    this.#busyFullCollections++;
     this.#heap.startFullCollection(() => {
       this.#isCollecting = false;
       this.#liveBufferBytes = Number.POSITIVE_INFINITY;
