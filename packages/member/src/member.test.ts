@@ -21,6 +21,7 @@ import {
 } from "@quorate/api/messages";
 import { collect } from "@quorate/mvcc/testing";
 import { SeededRandom } from "@quorate/platform/simulated";
+import { Wal } from "@quorate/wal";
 import { systemError } from "@quorate/wal/testing";
 import { createWal } from "./startup/open-member.ts";
 import type { FakeCall } from "./testing/fake-call.ts";
@@ -468,12 +469,13 @@ test("a physical compaction responds when it is complete and flushed, even if th
   assert.match(second.status!.message, /required revision has been compacted/);
 });
 
-test("without writes, storage goes idle first, and the member reports being idle once, a few seconds later", async () => {
+test("without writes, storage and the WAL go idle first, and the member reports being idle once, a few seconds later", async (t) => {
   const simulated = await SimulatedMember.serving();
   putNow(simulated, "k", "v");
   simulated.advance(1500);
   let storageRests = 0;
   simulated.storage.releaseIdleResources = () => void storageRests++;
+  const trims = t.mock.method(Wal.prototype, "trimSpares");
   const { state, options } = simulated.member;
   const restsAfter = (ms: number): [boolean, number] => {
     const rests = state.releaseIdleMemory(options.clock.monotonicMs() + ms);
@@ -485,4 +487,5 @@ test("without writes, storage goes idle first, and the member reports being idle
     [true, 2],
     [false, 3],
   ]);
+  assert.equal(trims.mock.callCount(), 3);
 });

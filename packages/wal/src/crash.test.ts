@@ -181,7 +181,7 @@ test("every acknowledged save survives any sequence of crashes, kills and disk e
   assert.ok(interruptions > 100 && failures > 50, `${interruptions} interruptions, ${failures} failures`);
 });
 
-test("closing, reopening and limiting the spares between any two background operations loses nothing", () => {
+test("closing, reopening, trimming and limiting the spares between any two background operations loses nothing", () => {
   let waits = 0;
   for (let seed = 1; seed <= 15; seed++) {
     const random = new SeededRandom(seed);
@@ -203,11 +203,14 @@ test("closing, reopening and limiting the spares between any two background oper
       });
       while (outcome === undefined) {
         if (random.below(20) === 0) wal.keepSpares({ count: random.below(3), prepares: random.below(2) === 0 });
+        else if (random.below(10) === 0) wal.keepSpares(null);
+        if (random.below(5) === 0) wal.trimSpares();
         runOne();
       }
       assert.equal(outcome, null, `seed ${seed} step ${step}: ${operation.name}`);
       twin = operation.outcomes.at(-1)!;
       if (twin.mark !== null && random.below(3) === 0) wal.release(twin.mark.index);
+      if (random.below(3) === 0) wal.trimSpares();
       if (random.below(8) > 0) continue;
 
       let isClosed = false;

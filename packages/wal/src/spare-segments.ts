@@ -19,8 +19,9 @@
  *   - One step (a write of zeroes, a resize, or a change to the directory with its fsync) is in flight at a time. Any of
  *     them may wait for unrelated writes to the file system, so they run in the background.
  *
- * On a nearly full volume, the caller limits the number of spares ({@link SpareSegments.keep}). If the disk is full,
- * filling is retried after the WAL has grown a little more. Any other error makes the WAL unusable.
+ * An idle WAL needs only one spare ({@link SpareSegments.trim}). On a nearly full volume, the caller limits the number
+ * of spares ({@link SpareSegments.keep}). If the disk is full, filling is retried after the WAL has grown a little
+ * more. Any other error makes the WAL unusable.
  */
 import { assert, type Disk, type DiskFile, isNoSpace, type Log } from "@quorate/platform";
 import { diskError, WalIoError, WalNoSpaceError } from "./errors.ts";
@@ -86,6 +87,8 @@ export class SpareSegments {
   /** Zero-filling of the spare segment is postponed until the current segment holds this many bytes. */
   #notBeforeBytes = 0;
   #isSaveLarge = false;
+  /** True from {@link trim} until the next save. */
+  #isIdle = false;
   /** The limit on spare segments that {@link keep} has set; null for the default. */
   #limit: SpareLimit | null = null;
   /**
@@ -151,12 +154,22 @@ export class SpareSegments {
   }
 
   /**
+   * Deletes all spare segments but one, in the background, until the next save. A limit set by {@link keep} takes
+   * precedence, because a nearly full volume might not give the space back. Throws disk errors.
+   */
+  trim(): void {
+    this.#isIdle = true;
+    this.#beginStep();
+  }
+
+  /**
    * Continues preallocating (zero-filling) the next segment, if more of it should be ready by now. `usedBytes` is the
    * written part of the current segment, and `saveBytes` is the size of the last save. Throws disk errors, including
    * the error of an earlier background operation.
    */
   advance(usedBytes: number, saveBytes: number): void {
     this.#usedBytes = usedBytes;
+    this.#isIdle = false;
     this.#isSaveLarge = saveBytes >= LARGE_SAVE_BYTES;
     this.#beginStep();
   }
@@ -229,6 +242,7 @@ export class SpareSegments {
     if (this.#step !== null || this.#isClosed) return;
     if (this.#removeSurplus()) return;
     if (this.#released[0] !== undefined) return this.#recycle(this.#released[0]);
+    if (this.#isIdle && this.#limit === null && this.#spares.length > 1) return this.#removeNewest();
     if (this.#usedBytes < this.#notBeforeBytes || this.#limit?.prepares === false) return;
     if (this.#spares.length > 0) this.#fill();
     else this.#create({ isNeeded: false });
@@ -253,6 +267,19 @@ export class SpareSegments {
     }
     if (path !== null) this.#syncName(path, null);
     return path !== null;
+  }
+
+  /** Starts deleting the newest spare segment. */
+  #removeNewest(): void {
+    const { file } = this.#spares.pop()!;
+    const { path } = file;
+    file.close();
+    this.#step = { spare: null, changesDirectory: true };
+    this.#disk.removeInBackground(path, (error) => {
+      if (error === null) return this.#syncName(path, null);
+      this.#failure = diskError("remove", path, error);
+      this.#stepDone();
+    });
   }
 
   /** Starts renaming the oldest released segment to become a spare segment, or deleting it if no spare is wanted. */

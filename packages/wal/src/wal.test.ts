@@ -384,6 +384,35 @@ test("the WAL stays correct and constant in size while its files are recycled ma
   assert.ok(wal.sizeBytes <= 5 * SEGMENT_BYTES, `${wal.sizeBytes}`);
 });
 
+test("an idle WAL deletes all spare segments but one in the background, unless the volume is nearly full", () => {
+  const disk = newDisk(17);
+  const wal = createWal(disk);
+  const segments = (): number => {
+    disk.runPending();
+    return disk.paths().filter((path) => path.endsWith(".wal")).length;
+  };
+  let last = 0;
+  while (last < (6 * SEGMENT_BYTES) / 512) save(disk, wal, [entry(++last, 1, 400)], hardState(1, last));
+  finish(disk, (done) => wal.saveSnapshotMark(mark(last), null, done));
+  wal.release(index(last));
+  assert.equal(segments(), 5);
+
+  wal.keepSpares({ count: 3, prepares: true });
+  wal.trimSpares();
+  assert.equal(segments(), 4);
+
+  wal.keepSpares(null);
+  assert.equal(wal.sizeBytes, 3 * SEGMENT_BYTES, "one deletion is in flight");
+  assert.equal(segments(), 2);
+
+  while (last < (9 * SEGMENT_BYTES) / 512) save(disk, wal, [entry(++last, 1, 400)], hardState(1, last));
+  finish(disk, (done) => wal.saveSnapshotMark(mark(last), null, done));
+  wal.release(index(last));
+  assert.equal(segments(), 5, "a WAL in use recycles its segments");
+  disk.crash();
+  assert.equal(openWal(disk).replay.lastIndex, last);
+});
+
 test("the next segment is ready before it is needed, without a timer", () => {
   const disk = newDisk(16);
   const wal = createWal(disk, 65_536);

@@ -221,6 +221,19 @@ export class Wal {
     }
   }
 
+  /**
+   * Deletes all spare segments but one, in the background. Call when the WAL has been idle for a while. A disk error
+   * makes the WAL unusable, and the next save throws that error.
+   */
+  trimSpares(): void {
+    if (this.#isClosed || this.failure !== null) return;
+    try {
+      this.#spares.trim();
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
   /** The number of completed writes. Shows that a long save is progressing, since a large entry takes many writes. */
   get writesDone(): number {
     return this.#writesDone;

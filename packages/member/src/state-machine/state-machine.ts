@@ -331,8 +331,9 @@ export class StateMachine {
   }
 
   /**
-   * Call about twice a second. Runs deferred background work, and lets storage release memory after a period without
-   * writes. Returns true, once per idle period, if the process should release memory too.
+   * Call about twice a second. Runs deferred background work, and after a period without writes lets storage release
+   * memory and the WAL delete its surplus spare segments. Returns true, once per idle period, if the process should
+   * release memory too.
    */
   releaseIdleMemory(nowMs: number): boolean {
     this.#writeBehind.useSpareTime();
@@ -340,6 +341,7 @@ export class StateMachine {
     if (this.#isAbandoned || nowMs - lastFlushMs <= STORAGE_IDLE_AFTER_MS) return false;
     // Storage ignores this call while it is still reclaiming disk space, so repeat the call at every idle check.
     this.backend.storage.releaseIdleResources();
+    this.#deps.wal.trimSpares();
     if (lastFlushMs === this.#idleSinceMs || nowMs - lastFlushMs <= IDLE_AFTER_MS) return false;
     this.#idleSinceMs = lastFlushMs;
     return true;
