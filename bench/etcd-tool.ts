@@ -1,6 +1,6 @@
 /**
  * Confirms the put and range rows with etcd's own `benchmark` tool as the load generator, 1,000 calls in flight. The
- * tool is built from etcd's Go module into the directory `out`, unless ETCD_BENCHMARK names it.
+ * tool is built from etcd's Go module into the directory `out`, unless LOAD_GENERATOR names it.
  *
  * The tool needs more CPU time for a call than Quorate does, and shares the cores. It therefore limits the rate, and
  * the servers' CPU time per call is the figure to compare with the other rows.
@@ -23,7 +23,7 @@ const TOTAL = scaled(30_000);
 const PUT = ["put", `--key-size=${keyOf(0).length}`, `--key-space-size=${KEYS}`, `--val-size=${VALUE_BYTES}`];
 const RANGE = ["range", keyOf(0).toString()];
 const WARMUP = { connections: 10, inFlight: 100, warmupMs: scaled(700), measureMs: 0 };
-const TOOL = process.env.ETCD_BENCHMARK ?? buildTool();
+const TOOL = process.env.LOAD_GENERATOR ?? buildTool();
 
 const single = await interleaved(ROUNDS, (kind) =>
   withServer(kind, async (server) => {
@@ -96,7 +96,7 @@ function buildTool(): string {
     go("build", "-o", program, PACKAGE);
     return program;
   } catch (cause) {
-    throw new Error("etcd's `benchmark` tool cannot be built: install Go, or set ETCD_BENCHMARK to its path", {
+    throw new Error("etcd's `benchmark` tool cannot be built: install Go, or set LOAD_GENERATOR to its path", {
       cause,
     });
   } finally {

@@ -18,7 +18,7 @@ import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { sleep } from "./closed-loop.ts";
 import { callOnce } from "./connection.ts";
 import { distantPort } from "./latency-proxy.ts";
-import { type Call, NO_FIELDS, PATHS } from "./requests.ts";
+import { type Call, NO_FIELDS, PATHS, randomPut } from "./requests.ts";
 
 export type ServerKind = "etcd" | "before" | "quorate";
 
@@ -142,13 +142,14 @@ export class MeasuredServer extends MemberProcess {
 
   /**
    * Waits until this server has reached the current revision of `leader`. An etcd learner never reports ready, but does
-   * report its revision.
+   * report its revision. After its snapshot it often does not respond until the next write, so it gets a put each time.
    */
   async untilFollowing(leader: MeasuredServer): Promise<void> {
     const { revision } = (await leader.status()).header!;
     while (((await this.status().catch(() => null))?.header?.revision ?? 0) < revision) {
       if (this.hasExited || this.uptimeMs > READY_LIMIT_MS)
         throw new Error(`${this.kind} ${this.name} does not follow: ${this.exitReason}`);
+      if (this.kind === "etcd") await callOnce(leader.port, randomPut());
       await sleep(10 * POLL_MS);
     }
   }
