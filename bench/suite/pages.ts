@@ -6,6 +6,7 @@ import type { ServerKind } from "../load/servers.ts";
 export const HEADLINES: readonly (readonly [string, string])[] = [
   ["put 256 B, 10 connections x 100", "Puts, one member, 1,000 in flight"],
   ["three members: put 256 B, 10 connections x 100", "Puts, three members, 1,000 in flight"],
+  ["etcd's tool: put 256 B, 10 connections x 100", "Puts from etcd's `benchmark` tool, one member"],
   ["put 256 B, 1 client", "Puts of one client"],
   ["range one key, linearizable, 10 connections x 100", "Linearizable reads, 1,000 in flight"],
   ["pod updates, 12 kB, 10 connections x 10", "Kubernetes pod updates"],
