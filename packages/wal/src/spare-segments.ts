@@ -276,7 +276,8 @@ export class SpareSegments {
     file.close();
     this.#step = { spare: null, changesDirectory: true };
     this.#disk.removeInBackground(path, (error) => {
-      if (error === null) return this.#syncName(path, null);
+      // An operator may have deleted the spare to make space.
+      if (error === null || (error as NodeJS.ErrnoException).code === "ENOENT") return this.#syncName(path, null);
       this.#failure = diskError("remove", path, error);
       this.#stepDone();
     });

@@ -7,6 +7,7 @@ import { Entry, EntryType, index, term } from "@quorate/raft";
 import { BatchWriter } from "./batch-writer.ts";
 import { ENTRY_BYTES_MAX, PAGE_BYTES } from "./format.ts";
 import type { SnapshotMark } from "./records.ts";
+import { systemError } from "./testing/sim-disk.ts";
 import {
   createWal,
   DIRECTORY,
@@ -411,6 +412,24 @@ test("an idle WAL deletes all spare segments but one in the background, unless t
   assert.equal(segments(), 5, "a WAL in use recycles its segments");
   disk.crash();
   assert.equal(openWal(disk).replay.lastIndex, last);
+});
+
+test("trimming tolerates a spare segment that is already deleted, and throws any other error at the next call", () => {
+  for (const code of ["ENOENT", "EIO"]) {
+    const disk = newDisk(18);
+    const wal = createWal(disk);
+    let last = 0;
+    while (last < (4 * SEGMENT_BYTES) / 512) save(disk, wal, [entry(++last, 1, 400)], hardState(1, last));
+    finish(disk, (done) => wal.saveSnapshotMark(mark(last), null, done));
+    wal.release(index(last));
+    disk.runPending();
+    if (code === "ENOENT") disk.remove(disk.paths().sort().at(-1)!);
+    else disk.onCall = (call) => (call === "remove" ? systemError(code, call, DIRECTORY) : null);
+    wal.trimSpares();
+    disk.runPending();
+    if (code === "ENOENT") save(disk, wal, [entry(++last, 1, 400)], hardState(1, last));
+    else assert.throws(() => wal.trimSpares(), /EIO/);
+  }
 });
 
 test("the next segment is ready before it is needed, without a timer", () => {

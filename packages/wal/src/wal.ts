@@ -223,14 +223,15 @@ export class Wal {
 
   /**
    * Deletes all spare segments but one, in the background. Call when the WAL has been idle for a while. A disk error
-   * makes the WAL unusable, and the next save throws that error.
+   * makes the WAL unusable, and this or a later call throws it.
    */
   trimSpares(): void {
-    if (this.#isClosed || this.failure !== null) return;
+    if (this.#isClosed) return;
+    if (this.failure !== null) throw this.failure;
     try {
       this.#spares.trim();
     } catch (error) {
-      this.#fail(error);
+      throw this.#fail(error);
     }
   }
 

@@ -33,6 +33,11 @@ class FakeLog implements WalFile {
     this.calls.push(`release ${upTo}`);
   }
 
+  trimSpares(): void {
+    if (this.refusal !== null) throw this.refusal;
+    this.calls.push("trim");
+  }
+
   end(error: Error | null = null): void {
     const done = this.#done!;
     this.#done = null;
@@ -162,4 +167,13 @@ test("a snapshot replaces the WAL after the current marker write, and later mark
   assert.deepEqual(log.calls.slice(3), ["release 9"]);
   assert.deepEqual(heard, ["marked", "replaced", "late"]);
   assert.equal(writer.markerIndex, 9);
+});
+
+test("a WAL that fails while the member is idle is reported once, without waiting for the next write", () => {
+  const { log, writer, failures } = make();
+  writer.trimSpares();
+  log.refusal = new Error("cannot remove a spare segment");
+  writer.trimSpares();
+  writer.trimSpares();
+  assert.deepEqual([log.calls, failures], [["trim"], ["cannot remove a spare segment"]]);
 });

@@ -396,7 +396,7 @@ type Done = (error: Error | null) => void;
 /** The methods of Wal that WalWriter uses. */
 export type WalFile = Pick<
   Wal,
-  "save" | "saveSnapshotMark" | "replaceWithSnapshot" | "release" | "writesDone" | "writtenBytes"
+  "save" | "saveSnapshotMark" | "replaceWithSnapshot" | "release" | "trimSpares" | "writesDone" | "writtenBytes"
 >;
 
 interface PendingSave {
@@ -500,6 +500,14 @@ export class WalWriter implements DurableLog {
         this.#wal.replaceWithSnapshot(marker, hardState, (error) => this.#markerWritten(marker, done, error)),
       );
     });
+  }
+
+  /**
+   * Lets the WAL delete its surplus spare segments, unless a write is in progress. Call repeatedly while the member is
+   * idle: the next call reports a deletion that has failed.
+   */
+  trimSpares(): void {
+    if (!this.#isBusy) this.#attempt(() => this.#wal.trimSpares());
   }
 
   /** Calls back when no write is in progress or pending. */

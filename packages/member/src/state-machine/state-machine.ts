@@ -341,7 +341,7 @@ export class StateMachine {
     if (this.#isAbandoned || nowMs - lastFlushMs <= STORAGE_IDLE_AFTER_MS) return false;
     // Storage ignores this call while it is still reclaiming disk space, so repeat the call at every idle check.
     this.backend.storage.releaseIdleResources();
-    this.#deps.wal.trimSpares();
+    this.#deps.walWriter.trimSpares();
     if (lastFlushMs === this.#idleSinceMs || nowMs - lastFlushMs <= IDLE_AFTER_MS) return false;
     this.#idleSinceMs = lastFlushMs;
     return true;
