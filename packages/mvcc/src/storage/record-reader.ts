@@ -129,6 +129,8 @@ export class RecordReader {
   /** Implements Storage.scanRecords. */
   scan(main: number, sub: number, visitor: RecordVisitor): void {
     const { files } = this.#catalog;
+    // A scan of all records also checks them for bit rot, which a copy in memory would hide.
+    if (main === 0) this.discardReadAhead();
     for (let i = this.#catalog.find(main, sub); i < files.length; i++) {
       if (!this.scanFile(files[i]!, main, sub, visitor)) return;
     }

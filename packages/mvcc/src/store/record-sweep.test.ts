@@ -143,3 +143,12 @@ test("a compaction detects bit rot in a block that the previous compaction has r
   it.storages.flip(path, it.storages.disk.contents(path).length - 120_000);
   await assert.rejects(it.compact(), StorageCorruptError);
 });
+
+test("a compaction detects bit rot in a block that the event loop has read ahead", async () => {
+  const it = open(64 * 1024 * 1024);
+  it.store.put(put("k", LARGE));
+  await it.compact();
+  const path = it.storages.files()[0]!;
+  it.storages.flip(path, it.storages.disk.contents(path).length - 20);
+  await assert.rejects(it.compact(), StorageCorruptError);
+});

@@ -11,7 +11,8 @@
  * From the first record that this cannot decide, such as an unflushed or corrupt one, it reads the records itself.
  *
  * Invariants:
- * - Every stored block up to the compact revision is read and verified, so a compaction also detects bit rot.
+ * - Every stored block up to the compact revision is read and verified, so a compaction also detects bit rot. A file's
+ *   compression dictionary is verified only when it is loaded.
  * - Both ways keep, drop and hash the same records, in the same order.
  */
 import { NO_BYTES, quoted } from "@quorate/platform";
