@@ -100,6 +100,24 @@ test("the heap may triple only under sustained load, and with ample memory", () 
   assert.ok(!heap.mayGrow);
 });
 
+test("ten seconds after a busy period, its garbage is collected and trimmed once, although a few writes continue", () => {
+  const heap = heapWith({ busy: 0.9 });
+  const pacer = new GarbagePacer(heap, 16_384 * MIB);
+  for (let i = 0; i < 100; i++) {
+    heap.youngBytes += 7 * MIB;
+    pacer.check();
+  }
+  heap.oldGarbageBytes = 3 * MIB;
+  heap.youngBytes = 0;
+  const trickle = (durationMs: number): number[] => {
+    for (let passedMs = 0; passedMs < durationMs; passedMs += pacer.check()) heap.youngBytes += 1000;
+    return [heap.fullCollections, heap.trims, heap.oldGarbageBytes / MIB];
+  };
+  assert.deepEqual(trickle(9000), [0, 0, 3]);
+  assert.deepEqual(trickle(2000), [1, 1, 0]);
+  assert.deepEqual(trickle(60_000), [1, 1, 0]);
+});
+
 test("a heap of many objects is collected only for a comparable amount of garbage", () => {
   assert.equal(heapWith({ objectBytes: 400 * MIB }).run(0.25).fullCollections, 1);
 });

@@ -10,6 +10,7 @@
  *   memory is short.
  * - After an idle period, V8 keeps the heap small, and runs several full collections a second under load. So once the
  *   load has outlasted a burst, the heap may triple between two of them, unless memory is short.
+ * - When a busy period is over, one more full collection frees what it left behind, even if a few writes continue.
  * - The gaps between live buffers stay resident. While the loop has time to spare, they are trimmed now and then.
  *
  * The sizes were chosen with bench/cluster-memory.ts, bench/pods.ts and bench/node-leases.ts.
@@ -59,6 +60,9 @@ const TRIM_EVERY_COLLECTIONS = 3;
 /** Memory is short when old buffers have grown by this share of the memory limit. A heap of that size may not triple. */
 const LIMIT_SHARE = 1 / 8;
 
+/** A busy period is over when the event loop has had time to spare for this long. */
+const CALM_MS = 10_000;
+
 /** The heap is checked often while more than {@link QUIET_BYTES} are allocated between two checks. */
 const ACTIVE_INTERVAL_MS = 20;
 const QUIET_INTERVAL_MS = 250;
@@ -83,6 +87,8 @@ export class GarbagePacer {
   #busyYoungCollections = 0;
   /** The number of full collections since the event loop last had time to spare. */
   #busyFullCollections = 0;
+  /** The time since the last young collection of a busy event loop; null if its garbage has been released. */
+  #calmMs: number | null = null;
   #lastTotalBytes = 0;
   #quietChecks = 0;
 
@@ -110,15 +116,23 @@ export class GarbagePacer {
     const mayGrow = this.#busyYoungCollections >= SUSTAINED_COLLECTIONS && totalBytes < this.#limitBytes * LIMIT_SHARE;
     if (mayGrow !== this.#isGrowthAllowed) this.#heap.allowGrowth(mayGrow);
     this.#isGrowthAllowed = mayGrow;
-    return isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
+    const delayMs = isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
+    if (this.#calmMs !== null) this.#calmMs += delayMs;
+    if (this.#calmMs !== null && this.#calmMs >= CALM_MS && !this.#isCollecting) {
+      this.#calmMs = null;
+      this.#startFullCollection(() => this.#heap.trim());
+    }
+    return delayMs;
   }
 
   #collect(): void {
     this.#heap.collectYoung();
     this.#isBusy = this.#heap.busyShare() >= BUSY_SHARE_MAX;
     this.#busyYoungCollections = this.#isBusy ? this.#busyYoungCollections + 1 : 0;
-    if (this.#isBusy) this.#spareCollections = 0;
-    else {
+    if (this.#isBusy) {
+      this.#spareCollections = 0;
+      this.#calmMs = 0;
+    } else {
       this.#busyFullCollections = 0;
       if (++this.#spareCollections % TRIM_EVERY_COLLECTIONS === 0) this.#heap.trim();
     }
@@ -135,12 +149,13 @@ export class GarbagePacer {
     return this.#busyFullCollections < BURST_COLLECTIONS || grownBytes >= this.#limitBytes * LIMIT_SHARE;
   }
 
-  #startFullCollection(): void {
+  #startFullCollection(done?: () => void): void {
     this.#isCollecting = true;
     this.#busyFullCollections++;
     this.#heap.startFullCollection(() => {
       this.#isCollecting = false;
       this.#liveBufferBytes = Number.POSITIVE_INFINITY;
+      done?.();
     });
   }
 }
