@@ -46,8 +46,8 @@ test("rolling the WAL over, flushing, compacting and checkpointing never block t
   await until("WAL segments are released", () => readdirSync(join(member, "wal")).sort()[0]! > "0000000000000003");
 
   assert.ok(atStart > 0, "the calls that create the WAL are reported");
-  // The other files directly in the member directory change only on rare events, which may follow a start at any time.
-  const isRare = (line: string): boolean => /\/member(\/(?!wal|db|index)[^/]+)?$/.test(line);
+  // These files change only on rare events, which may follow a start at any time.
+  const isRare = (line: string): boolean => /\/member(\/(identity|owner|roster\.json)(\.new|\.tmp)?)?$/.test(line);
   assert.deepEqual(
     blocking()
       .slice(atStart)
