@@ -36,7 +36,7 @@ export async function compareThroughput(shape: Shape, { isFilled }: { isFilled: 
   });
 }
 
-/** Measures throughput. For a single client, the result is the inverse of the median latency. */
+/** Measures the calls completed per second. */
 export async function measureThroughput(
   { connections = 10, inFlight = 100, isTls = false, isLong = false, next }: Shape,
   port: number | readonly number[],
@@ -47,5 +47,5 @@ export async function measureThroughput(
   if (isOneClient) await closedLoop({ port, connections: 10, inFlight: 10, isTls, ...SHORT, measureMs: 0, next });
   const options = { port, connections, inFlight, isTls, ...(isLong ? LONG : SHORT), server, next };
   const { perSecond, p50Ms, p99Ms, cpuMicrosPerCall } = await closedLoop(options);
-  return { value: isOneClient ? 1000 / p50Ms : perSecond, unit: "/s", p50Ms, p99Ms, cpuMicrosPerCall };
+  return { value: perSecond, unit: "/s", p50Ms, p99Ms, cpuMicrosPerCall };
 }
