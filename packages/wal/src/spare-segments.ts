@@ -189,6 +189,11 @@ export class SpareSegments {
       else this.#resize(spare, sizeBytes);
       return null;
     }
+    // A spare looks useless to an operator who needs space. Writes to a deleted one would succeed, and vanish at a restart.
+    if (!this.#disk.exists(spare.file.path)) {
+      this.#failure = new WalIoError("continue in", spare.file.path, new Error("another program has deleted the file"));
+      throw this.#failure;
+    }
     this.#spares.shift();
     this.#nextSequence++;
     this.#usedBytes = 0;
@@ -276,7 +281,6 @@ export class SpareSegments {
     file.close();
     this.#step = { spare: null, changesDirectory: true };
     this.#disk.removeInBackground(path, (error) => {
-      // An operator may have deleted the spare to make space.
       if (error === null || (error as NodeJS.ErrnoException).code === "ENOENT") return this.#syncName(path, null);
       this.#failure = diskError("remove", path, error);
       this.#stepDone();

@@ -432,6 +432,28 @@ test("trimming tolerates a spare segment that is already deleted, and throws any
   }
 });
 
+test("a WAL acknowledges nothing in a spare segment that another program has deleted, and reopens whole", () => {
+  for (const spares of [1, 3]) {
+    const disk = newDisk(19);
+    const wal = createWal(disk);
+    let last = 0;
+    const append = (): void => {
+      save(disk, wal, [entry(last + 1, 1, 400)], hardState(1, last + 1));
+      last++;
+    };
+    while (last < ((spares - 0.5) * SEGMENT_BYTES) / 512) append();
+    finish(disk, (done) => wal.saveSnapshotMark(mark(last), null, done));
+    wal.release(index(last));
+    disk.runPending();
+    disk.remove(disk.paths().sort().at(-spares)!);
+    assert.throws(() => {
+      for (let i = 0; i < SEGMENT_BYTES / 512; i++) append();
+    }, /another program has deleted the file/);
+    disk.kill();
+    assert.equal(openWal(disk).replay.lastIndex, last);
+  }
+});
+
 test("the next segment is ready before it is needed, without a timer", () => {
   const disk = newDisk(16);
   const wal = createWal(disk, 65_536);
