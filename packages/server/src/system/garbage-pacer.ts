@@ -61,7 +61,7 @@ const TRIM_EVERY_COLLECTIONS = 3;
 const LIMIT_SHARE = 1 / 8;
 
 /** A busy period is over when the event loop has had time to spare for this long. */
-const CALM_MS = 10_000;
+const BUSY_PERIOD_END_MS = 10_000;
 
 /** The heap is checked often while more than {@link QUIET_BYTES} are allocated between two checks. */
 const ACTIVE_INTERVAL_MS = 20;
@@ -88,7 +88,7 @@ export class GarbagePacer {
   /** The number of full collections since the event loop last had time to spare. */
   #busyFullCollections = 0;
   /** The time since the last young collection of a busy event loop; null if its garbage has been released. */
-  #calmMs: number | null = null;
+  #sinceBusyMs: number | null = null;
   #lastTotalBytes = 0;
   #quietChecks = 0;
 
@@ -117,12 +117,16 @@ export class GarbagePacer {
     if (mayGrow !== this.#isGrowthAllowed) this.#heap.allowGrowth(mayGrow);
     this.#isGrowthAllowed = mayGrow;
     const delayMs = isActive ? ACTIVE_INTERVAL_MS : QUIET_INTERVAL_MS;
-    if (this.#calmMs !== null) this.#calmMs += delayMs;
-    if (this.#calmMs !== null && this.#calmMs >= CALM_MS && !this.#isCollecting) {
-      this.#calmMs = null;
-      this.#startFullCollection(() => this.#heap.trim());
-    }
+    this.#releaseAfterBusyPeriod(delayMs);
     return delayMs;
+  }
+
+  #releaseAfterBusyPeriod(elapsedMs: number): void {
+    if (this.#sinceBusyMs === null) return;
+    this.#sinceBusyMs += elapsedMs;
+    if (this.#sinceBusyMs < BUSY_PERIOD_END_MS || this.#isCollecting) return;
+    this.#sinceBusyMs = null;
+    this.#startFullCollection(() => this.#heap.trim());
   }
 
   #collect(): void {
@@ -131,7 +135,7 @@ export class GarbagePacer {
     this.#busyYoungCollections = this.#isBusy ? this.#busyYoungCollections + 1 : 0;
     if (this.#isBusy) {
       this.#spareCollections = 0;
-      this.#calmMs = 0;
+      this.#sinceBusyMs = 0;
     } else {
       this.#busyFullCollections = 0;
       if (++this.#spareCollections % TRIM_EVERY_COLLECTIONS === 0) this.#heap.trim();
