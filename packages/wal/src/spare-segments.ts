@@ -189,9 +189,10 @@ export class SpareSegments {
       else this.#resize(spare, sizeBytes);
       return null;
     }
-    // A spare looks useless to an operator who needs space. Writes to a deleted one would succeed, and vanish at a restart.
+    // An operator who needs space may have deleted the spare segment. Writes to its open file would succeed, and would
+    // be lost at the next start.
     if (!this.#disk.exists(spare.file.path)) {
-      this.#failure = new WalIoError("continue in", spare.file.path, new Error("another program has deleted the file"));
+      this.#failure = new WalIoError("continue in", spare.file.path, new Error("the file is deleted or inaccessible"));
       throw this.#failure;
     }
     this.#spares.shift();
@@ -274,7 +275,7 @@ export class SpareSegments {
     return path !== null;
   }
 
-  /** Starts deleting the newest spare segment. */
+  /** Starts deleting the newest spare segment. It holds no data, so it is no failure if the file is already gone. */
   #removeNewest(): void {
     const { file } = this.#spares.pop()!;
     const { path } = file;

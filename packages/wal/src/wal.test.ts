@@ -448,7 +448,7 @@ test("a WAL acknowledges nothing in a spare segment that another program has del
     disk.remove(disk.paths().sort().at(-spares)!);
     assert.throws(() => {
       for (let i = 0; i < SEGMENT_BYTES / 512; i++) append();
-    }, /another program has deleted the file/);
+    }, /the file is deleted or inaccessible/);
     disk.kill();
     assert.equal(openWal(disk).replay.lastIndex, last);
   }
