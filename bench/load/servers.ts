@@ -142,7 +142,8 @@ export class MeasuredServer extends MemberProcess {
 
   /**
    * Waits until this server has reached the current revision of `leader`. An etcd learner never reports ready, but does
-   * report its revision. After its snapshot it often does not respond until the next write, so it gets a put each time.
+   * report its revision. After its snapshot the learner often does not respond until the next write, so etcd's leader
+   * gets a put before each retry.
    */
   async untilFollowing(leader: MeasuredServer): Promise<void> {
     const { revision } = (await leader.status()).header!;
