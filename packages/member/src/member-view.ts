@@ -81,6 +81,7 @@ export interface MemberView {
     | "read"
     | "savingSinceMs"
     | "term"
+    | "witnessStatus"
   >;
   /** Proposes writes to Raft and reports their results. */
   readonly proposals: Pick<Proposals, "count" | "propose" | "proposeChange">;

@@ -11,6 +11,7 @@
  *   SnapshotInstallation, OutgoingSnapshots   snapshots from the leader and to followers
  *   ReplicationSender, Upstream               the member's and the observer's side of the replication streams
  *   VolumeMonitor, DiskSpaceGuard             the free disk space of this member, and on the leader that of all voters
+ *   WitnessManager                            connects Consensus to the witness, if the cluster has one
  *   Publisher                                 publishes the member's name and client URLs to the cluster
  *
  * Services use a member as a {@link MemberView}; only the hosting process calls `start`, `prepareStop` and `stop`.
@@ -62,6 +63,7 @@ import { MemberHalted } from "./state-machine/corruption-tracker.ts";
 import { LargestPrefixes } from "./state-machine/largest-prefixes.ts";
 import { StateMachine, type StateMachineCallbacks } from "./state-machine/state-machine.ts";
 import { VolumeMonitor } from "./volumes/volume-monitor.ts";
+import { type OpenWitness, WitnessManager } from "./witness-manager.ts";
 
 export interface MemberCallbacks {
   /** Sends the responses written since the last call. */
@@ -97,6 +99,8 @@ export interface PeerDeps {
   readonly fetchVersions: FetchVersions;
   /** The connections to the cluster's members, which an observer (a read replica) uses instead of `network`. */
   readonly upstream?: UpstreamLink | undefined;
+  /** Opens the storage of a witness. By default, the member cannot reach one. */
+  readonly openWitness?: OpenWitness | undefined;
 }
 
 const SWEEP_MS = 500;
@@ -144,6 +148,7 @@ export class Member implements MemberView {
   readonly #failover: FastFailover;
   readonly #installation: SnapshotInstallation;
   readonly #publisher: Publisher;
+  readonly #witness: WitnessManager;
   readonly #autoCompactor: AutoCompactor | null;
   readonly #retentionCompactor: RetentionCompactor | null;
   readonly #intervals: Intervals;
@@ -347,6 +352,8 @@ export class Member implements MemberView {
             },
             options,
           );
+    const openWitness = resources.isObserver ? undefined : peerDeps.openWitness;
+    this.#witness = new WitnessManager({ memberId, network: this.network, state, consensus, proposals, openWitness }, options);
     this.#publisher = new Publisher(
       { ...options, memberId },
       {
@@ -383,6 +390,7 @@ export class Member implements MemberView {
     const { heartbeatMs, electionTicks, advanceFirstElection, downgradeCheckMs, tokens } = this.options;
     this.volumes.start(this.walWriter.markerIndex);
     this.#peers.begin(this.#initialPeers);
+    this.#witness.membershipChanged();
     this.#intervals.every(heartbeatMs, () => this.#tick());
     this.#intervals.every(SWEEP_MS, () => this.#sweep());
     this.#intervals.every(REPLAY_MS, () => this.watchReplay.begin());
@@ -522,7 +530,10 @@ export class Member implements MemberView {
     return {
       entryApplied: (idHigh, idLow, outcome) => this.proposals.entryApplied(idHigh, idLow, outcome),
       applyConfChange: (change) => this.consensus.applyConfChange(change),
-      membershipChanged: (change) => this.#peers.changed(change),
+      membershipChanged: (change) => {
+        this.#peers.changed(change);
+        this.#witness.membershipChanged();
+      },
       clusterVersionSet: (version) => this.#clusterVersionSet(version),
       termBegan: (term) => {
         this.proposals.termBegan(term);
@@ -572,6 +583,7 @@ export class Member implements MemberView {
     const { membership } = this.state;
     this.proposals.stateReplaced();
     this.#peers.replaced(old);
+    this.#witness.membershipChanged();
     // The entries that the snapshot covers may have invalidated any user's credentials.
     this.#dropCredentials(null);
     this.#permissionsChanged();
@@ -651,6 +663,7 @@ export class Member implements MemberView {
     this.appliedIndexWaiters.expire();
     this.staleness.tick();
     this.leaderWaits.tick();
+    this.#witness.tick();
     if (!this.#peers.isRemoved) return;
     // A removed member receives no more entries. Fail client requests now instead of at exit, so that clients move to
     // other members.

@@ -172,6 +172,11 @@ export class PeerManager {
         this.#disconnectRemoved(change.id);
         this.#callbacks.gone(change.id, "was removed");
         return;
+      case "addWitness":
+        this.#logChange("added witness", { "witness-id": idText(change.witness.id) });
+        return;
+      case "updateWitness":
+        return;
       default:
         change satisfies never;
     }

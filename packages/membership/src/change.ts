@@ -7,6 +7,8 @@
  *   promote         AddNode                  {"id":N,"peerURLs":null,"isPromote":true}
  *   updatePeerUrls  UpdateNode               {"id":N,"peerURLs":[..]}
  *   remove          RemoveNode               none
+ *   addWitness      AddNode                  see witness.ts
+ *   updateWitness   UpdateNode               the same
  *
  * A member proposes the result of {@link encodeChange}. Every applier decodes it with {@link decodeChange}, checks it
  * with `Membership.validate`, and applies it unless it is rejected.
@@ -19,14 +21,19 @@
  * added voter never starts.
  */
 import { decodeChangeContext, encodeMember, encodePromotion, MalformedMember, type Member } from "./member-json.ts";
+import { decodeWitness, encodeWitness, type Witness } from "./witness.ts";
 
 export type MembershipChange =
   /** Adds a voter or a learner. */
   | { readonly kind: "add"; readonly member: Member }
   /** Promotes a learner to a voter. */
   | { readonly kind: "promote"; readonly id: bigint }
+  /** Removes a member or the witness. */
   | { readonly kind: "remove"; readonly id: bigint }
-  | { readonly kind: "updatePeerUrls"; readonly id: bigint; readonly peerUrls: readonly string[] };
+  | { readonly kind: "updatePeerUrls"; readonly id: bigint; readonly peerUrls: readonly string[] }
+  | { readonly kind: "addWitness"; readonly witness: Witness }
+  /** Raises the witness's `sequence`. The other fields keep their values. */
+  | { readonly kind: "updateWitness"; readonly witness: Witness };
 
 /** A copy of raftpb's ConfChangeType, because this package must not import the raft package. */
 const WireType = { AddNode: 0, RemoveNode: 1, UpdateNode: 2, AddLearnerNode: 3 } as const;
@@ -38,8 +45,9 @@ export interface WireChange {
   readonly context: Uint8Array;
 }
 
-/** Returns the ID of the member that the change affects. */
+/** Returns the ID of the member or witness that the change affects. */
 export function subjectOf(change: MembershipChange): bigint {
+  if ("witness" in change) return change.witness.id;
   return change.kind === "add" ? change.member.id : change.id;
 }
 
@@ -57,6 +65,11 @@ export function encodeChange(change: MembershipChange): WireChange {
       const member = { id: change.id, peerUrls: change.peerUrls, isLearner: false, name: "", clientUrls: [] };
       return { type: WireType.UpdateNode, nodeId: change.id, context: Buffer.from(encodeMember(member)) };
     }
+    case "addWitness":
+    case "updateWitness": {
+      const type = change.kind === "addWitness" ? WireType.AddNode : WireType.UpdateNode;
+      return { type, nodeId: change.witness.id, context: Buffer.from(encodeWitness(change.witness)) };
+    }
     default:
       return change satisfies never;
   }
@@ -69,7 +82,15 @@ export function encodeChange(change: MembershipChange): WireChange {
  */
 export function decodeChange({ type, nodeId, context }: WireChange): MembershipChange {
   if (type === WireType.RemoveNode) return { kind: "remove", id: nodeId };
-  const { member, isPromote } = decodeChangeContext(Buffer.from(context).toString());
+  const text = Buffer.from(context).toString();
+  const witness = decodeWitness(text);
+  if (witness !== null) {
+    if (witness.id !== nodeId || type === WireType.AddLearnerNode) {
+      throw new MalformedMember(`raft and the context disagree about witness ${nodeId.toString(16)}`);
+    }
+    return { kind: type === WireType.AddNode ? "addWitness" : "updateWitness", witness };
+  }
+  const { member, isPromote } = decodeChangeContext(text);
   if (member.id !== nodeId) {
     throw new MalformedMember(`change of member ${nodeId.toString(16)} describes member ${member.id.toString(16)}`);
   }

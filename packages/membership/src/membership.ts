@@ -10,6 +10,7 @@
  * - the in-memory state matches the tables, and changes only through `load` and applied entries;
  * - the ID of a removed member is kept forever and never reused: a new member with that ID would not know how the old
  *   one voted;
+ * - there is at most one witness, and at least one voting member beside it;
  * - no peer URL belongs to two members;
  * - whether a change is rejected depends only on this state, the change and `maxLearners`, so all members reach the
  *   same decision.
@@ -20,6 +21,7 @@ import { subjectOf } from "./change.ts";
 import { decodeDowngrade, encodeDowngrade } from "./cluster-version.ts";
 import { ascending, idText } from "./member-id.ts";
 import { decodeMember, encodeMember, type Member } from "./member-json.ts";
+import { decodeWitness, encodeWitness, type Witness } from "./witness.ts";
 
 /** The database tables that store the membership. A null value deletes the row. */
 export interface MembershipTables {
@@ -45,6 +47,7 @@ export class Membership {
   readonly #tables: MembershipTables;
   readonly #members = new Map<bigint, Member>();
   readonly #removed = new Set<bigint>();
+  #witness: Witness | null = null;
   #clusterVersion: string | null = null;
   #downgradeTarget: string | null = null;
 
@@ -60,10 +63,17 @@ export class Membership {
   load(): void {
     this.#members.clear();
     this.#removed.clear();
+    this.#witness = null;
     this.#clusterVersion = null;
     this.#downgradeTarget = null;
     this.#tables.scan("members", (_key, value) => {
-      const member = decodeMember(Buffer.from(value).toString());
+      const text = Buffer.from(value).toString();
+      const witness = decodeWitness(text);
+      if (witness !== null) {
+        this.#witness = witness;
+        return;
+      }
+      const member = decodeMember(text);
       this.#members.set(member.id, member);
     });
     this.#tables.scan("members_removed", (key) => {
@@ -83,6 +93,11 @@ export class Membership {
   /** The target version of the downgrade in progress; null if there is none. */
   get downgradeTarget(): string | null {
     return this.#downgradeTarget;
+  }
+
+  /** The cluster's witness, or null. It votes in Raft, but is not among {@link members} or {@link voters}. */
+  get witness(): Witness | null {
+    return this.#witness;
   }
 
   member(id: bigint): Member | undefined {
@@ -120,6 +135,10 @@ export class Membership {
   validate(change: MembershipChange, maxLearners: number): ChangeRefusal | null {
     const id = subjectOf(change);
     if (this.#removed.has(id)) return "MemberNotFound";
+    if (id === this.#witness?.id) {
+      if (change.kind === "remove" || change.kind === "updateWitness") return null;
+      if (change.kind === "add") return "MemberExists";
+    }
     const present = this.#members.get(id);
     switch (change.kind) {
       case "add":
@@ -137,6 +156,13 @@ export class Membership {
       case "updatePeerUrls":
         if (present === undefined) return "MemberNotFound";
         return this.#isTaken(change.peerUrls, id) ? "PeerUrlExists" : null;
+      case "addWitness": {
+        if (present !== undefined || this.#witness !== null) return "MemberExists";
+        const { length } = this.voters();
+        return length === change.witness.voterCount && length % 2 === 0 ? null : "NotEnoughStartedMembers";
+      }
+      case "updateWitness":
+        return "MemberNotFound";
       default:
         return change satisfies never;
     }
@@ -145,10 +171,11 @@ export class Membership {
   /**
    * Returns the membership as it will be once these changes are applied. This object and its tables are not modified.
    */
-  after(changes: readonly MembershipChange[], maxLearners: number): Pick<Membership, "members" | "isRemoved"> {
+  after(changes: readonly MembershipChange[], maxLearners: number): Pick<Membership, "members" | "isRemoved" | "witness"> {
     const future = new Membership(this.clusterId, { put: () => {}, scan: () => {} });
     for (const [id, member] of this.#members) future.#members.set(id, member);
     for (const id of this.#removed) future.#removed.add(id);
+    future.#witness = this.#witness;
     for (const change of changes) if (future.validate(change, maxLearners) === null) future.apply(change);
     return future;
   }
@@ -164,6 +191,13 @@ export class Membership {
         return this.remove(change.id);
       case "updatePeerUrls":
         return this.updatePeerUrls(change.id, change.peerUrls);
+      case "addWitness":
+        return this.#storeWitness(change.witness);
+      case "updateWitness": {
+        const witness = this.#witness;
+        assert(witness !== null, "a witness that is updated is there");
+        return this.#storeWitness({ ...witness, sequence: Math.max(witness.sequence, change.witness.sequence) });
+      }
       default:
         return change satisfies never;
     }
@@ -176,7 +210,8 @@ export class Membership {
   }
 
   remove(id: bigint): void {
-    assert(this.#members.delete(id), "a member that is removed was there");
+    if (id === this.#witness?.id) this.#witness = null;
+    else assert(this.#members.delete(id), "a member that is removed was there");
     this.#removed.add(id);
     const key = Buffer.from(idText(id));
     this.#tables.put("members", key, null);
@@ -221,6 +256,11 @@ export class Membership {
       if (member.id !== byOtherThan && member.peerUrls.some((url) => peerUrls.includes(url))) return true;
     }
     return false;
+  }
+
+  #storeWitness(witness: Witness): void {
+    this.#witness = witness;
+    this.#tables.put("members", Buffer.from(idText(witness.id)), Buffer.from(encodeWitness(witness)));
   }
 
   #store(member: Member): void {

@@ -73,3 +73,6 @@ export {
   type Term,
   term,
 } from "./types.ts";
+export { type WitnessOptions, WitnessProxy, type WitnessStatus } from "./witness/proxy.ts";
+export { newWitnessRecord, type WitnessRecord } from "./witness/record.ts";
+export type { WitnessStorage } from "./witness/storage-client.ts";

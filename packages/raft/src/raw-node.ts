@@ -30,7 +30,7 @@
 
 import { assert } from "@quorate/platform";
 import { checkMessage } from "./check-message.ts";
-import { encodeConfChange, encodeConfChangeV2 } from "./codec.ts";
+import { confChangeOf, encodeConfChange, encodeConfChangeV2 } from "./codec.ts";
 import type { RaftConfig } from "./config.ts";
 import { LocalMessageFromPeer, ProposalDropped, UnknownPeer } from "./errors.ts";
 import type { SameData } from "./log.ts";
@@ -49,7 +49,9 @@ import {
 import type { ProgressState } from "./progress.ts";
 import { Raft, type ReadState, Role } from "./raft.ts";
 import {
+  asV2,
   type ConfChange,
+  ConfChangeType,
   type ConfChangeV2,
   type ConfState,
   Entry,
@@ -226,6 +228,29 @@ export class RawNode {
   /** True if this node leads, and accepts no configuration change until it has applied more entries. */
   get hasPendingConfChange(): boolean {
     return this.#raft.hasPendingConfChange;
+  }
+
+  /** True if this node leads, and its log holds a change that removes it and is not applied yet. */
+  get hasOwnRemovalPending(): boolean {
+    const { id, raftLog, hasPendingConfChange } = this.#raft;
+    if (!hasPendingConfChange) return false;
+    const first = Math.max(raftLog.applied + 1, raftLog.firstIndex()) as Index;
+    const unapplied = raftLog.entriesFrom(first, Number.POSITIVE_INFINITY);
+    assert(unapplied !== undefined, "the entries from the first index on are not compacted");
+    return unapplied
+      .filter(({ type }) => type !== EntryType.Normal)
+      .flatMap((entry) => asV2(confChangeOf(entry)).changes)
+      .some(({ type, nodeId }) => type === ConfChangeType.RemoveNode && nodeId === id);
+  }
+
+  /** The voters, sorted by ID. In a joint configuration, these are the incoming voters. */
+  get voters(): readonly NodeId[] {
+    return this.#raft.tracker.config.voters;
+  }
+
+  /** On a leader, returns the index up to which node `id` has acknowledged the log as durable; 0 for an unknown node. */
+  matchOf(id: NodeId): Index {
+    return this.#raft.tracker.ackedIndex(id) ?? (0 as Index);
   }
 
   /** Advances the logical clock by one tick. All timeouts are configured in ticks. */

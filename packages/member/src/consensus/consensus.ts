@@ -54,6 +54,9 @@ import {
   type Status,
   type Term,
   UnknownPeer,
+  type WitnessOptions,
+  WitnessProxy,
+  type WitnessStatus,
 } from "@quorate/raft";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import { ApplyQueue } from "./apply-queue.ts";
@@ -102,6 +105,7 @@ export class Consensus {
   readonly #inbox: PeerInbox;
   readonly #outbox: PeerOutbox;
 
+  #witness: WitnessProxy | null = null;
   #isTurnScheduled = false;
   #isInTurn = false;
   #isStopped = false;
@@ -121,7 +125,7 @@ export class Consensus {
     const flush = (): void => this.#callbacks.turnEnded();
     this.#reads = new ReadIndexBatcher({ ...options, requestReadIndex, flush });
     this.#leadershipChecks = new ReadIndexBatcher({ ...options, requestReadIndex, flush });
-    this.#outbox = new PeerOutbox({ ...options, isMuted: () => this.#isStopped || this.#appends.isStalled() });
+    this.#outbox = new PeerOutbox({ ...options, isMuted: () => this.#isStopped || this.#appends.isStalled(), witness: () => this.#witness });
     const applyQueue = new ApplyQueue(
       {
         ...options,
@@ -278,6 +282,17 @@ export class Consensus {
     return confState;
   }
 
+  /** Call when a witness has entered the configuration, and with null when it has left. */
+  setWitness(options: WitnessOptions | null): void {
+    this.#witness?.stop();
+    this.#witness = options === null ? null : new WitnessProxy(this.#raft, options, () => this.#schedule());
+  }
+
+  /** Null if the cluster has no witness. */
+  get witnessStatus(): WitnessStatus | null {
+    return this.#witness?.status ?? null;
+  }
+
   /**
    * Queues a proposal, to be passed to Raft with the other proposals of this event-loop turn. If no leader is known,
    * the proposal waits for an election.
@@ -341,6 +356,7 @@ export class Consensus {
   step(message: Message): void {
     if (this.#isStopped || this.#divergence.rejects(message)) return;
     this.#outbox.commitNotifier.received(message);
+    this.#witness?.received(message);
     if (message.type === MessageType.Heartbeat) checkLogRollback(this.#raft, this.#storage, message);
     if (message.type === MessageType.HeartbeatResp && this.leadsInRaft)
       this.#callbacks.guard().onHeartbeatResponse(message);
@@ -445,9 +461,9 @@ export class Consensus {
     return this.#role;
   }
 
-  /** The replication progress of each member; empty unless this member is the leader. */
+  /** The replication progress of each member, without the witness; empty unless this member is the leader. */
   get progress(): readonly ProgressStatus[] {
-    return this.raftStatus.progress;
+    return this.raftStatus.progress.filter(({ id }) => id !== this.#witness?.id);
   }
 
   get raftStatus(): Status {
@@ -471,6 +487,7 @@ export class Consensus {
     // too, which makes LeaderLease stop trusting this member's leadership.
     if (!this.#appends.isStalled() && !this.#divergence.isPaused) {
       this.#lastTickMs = this.#clock.monotonicMs();
+      this.#witness?.tick();
       this.#raft.tick();
     }
     // While a long-running entry is being applied, waiting reads do not time out. They are served once the entry is
@@ -523,6 +540,7 @@ export class Consensus {
   /** Fails the waiting reads. Nothing is proposed or applied afterwards. */
   stop(): void {
     this.#isStopped = true;
+    this.#witness?.stop();
     this.#proposals.clear();
     this.#inbox.clear();
     this.#reads.stop();
@@ -639,6 +657,7 @@ export class Consensus {
   #stepOwn(response: Message): void {
     try {
       this.#raft.step(response);
+      this.#witness?.acknowledge();
     } catch (error) {
       if (!(error instanceof UnknownPeer)) throw error;
     }

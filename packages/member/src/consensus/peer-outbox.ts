@@ -1,7 +1,7 @@
 /** Queues Raft's messages for peers, and flushes the network only if something was queued. */
 
 import type { Clock, Timers } from "@quorate/platform";
-import { type Message, MessageType, type RawNode } from "@quorate/raft";
+import { type Message, MessageType, type RawNode, type WitnessProxy } from "@quorate/raft";
 import type { ConsensusCallbacks } from "./consensus-callbacks.ts";
 import { CommitNotifier } from "./peer-network.ts";
 
@@ -15,12 +15,15 @@ export interface PeerOutboxDeps {
    * sent.
    */
   readonly isMuted: () => boolean;
+  /** Returns the receiver of the messages for the witness, or null if the cluster has none. */
+  readonly witness: () => WitnessProxy | null;
 }
 
 export class PeerOutbox {
   readonly #raft: PeerOutboxDeps["raft"];
   readonly #callbacks: PeerOutboxDeps["callbacks"];
   readonly #isMuted: () => boolean;
+  readonly #witness: PeerOutboxDeps["witness"];
   readonly #commitNotifier: CommitNotifier;
   /** True if messages were queued on the network since its last flush. */
   #hasSent = false;
@@ -28,10 +31,11 @@ export class PeerOutbox {
   #lastAck: Message | null = null;
   #commitAtLastAck = 0;
 
-  constructor({ raft, clock, timers, callbacks, isMuted }: PeerOutboxDeps) {
+  constructor({ raft, clock, timers, callbacks, isMuted, witness }: PeerOutboxDeps) {
     this.#raft = raft;
     this.#callbacks = callbacks;
     this.#isMuted = isMuted;
+    this.#witness = witness;
     this.#commitNotifier = new CommitNotifier({ clock, timers, send: (message) => this.#sendHeld(message) });
   }
 
@@ -45,6 +49,8 @@ export class PeerOutbox {
    * (CommitNotifier in peer-network.ts).
    */
   send(message: Message): void {
+    const witness = this.#witness();
+    if (witness !== null && message.to === witness.id) return witness.send(message);
     if (this.#commitNotifier.holds(message) || this.#acknowledgesOnlyCommit(message)) return;
     if (message.type === MessageType.HeartbeatResp) this.#callbacks.guard().annotateHeartbeatResponse(message);
     this.#callbacks.send(message);

@@ -74,6 +74,8 @@ interface ForcedStart {
   readonly self: bigint;
   /** All members, including learners, once the whole Raft log is applied. */
   readonly members: readonly Member[];
+  /** The ID of the witness, if there is one once the whole Raft log is applied. */
+  readonly witnessId?: bigint | undefined;
   /** The current term. */
   readonly term: Term;
   /** The index of the last entry in the Raft log. */
@@ -81,13 +83,14 @@ interface ForcedStart {
 }
 
 /**
- * Returns the entries that remove every other member, to be appended as committed. If this member is not a voter, it is
+ * Returns the entries that remove every other member and the witness, to be appended as committed. If this member is not a voter, it is
  * promoted or added first, because a configuration must always have a voter. A member that has to be added gets etcd's
  * placeholder peer URL, which the operator corrects with `member update`.
  */
-export function forcedEntries({ self, members, term, lastIndex }: ForcedStart): Entry[] {
+export function forcedEntries({ self, members, witnessId, term, lastIndex }: ForcedStart): Entry[] {
   const others = members.filter(({ id }) => id !== self).sort((a, b) => ascending(a.id, b.id));
   const changes = others.map(({ id }) => encodeChange({ kind: "remove", id }));
+  if (witnessId !== undefined) changes.push(encodeChange({ kind: "remove", id: witnessId }));
   const own = members.find(({ id }) => id === self);
   if (own === undefined) {
     const member = { id: self, peerUrls: ["http://localhost:2380"], isLearner: false, name: "", clientUrls: [] };
@@ -158,7 +161,8 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
     uncommittedCount: replay.lastIndex - Math.max(saved.commit, flushedIndex),
     state,
   });
-  const entries = forcedEntries({ self: memberId, members, term: at, lastIndex: replay.lastIndex });
+  const witnessId = atEnd.witness?.id;
+  const entries = forcedEntries({ self: memberId, members, witnessId, term: at, lastIndex: replay.lastIndex });
   const last = index(replay.lastIndex + entries.length);
   const hardState: HardState = { term: at, vote: saved.vote, commit: last };
   await new Promise<void>((resolve, reject) => {

@@ -27,3 +27,4 @@ export {
   SimulatedMachine,
   type SimulatedMachineOptions,
 } from "./simulated-machine.ts";
+export { MemoryWitness, type WitnessLink } from "./memory-witness.ts";

@@ -10,7 +10,7 @@ import type { Init, MessageType } from "@quorate/api/messages";
 import { memberIdOf } from "@quorate/membership";
 import { assert, silentLog } from "@quorate/platform";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
-import { type Message, NO_NODE } from "@quorate/raft";
+import { type Message, NO_NODE, newWitnessRecord } from "@quorate/raft";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks } from "../consensus/peer-network.ts";
 import { CorruptionMonitor } from "../corruption/corruption-monitor.ts";
 import type { FetchHash } from "../corruption/hashes.ts";
@@ -21,6 +21,7 @@ import { type LeaderLink, type PeerRequests, renewInOrder } from "../peers/peer-
 import { peerRequestsOf } from "../services/cluster/peer-request-handlers.ts";
 import type { Bootstrap } from "../startup/bootstrap.ts";
 import { MemoryReplicationStream, throttled } from "./memory-replication-stream.ts";
+import { MemoryWitness, type WitnessLink } from "./memory-witness.ts";
 import {
   identityOf,
   type MachineSettings,
@@ -49,6 +50,8 @@ export class ClusterMachine extends SimulatedMachine {
   seeds: readonly string[] = [];
   /** If this machine is an observer (a read replica): the number of databases that it has downloaded from members. */
   fetchCount = 0;
+  /** Replaces this machine's link to witnesses, which responds in the next turn unless the machine is partitioned. */
+  witnessLink: WitnessLink | null = null;
 
   get id(): bigint {
     return this.member.id;
@@ -70,6 +73,7 @@ export class SimulatedCluster {
   readingMs = 0;
   /** Selects the Raft messages to drop. Their sender is notified, as when a connection breaks. */
   isLost: (message: Message) => boolean = () => false;
+  readonly #witnesses = new Map<bigint, MemoryWitness>();
   readonly #latency = new SeededRandom(99);
   readonly #settings: Partial<MachineSettings>;
   readonly #memberOptions: Partial<MemberOptions>;
@@ -131,6 +135,19 @@ export class SimulatedCluster {
       { kind: "observer", memberId, clusterId: membership.clusterId, members, token: "" },
       settings,
     );
+  }
+
+  /** Creates a witness, and runs until the leader has added it. */
+  addWitness(): MemoryWitness {
+    const { state, proposals } = this.leader.member;
+    const id = BigInt(this.#witnesses.size + 1);
+    const stored = new MemoryWitness(newWitnessRecord({ clusterId: state.membership.clusterId, witnessId: id }));
+    this.#witnesses.set(id, stored);
+    const witness = { id, location: "memory", voterCount: state.membership.voters().length, sequence: 0 };
+    proposals.proposeChange({ kind: "addWitness", witness }, { applied: () => {}, failed: () => {} }, null);
+    this.advance(200);
+    assert(state.membership.witness?.id === id, "the witness was added");
+    return stored;
   }
 
   /** The leader among the machines that are not partitioned. */
@@ -260,6 +277,11 @@ export class SimulatedCluster {
         this.platform.nextTurn(() => done(members.map(({ id }) => this.#reached(machine, id)?.serverVersion ?? null)));
       },
       upstream: this.#upstreamOf(machine),
+      openWitness: ({ id }) =>
+        this.#witnesses.get(id)!.storageOver((operation) => {
+          if (machine.witnessLink !== null) machine.witnessLink(operation);
+          else if (!machine.isPartitioned) this.platform.nextTurn(() => operation.execute()());
+        }),
     };
   }
 

@@ -281,12 +281,12 @@ export class Reconfiguration {
     });
   }
 
-  /** Returns the connectivity of every member, including how long the local member has been connected to it. */
+  /** Returns the connectivity of every member and the witness, including how long the local member has been connected to it. */
   #conditions(): MemberConnectivity[] {
     const { membership } = this.#member.state;
     const { network, options, id: ownId } = this.#member;
     const nowMs = options.clock.monotonicMs();
-    return membership.members().map(({ id, isLearner, name }) => {
+    const members = membership.members().map(({ id, isLearner, name }) => {
       const sinceMs = id === ownId ? null : network.activeSinceMs(id);
       return {
         id,
@@ -296,6 +296,9 @@ export class Reconfiguration {
         activeMs: sinceMs === null ? null : nowMs - sinceMs,
       };
     });
+    if (membership.witness === null) return members;
+    const activeMs = this.#member.consensus.witnessStatus?.problem === null ? Number.POSITIVE_INFINITY : null;
+    return [...members, { id: membership.witness.id, isLearner: false, isStarted: true, isSelf: false, activeMs }];
   }
 
   #propose(change: MembershipChange, call: ServerCall | null, done: ChangeDone): void {

@@ -1,0 +1,205 @@
+/**
+ * Responds to one Raft node on behalf of the witness (decision 0017). To Raft, the witness is an ordinary voter that is
+ * silent while the members are a quorum without it.
+ *
+ *   MsgPreVote     ─▶ read the record                  ─▶ MsgPreVoteResp
+ *   MsgVote        ─▶ write the vote                   ─▶ MsgVoteResp
+ *   no quorum      ─▶ write "engaged"                  ─▶ MsgAppResp and MsgHeartbeatResp, without further writes
+ *   a quorum again ─▶ stop responding ─▶ write the last acknowledged index
+ *
+ * Invariants:
+ * - a vote is granted only after the storage has confirmed it;
+ * - the leader gets responses only after the storage has confirmed an engagement in the leader's term, and only until a
+ *   release begins. Reading "engaged" is not enough, because the write of an earlier release may still be in flight;
+ * - only entries that are durable on the leader are acknowledged;
+ * - a leader whose log holds its own removal neither gets responses nor writes the record.
+ */
+import { hex } from "../log-format.ts";
+import { Message, MessageType } from "../message.ts";
+import { Role } from "../raft.ts";
+import type { RawNode } from "../raw-node.ts";
+import type { Index, NodeId, Term } from "../types.ts";
+import { QuorumMonitor } from "./quorum-monitor.ts";
+import { hasAcknowledgedEntries, type WitnessRecord, withLeader, withVote } from "./record.ts";
+import { StorageClient, type StorageClientOptions, type WitnessProblem } from "./storage-client.ts";
+
+export interface WitnessOptions extends StorageClientOptions {
+  /** Returns true if this member has applied the removal of the member `id`. */
+  readonly hasRemoved: (id: NodeId) => boolean;
+}
+
+export interface WitnessStatus {
+  readonly problem: WitnessProblem | null;
+  /** True if this member leads, and commits entries with the witness's acknowledgement. */
+  readonly isEngaged: boolean;
+  /** The highest sequence number of the record that this process has seen. */
+  readonly sequence: number;
+}
+
+/** A leader's use of the witness in one term. "unknown" follows a write that was not confirmed, or a lost record. */
+interface Engagement {
+  readonly term: Term;
+  state: "released" | "unknown" | "engaged";
+}
+
+export class WitnessProxy {
+  readonly id: NodeId;
+  readonly #raft: RawNode;
+  readonly #options: WitnessOptions;
+  readonly #client: StorageClient;
+  readonly #monitor: QuorumMonitor;
+  #engagement: Engagement = { term: 0 as Term, state: "released" };
+  /** The newest MsgPreVote or MsgVote that has no response yet. */
+  #request: Message | null = null;
+  /** The sequence number of the record for which a rejection was last logged. */
+  #loggedSequence = -1;
+
+  /** `wake` is called after a response of the storage, when `raft` may have a Ready. */
+  constructor(raft: RawNode, options: WitnessOptions, wake: () => void) {
+    this.id = options.witnessId;
+    this.#raft = raft;
+    this.#options = options;
+    this.#monitor = new QuorumMonitor(raft, options.witnessId, options.electionTicks);
+    this.#client = new StorageClient(options, () => {
+      this.#advance();
+      wake();
+    });
+  }
+
+  get status(): WitnessStatus {
+    return { problem: this.#client.problem, isEngaged: this.#isEngaged, sequence: this.#client.highestSequence };
+  }
+
+  /** Call before each tick of Raft. */
+  tick(): void {
+    this.#client.tick();
+    this.#monitor.tick();
+    this.#advance();
+  }
+
+  /** Call with each message from a peer. */
+  received(message: Message): void {
+    this.#monitor.received(message);
+  }
+
+  /** Handles a message that Raft addressed to the witness. A MsgVote must wait until the candidate's term is durable. */
+  send(message: Message): void {
+    if (message.type === MessageType.PreVote || message.type === MessageType.Vote) {
+      this.#request = message;
+      // A vote is checked by its compare-and-swap. A pre-vote writes nothing, so it needs a current record.
+      if (message.type === MessageType.PreVote) this.#client.record = null;
+      this.#advance();
+    } else if (message.type === MessageType.Heartbeat && this.#isEngaged) {
+      this.acknowledge();
+      this.#respond(MessageType.HeartbeatResp, { term: message.term, context: message.context });
+    }
+  }
+
+  /** Acknowledges the leader's durable entries if the witness is engaged. Call when more entries are durable. */
+  acknowledge(): void {
+    if (!this.#isEngaged) return;
+    const raft = this.#raft;
+    const index = raft.matchOf(raft.id);
+    if (index > raft.matchOf(this.id)) this.#respond(MessageType.AppResp, { term: raft.term, index });
+  }
+
+  /** Ignores the storage's outstanding response, and begins no further operation. */
+  stop(): void {
+    this.#client.stop();
+  }
+
+  get #isEngaged(): boolean {
+    return this.#engagement.state === "engaged" && this.#engagement.term === this.#raft.term && this.#mayEngage;
+  }
+
+  /**
+   * A leader must not commit its own removal with the witness, because no remaining member would have its entries. The
+   * removal of the last member beside the witness is exempt: the state machine rejects it.
+   */
+  get #mayEngage(): boolean {
+    const raft = this.#raft;
+    if (raft.role !== Role.Leader || !raft.voters.includes(raft.id)) return false;
+    return raft.voters.length === 2 || !raft.hasOwnRemovalPending;
+  }
+
+  /** Acts on the known record, and begins the operation that is needed next. */
+  #advance(): void {
+    const raft = this.#raft;
+    const client = this.#client;
+    const { record, problem } = client;
+    if (this.#engagement.term !== raft.term) this.#engagement = { term: raft.term, state: "released" };
+    // An engagement outlasts an outage of the storage. It ends if the record is lost, since it protects nothing then.
+    const isLost = problem !== null && problem !== "unreachable";
+    if (isLost && this.#engagement.state === "engaged") this.#engagement.state = "unknown";
+    if (raft.role === Role.Leader && record !== null && record.term > raft.term) {
+      this.#respond(MessageType.AppResp, { term: record.term });
+    }
+    if (raft.role === Role.Leader || raft.role === Role.Follower) this.#request = null;
+    if (!client.isReady) return;
+
+    const wanted = this.#monitor.needsWitness ? "engaged" : "released";
+    if (this.#request === null && (this.#engagement.state === wanted || !this.#mayEngage)) {
+      if (client.isCheckDue) client.read();
+    } else if (record === null) client.read();
+    else if (this.#request !== null) this.#vote(record, this.#request);
+    else if (wanted === "engaged") this.#engage(record);
+    else this.#release(record);
+  }
+
+  #vote(record: WitnessRecord, request: Message): void {
+    const { type, from, term, logTerm, index } = request;
+    const candidate = { id: from, term, lastEntry: { term: logTerm, index }, hasRemoved: this.#options.hasRemoved };
+    const respond = (fields: Partial<Message>): void => {
+      if (this.#request === request) this.#request = null;
+      this.#respond(type === MessageType.Vote ? MessageType.VoteResp : MessageType.PreVoteResp, fields);
+    };
+    const voted = withVote(record, candidate);
+    if (voted === null) {
+      if (!hasAcknowledgedEntries(record, candidate)) this.#logRejection(record);
+      this.#client.record = null;
+      const candidateTerm = type === MessageType.Vote ? term : term - 1;
+      respond({ term: Math.max(record.term, candidateTerm, 1) as Term, reject: true });
+    } else if (type === MessageType.PreVote) respond({ term });
+    else this.#client.write(voted, () => respond({ term }));
+  }
+
+  #engage(record: WitnessRecord): void {
+    this.#writeAsLeader(record, null, () => {
+      this.#options.log.warn("engaged the witness, because too few members respond; new writes have fewer copies");
+      // The witness's response to the heartbeat acknowledges the waiting entries and confirms the waiting reads.
+      this.#raft.sendHeartbeats();
+    });
+  }
+
+  #release(record: WitnessRecord): void {
+    // Raft stops preparing messages with entries for an unreachable voter.
+    this.#raft.reportUnreachable(this.id);
+    this.#writeAsLeader(record, this.#raft.matchOf(this.id), () =>
+      this.#options.log.info("released the witness, because a quorum of members has caught up"),
+    );
+  }
+
+  #writeAsLeader(record: WitnessRecord, lastIndex: Index | null, written: () => void): void {
+    const engagement = this.#engagement;
+    engagement.state = "unknown";
+    this.#client.write(withLeader(record, this.#raft.id, engagement.term, lastIndex), () => {
+      engagement.state = lastIndex === null ? "engaged" : "released";
+      written();
+    });
+  }
+
+  #respond(type: MessageType, fields: Partial<Message>): void {
+    const raft = this.#raft;
+    // A snapshot that is still being installed may have removed the witness from Raft's configuration.
+    if (raft.voters.includes(this.id)) raft.step(Object.assign(new Message(type, raft.id, this.id), fields));
+  }
+
+  #logRejection({ sequence, leader, leaderTerm }: WitnessRecord): void {
+    if (sequence === this.#loggedSequence) return;
+    this.#loggedSequence = sequence;
+    this.#options.log.warn(
+      "the witness does not vote for this member, because another member may have committed writes that this member lacks",
+      { "remote-peer-id": hex(leader), "remote-peer-term": leaderTerm },
+    );
+  }
+}
