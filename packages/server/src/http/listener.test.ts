@@ -449,3 +449,30 @@ test("a client that stalls in its TLS handshake is evicted for a new one", async
   await stopping.closed;
   listener.stop();
 });
+
+test("a busy event loop serves a burst of connections in far fewer turns than there are connections", {
+  skip: process.platform !== "linux" && "accepting in batches needs Linux",
+}, async () => {
+  await import("../system/libc.ts");
+  const listener = new Listener([{ scheme: "http", host: "127.0.0.1", port: 0, path: "", text: "" }], null, silentLog);
+  await listener.listen();
+  const addresses = new Set<string | undefined>();
+  listener.open({
+    http: (socket) => {
+      addresses.add(socket.remoteAddress);
+      socket.end("here");
+    },
+  });
+  let turnCount = 0;
+  const busy = setInterval(() => {
+    turnCount++;
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 15);
+  });
+  const responses = await Promise.all(
+    Array.from({ length: 120 }, () => connect(listener.port, "127.0.0.1").end(HTTP1).toArray()),
+  );
+  clearInterval(busy);
+  listener.stop();
+  assert.deepEqual([new Set(responses.map(String)), addresses], [new Set(["here"]), new Set(["127.0.0.1"])]);
+  assert.ok(turnCount < 60, `${turnCount} turns`);
+});

@@ -18,6 +18,7 @@ import { CONSOLE_PROTOCOL } from "@quorate/api";
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import { type Log, plainAddress } from "@quorate/platform";
 import type { AcceptedHttp1, ConnectionUse } from "@quorate/rpc";
+import { BatchAcceptor } from "../system/batch-acceptor.ts";
 import { keepAlive } from "../system/sockets.ts";
 import type { TlsAcceptor } from "../tls/acceptor.ts";
 import { speaksOnlyHttp2 } from "../tls/client-hello.ts";
@@ -114,6 +115,13 @@ export class Listener {
     this.#plainHost = plain === undefined || this.#allowsPlain ? null : plain.host;
     this.#log = log;
     this.#server = createServer({ noDelay: true }, (socket) => this.#accept(socket));
+    const batches = new BatchAcceptor(this.#server, (socket) => {
+      // A batch ends at the connection limit, where it would evict connections whose first request is still unread.
+      const rejectedCount = limiter?.rejectedCount;
+      this.#accept(socket);
+      return limiter?.rejectedCount === rejectedCount;
+    });
+    this.#server.on("connection", () => batches.acceptedByNode());
   }
 
   /** Binds the address. Connections are accepted from then on and served after {@link open}. Rejects with a ListenError. */

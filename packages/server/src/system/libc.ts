@@ -54,10 +54,25 @@ export function memoryTrimmer(): () => Promise<unknown> {
 const AF_UNIX = 1;
 const SOCK_DGRAM = 2;
 const SOCK_CLOEXEC = 0o2000000;
+const SOCK_NONBLOCK = 0o4000;
 const MSG_DONTWAIT = 0x40;
 const MSG_NOSIGNAL = 0x4000;
 /** The maximum length of a socket path or abstract name, including its zero byte. */
 const ADDRESS_BYTES_MAX = 108;
+
+/**
+ * Returns a function that takes the next connection from a non-blocking listening socket. That function returns a
+ * descriptor, which the caller owns, or null if the queue is empty or the call fails.
+ *
+ * @throws Error if the C library lacks accept4.
+ */
+export function connectionAcceptor(): (listening: number) => number | null {
+  const accept = libc.func("int accept4(int socket, void *address, void *address_length, int flags)");
+  return (listening) => {
+    const descriptor = accept(listening, null, null, SOCK_CLOEXEC | SOCK_NONBLOCK) as number;
+    return descriptor < 0 ? null : descriptor;
+  };
+}
 
 const openSocket = libc.func("int socket(int domain, int type, int protocol)");
 const sendTo = libc.func(
