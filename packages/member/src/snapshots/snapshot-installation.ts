@@ -218,7 +218,8 @@ export class SnapshotInstallation {
         `the message announces index ${metadata.index} of term ${metadata.term}, its database is at ${appliedIndex} of term ${appliedTerm}`,
       );
     }
-    const listed = state.membership.members().map(({ id }) => id);
+    const { witness } = state.membership;
+    const listed = [...state.membership.members(), ...(witness === null ? [] : [witness])].map(({ id }) => id).sort(ascending);
     const configured = [...metadata.confState.voters, ...metadata.confState.learners].sort(ascending);
     if (listed.length !== configured.length || listed.some((id, i) => id !== configured[i])) {
       throw new UselessSnapshot("the database lists different members than the message: it belongs to another cluster");

@@ -200,3 +200,14 @@ test("the new cluster's first entries remove all others, learners too, and add t
   ]);
   assert.deepEqual(changes(member(5n)), []);
 });
+
+test("a forced member continues without the witness of its cluster", async () => {
+  const cluster = await SimulatedCluster.serving(2);
+  cluster.addWitness();
+  const [machine] = cluster.followers as [ClusterMachine];
+  machine.crash();
+  force(machine);
+  await startAlone(machine);
+  const { state, consensus } = machine.member;
+  assert.deepEqual([state.membership.witness, state.confState.voters, consensus.isLeader], [null, [machine.id], true]);
+});

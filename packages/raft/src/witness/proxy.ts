@@ -20,7 +20,7 @@ import { Role } from "../raft.ts";
 import type { RawNode } from "../raw-node.ts";
 import type { Index, NodeId, Term } from "../types.ts";
 import { QuorumMonitor } from "./quorum-monitor.ts";
-import { hasAcknowledgedEntries, type WitnessRecord, withLeader, withVote } from "./record.ts";
+import { type Candidate, hasAcknowledgedEntries, type WitnessRecord, withLeader, withoutEngagementOf, withVote } from "./record.ts";
 import { StorageClient, type StorageClientOptions, type WitnessProblem } from "./storage-client.ts";
 
 export interface WitnessOptions extends StorageClientOptions {
@@ -86,8 +86,10 @@ export class WitnessProxy {
   send(message: Message): void {
     if (message.type === MessageType.PreVote || message.type === MessageType.Vote) {
       this.#request = message;
-      // A vote is checked by its compare-and-swap. A pre-vote writes nothing, so it needs a current record.
-      if (message.type === MessageType.PreVote) this.#client.record = null;
+      // A granted vote is checked by its compare-and-swap. Any other response needs a current record.
+      const { record } = this.#client;
+      const isGranted = record !== null && withVote(record, this.#candidateOf(message)) !== null;
+      if (message.type === MessageType.PreVote || !isGranted) this.#client.record = null;
       this.#advance();
     } else if (message.type === MessageType.Heartbeat && this.#isEngaged) {
       this.acknowledge();
@@ -135,7 +137,7 @@ export class WitnessProxy {
       this.#respond(MessageType.AppResp, { term: record.term });
     }
     if (raft.role === Role.Leader || raft.role === Role.Follower) this.#request = null;
-    if (!client.isReady) return;
+    if (!client.isReady || (record !== null && this.#releaseAfterLeadership(record))) return;
 
     const wanted = this.#monitor.needsWitness ? "engaged" : "released";
     if (this.#request === null && (this.#engagement.state === wanted || !this.#mayEngage)) {
@@ -146,9 +148,26 @@ export class WitnessProxy {
     else this.#release(record);
   }
 
+  /**
+   * Begins to end an engagement from a term that this member led, and returns true if there is one. With more than two
+   * members, a follower may have a longer log than the former leader. The follower would reject the former leader, and
+   * the engaged witness would reject the follower, although the three are a quorum.
+   */
+  #releaseAfterLeadership(record: WitnessRecord): boolean {
+    const raft = this.#raft;
+    if (raft.role === Role.Leader || raft.voters.length <= 3) return false;
+    const released = withoutEngagementOf(record, raft.id, raft.lastEntryId);
+    if (released !== null) this.#client.write(released, () => {});
+    return released !== null;
+  }
+
+  #candidateOf({ from, term, logTerm, index }: Message): Candidate {
+    return { id: from, term, lastEntry: { term: logTerm, index }, hasRemoved: this.#options.hasRemoved };
+  }
+
   #vote(record: WitnessRecord, request: Message): void {
-    const { type, from, term, logTerm, index } = request;
-    const candidate = { id: from, term, lastEntry: { term: logTerm, index }, hasRemoved: this.#options.hasRemoved };
+    const { type, term } = request;
+    const candidate = this.#candidateOf(request);
     const respond = (fields: Partial<Message>): void => {
       if (this.#request === request) this.#request = null;
       this.#respond(type === MessageType.Vote ? MessageType.VoteResp : MessageType.PreVoteResp, fields);
@@ -156,7 +175,6 @@ export class WitnessProxy {
     const voted = withVote(record, candidate);
     if (voted === null) {
       if (!hasAcknowledgedEntries(record, candidate)) this.#logRejection(record);
-      this.#client.record = null;
       const candidateTerm = type === MessageType.Vote ? term : term - 1;
       respond({ term: Math.max(record.term, candidateTerm, 1) as Term, reject: true });
     } else if (type === MessageType.PreVote) respond({ term });

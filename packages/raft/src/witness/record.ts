@@ -75,3 +75,12 @@ export function withLeader(record: WitnessRecord, leader: NodeId, term: Term, la
   assert(term >= record.term, "a deposed leader does not write to the witness");
   return { ...record, sequence: record.sequence + 1, term, vote: leader, leader, leaderTerm: term, lastIndex };
 }
+
+/**
+ * Returns the record with which a member that does not lead ends its own engagement, or null if it has none that
+ * matters. The member's log has every entry that it committed, so the end of that log bounds them.
+ */
+export function withoutEngagementOf(record: WitnessRecord, id: NodeId, lastEntry: EntryId): WitnessRecord | null {
+  if (record.leader !== id || record.lastIndex !== null || lastEntry.term > record.leaderTerm) return null;
+  return { ...record, sequence: record.sequence + 1, lastIndex: lastEntry.index };
+}

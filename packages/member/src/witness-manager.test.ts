@@ -1,0 +1,261 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  MemberAddRequest,
+  MemberAddResponse,
+  MemberRemoveRequest,
+  MemberRemoveResponse,
+  PutRequest,
+  RangeRequest,
+  RangeResponse,
+} from "@quorate/api/messages";
+import { MessageType, newWitnessRecord, term, type WitnessRecord } from "@quorate/raft";
+import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "./testing/simulated-cluster.ts";
+
+const RANGE = "/etcdserverpb.KV/Range";
+const REMOVE = "/etcdserverpb.Cluster/MemberRemove";
+
+/** Two voters, or `size`, with a witness. `a` is the leader. */
+async function withWitness(size = 2, settings = {}) {
+  const cluster = await SimulatedCluster.serving(size, settings);
+  const witness = cluster.addWitness();
+  cluster.advance(6000);
+  /** Returns true if the put is acknowledged before any time passes. */
+  const put = (machine: ClusterMachine, key = "k"): boolean => {
+    const call = machine.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from(key) });
+    cluster.settle();
+    return call.status?.code === 0;
+  };
+  /** Makes a linearizable read. */
+  const has = (machine: ClusterMachine, key: string): boolean =>
+    cluster.call(machine, RANGE, RangeRequest, { key: Buffer.from(key) }, RangeResponse).kvs.length === 1;
+  const cutOff = (machine: ClusterMachine): void => {
+    cluster.partition(machine);
+    cluster.advance(3000);
+  };
+  const remove = (ID: bigint) => cluster.call(cluster.leader, REMOVE, MemberRemoveRequest, { ID }, MemberRemoveResponse);
+  const add = (name: string): Promise<ClusterMachine> => {
+    const request = { peerURLs: [peerUrlOf(name)] };
+    cluster.call(cluster.leader, "/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, request, MemberAddResponse);
+    return cluster.join(name);
+  };
+  return { cluster, witness, a: cluster.leader, b: cluster.followers[0]!, put, has, cutOff, remove, add };
+}
+
+const statusOf = ({ member }: ClusterMachine) => member.consensus.witnessStatus!;
+
+test("while both members are up, the witness is never written, and its outage is only reported", async () => {
+  const { cluster, witness, a, b, put, has } = await withWitness();
+  assert.ok(put(a));
+  assert.deepEqual([statusOf(a).problem, statusOf(b).problem], [null, null]);
+  for (const machine of [a, b]) machine.witnessLink = () => {};
+  cluster.advance(8000);
+  assert.deepEqual([statusOf(a).problem, statusOf(b).problem], ["unreachable", "unreachable"]);
+  assert.ok(put(b, "later") && has(a, "later"));
+  assert.equal(witness.record!.sequence, 0);
+});
+
+for (const preVote of [true, false]) {
+  test(`each member can fail in turn, and writes resume within 3 s (pre-vote: ${preVote})`, async () => {
+    const { cluster, a, b, put, has, cutOff } = await withWitness(2, { preVote });
+    assert.ok(put(a, "0"));
+    for (const [i, victim] of [b, a, b, b, a].entries()) {
+      const survivor = victim === a ? b : a;
+      cutOff(victim);
+      assert.ok(has(survivor, `${i}`) && put(survivor, `${i + 1}`));
+      cluster.reconnect(victim);
+      cluster.advance(15_000);
+      assert.equal(statusOf(cluster.leader).isEngaged, false);
+    }
+  });
+}
+
+test("two sites of two members survive the loss of the leader's site", async () => {
+  const { cluster, a, b, put, has, cutOff } = await withWitness(4);
+  cutOff(b);
+  assert.ok(put(a, "before") && !statusOf(a).isEngaged);
+  cutOff(a);
+  assert.ok(has(cluster.leader, "before") && put(cluster.leader));
+});
+
+test("if the members lose only each other, the leader continues and the follower serves no linearizable read", async () => {
+  const { cluster, a, b, put, has } = await withWitness();
+  const before = a.member.consensus.term;
+  cluster.isLost = () => true;
+  cluster.advance(10_000);
+  assert.ok(put(a) && a.member.consensus.term === before);
+  assert.throws(() => has(b, "k"), /waits/);
+});
+
+test("a follower that responds but stores nothing does not block writes", async () => {
+  const { cluster, a, put, has } = await withWitness();
+  cluster.isLost = ({ type }) => type === MessageType.AppResp;
+  assert.equal(put(a), false);
+  cluster.advance(3000);
+  assert.ok(has(a, "k"));
+});
+
+test("a failover completes on storage that takes 700 ms for each operation", async () => {
+  const { cluster, a, b, put, cutOff } = await withWitness();
+  b.witnessLink = ({ execute }) => cluster.platform.after(700, () => execute()());
+  cutOff(a);
+  cluster.advance(3000);
+  assert.ok(put(b));
+});
+
+test("a member that missed writes does not lead, and the member that has them does", async () => {
+  const { cluster, a, b, put, has, cutOff } = await withWitness();
+  cutOff(b);
+  assert.ok(put(a));
+  cluster.partition(a);
+  cluster.reconnect(b);
+  cluster.advance(30_000);
+  assert.equal(b.member.leadership.lastElectedMs, null);
+  cluster.reconnect(a);
+  cluster.advance(3000);
+  assert.ok(has(b, "k"));
+});
+
+test("nothing is committed on an engagement whose response was lost", async () => {
+  const { cluster, witness, a, b, put, cutOff } = await withWitness();
+  a.witnessLink = ({ execute, fail, isWrite }) =>
+    cluster.platform.nextTurn(() => {
+      const respond = execute();
+      (isWrite ? fail : respond)();
+    });
+  cutOff(b);
+  assert.equal(witness.record!.lastIndex, null);
+  assert.equal(put(a), false);
+});
+
+test("a release that arrives after the next engagement has no effect", async () => {
+  const { cluster, witness, a, b, put, cutOff } = await withWitness();
+  cutOff(b);
+  const late: (() => void)[] = [];
+  a.witnessLink = ({ execute, fail, isWrite }) => {
+    if (isWrite) late.push(execute);
+    cluster.platform.nextTurn(isWrite ? fail : () => execute()());
+  };
+  cluster.reconnect(b);
+  cluster.advance(4000);
+  assert.ok(late.length > 0 && !statusOf(a).isEngaged);
+  cluster.partition(b);
+  cluster.advance(700);
+  a.witnessLink = null;
+  cluster.advance(300);
+  assert.ok(put(a));
+  for (const execute of late) execute();
+  assert.equal(witness.record!.lastIndex, null);
+});
+
+const BAD_RECORDS: [string, (record: WitnessRecord) => WitnessRecord | null][] = [
+  ["missing", () => null],
+  ["foreign", (record) => ({ ...record, clusterId: 5n })],
+  ["foreign", (record) => ({ ...record, witnessId: 5n })],
+  ["corrupt", (record) => ({ ...record, term: term(0) })],
+  ["rolled back", newWitnessRecord],
+];
+for (const [i, [problem, replace]] of BAD_RECORDS.entries()) {
+  test(`a record that is ${problem} gives no vote and is not overwritten (${i})`, async () => {
+    const { cluster, witness, a, b, cutOff } = await withWitness();
+    // This member learns of the record's later versions only from the Raft log.
+    b.witnessLink = () => {};
+    cutOff(b);
+    cluster.reconnect(b);
+    cluster.advance(5000);
+    const bad = replace(witness.record!);
+    witness.record = bad;
+    b.witnessLink = null;
+    cutOff(a);
+    cluster.advance(10_000);
+    assert.deepEqual([statusOf(b).problem, b.member.leadership.lastElectedMs, witness.record], [problem, null, bad]);
+  });
+}
+
+test("an engaged leader continues while the storage is down, and stops if the record is lost", async () => {
+  const { cluster, witness, a, b, put, cutOff } = await withWitness();
+  cutOff(b);
+  a.witnessLink = () => {};
+  cluster.advance(20_000);
+  assert.ok(put(a));
+  witness.record = null;
+  a.witnessLink = null;
+  cluster.advance(3000);
+  assert.equal(put(a), false);
+});
+
+test("neither the leader nor the witness can be removed while the other member is down", async () => {
+  const { witness, a, b, cutOff, remove } = await withWitness();
+  cutOff(b);
+  for (const id of [a.id, witness.record!.witnessId]) assert.throws(() => remove(id), /unhealthy cluster/);
+});
+
+test("an engaged leader's own removal waits for the other member, which then leads", async () => {
+  const { cluster, a, b, put, has, cutOff, remove } = await withWitness(2, { strictReconfigCheck: false });
+  cutOff(b);
+  assert.ok(put(a));
+  assert.throws(() => remove(a.id), /waits/);
+  cluster.reconnect(b);
+  cluster.advance(500);
+  assert.ok(b.member.state.membership.isRemoved(a.id));
+  cutOff(a);
+  assert.ok(has(b, "k") && put(b));
+});
+
+test("a dead member is replaced, and the witness protects the new one", async () => {
+  const { cluster, a, b, put, has, cutOff, remove, add } = await withWitness();
+  cutOff(b);
+  remove(b.id);
+  assert.ok(put(a));
+  const c = await add("m3");
+  cluster.advance(40_000);
+  cutOff(a);
+  assert.ok(has(c, "k") && put(c));
+});
+
+test("a witness is replaced by removing it and adding another", async () => {
+  const { cluster, witness, a, b, put, cutOff, remove } = await withWitness();
+  remove(witness.record!.witnessId);
+  const next = cluster.addWitness();
+  cutOff(a);
+  assert.ok(put(b));
+  assert.deepEqual([witness.record!.sequence, next.record!.leader], [0, b.id]);
+});
+
+test("a third voter retires the witness, once all three are up", async () => {
+  const { cluster, a, b, add } = await withWitness();
+  await add("m3");
+  cluster.partition(b);
+  cluster.advance(40_000);
+  assert.notEqual(a.member.state.membership.witness, null);
+  cluster.reconnect(b);
+  cluster.advance(40_000);
+  for (const { member } of cluster.machines) {
+    assert.deepEqual([member.consensus.witnessStatus, member.state.confState.voters.length], [null, 3]);
+  }
+});
+
+test("a member that returns after the log was compacted catches up from a snapshot, and can then lead", async () => {
+  const { cluster, a, b, put, has, cutOff } = await withWitness(2, { snapshotCount: 5, snapshotCatchupEntries: 1 });
+  cutOff(b);
+  for (let i = 0; i < 50; i++) {
+    assert.ok(put(a, `${i}`));
+    cluster.advance(500);
+  }
+  const before = b.member.state.state;
+  cluster.reconnect(b);
+  cluster.advance(5000);
+  assert.notEqual(b.member.state.state, before, "a snapshot has replaced the state");
+  cutOff(a);
+  assert.ok(has(b, "49"));
+});
+
+test("of four members, a follower can lead with the votes of the witness and of the leader that engaged it", async () => {
+  const { cluster, a, b, put, has, cutOff } = await withWitness(4);
+  for (const machine of cluster.followers.slice(1)) cutOff(machine);
+  assert.ok(put(a));
+  cluster.isLost = ({ type, from }) => from === a.id && (type === MessageType.PreVote || type === MessageType.Vote);
+  a.member.consensus.transferLeadership(b.id);
+  cluster.advance(5000);
+  assert.ok(b.member.consensus.isLeader && has(b, "k"));
+});
