@@ -353,7 +353,10 @@ export class Member implements MemberView {
             options,
           );
     const openWitness = resources.isObserver ? undefined : peerDeps.openWitness;
-    this.#witness = new WitnessManager({ memberId, network: this.network, state, consensus, proposals, openWitness }, options);
+    this.#witness = new WitnessManager(
+      { memberId, network: this.network, state, consensus, proposals, openWitness },
+      options,
+    );
     this.#publisher = new Publisher(
       { ...options, memberId },
       {

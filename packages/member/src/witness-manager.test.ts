@@ -33,7 +33,8 @@ async function withWitness(size = 2, settings = {}) {
     cluster.partition(machine);
     cluster.advance(3000);
   };
-  const remove = (ID: bigint) => cluster.call(cluster.leader, REMOVE, MemberRemoveRequest, { ID }, MemberRemoveResponse);
+  const remove = (ID: bigint) =>
+    cluster.call(cluster.leader, REMOVE, MemberRemoveRequest, { ID }, MemberRemoveResponse);
   const add = (name: string): Promise<ClusterMachine> => {
     const request = { peerURLs: [peerUrlOf(name)] };
     cluster.call(cluster.leader, "/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, request, MemberAddResponse);

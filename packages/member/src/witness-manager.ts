@@ -84,7 +84,9 @@ export class WitnessManager {
     const voters = consensus.progress.filter(({ isLearner }) => !isLearner);
     return (
       voters.length > voterCount &&
-      voters.every(({ id, match }) => match >= this.#commitAtLastCheck && (id === memberId || network.activeSinceMs(id) !== null))
+      voters.every(
+        ({ id, match }) => match >= this.#commitAtLastCheck && (id === memberId || network.activeSinceMs(id) !== null),
+      )
     );
   }
 

@@ -171,7 +171,10 @@ export class Membership {
   /**
    * Returns the membership as it will be once these changes are applied. This object and its tables are not modified.
    */
-  after(changes: readonly MembershipChange[], maxLearners: number): Pick<Membership, "members" | "isRemoved" | "witness"> {
+  after(
+    changes: readonly MembershipChange[],
+    maxLearners: number,
+  ): Pick<Membership, "members" | "isRemoved" | "witness"> {
     const future = new Membership(this.clusterId, { put: () => {}, scan: () => {} });
     for (const [id, member] of this.#members) future.#members.set(id, member);
     for (const id of this.#removed) future.#removed.add(id);

@@ -125,7 +125,11 @@ export class Consensus {
     const flush = (): void => this.#callbacks.turnEnded();
     this.#reads = new ReadIndexBatcher({ ...options, requestReadIndex, flush });
     this.#leadershipChecks = new ReadIndexBatcher({ ...options, requestReadIndex, flush });
-    this.#outbox = new PeerOutbox({ ...options, isMuted: () => this.#isStopped || this.#appends.isStalled(), witness: () => this.#witness });
+    this.#outbox = new PeerOutbox({
+      ...options,
+      isMuted: () => this.#isStopped || this.#appends.isStalled(),
+      witness: () => this.#witness,
+    });
     const applyQueue = new ApplyQueue(
       {
         ...options,

@@ -219,7 +219,9 @@ export class SnapshotInstallation {
       );
     }
     const { witness } = state.membership;
-    const listed = [...state.membership.members(), ...(witness === null ? [] : [witness])].map(({ id }) => id).sort(ascending);
+    const listed = [...state.membership.members(), ...(witness === null ? [] : [witness])]
+      .map(({ id }) => id)
+      .sort(ascending);
     const configured = [...metadata.confState.voters, ...metadata.confState.learners].sort(ascending);
     if (listed.length !== configured.length || listed.some((id, i) => id !== configured[i])) {
       throw new UselessSnapshot("the database lists different members than the message: it belongs to another cluster");

@@ -18,6 +18,7 @@ export type { Bootstrap } from "../startup/bootstrap.ts";
 export type { MemberResources, RaftLimits } from "../startup/open-member.ts";
 export { FakeCall } from "./fake-call.ts";
 export { type Deliver, MemoryReplicationStream } from "./memory-replication-stream.ts";
+export { MemoryWitness, type WitnessLink } from "./memory-witness.ts";
 export {
   FakeStream,
   identityOf,
@@ -27,4 +28,3 @@ export {
   SimulatedMachine,
   type SimulatedMachineOptions,
 } from "./simulated-machine.ts";
-export { MemoryWitness, type WitnessLink } from "./memory-witness.ts";

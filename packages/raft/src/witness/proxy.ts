@@ -20,7 +20,14 @@ import { Role } from "../raft.ts";
 import type { RawNode } from "../raw-node.ts";
 import type { Index, NodeId, Term } from "../types.ts";
 import { QuorumMonitor } from "./quorum-monitor.ts";
-import { type Candidate, hasAcknowledgedEntries, type WitnessRecord, withLeader, withoutEngagementOf, withVote } from "./record.ts";
+import {
+  type Candidate,
+  hasAcknowledgedEntries,
+  type WitnessRecord,
+  withLeader,
+  withoutEngagementOf,
+  withVote,
+} from "./record.ts";
 import { StorageClient, type StorageClientOptions, type WitnessProblem } from "./storage-client.ts";
 
 export interface WitnessOptions extends StorageClientOptions {

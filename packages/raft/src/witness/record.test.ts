@@ -9,7 +9,12 @@ const engaged = withLeader(fresh, A, term(3), null);
 const released = withLeader(engaged, A, term(3), index(10));
 
 function candidate(id: bigint, inTerm: number, [lastTerm, lastIndex]: [number, number]): Candidate {
-  return { id, term: term(inTerm), lastEntry: { term: term(lastTerm), index: index(lastIndex) }, hasRemoved: () => false };
+  return {
+    id,
+    term: term(inTerm),
+    lastEntry: { term: term(lastTerm), index: index(lastIndex) },
+    hasRemoved: () => false,
+  };
 }
 
 test("the witness votes for one candidate per term, and in no earlier term", () => {

@@ -42,12 +42,23 @@ export interface Candidate {
 /** Returns the record to store before a witness is added to the configuration. Members never create a record. */
 export function newWitnessRecord({ clusterId, witnessId }: WitnessIdentity): WitnessRecord {
   const term = 0 as Term;
-  return { clusterId, witnessId, sequence: 0, term, vote: NO_NODE, leader: NO_NODE, leaderTerm: term, lastIndex: 0 as Index };
+  return {
+    clusterId,
+    witnessId,
+    sequence: 0,
+    term,
+    vote: NO_NODE,
+    leader: NO_NODE,
+    leaderTerm: term,
+    lastIndex: 0 as Index,
+  };
 }
 
 /** False for a record that no sequence of the writes below produces. */
 export function isWellFormed({ sequence, term, leader, leaderTerm, lastIndex }: WitnessRecord): boolean {
-  const areCounts = [sequence, term, leaderTerm, lastIndex ?? 0].every((each) => Number.isSafeInteger(each) && each >= 0);
+  const areCounts = [sequence, term, leaderTerm, lastIndex ?? 0].every(
+    (each) => Number.isSafeInteger(each) && each >= 0,
+  );
   return areCounts && leaderTerm <= term && (leader === NO_NODE) === (leaderTerm === 0);
 }
 

@@ -140,7 +140,8 @@ export class StorageClient {
   }
 
   #failed(problem: WitnessProblem, error?: Error): void {
-    if (problem !== this.problem) this.#options.log.warn("the witness is unavailable", { problem, ...(error && { error }) });
+    if (problem !== this.problem)
+      this.#options.log.warn("the witness is unavailable", { problem, ...(error && { error }) });
     this.problem = problem;
     this.#backOff();
   }
