@@ -243,6 +243,11 @@ export class RawNode {
       .some(({ type, nodeId }) => type === ConfChangeType.RemoveNode && nodeId === id);
   }
 
+  /** True if some entries of the log are not known to be durable yet. */
+  get hasUnstableEntries(): boolean {
+    return this.#raft.raftLog.hasUnstableEntries();
+  }
+
   /** The voters, sorted by ID. In a joint configuration, these are the incoming voters. */
   get voters(): readonly NodeId[] {
     return this.#raft.tracker.config.voters;

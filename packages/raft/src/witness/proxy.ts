@@ -163,6 +163,8 @@ export class WitnessProxy {
   #releaseAfterLeadership(record: WitnessRecord): boolean {
     const raft = this.#raft;
     if (raft.role === Role.Leader || raft.voters.length <= 3) return false;
+    // A bound that a crash removes from this log might be in no log at all.
+    if (raft.hasUnstableEntries) return false;
     const released = withoutEngagementOf(record, raft.id, raft.lastEntryId);
     if (released !== null) this.#client.write(released, () => {});
     return released !== null;
