@@ -450,11 +450,32 @@ test("a client that stalls in its TLS handshake is evicted for a new one", async
   listener.stop();
 });
 
-test("a busy event loop serves a burst of connections in far fewer turns than there are connections", {
-  skip: process.platform !== "linux" && "accepting in batches needs Linux",
-}, async () => {
+const LINUX_ONLY = { skip: process.platform !== "linux" && "accepting in batches needs Linux" };
+
+test("a busy event loop serves a burst in far fewer turns than there are connections", LINUX_ONLY, async () => {
+  const turnCount = await serveBurst(1000);
+  assert.ok(turnCount < 60, `${turnCount} turns`);
+});
+
+test("a burst of more short requests than there are slots is served whole", LINUX_ONLY, async () => {
+  await serveBurst(12);
+});
+
+/** Opens 120 connections while turns take 15 ms, asserts that all get a response, and returns the number of turns. */
+async function serveBurst(slots: number): Promise<number> {
+  const clock = new MachineClock();
+  const limiter = new ConnectionLimiter({
+    endpoint: "client",
+    slots,
+    overflowSlots: 8,
+    clock,
+    log: silentLog,
+    advice: {},
+  });
   await import("../system/libc.ts");
-  const listener = new Listener([{ scheme: "http", host: "127.0.0.1", port: 0, path: "", text: "" }], null, silentLog);
+  const listener = new Listener([{ scheme: "http", host: "127.0.0.1", port: 0, path: "", text: "" }], null, silentLog, {
+    limiter,
+  });
   await listener.listen();
   const addresses = new Set<string | undefined>();
   listener.open({
@@ -474,5 +495,5 @@ test("a busy event loop serves a burst of connections in far fewer turns than th
   clearInterval(busy);
   listener.stop();
   assert.deepEqual([new Set(responses.map(String)), addresses], [new Set(["here"]), new Set(["127.0.0.1"])]);
-  assert.ok(turnCount < 60, `${turnCount} turns`);
-});
+  return turnCount;
+}

@@ -115,11 +115,10 @@ export class Listener {
     this.#plainHost = plain === undefined || this.#allowsPlain ? null : plain.host;
     this.#log = log;
     this.#server = createServer({ noDelay: true }, (socket) => this.#accept(socket));
-    const batches = new BatchAcceptor(this.#server, (socket) => {
-      // A batch ends at the connection limit, where it would evict connections whose first request is still unread.
-      const rejectedCount = limiter?.rejectedCount;
-      this.#accept(socket);
-      return limiter?.rejectedCount === rejectedCount;
+    const batches = new BatchAcceptor(this.#server, {
+      // Near the limit, a batch would fill the free slots with unread connections, and health checks would be rejected.
+      hasRoom: () => limiter === null || limiter.count < limiter.slots / 2,
+      accepted: (socket) => this.#accept(socket),
     });
     this.#server.on("connection", () => batches.acceptedByNode());
   }

@@ -14,9 +14,16 @@ const BACKLOG_MS = 100;
 /** The most connections accepted in one turn, so that established connections keep getting their responses. */
 const BATCH_MAX = 64;
 
+interface BatchCallbacks {
+  /** Returns true if the batch may take another connection. */
+  hasRoom(): boolean;
+  /** Takes over a connection, which has TCP_NODELAY set. */
+  accepted(socket: Socket): void;
+}
+
 export class BatchAcceptor {
   readonly #server: Server;
-  readonly #accepted: (socket: Socket) => boolean;
+  readonly #callbacks: BatchCallbacks;
   #acceptNext: ((listening: number) => number | null) | null = null;
   #mayLoad: boolean = process.platform === "linux";
   #hasAcceptedInTurn = false;
@@ -24,10 +31,9 @@ export class BatchAcceptor {
   #turnCount = 0;
   #sinceMs = 0;
 
-  /** `accepted` takes over each connection of a batch, with TCP_NODELAY set. It returns false to end the batch. */
-  constructor(server: Server, accepted: (socket: Socket) => boolean) {
+  constructor(server: Server, callbacks: BatchCallbacks) {
     this.#server = server;
-    this.#accepted = accepted;
+    this.#callbacks = callbacks;
   }
 
   /** Call for each "connection" event of the server. */
@@ -49,12 +55,13 @@ export class BatchAcceptor {
   };
 
   #acceptBatch(): void {
-    if (this.#acceptNext === null) return this.#load();
-    for (let i = 0; i < BATCH_MAX; i++) {
+    for (let i = 0; i < BATCH_MAX && this.#callbacks.hasRoom(); i++) {
+      if (this.#acceptNext === null) return this.#load();
       // A closed server has no handle. Its former descriptor may belong to another socket.
       const listening = (this.#server as { _handle?: { fd?: number } | null })._handle?.fd ?? -1;
       const fd = listening < 0 ? null : this.#acceptNext(listening);
-      if (fd === null || !this.#accepted(new Socket({ fd, readable: true, writable: true }).setNoDelay())) return;
+      if (fd === null) return;
+      this.#callbacks.accepted(new Socket({ fd, readable: true, writable: true }).setNoDelay());
     }
   }
 

@@ -334,7 +334,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
 
 test("simultaneous handshakes start one per event-loop turn, in order", () => {
   const platform = new ManualPlatform();
-  const queue = new HandshakeQueue((run) => platform.nextTurn(run));
+  const queue = new HandshakeQueue((run) => platform.nextTurn(run), platform);
   const begun: number[] = [];
   const begin = (each: number): void => queue.add(() => void begun.push(each));
   for (const each of [1, 2, 3]) begin(each);
@@ -349,4 +349,18 @@ test("simultaneous handshakes start one per event-loop turn, in order", () => {
   begin(6);
   while (platform.runTurn());
   assert.deepEqual(begun, [1, 2, 3, 4, 5, 6]);
+});
+
+test("a longer turn is followed by more handshakes, up to a limit", () => {
+  const platform = new ManualPlatform();
+  let nowMs = 0;
+  let begunCount = 0;
+  const queue = new HandshakeQueue((run) => platform.nextTurn(run), { monotonicMs: () => nowMs, wallMs: () => 0 });
+  for (let i = 0; i < 16; i++) queue.add(() => begunCount++);
+  const counts = [1, 20, 1000, 1000].map((turnMs) => {
+    nowMs += turnMs;
+    platform.runTurn();
+    return begunCount;
+  });
+  assert.deepEqual(counts, [1, 6, 14, 16]);
 });

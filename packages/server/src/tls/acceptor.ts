@@ -70,7 +70,7 @@ export class TlsAcceptor {
   constructor(credentials: Credentials, options: TlsAcceptorOptions) {
     this.#credentials = credentials;
     this.#options = options;
-    this.#queue = new HandshakeQueue((begin) => options.timers.nextTurn(begin));
+    this.#queue = new HandshakeQueue((begin) => options.timers.nextTurn(begin), options.clock);
   }
 
   /**
@@ -172,13 +172,20 @@ export class TlsAcceptor {
   }
 }
 
+/** A turn starts one more handshake for each such period that the previous turn took, up to the maximum. */
+const TURN_MS_PER_HANDSHAKE = 5;
+const TURN_HANDSHAKES_MAX = 8;
+
 /**
- * Starts one TLS handshake per event-loop turn. A handshake costs a signature, about a millisecond. After a restart,
+ * Starts few TLS handshakes per event-loop turn. A handshake costs a signature, about a millisecond. After a restart,
  * thousands of clients connect at once, and heartbeats and connected clients must not wait for all of them.
+ * The number grows with the length of the turns, because a busy member has only tens of turns per second.
  */
 export class HandshakeQueue {
   readonly #nextTurn: (run: () => void) => void;
-  readonly #turn: () => void = () => this.#beginOne();
+  readonly #turn: () => void = () => this.#beginSome();
+  readonly #clock: Clock;
+  #turnSetMs = 0;
   /**
    * The current batch of queued TLS handshakes, in arrival order. The handshakes before index `#at` have started; new
    * handshakes are appended to `#later`.
@@ -189,8 +196,9 @@ export class HandshakeQueue {
   #isTurnSet = false;
 
   /** `nextTurn` calls back in the next turn of the event loop. */
-  constructor(nextTurn: (run: () => void) => void) {
+  constructor(nextTurn: (run: () => void) => void, clock: Clock) {
     this.#nextTurn = nextTurn;
+    this.#clock = clock;
   }
 
   /** Queues `begin` for a later event-loop turn, in FIFO order. `begin` must not throw. */
@@ -202,18 +210,26 @@ export class HandshakeQueue {
   #setTurn(): void {
     if (this.#isTurnSet) return;
     this.#isTurnSet = true;
+    this.#turnSetMs = this.#clock.monotonicMs();
     this.#nextTurn(this.#turn);
   }
 
-  #beginOne(): void {
+  #beginSome(): void {
+    const waitingCount = this.#batch.length - this.#at + this.#later.length;
+    const allowed = 1 + Math.floor((this.#clock.monotonicMs() - this.#turnSetMs) / TURN_MS_PER_HANDSHAKE);
+    const count = Math.min(waitingCount, allowed, TURN_HANDSHAKES_MAX);
     this.#isTurnSet = false;
+    if (count < waitingCount) this.#setTurn();
+    for (let i = 0; i < count; i++) this.#beginOne();
+  }
+
+  #beginOne(): void {
     if (this.#at === this.#batch.length) {
       this.#batch = this.#later;
       this.#at = 0;
       this.#later = [];
     }
     const begin = this.#batch[this.#at++]!;
-    if (this.#at < this.#batch.length || this.#later.length > 0) this.#setTurn();
     begin();
   }
 }
