@@ -34,6 +34,7 @@ export type ProgramName =
   | "etcdutl"
   | "fish"
   | "flock"
+  | "gcc"
   | "git"
   | "go"
   | "h2load"
@@ -55,6 +56,7 @@ export type ProgramName =
   | "python3-patroni"
   | "rclone"
   | "script"
+  | "spin"
   | "tar"
   | "zsh";
 
@@ -74,6 +76,7 @@ const SEARCHES: Readonly<Partial<Record<ProgramName, Search>>> = {
   openssl: { ask: ["version"] },
   "python3-etcd3gw": { places: PYTHONS, ask: ["-c", "import etcd3gw"] },
   "python3-patroni": { places: PYTHONS, ask: ["-c", "import patroni.dcs.etcd3"] },
+  spin: { ask: ["-V"] },
 };
 
 interface Found {
