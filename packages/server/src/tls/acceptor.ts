@@ -19,7 +19,7 @@ import { causeOf } from "./pem-files.ts";
 
 export interface TlsAcceptorOptions {
   /**
-   * The kind of port. A client port starts one handshake per event-loop turn, and a peer port starts them immediately.
+   * The kind of port. A client port starts few handshakes per event-loop turn, and a peer port starts them immediately.
    */
   readonly endpoint: "client" | "peer";
   /** The ALPN protocols, in order of preference. Clients that do not use ALPN may speak any of them. */
