@@ -35,6 +35,7 @@ import { resourceFindings } from "./findings/resource-limits.ts";
 import { slowDiskFindings } from "./findings/slow-disks.ts";
 import { withDisplaced, withSplits } from "./findings/split-brain.ts";
 import { unmergedWritesFindings } from "./findings/unmerged-writes.ts";
+import { zoneFindings } from "./findings/zones.ts";
 import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "./report.ts";
 
 /**
@@ -101,6 +102,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...auditLogFindings(members),
     ...largeRevisionFindings(report),
     ...clusterSetupFindings(members, quorum.voters),
+    ...zoneFindings(members, quorum),
     ...observerPartitionFindings(reachedByPeers),
     ...observerFindings(report, nowMs),
   ].map((each) => (observing.includes(each.memberId) ? { ...each, isAboutObserver: true } : each));

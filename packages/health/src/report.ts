@@ -102,6 +102,10 @@ export interface SelfReport {
   readonly followers: readonly FollowerProgress[];
   readonly writes?: Readonly<Record<"log" | "database", WriteTimes>>;
   readonly electionTimeoutMs?: number;
+  /** The member's --zone; absent if it has none. */
+  readonly zone?: string;
+  /** The member's --leader-priority; absent if it is 0. */
+  readonly leaderPriority?: number;
   readonly greedyClients?: readonly HeavyHitter[];
   /**
    * The peer URLs that the member advertises. Absent if none were configured, or if the member runs an older Quorate

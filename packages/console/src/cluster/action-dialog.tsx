@@ -50,6 +50,8 @@ interface MemberActionProps extends DialogProps {
 
 function Lead({ member, report, onClose }: MemberActionProps) {
   const leader = leaderOf(report);
+  const priority = member.report?.leaderPriority ?? 0;
+  const isTemporary = report.members.some((each) => !each.isLearner && (each.report?.leaderPriority ?? 0) > priority);
   const name = nameOf(member);
   return (
     <MemberSpecificAction
@@ -68,6 +70,7 @@ function Lead({ member, report, onClose }: MemberActionProps) {
         {name} takes over{leader === undefined ? "" : ` from ${nameOf(leader)}`}. Writes wait for a moment meanwhile,
         and none is lost.
       </p>
+      {isTemporary && <p>Another member has a higher leader priority, so leadership will later move to that member.</p>}
     </MemberSpecificAction>
   );
 }

@@ -56,6 +56,8 @@ export function MemberCard({ member, isLeader, isAsked, behind, onAction }: Memb
           </Fact>
         )}
         {member.problem !== null && member.name !== "" && <Fact name="Problem">{member.problem}</Fact>}
+        {report?.zone !== undefined && <Fact name="Zone">{report.zone}</Fact>}
+        {report?.leaderPriority !== undefined && <Fact name="Priority">{report.leaderPriority}</Fact>}
         <Fact name="Address">{clientUrls.join(" ") || member.peerUrls.join(" ")}</Fact>
         <Fact name="ID">
           <span class="mono">{member.id}</span>

@@ -63,7 +63,8 @@ export type FindingKind =
   | "unreachable"
   | "unsynced"
   | "version-skew"
-  | "volume-nearly-full";
+  | "volume-nearly-full"
+  | "zone-quorum";
 
 /**
  * One problem or note that the health diagnosis reports, with advice and suggested commands. Uppercase words in the

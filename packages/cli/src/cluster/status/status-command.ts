@@ -236,6 +236,8 @@ function jsonOf(
           dbSizeInUseBytes: member.report.databaseBytesInUse,
           dbSizeQuotaBytes: member.report.quotaBytes,
           errors: member.errors,
+          zone: member.report.zone,
+          leaderPriority: member.report.leaderPriority,
           backups: member.report.backups,
           logWriteMs: medianOf(member.report.writes?.log.lastMs ?? []) ?? null,
           databaseWriteMs: medianOf(member.report.writes?.database.lastMs ?? []) ?? null,

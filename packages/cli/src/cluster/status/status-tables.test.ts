@@ -60,6 +60,13 @@ function cellsFor(fields: Partial<SelfReport> | null): Record<string, string> {
   return Object.fromEntries(columns!.map((column, i) => [column, cells![i]!]));
 }
 
+test("ZONE and PRIORITY are shown only when they are set", () => {
+  const shown = (fields: Partial<SelfReport>) => [cellsFor(fields).ZONE, cellsFor(fields).PRIORITY];
+  assert.deepEqual(shown({}), [undefined, undefined]);
+  assert.deepEqual(shown({ zone: "east" }), ["east", undefined]);
+  assert.deepEqual(shown({ zone: "east", leaderPriority: 7 }), ["east", "7"]);
+});
+
 test("QUOTA USED is the share of the limit at which the member rejects writes", () => {
   const space = { liveBytes: 0, quotaBytes: 1000, historyBytes: 0, historyLimitBytes: 1000, compactsForSpace: false };
   const cases: [Partial<SelfReport> | null, string][] = [

@@ -34,6 +34,11 @@ const COLUMNS = [
   "QUOTA USED",
   "ERRORS",
 ] as const;
+/** The columns that follow ROLE, each only if some member sets its field. */
+const PLACEMENT_COLUMNS = [
+  { title: "ZONE", field: "zone", unset: "" },
+  { title: "PRIORITY", field: "leaderPriority", unset: "0" },
+] as const;
 const OBSERVER_COLUMNS = ["OBSERVER", "ID", "ENDPOINT", "VERSION", "FOLLOWS", "APPLIED", "LAG", "STATE"] as const;
 /**
  * The maximum number of rows in the table of observers (read replicas). If there are more observers, only unhealthy
@@ -43,9 +48,16 @@ const OBSERVER_ROWS_MAX = 10;
 
 /** Returns the lines of the tables, followed by an empty line. */
 export function tablesOf(report: StatusReport): string[] {
+  const shown = PLACEMENT_COLUMNS.filter(({ field }) =>
+    report.members.some((each) => each.report?.[field] !== undefined),
+  );
+  const titles = shown.map(({ title }) => title);
+  const cellsOf = ({ report: own }: MemberStatus): string[] =>
+    shown.map(({ field, unset }) => (own === null ? "" : printable(shortened(String(own[field] ?? unset)))));
+  const at = COLUMNS.indexOf("ROLE") + 1;
   const members = tableText(
-    COLUMNS,
-    report.members.map((member) => rowOf(member, report)),
+    [...COLUMNS.slice(0, at), ...titles, ...COLUMNS.slice(at)],
+    report.members.map((member) => rowOf(member, report).toSpliced(at, 0, ...cellsOf(member))),
   );
   return [members, "", ...observerLines(report)];
 }
