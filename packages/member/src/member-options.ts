@@ -26,6 +26,10 @@ export interface MemberSettings {
   /** True to shorten the first election timeout when starting in a multi-member cluster. */
   readonly advanceFirstElection: boolean;
   readonly preVote: boolean;
+  /** Leadership moves to the healthy voter with the highest priority (leader/preferred-leader.ts). Default 0. */
+  readonly leaderPriority?: number;
+  /** The member's failure domain, such as a site or a rack. It is only reported, for the diagnosis. */
+  readonly zone?: string;
   /**
    * True to run as an observer (a read replica): the first start creates an observer instead of a member, and an
    * existing learner serves the whole API.

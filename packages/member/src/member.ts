@@ -8,6 +8,7 @@
  *
  *   LeaderLease, LeaderTasks                  leadership confirmation; the leader's background tasks
  *   Leadership, FastFailover                  leader changes and transfers; electing the next leader quickly
+ *   PreferredLeader                           moves leadership to the voter with the highest priority
  *   SnapshotInstallation, OutgoingSnapshots   snapshots from the leader and to followers
  *   ReplicationSender, Upstream               the member's and the observer's side of the replication streams
  *   VolumeMonitor, DiskSpaceGuard             the free disk space of this member, and on the leader that of all voters
@@ -41,6 +42,7 @@ import { DiskSpaceGuard } from "./leader/disk-space-guard.ts";
 import { LeaderLease } from "./leader/leader-lease.ts";
 import { type FetchVersions, LeaderTasks } from "./leader/leader-tasks.ts";
 import { FastFailover, Leadership, type TimeoutReason } from "./leader/leadership-transfer.ts";
+import { PreferredLeader } from "./leader/preferred-leader.ts";
 import { RetentionCompactor } from "./leader/retention-compactor.ts";
 import type { MemberOptions } from "./member-options.ts";
 import type { MemberView } from "./member-view.ts";
@@ -146,6 +148,7 @@ export class Member implements MemberView {
   readonly #leaderTasks: LeaderTasks;
   readonly #peers: PeerManager;
   readonly #failover: FastFailover;
+  readonly #preferred: PreferredLeader;
   readonly #installation: SnapshotInstallation;
   readonly #publisher: Publisher;
   readonly #witness: WitnessManager;
@@ -293,6 +296,7 @@ export class Member implements MemberView {
       options,
       {
         gone: (id, why) => this.#failover.memberGone(id, why),
+        heartbeatResponse: (message) => this.#preferred.onHeartbeatResponse(message),
         unreachable: (id) => {
           if (id === consensus.leader) this.proposals.leaderUnreachable();
         },
@@ -309,10 +313,9 @@ export class Member implements MemberView {
     // Leadership: tracking, confirmation and failover.
     this.leadership = new Leadership(consensus, options);
     this.leaderLease = new LeaderLease(consensus, options);
-    this.#failover = new FastFailover(
-      { memberId, state, consensus, leadership: this.leadership, network: this.network },
-      options,
-    );
+    const transferDeps = { memberId, state, consensus, leadership: this.leadership, network: this.network };
+    this.#preferred = new PreferredLeader({ ...transferDeps, volumes }, options);
+    this.#failover = new FastFailover({ ...transferDeps, preferred: this.#preferred }, options);
 
     // Proposals from clients and from this member itself.
     const timeoutOf = (startedMs: number): TimeoutReason =>
@@ -421,12 +424,13 @@ export class Member implements MemberView {
   }
 
   /**
-   * Prepares a graceful shutdown. A leader transfers leadership to the voter that has been connected longest, waiting
+   * Prepares a graceful shutdown. A leader transfers leadership to the voter with the highest priority, waiting
    * at most `limitMs`. An observer (a read replica) tells the members that it is stopping. Always calls back; call
    * {@link stop} next.
    */
   prepareStop(limitMs: number, done: () => void): void {
     this.upstream?.announceShutdown();
+    this.#preferred.stop();
     if (this.#isStopping) done();
     else this.#failover.handOver(limitMs, done);
   }
@@ -495,7 +499,11 @@ export class Member implements MemberView {
       leaderChanged: (leader, role) => this.#leaderChanged(leader, role),
       proposalsDropped: (dropped) => this.proposals.dropped(dropped),
       changeDropped: (change) => this.proposals.changeDropped(change),
-      send: (message) => this.network.send(message),
+      send: (message) => {
+        this.#preferred.sending(message);
+        this.network.send(message);
+      },
+      isTransferAutomatic: () => this.#preferred.isTransferring,
       flushPeers: () => this.network.flush(),
       installSnapshot: (snapshot, hardState, done) => this.#installation.install(snapshot, hardState, done),
       get isStorageLagging(): boolean {
@@ -575,6 +583,7 @@ export class Member implements MemberView {
     this.leadership.changed(leader, role === Role.Leader);
     this.leaderWaits.leaderChanged();
     this.#spaceGuard.leaderChanged();
+    this.#preferred.leaderChanged(leader);
     this.replicationSender.broadcastStatus();
     if (role === Role.Leader) return;
     this.leaderLease.deposed();
@@ -661,6 +670,7 @@ export class Member implements MemberView {
     const isLate = consensus.lastTickMs - lastTickMs > 2 * this.options.heartbeatMs;
     if (isLate && consensus.isLeader) this.counters.heartbeatsLate += this.state.membership.members().length - 1;
     this.leadership.tick();
+    if (this.#isReady) this.#preferred.tick();
     this.replicationSender.tick();
     this.upstream?.tick();
     this.appliedIndexWaiters.expire();

@@ -19,7 +19,7 @@
 import { ERRORS, RaftOp } from "@quorate/api";
 import { ClusterMemberAttrSetRequest } from "@quorate/api/messages";
 import { type Member as ClusterMember, idText, type Membership, type MembershipChange } from "@quorate/membership";
-import { type HistoryDiverged, LogRollbackDetected, type NodeId, Role } from "@quorate/raft";
+import { type HistoryDiverged, LogRollbackDetected, type Message, MessageType, type NodeId, Role } from "@quorate/raft";
 import type { Consensus } from "./consensus/consensus.ts";
 import type { PeerNetwork, PeerNetworkCallbacks } from "./consensus/peer-network.ts";
 import type { Connectivity } from "./leader/leadership-transfer.ts";
@@ -55,6 +55,8 @@ type PeerManagerOptions = Pick<MemberOptions, "log" | "timers">;
 interface PeerManagerCallbacks {
   /** Called when a peer's process has exited, or the peer was removed from the cluster. */
   gone(id: NodeId, why: "has exited" | "was removed"): void;
+  /** Called with each heartbeat response, before Raft gets it. */
+  heartbeatResponse(message: Message): void;
   /** Called when a message to this peer was not delivered. */
   unreachable(id: NodeId): void;
   /** Called when a snapshot for a follower could not be written. */
@@ -206,6 +208,7 @@ export class PeerManager {
         checkForwarded(message);
         const divergence = consensus.divergenceIn(message);
         if (divergence !== null) return this.#callbacks.logDiverged(divergence);
+        if (message.type === MessageType.HeartbeatResp) this.#callbacks.heartbeatResponse(message);
         try {
           consensus.step(message);
         } catch (error) {

@@ -37,6 +37,11 @@ export interface ConsensusCallbacks {
   /** Called with proposals that Raft dropped, for instance during a leadership transfer. They are not retried. */
   proposalsDropped(proposals: readonly Proposal[]): void;
   changeDropped(change: ConfChange): void;
+  /**
+   * Returns true if the leadership transfer in progress is one to a preferred leader. Proposals then wait instead of
+   * being dropped, because no operator chose the moment. Call `Consensus.resume` after such a transfer.
+   */
+  isTransferAutomatic?(): boolean;
   /** Queues a message for a peer. It is sent by the next `flushPeers` at the latest. */
   send(message: Message): void;
   /** Sends the queued messages. Called before entries are applied, because applying may take a while. */

@@ -1,17 +1,18 @@
 /**
  * Decides when proposals must wait: while a long-running entry is being applied, while database flushes lag, and while
  * the append window is full. The append window limits a leader that is low on disk space: it appends a bounded batch of
- * entries, and appends the next batch only after that batch is applied.
+ * entries, and appends the next batch only after that batch is applied. Proposals also wait while leadership moves to a
+ * preferred leader.
  */
 
-import { type Message, type RawNode, Role } from "@quorate/raft";
+import { type Message, NO_NODE, type RawNode, Role } from "@quorate/raft";
 import type { ApplyQueue } from "./apply-queue.ts";
 import type { ConsensusCallbacks } from "./consensus-callbacks.ts";
 import { entryBytesOf } from "./wal-writer.ts";
 
 export interface ProposalThrottleDeps {
   readonly raft: RawNode;
-  readonly callbacks: Pick<ConsensusCallbacks, "isStorageLagging" | "windowBytes">;
+  readonly callbacks: Pick<ConsensusCallbacks, "isStorageLagging" | "isTransferAutomatic" | "windowBytes">;
   readonly applyQueue: Pick<ApplyQueue, "appliedIndex" | "isApplyBlocked">;
 }
 
@@ -35,9 +36,10 @@ export class ProposalThrottle {
 
   /**
    * True if new proposals must wait because earlier entries are being applied slowly. Proposing more would build a long
-   * apply backlog, and client requests would then be rejected.
+   * apply backlog, and client requests would then be rejected. Also true during an automatic leadership transfer.
    */
   get mustWait(): boolean {
+    if (this.#callbacks.isTransferAutomatic?.() === true && this.#raft.leadTransferee !== NO_NODE) return true;
     return this.#applyQueue.isApplyBlocked || this.#windowEnd > 0 || this.#callbacks.isStorageLagging;
   }
 

@@ -144,6 +144,7 @@ test("after a transfer a leader briefly follows before it stops; after a failed 
         consensus: { role: Role.Leader },
         leadership: { transfer: (_to: bigint, _ms: number, done: (error: Error | null) => void) => done(error) },
         network: { activeSinceMs: () => 0 },
+        preferred: { priorityOf: () => 0 },
       } as never,
       { timers: { after: (_ms: number, fire: () => void) => timers.push(fire) }, log: silentLog } as never,
     );

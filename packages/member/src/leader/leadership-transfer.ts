@@ -138,6 +138,7 @@ interface FastFailoverDeps {
   >;
   readonly leadership: Pick<Leadership, "transfer">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
+  readonly preferred: { priorityOf(id: NodeId): number };
 }
 
 type FastFailoverOptions = Pick<MemberOptions, "log" | "preVote" | "random" | "timers">;
@@ -157,7 +158,7 @@ const LINGER_MS = 100;
  * Elects the next leader without waiting for an election timeout. A leader that shuts down transfers its leadership. If
  * a leader's process exits without doing so, the followers that notice campaign promptly, one after the other.
  *
- *   the leader shuts down  ─▶ the longest-connected voter ─▶ Leadership.transfer
+ *   the leader shuts down  ─▶ the voter with the highest priority, then the longest-connected ─▶ Leadership.transfer
  *   the leader is corrupt  ─▶ a voter with all committed entries ─▶ Leadership.transfer
  *   the leader has exited  ─▶ forgotten ─▶ each follower in its slot ─▶ no election since? ─▶ campaign
  */
@@ -276,15 +277,21 @@ export class FastFailover {
     this.#isStopped = true;
   }
 
-  /** Returns the longest-connected voter, or null if there is none or this member is not the leader. */
+  /**
+   * Returns the longest-connected voter among those with the highest priority, or null if no voter is connected or this
+   * member is not the leader.
+   */
   #transferee(): NodeId | null {
-    const { memberId, state, consensus, network } = this.#deps;
+    const { memberId, state, consensus, network, preferred } = this.#deps;
     if (consensus.role !== Role.Leader) return null;
     let transferee: NodeId | null = null;
+    let highest = 0;
     let longestMs = Number.POSITIVE_INFINITY;
     for (const { id } of state.membership.voters()) {
       const sinceMs = id === memberId ? null : network.activeSinceMs(id);
-      if (sinceMs === null || sinceMs >= longestMs) continue;
+      const priority = preferred.priorityOf(id);
+      if (sinceMs === null || priority < highest || (priority === highest && sinceMs >= longestMs)) continue;
+      highest = priority;
       transferee = id;
       longestMs = sinceMs;
     }

@@ -88,19 +88,20 @@ export class SimulatedCluster {
 
   /**
    * Creates a cluster of m1, m2, … and runs it until all are ready. `memberOptions` override the options derived from
-   * `settings`.
+   * `settings`. `members` is the number of members, or a list with each member's own settings.
    */
   static async serving(
-    count: number,
+    members: number | readonly Partial<MachineSettings>[],
     settings: Partial<MachineSettings> = {},
     memberOptions: Partial<MemberOptions> = {},
     sizes: MachineSizes = {},
   ): Promise<SimulatedCluster> {
     const cluster = new SimulatedCluster(settings, memberOptions);
     cluster.#sizes = sizes;
-    const names = Array.from({ length: count }, (_, i) => `m${i + 1}`);
+    const own = typeof members === "number" ? Array.from({ length: members }, () => ({})) : members;
+    const names = own.map((_, i) => `m${i + 1}`);
     const urls = Object.fromEntries(names.map((name) => [name, peerUrlOf(name)]));
-    for (const name of names) await cluster.#boot(name, identityOf(name, urls));
+    for (const [i, name] of names.entries()) await cluster.#boot(name, identityOf(name, urls), own[i]);
     for (let i = 0; i < 100 && !cluster.machines.every((each) => each.isReady); i++) cluster.advance(100);
     assert(
       cluster.machines.every((each) => each.isReady),
@@ -110,7 +111,7 @@ export class SimulatedCluster {
   }
 
   /** Starts a member that was already added to the cluster. Its only peer URL must be {@link peerUrlOf} of `name`. */
-  async join(name: string): Promise<ClusterMachine> {
+  async join(name: string, settings: Partial<MachineSettings> = {}): Promise<ClusterMachine> {
     const members = this.leader.member.state.membership.members();
     const added = members.find((each) => each.peerUrls.includes(peerUrlOf(name)));
     assert(added !== undefined, "a machine joins as the member that was added for it");
@@ -122,7 +123,7 @@ export class SimulatedCluster {
       members,
       token: "",
     };
-    return this.#boot(name, identity);
+    return this.#boot(name, identity, settings);
   }
 
   /** Starts an observer, which becomes ready after a little simulated time. */

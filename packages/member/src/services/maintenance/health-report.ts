@@ -66,6 +66,8 @@ export function selfReportOf(member: SelfReportMember, ofProcess: ProcessReport 
       database: counters.flushes.times(state.flushingSinceMs),
     },
     electionTimeoutMs: options.electionTicks * options.heartbeatMs,
+    ...(options.zone === undefined ? {} : { zone: options.zone }),
+    ...(options.leaderPriority === undefined ? {} : { leaderPriority: options.leaderPriority }),
     greedyClients: options.traffic?.heavyHitters ?? [],
     ...observerReportOf(member),
     ...ofProcess,

@@ -1,0 +1,248 @@
+/**
+ * Moves leadership to the healthy voter with the highest --leader-priority. Priorities play no part in elections: the
+ * elected leader starts an ordinary leadership transfer, so Raft's safety does not depend on this module.
+ *
+ *   follower   fit to lead? ─▶ its priority in each heartbeat response
+ *   leader     a higher priority than its own ─▶ responsive and caught up for the whole wait ─▶ Leadership.transfer
+ *
+ * The priority travels in `logTerm`, which Raft does not use in a heartbeat response. The default of 0 is not encoded.
+ * etcd and earlier releases send 0 and ignore the field, so they have the lowest priority, and never yield as leaders.
+ *
+ * Leadership does not flap, because it moves only to a strictly higher priority, and because the wait doubles with each
+ * further failure of a member: a failed transfer to it, or its loss of leadership. Every member counts those losses, so
+ * the backoff holds whichever member leads next.
+ */
+import { AlarmType } from "@quorate/api";
+import { idText } from "@quorate/membership";
+import { type Message, MessageType, NO_NODE, type NodeId, term } from "@quorate/raft";
+import type { Consensus } from "../consensus/consensus.ts";
+import type { PeerNetwork } from "../consensus/peer-network.ts";
+import type { MemberOptions } from "../member-options.ts";
+import type { StateMachine } from "../state-machine/state-machine.ts";
+import type { VolumeMonitor } from "../volumes/volume-monitor.ts";
+import type { Leadership } from "./leadership-transfer.ts";
+
+interface PreferredLeaderDeps {
+  readonly memberId: bigint;
+  readonly state: Pick<StateMachine, "alarms" | "corruption" | "membership">;
+  readonly consensus: Pick<
+    Consensus,
+    "appliedIndex" | "commitIndex" | "isLeader" | "raftStatus" | "resume" | "savingSinceMs" | "term"
+  >;
+  readonly leadership: Pick<Leadership, "transfer">;
+  readonly network: Pick<PeerNetwork, "activeSinceMs">;
+  readonly volumes: Pick<VolumeMonitor, "hasEnoughSpace">;
+}
+
+type PreferredLeaderOptions = Pick<
+  MemberOptions,
+  "clock" | "electionTicks" | "heartbeatMs" | "leaderPriority" | "log" | "timers"
+>;
+
+/** The leader's record of a voter that advertises a priority. */
+interface Contender {
+  readonly id: NodeId;
+  readonly priority: number;
+  readonly replication: LagTimer;
+  heardMs: number;
+  healthySinceMs: number;
+}
+
+/** A voter must be healthy for this many election timeouts before it gets the leadership. Backoff raises the wait. */
+const WAIT_TIMEOUTS = 10;
+const WAIT_TIMEOUTS_MAX = 640;
+/** A member's failures are forgotten after this many election timeouts without one. It exceeds the longest wait. */
+const FAILURE_MEMORY_TIMEOUTS = 1800;
+/**
+ * A member that was told to give up its leadership advertises no priority for this many election timeouts. That leaves
+ * time to stop or remove the member, which is the usual purpose of `move-leader`.
+ */
+const ABSTAIN_TIMEOUTS = 300;
+/** Raft allows the transferee one election timeout to catch up, and its election may take another. */
+const TRANSFER_TIMEOUTS = 2;
+
+export class PreferredLeader {
+  readonly #deps: PreferredLeaderDeps;
+  readonly #options: PreferredLeaderOptions;
+  readonly #priority: number;
+  readonly #electionMs: number;
+  /** Empty unless this member is the leader. */
+  readonly #contenders = new Map<NodeId, Contender>();
+  readonly #failures = new Map<NodeId, { readonly count: number; readonly lastMs: number }>();
+  readonly #applying = new LagTimer();
+  #lastLeader: NodeId = NO_NODE;
+  #abstainsUntilMs = 0;
+  #isFit = false;
+  #isTransferring = false;
+  #isStopped = false;
+
+  constructor(deps: PreferredLeaderDeps, options: PreferredLeaderOptions) {
+    this.#deps = deps;
+    this.#options = options;
+    this.#priority = options.leaderPriority ?? 0;
+    this.#electionMs = options.electionTicks * options.heartbeatMs;
+  }
+
+  /** True while a transfer that this module started is in progress. */
+  get isTransferring(): boolean {
+    return this.#isTransferring;
+  }
+
+  /** On the leader: returns the priority of a voter that could take over right now, and 0 for any other member. */
+  priorityOf(id: NodeId): number {
+    const contender = this.#contenders.get(id);
+    return contender !== undefined && this.#canTakeOver(contender) ? contender.priority : 0;
+  }
+
+  /** Call with each message for a peer, before it is encoded. */
+  sending(message: Message): void {
+    if (this.#priority === 0) return;
+    if (message.type === MessageType.HeartbeatResp && this.#isFit) message.logTerm = term(this.#priority);
+    if (message.type === MessageType.TimeoutNow && !this.#isTransferring) {
+      this.#abstainsUntilMs = this.#options.clock.monotonicMs() + ABSTAIN_TIMEOUTS * this.#electionMs;
+      this.#isFit = false;
+    }
+  }
+
+  /** Call with each heartbeat response from a peer. */
+  onHeartbeatResponse(response: Message): void {
+    const { from: id, logTerm: priority } = response;
+    if (priority === 0 && this.#contenders.size === 0) return;
+    const { consensus } = this.#deps;
+    if (!consensus.isLeader || response.term !== consensus.term) return;
+    const nowMs = this.#options.clock.monotonicMs();
+    const known = this.#contenders.get(id);
+    if (priority === 0 || !this.#isVoter(id)) this.#contenders.delete(id);
+    else if (known?.priority === priority) known.heardMs = nowMs;
+    else this.#contenders.set(id, { id, priority, replication: new LagTimer(), heardMs: nowMs, healthySinceMs: nowMs });
+  }
+
+  leaderChanged(leader: NodeId): void {
+    this.#contenders.clear();
+    if (leader === NO_NODE || leader === this.#lastLeader) return;
+    if (this.#lastLeader !== NO_NODE) this.#countFailure(this.#lastLeader);
+    this.#lastLeader = leader;
+    if (leader === this.#deps.memberId) this.#abstainsUntilMs = 0;
+  }
+
+  /** Call once per heartbeat interval, from when this member is ready for clients. */
+  tick(): void {
+    if (this.#isStopped) return;
+    if (this.#priority > 0) this.#isFit = this.#checkFitness();
+    if (this.#contenders.size === 0) return;
+    const { progress, leadTransferee } = this.#deps.consensus.raftStatus;
+    for (const contender of this.#contenders.values())
+      this.#checkHealth(contender, progress.find(({ id }) => id === contender.id)?.match ?? 0);
+    if (this.#isTransferring || leadTransferee !== NO_NODE) return;
+    const transferee = this.#transferee();
+    if (transferee !== null) this.#transfer(transferee);
+  }
+
+  /** Call when a shutdown begins. This member then advertises no priority, and starts no transfer. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#isFit = false;
+  }
+
+  /** Checks the conditions for leading that only this member can see. */
+  #checkFitness(): boolean {
+    const { memberId, state, consensus, network, volumes } = this.#deps;
+    const nowMs = this.#options.clock.monotonicMs();
+    this.#applying.update({ reached: consensus.appliedIndex, latest: consensus.commitIndex }, nowMs);
+    const voters = state.membership.voters();
+    const connected = voters.filter(({ id }) => id === memberId || network.activeSinceMs(id) !== null);
+    return (
+      nowMs >= this.#abstainsUntilMs &&
+      connected.length > voters.length / 2 &&
+      this.#applying.lagMs < this.#electionMs &&
+      nowMs - (consensus.savingSinceMs ?? nowMs) < this.#electionMs &&
+      volumes.hasEnoughSpace &&
+      state.corruption.text === null &&
+      state.alarms.list(AlarmType.CORRUPT).every((alarm) => alarm.memberId !== memberId)
+    );
+  }
+
+  /** Restarts the wait of a voter that has reconnected, or has been silent or lagging for an election timeout. */
+  #checkHealth(contender: Contender, matchIndex: number): void {
+    const { consensus, network } = this.#deps;
+    const { id, heardMs, replication } = contender;
+    const nowMs = this.#options.clock.monotonicMs();
+    const connectedMs = network.activeSinceMs(id);
+    replication.update({ reached: matchIndex, latest: consensus.commitIndex }, nowMs);
+    if (connectedMs === null || nowMs - heardMs >= this.#electionMs || !this.#isVoter(id)) this.#contenders.delete(id);
+    else if (replication.lagMs >= this.#electionMs) contender.healthySinceMs = nowMs;
+    else contender.healthySinceMs = Math.max(contender.healthySinceMs, connectedMs);
+  }
+
+  /** True if the voter is likely to catch up well within the election timeout that Raft allows for a transfer. */
+  #canTakeOver({ heardMs, replication }: Contender): boolean {
+    return Math.max(this.#options.clock.monotonicMs() - heardMs, replication.lagMs) < this.#electionMs / 2;
+  }
+
+  #transferee(): Contender | null {
+    const nowMs = this.#options.clock.monotonicMs();
+    const ranked = [...this.#contenders.values()]
+      .filter((each) => each.priority > this.#priority && this.#canTakeOver(each))
+      .sort((a, b) => b.priority - a.priority);
+    for (const contender of ranked) {
+      // A lower priority waits longer, so that voters that return at about the same time cause only one transfer.
+      const extra = contender.priority < ranked[0]!.priority ? WAIT_TIMEOUTS : 0;
+      const doublings = Math.max(0, this.#failureCount(contender.id) - 1);
+      const timeouts = extra + Math.min(WAIT_TIMEOUTS * 2 ** doublings, WAIT_TIMEOUTS_MAX);
+      if (nowMs - contender.healthySinceMs >= timeouts * this.#electionMs) return contender;
+    }
+    return null;
+  }
+
+  #transfer({ id, priority }: Contender): void {
+    const { consensus, leadership } = this.#deps;
+    const { log, timers } = this.#options;
+    const fields = { "transferee-member-id": idText(id), "transferee-priority": priority };
+    log.info("transferring leadership to a member with a higher priority", fields);
+    this.#isTransferring = true;
+    leadership.transfer(id, TRANSFER_TIMEOUTS * this.#electionMs, (error) => {
+      this.#isTransferring = false;
+      // Release the forwarded proposals that waited. Raft's output is being processed now, so do it in the next turn.
+      timers.nextTurn(() => consensus.resume());
+      if (error === null) return log.info("leadership transfer finished", fields);
+      log.warn("leadership transfer failed", { ...fields, error });
+      this.#countFailure(id);
+      this.#contenders.delete(id);
+    });
+  }
+
+  #countFailure(id: NodeId): void {
+    this.#failures.set(id, { count: this.#failureCount(id) + 1, lastMs: this.#options.clock.monotonicMs() });
+    for (const each of this.#failures.keys()) if (!this.#isVoter(each)) this.#failures.delete(each);
+  }
+
+  #failureCount(id: NodeId): number {
+    const failures = this.#failures.get(id);
+    const oldestMs = this.#options.clock.monotonicMs() - FAILURE_MEMORY_TIMEOUTS * this.#electionMs;
+    return failures !== undefined && failures.lastMs > oldestMs ? failures.count : 0;
+  }
+
+  #isVoter(id: NodeId): boolean {
+    return this.#deps.state.membership.member(id)?.isLearner === false;
+  }
+}
+
+/**
+ * Measures how long one Raft index takes to reach an earlier value of another. Comparing their current values would
+ * not work, because under load a healthy member always trails by some entries.
+ */
+class LagTimer {
+  /** How long the target has been outstanding. It is infinite until the first target is reached. */
+  lagMs: number = Number.POSITIVE_INFINITY;
+  #target: number | null = null;
+  #reachedMs: number = Number.NEGATIVE_INFINITY;
+
+  update({ reached, latest }: { readonly reached: number; readonly latest: number }, nowMs: number): void {
+    this.#target ??= latest;
+    if (reached >= this.#target) {
+      this.#target = latest;
+      this.#reachedMs = nowMs;
+    }
+    this.lagMs = nowMs - this.#reachedMs;
+  }
+}
