@@ -47,6 +47,10 @@ export interface MemberFlags {
   readonly electionTimeout?: number | undefined;
   /** Shorten the first election timeout after startup. Default: `true`. */
   readonly initialElectionTickAdvance?: boolean | undefined;
+  /** Leadership moves to the healthy voter with the highest priority, 0 to 1000. Default: `0`. */
+  readonly leaderPriority?: number | undefined;
+  /** This member's site, rack or availability zone, for quorate cluster status. */
+  readonly zone?: string | undefined;
   /**
    * URLs to listen on for peers. Default: `["http://127.0.0.1:0"]`, a free port. The members of a larger cluster need
    * fixed ports, which the other members know from `initialCluster`.

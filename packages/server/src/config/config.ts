@@ -26,6 +26,7 @@ import { FLAGS } from "./flags.ts";
 import { guardedPodOf } from "./join-flags.ts";
 import { type Addresses, addressesOf, localAddressIn, pageHostsOf, reusePortProblem } from "./listen-urls.ts";
 import { type LogConfig, logOf } from "./logging.ts";
+import { placementOf } from "./placement.ts";
 import { asConfigError, ConfigError, isTrue, type Settings, SettingValues } from "./settings.ts";
 import { forbiddenSuites, peerListenProblem, type TlsConfig, tlsOf } from "./tls.ts";
 import { type TracingConfig, tracingOf } from "./tracing.ts";
@@ -173,6 +174,7 @@ export function configOf(
     walDirectory: values.textOrNull("wal-dir") ?? `${dataDirectory}/member/wal`,
     ...addresses,
     ...bootstrap,
+    ...placementOf(values),
     builtInCa,
     tls,
     peerTls: builtInCa === null ? peerTls : { ...peerTls, callersCommonName: OBSERVER_NAME },

@@ -134,6 +134,8 @@ export const FLAGS: readonly Flag[] = [
   flag("heartbeat-interval", "unsigned", "100", "Milliseconds between heartbeats."),
   flag("election-timeout", "unsigned", "1000", "Milliseconds without a leader before an election."),
   flag("initial-election-tick-advance", "boolean", "true", "Shorten the first election timeout after startup."),
+  own("leader-priority", "integer", "0", "Leadership moves to the healthy voter with the highest priority, 0 to 1000."),
+  own("zone", "string", "", "This member's site, rack or availability zone, for quorate cluster status."),
   flag("listen-peer-urls", "urls", "http://localhost:2380", "URLs to listen on for peers."),
   flag("listen-client-urls", "urls", "http://localhost:2379", "URLs to listen on for clients."),
   flag("listen-client-http-urls", "urls", "", "URLs to listen on for HTTP clients, separately from gRPC."),
