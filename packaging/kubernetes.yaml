@@ -91,6 +91,12 @@ spec:
       terminationGracePeriodSeconds: 2592000
       # PID 1 ignores SIGTERM until it has a handler, and would then run for the whole grace period. This makes the pause container PID 1.
       shareProcessNamespace: true
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app.kubernetes.io/name: quorate }
       affinity:
         podAntiAffinity:
           # With "required" instead, members never share a node, and a cluster of one node cannot run them.

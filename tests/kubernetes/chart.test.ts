@@ -37,6 +37,12 @@ describe("the chart", { skip: without("helm") }, () => {
     assert.equal(podsOf(statefulSet("--set=replicas=1")), podsOf(statefulSet()));
   });
 
+  it("spreads the members over zones, unless other constraints are given", () => {
+    assert.match(statefulSet(), /topologyKey: topology.kubernetes.io\/zone\s+whenUnsatisfiable: ScheduleAnyway/);
+    const given = statefulSet('--set-json=topologySpreadConstraints=[{"topologyKey":"rack"}]');
+    assert.deepEqual(given.match(/topologySpread.*/g), ['topologySpreadConstraints: [{"topologyKey":"rack"}]']);
+  });
+
   it("passes large numbers on as they were written", () => {
     assert.match(statefulSet('--set-json=env={"ETCD_QUOTA_BACKEND_BYTES":8589934592}'), /value: "8589934592"\n/);
   });

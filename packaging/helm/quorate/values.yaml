@@ -45,6 +45,8 @@ resources:
 
 # If unset, members prefer nodes that have no other member.
 affinity: {}
+# If unset, members are spread evenly over zones where that is possible.
+topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
