@@ -97,6 +97,11 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: { app.kubernetes.io/name: quorate }
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app.kubernetes.io/name: quorate }
       affinity:
         podAntiAffinity:
           # With "required" instead, members never share a node, and a cluster of one node cannot run them.

@@ -45,7 +45,7 @@ resources:
 
 # If unset, members prefer nodes that have no other member.
 affinity: {}
-# If unset, members are spread evenly over zones where that is possible.
+# If unset, members are spread evenly over zones and nodes where that is possible.
 topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []
