@@ -67,6 +67,12 @@ test("leadership moves to the highest priority in one transfer, and stays there"
   assert.equal(best.member.consensus.term, term + 1);
 });
 
+test("leadership moves to the preferred member while another member is down", async () => {
+  const [cluster, , other, best] = await start(0, 0, 1);
+  cluster.partition(other);
+  assert.equal(secondsUntilLeads(cluster, best), 10);
+});
+
 test("an equal priority causes no transfer", async () => {
   const [cluster] = await start(2, 2, 1);
   const transfers = recordTransfers(cluster);
@@ -77,8 +83,8 @@ test("an equal priority causes no transfer", async () => {
 test("without priorities, heartbeat responses carry none", async () => {
   const [cluster] = await start(0, 0, 0);
   const seen = new Set<number>();
-  cluster.isLost = ({ type, logTerm }) => {
-    if (type === MessageType.HeartbeatResp) seen.add(logTerm);
+  cluster.isLost = ({ type, logTerm, commit }) => {
+    if (type === MessageType.HeartbeatResp) seen.add(logTerm).add(commit);
     return false;
   };
   cluster.advance(1000);
@@ -156,6 +162,8 @@ const TROUBLES: Record<string, (cluster: SimulatedCluster, machine: ClusterMachi
     cluster.isLost = ({ from }) => from === id;
   },
   "reaches no quorum": (_, { member }) => Object.assign(member.network, { activeSinceMs: () => null }),
+  "reaches only the leader": ({ leader }, { member }) =>
+    Object.assign(member.network, { activeSinceMs: (id: bigint) => (id === leader.id ? 0 : null) }),
   "has a stalled WAL": (_, { member }) => Object.defineProperty(member.consensus, "savingSinceMs", { value: 0 }),
   "applies no entries": (_, { member }) => Object.defineProperty(member.consensus, "appliedIndex", { value: 1 }),
   "has a full volume": (_, { member }) => Object.defineProperty(member.volumes, "hasEnoughSpace", { value: false }),

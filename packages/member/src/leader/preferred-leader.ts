@@ -5,8 +5,9 @@
  *   follower   fit to lead? ─▶ its priority in each heartbeat response
  *   leader     a higher priority than its own ─▶ responsive and caught up for the whole wait ─▶ Leadership.transfer
  *
- * The priority travels in `logTerm`, which Raft does not use in a heartbeat response. The default of 0 is not encoded.
- * etcd and earlier releases send 0 and ignore the field, so they have the lowest priority, and never yield as leaders.
+ * The priority travels in `logTerm`, and the number of connected members in `commit`. Raft uses neither field in a
+ * heartbeat response, and a member with the default priority sets neither.
+ * etcd and earlier releases send 0 and ignore the fields, so they have the lowest priority, and never yield as leaders.
  *
  * Leadership does not flap, because it moves only to a strictly higher priority, and because the wait doubles with each
  * further failure of a member: a failed transfer to it, or its loss of leadership. Every member counts those losses, so
@@ -14,7 +15,7 @@
  */
 import { AlarmType } from "@quorate/api";
 import { idText } from "@quorate/membership";
-import { type Message, MessageType, NO_NODE, type NodeId, term } from "@quorate/raft";
+import { index, type Message, MessageType, NO_NODE, type NodeId, term } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { PeerNetwork } from "../consensus/peer-network.ts";
 import type { MemberOptions } from "../member-options.ts";
@@ -44,6 +45,7 @@ interface Contender {
   readonly id: NodeId;
   readonly priority: number;
   readonly replication: LagTimer;
+  connectedCount: number;
   heardMs: number;
   healthySinceMs: number;
 }
@@ -72,6 +74,8 @@ export class PreferredLeader {
   readonly #applying = new LagTimer();
   #lastLeader: NodeId = NO_NODE;
   #abstainsUntilMs = 0;
+  /** The number of other members that this member is connected to, as of the last tick that needed it. */
+  #connectedCount = 0;
   #isFit = false;
   #isTransferring = false;
   #isStopped = false;
@@ -97,7 +101,10 @@ export class PreferredLeader {
   /** Call with each message for a peer, before it is encoded. */
   sending(message: Message): void {
     if (this.#priority === 0) return;
-    if (message.type === MessageType.HeartbeatResp && this.#isFit) message.logTerm = term(this.#priority);
+    if (message.type === MessageType.HeartbeatResp && this.#isFit) {
+      message.logTerm = term(this.#priority);
+      message.commit = index(this.#connectedCount);
+    }
     if (message.type === MessageType.TimeoutNow && !this.#isTransferring) {
       this.#abstainsUntilMs = this.#options.clock.monotonicMs() + ABSTAIN_TIMEOUTS * this.#electionMs;
       this.#isFit = false;
@@ -106,15 +113,25 @@ export class PreferredLeader {
 
   /** Call with each heartbeat response from a peer. */
   onHeartbeatResponse(response: Message): void {
-    const { from: id, logTerm: priority } = response;
+    const { from: id, logTerm: priority, commit: connectedCount } = response;
     if (priority === 0 && this.#contenders.size === 0) return;
     const { consensus } = this.#deps;
     if (!consensus.isLeader || response.term !== consensus.term) return;
     const nowMs = this.#options.clock.monotonicMs();
     const known = this.#contenders.get(id);
     if (priority === 0 || !this.#isVoter(id)) this.#contenders.delete(id);
-    else if (known?.priority === priority) known.heardMs = nowMs;
-    else this.#contenders.set(id, { id, priority, replication: new LagTimer(), heardMs: nowMs, healthySinceMs: nowMs });
+    else if (known?.priority === priority) {
+      known.heardMs = nowMs;
+      known.connectedCount = connectedCount;
+    } else
+      this.#contenders.set(id, {
+        id,
+        priority,
+        connectedCount,
+        replication: new LagTimer(),
+        heardMs: nowMs,
+        healthySinceMs: nowMs,
+      });
   }
 
   leaderChanged(leader: NodeId): void {
@@ -127,7 +144,11 @@ export class PreferredLeader {
 
   /** Call once per heartbeat interval, from when this member is ready for clients. */
   tick(): void {
-    if (this.#isStopped) return;
+    if (this.#isStopped || (this.#priority === 0 && this.#contenders.size === 0)) return;
+    const { memberId, state, network } = this.#deps;
+    this.#connectedCount = state.membership
+      .members()
+      .filter(({ id }) => id !== memberId && network.activeSinceMs(id) !== null).length;
     if (this.#priority > 0) this.#isFit = this.#checkFitness();
     if (this.#contenders.size === 0) return;
     const { progress, leadTransferee } = this.#deps.consensus.raftStatus;
@@ -162,7 +183,10 @@ export class PreferredLeader {
     );
   }
 
-  /** Restarts the wait of a voter that has reconnected, or has been silent or lagging for an election timeout. */
+  /**
+   * Restarts the wait of a voter that has reconnected, or has been silent or lagging for an election timeout. A voter
+   * that reaches fewer members than this leader is passed over too, because it would leave one of them without a leader.
+   */
   #checkHealth(contender: Contender, matchIndex: number): void {
     const { consensus, network } = this.#deps;
     const { id, heardMs, replication } = contender;
@@ -170,6 +194,7 @@ export class PreferredLeader {
     const connectedMs = network.activeSinceMs(id);
     replication.update({ reached: matchIndex, latest: consensus.commitIndex }, nowMs);
     if (connectedMs === null || nowMs - heardMs >= this.#electionMs || !this.#isVoter(id)) this.#contenders.delete(id);
+    else if (contender.connectedCount < this.#connectedCount) this.#contenders.delete(id);
     else if (replication.lagMs >= this.#electionMs) contender.healthySinceMs = nowMs;
     else contender.healthySinceMs = Math.max(contender.healthySinceMs, connectedMs);
   }
