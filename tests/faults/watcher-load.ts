@@ -4,11 +4,13 @@
  *
  * Keys are `GROUP/KEY`. Most watchers watch one key, a tenth watch a group, and a few watch everything. Most clients
  * know all members and observers. Some know only one observer, so their watchers stay on it through every fault.
+ * One client knows only the voters and one only the observers, so each role always has watchers that can fail over.
  */
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
 import { WatchRequest, WatchResponse } from "@quorate/api/messages";
 import { connect, type Duration, put, type Store, StoreError } from "@quorate/client";
+import { methods } from "@quorate/client/cluster";
 import type { SeededRandom } from "@quorate/platform/simulated";
 import type { Cluster, ClusterMember } from "../harness/cluster.ts";
 import { until } from "../harness/processes.ts";
@@ -24,6 +26,9 @@ const WRITE_PAUSE_MS = 10;
 const WRITE_TIMEOUT: Duration = "5s";
 /** Every key gets this value after all other writes. */
 const LAST = "last";
+
+export const ROLES = ["voters", "observers"] as const;
+export type Role = (typeof ROLES)[number];
 
 interface Watcher {
   /** A key, or a prefix if it is empty or ends with "/". */
@@ -54,6 +59,8 @@ export class WatcherLoad {
   readonly #cluster: Cluster;
   readonly #random: SeededRandom;
   readonly #stores: Store[] = [];
+  /** The client that knows only the members of this role. */
+  readonly #confined = new Map<Role, Store>();
   readonly #watchers: Watcher[] = [];
   /** The number of watchers whose client knows only this observer. */
   readonly #staying = new Map<ClusterMember, number>();
@@ -75,9 +82,12 @@ export class WatcherLoad {
     for (let client = 0; client < CLIENTS; client++) {
       const only = client < CLIENTS_OF_ONE_OBSERVER ? observers[client % observers.length] : undefined;
       if (only !== undefined) this.#staying.set(only, this.stayingAt(only) + WATCHERS_PER_CLIENT);
-      const urls = (only === undefined ? [...members, ...observers] : [only]).map(({ clientUrl }) => clientUrl);
+      const role = ROLES[client - CLIENTS_OF_ONE_OBSERVER];
+      const known = role === undefined ? [...members, ...observers] : this.#membersOf(role);
+      const urls = (only === undefined ? known : [only]).map(({ clientUrl }) => clientUrl);
       const store = connect(urls, { discover: false });
       this.#stores.push(store);
+      if (role !== undefined) this.#confined.set(role, store);
       for (let i = 0; i < WATCHERS_PER_CLIENT; i++) {
         const path = i === 0 && client % 10 === 0 ? "" : i % 10 === 0 ? `${random.below(GROUPS)}/` : this.#someKey();
         this.#watch(store, path).catch((error) => this.#errors.push(error));
@@ -90,9 +100,20 @@ export class WatcherLoad {
     return this.#staying.get(member) ?? 0;
   }
 
+  /** Returns a member of this role with watchers that, if it fails, can go only to another member of the role. */
+  async hostOfConfinedWatchers(role: Role): Promise<ClusterMember> {
+    const { header } = await this.#confined.get(role)!.core.cluster.call(methods.status, {});
+    for (const member of this.#membersOf(role)) {
+      if ((await member.status()).header!.memberId === header!.memberId) return member;
+    }
+    assert.fail(`none of the ${role} has the ID ${header!.memberId}`);
+  }
+
   beginWrites(): void {
+    // A failed write could move a confined client's calls to another member than the one that has its watchers.
+    const writers = this.#stores.filter((store) => ![...this.#confined.values()].includes(store));
     this.#writer = setInterval(() => {
-      const write = this.#write(this.#random.pick(this.#stores))
+      const write = this.#write(this.#random.pick(writers))
         .catch((error) => {
           if (error instanceof StoreError) this.#unansweredCount++;
           else this.#errors.push(error);
@@ -181,6 +202,10 @@ export class WatcherLoad {
             .commit({ timeout });
     for (const key of keys) this.#acknowledged.push(textOf({ revision, key, value }));
     return revision;
+  }
+
+  #membersOf(role: Role): readonly ClusterMember[] {
+    return role === "voters" ? this.#cluster.members : this.#cluster.observers;
   }
 
   #someKey(): string {

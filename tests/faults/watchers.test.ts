@@ -4,7 +4,7 @@
  * cover every kind of fault for both.
  *
  * QUORATE_WATCHERS_SECONDS runs more rounds for that long. QUORATE_WATCHERS_SEED replays the faults and keys, but not
- * the timing or the clients' choice of members.
+ * the timing or the clients' choice of members, which decides the victims until watchers have failed over in each role.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -12,7 +12,7 @@ import { SeededRandom } from "@quorate/platform/simulated";
 import { type Cluster, type ClusterMember, withCluster } from "../harness/cluster.ts";
 import { NamespacedNetwork, withoutNamespaces } from "../harness/network.ts";
 import { sleep, until } from "../harness/processes.ts";
-import { WATCHERS, WatcherLoad } from "./watcher-load.ts";
+import { ROLES, type Role, WATCHERS, WatcherLoad } from "./watcher-load.ts";
 
 const SEED = Number(process.env.QUORATE_WATCHERS_SEED ?? Date.now() % 2 ** 31);
 const LEAST_MS = Number(process.env.QUORATE_WATCHERS_SECONDS ?? 0) * 1000;
@@ -21,6 +21,7 @@ const FLAGS = ["--snapshot-count=40", "--snapshot-catchup-entries=10", "--strict
 const FAULTS = ["killed", "paused", "cut off", "replaced"] as const;
 type Fault = (typeof FAULTS)[number];
 const FETCHED = /^.*fetching a member's database.*$/gm;
+const SNAPSHOTS = "etcd_debugging_snap_save_total_duration_seconds_count";
 
 test(`${WATCHERS} watchers get every event once and in order through faults, seed ${SEED}`, {
   skip: withoutNamespaces(),
@@ -40,8 +41,6 @@ test(`${WATCHERS} watchers get every event once and in order through faults, see
     const endMs = performance.now() + LEAST_MS;
     await rounds.everyFault({ mayBeLong: false });
     while (performance.now() < endMs) await rounds.everyFault({ mayBeLong: true });
-    // By chance, faults may have hit only members whose watchers had left before.
-    if (rounds.missing.length > 0) await rounds.everyFault({ mayBeLong: false });
     t.diagnostic(await watcherLoad.verify());
 
     const { counts, fetches } = rounds;
@@ -54,6 +53,15 @@ test(`${WATCHERS} watchers get every event once and in order through faults, see
     assert.deepEqual(rounds.missing, [], "all of this has to happen");
   });
 });
+
+interface Round {
+  readonly faults: ReadonlyMap<ClusterMember, Fault>;
+  /** Each member's watcher count before the faults. */
+  readonly before: ReadonlyMap<ClusterMember, number>;
+  readonly isLong: boolean;
+  /** True if the faults last until all watchers that can leave the victims have left. */
+  readonly failsOver: boolean;
+}
 
 class Rounds {
   /** The number of occurrences of each kind of event. */
@@ -80,11 +88,7 @@ class Rounds {
 
   /** The kinds of events that have not occurred yet. */
   get missing(): string[] {
-    const wanted = ["voters", "observers"].flatMap((role) => [
-      ...FAULTS.map((fault) => `${role} ${fault}`),
-      `watchers that left ${role}`,
-      `watchers that came to ${role}`,
-    ]);
+    const wanted = ROLES.flatMap((role) => [...FAULTS.map((fault) => `${role} ${fault}`), ...movesOf(role)]);
     const missing = wanted.filter((what) => (this.counts.get(what) ?? 0) === 0);
     return this.fetches.size > 0 ? missing : [...missing, "an observer fetched a database"];
   }
@@ -102,11 +106,24 @@ class Rounds {
       );
       const someVoter = random.pick(this.#voters);
       const voter = random.oneIn(3) ? await this.#cluster.leader() : someVoter;
+      const victims = { voters: voter, observers: random.pick(this.#cluster.observers) };
+      const isLong = mayBeLong && random.oneIn(4);
+      // Clients take many seconds to abandon an unresponsive member, so after a short pause their watchers stay on it.
+      // At least two of the four rounds have no pause.
+      const failsOver = isLong || (ofVoter !== "paused" && ofObserver !== "paused");
+      if (ofObserver === "replaced" && this.fetches.size === 0) await this.#untilLogsAreTruncated();
+      const before = await this.untilAllWatch();
+      for (const role of ROLES) {
+        // A random victim may have lost all its watchers in an earlier round.
+        if (failsOver && movesOf(role).some((move) => this.missing.includes(move))) {
+          victims[role] = await this.#audience.hostOfConfinedWatchers(role);
+        }
+      }
       const faults = new Map([
-        [voter, ofVoter!],
-        [random.pick(this.#cluster.observers), ofObserver!],
+        [victims.voters, ofVoter!],
+        [victims.observers, ofObserver!],
       ]);
-      await this.#round(faults, mayBeLong && random.oneIn(4));
+      await this.#round({ faults, before, isLong, failsOver });
     }
   }
 
@@ -122,10 +139,16 @@ class Rounds {
     });
   }
 
-  async #round(faults: ReadonlyMap<ClusterMember, Fault>, isLong: boolean): Promise<void> {
+  /** Waits until no voter has the start of the Raft log, so that an empty observer has to fetch a database. */
+  async #untilLogsAreTruncated(): Promise<void> {
+    for (const voter of this.#voters) {
+      await until(`${voter.name} has truncated its Raft log`, async () => (await metricOf(voter, SNAPSHOTS)) > 0);
+    }
+  }
+
+  async #round({ faults, before, isLong, failsOver }: Round): Promise<void> {
     const random = this.#random;
     const leader = await this.#cluster.leader();
-    const before = await this.untilAllWatch();
     for (const [victim, fault] of faults) {
       await this.#begin(victim, fault);
       this.#count(`${this.#roleOf(victim)} ${fault}`);
@@ -133,8 +156,7 @@ class Rounds {
       await sleep(random.below(500));
     }
     await sleep(isLong ? 6000 : 1000 + random.below(1000));
-    // Clients take many seconds to abandon an unresponsive member, so after a short pause their watchers stay on it.
-    if (isLong || ![...faults.values()].includes("paused")) {
+    if (failsOver) {
       const during = await this.untilAllWatch([...faults.keys()]);
       for (const [member, count] of before) {
         const gained = (during.get(member) ?? this.#audience.stayingAt(member)) - count;
@@ -172,7 +194,7 @@ class Rounds {
     }
   }
 
-  #roleOf(member: ClusterMember): string {
+  #roleOf(member: ClusterMember): Role {
     return this.#voters.includes(member) ? "voters" : "observers";
   }
 
@@ -181,9 +203,17 @@ class Rounds {
   }
 }
 
-async function watchersAt({ clientUrl }: ClusterMember): Promise<number> {
+function movesOf(role: Role): string[] {
+  return [`watchers that left ${role}`, `watchers that came to ${role}`];
+}
+
+function watchersAt(member: ClusterMember): Promise<number> {
+  return metricOf(member, "etcd_debugging_mvcc_watcher_total");
+}
+
+async function metricOf({ clientUrl }: ClusterMember, name: string): Promise<number> {
   const metrics = await (await fetch(`${clientUrl}/metrics`)).text();
-  return Number(/^etcd_debugging_mvcc_watcher_total (\S+)$/m.exec(metrics)![1]);
+  return Number(new RegExp(`^${name} (\\S+)$`, "m").exec(metrics)![1]);
 }
 
 function sum(numbers: readonly number[]): number {
