@@ -1,10 +1,8 @@
 /** Runs third-party clients against a cluster: etcdctl, and programs in Python and Go. */
 
-import { execFileSync } from "node:child_process";
-import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from "node:fs";
-import { homedir } from "node:os";
-import { dirname, join } from "node:path";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { goCachePath, goProgram } from "./go-programs.ts";
 import { type CommandResult, RunningCommand } from "./processes.ts";
 import { pathOf, without } from "./programs.ts";
 
@@ -72,27 +70,13 @@ export function startPython(
 }
 
 const GO_SOURCES = join(import.meta.dirname, "../go");
-const CACHE = process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache");
-
-/** Returns the cache path of the compiled tests/go program. */
-function compiledGo(): string {
-  const hash = createHash("sha256");
-  for (const name of readdirSync(GO_SOURCES).sort()) hash.update(readFileSync(join(GO_SOURCES, name)));
-  return join(CACHE, "quorate-ci", `go-client-${hash.digest("hex").slice(0, 12)}`);
-}
 
 /** For the option `skip`: false if the program in Go is compiled or can be, else why not. */
 export function withoutGoClient(): string | false {
-  return existsSync(compiledGo()) ? false : without("go 1.26");
+  return existsSync(goCachePath("go-client", GO_SOURCES)) ? false : without("go 1.26");
 }
 
 /** The program of tests/go, which uses a cluster through etcd's own client. Building takes a minute, once for each version of it. */
 export function goClient(): string {
-  const program = compiledGo();
-  if (existsSync(program)) return program;
-  mkdirSync(dirname(program), { recursive: true });
-  const unfinished = `${program}.${process.pid}`;
-  execFileSync("go", ["build", "-o", unfinished, "."], { cwd: GO_SOURCES, stdio: ["ignore", "ignore", "pipe"] });
-  renameSync(unfinished, program);
-  return program;
+  return goProgram("go-client", GO_SOURCES);
 }
