@@ -277,6 +277,15 @@ function txnRequest(key: Buffer, { compare, write }: KvInput & { readonly kind: 
   };
 }
 
+/** Reads a key from the member's own state, which may be stale, and returns the read as an operation of a history. */
+export async function serializableRead({ calls }: ClusterMember, key: string): Promise<Operation> {
+  const call = performance.now();
+  const request = { key: Buffer.from(key), serializable: true };
+  const { header, kvs } = await calls.unary("etcdserverpb.KV/Range", RangeRequest, RangeResponse, request);
+  const output: KvOutput = { kind: "get", revision: header!.revision, found: foundIn(kvs) };
+  return { client: 0, call, return: performance.now(), input: { kind: "get", key }, output };
+}
+
 function foundIn(kvs: readonly KeyValue[]): Found | null {
   const kv = kvs[0];
   return kv === undefined ? null : { value: Buffer.from(kv.value).toString(), modRevision: kv.modRevision };

@@ -5,10 +5,12 @@
  */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
+import type { WatchEvent } from "@quorate/sim";
 import { type Cluster, type ClusterMember, SharedCluster, withCluster } from "../harness/cluster.ts";
 import { NamespacedNetwork, RelayedNetwork, withoutNamespaces, withoutNetem } from "../harness/network.ts";
 import { sleep, until } from "../harness/processes.ts";
-import { Load } from "./load.ts";
+import { checkWithPorcupine, withoutPorcupine } from "../porcupine/porcupine.ts";
+import { Load, serializableRead } from "./load.ts";
 import { verify, withoutElection } from "./verify.ts";
 
 /** Several of the election timeouts the harness sets. */
@@ -20,6 +22,8 @@ interface Scene {
   readonly load: Load;
   readonly leader: ClusterMember;
   readonly followers: readonly ClusterMember[];
+  /** Adds a check that gets the workload's events once the cluster has been verified. */
+  afterVerification(check: (events: readonly WatchEvent[]) => void): void;
 }
 
 /** Runs a scenario on three namespaced members under load, then heals all partitions and verifies the cluster. */
@@ -33,10 +37,12 @@ function scenes(): (test: (scene: Scene) => Promise<void>) => Promise<void> {
       await load.untilAnswered(200);
       const leader = await cluster.leader();
       const followers = cluster.members.filter((member) => member !== leader);
-      await test({ cluster, network, load, leader, followers });
+      const checks: ((events: readonly WatchEvent[]) => void)[] = [];
+      await test({ cluster, network, load, leader, followers, afterVerification: (check) => checks.push(check) });
       network.heal();
       await load.untilAnswered(200);
-      await verify(cluster, load);
+      const events = await verify(cluster, load);
+      for (const check of checks) check(events);
     });
 }
 
@@ -67,6 +73,22 @@ describe("partitions", { timeout: 600_000, skip: withoutNamespaces() }, () => {
         await load.untilAnswered(100);
       }),
     ));
+
+  it("Porcupine rejects a history with a serializable read at an isolated member", { skip: withoutPorcupine() }, () =>
+    withScene(async ({ cluster, network, load, followers, afterVerification }) => {
+      const isolated = followers[0]!;
+      for (const other of cluster.members) if (other !== isolated) network.cutBothWays(isolated.host, other.host);
+      const cutMs = performance.now();
+      const { input } = await until("a put that the isolated member cannot have is acknowledged", () =>
+        load.history.find(({ call, output }) => call > cutMs && output?.kind === "put"),
+      );
+      const staleRead = await serializableRead(isolated, input.key);
+      afterVerification((events) => {
+        const verdict = checkWithPorcupine([...load.history, staleRead], events);
+        assert.deepEqual(verdict, { result: "Illegal", key: input.key });
+      });
+    }),
+  );
 
   // covers: RA-11, RA-12
   it("a leader that can send but not receive steps down", () =>

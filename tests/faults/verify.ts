@@ -4,6 +4,7 @@ import { HashKVRequest, HashKVResponse, RangeRequest, RangeResponse } from "@quo
 import { checkAgainstEvents, checkKv, checkRevisions, checkWatchers, type WatchEvent } from "@quorate/sim";
 import type { Cluster, ClusterMember } from "../harness/cluster.ts";
 import { throughElections } from "../harness/rpc.ts";
+import { checkWithPorcupine, withoutPorcupine } from "../porcupine/porcupine.ts";
 import { eventsOf, type KeySpace, type Load } from "./load.ts";
 
 /** The minimum number of successful operations for a meaningful check. */
@@ -14,9 +15,9 @@ const TRIES = 3;
 /**
  * Stops the workload and checks the cluster: every acknowledged write is on all members, all members have the same
  * history and hash, the clients' history is linearizable, and every watcher saw every event once and in order. All
- * members must be running or about to respond.
+ * members must be running or about to respond. Returns the workload's events.
  */
-export async function verify(cluster: Cluster, load: Load): Promise<void> {
+export async function verify(cluster: Cluster, load: Load): Promise<WatchEvent[]> {
   await cluster.untilHealthy();
   await load.stop();
   const { space } = load;
@@ -43,6 +44,16 @@ export async function verify(cluster: Cluster, load: Load): Promise<void> {
 
   for (const watcher of load.watchers) await watcher.untilSeen(through);
   assert.deepEqual(checkWatchers(events, load.watchers, through), ok);
+  confirmWithPorcupine(load, events);
+  return events;
+}
+
+/** Asserts that Porcupine finds the history linearizable too, and prints what it checked or why it was skipped. */
+function confirmWithPorcupine({ history, acknowledged }: Load, events: readonly WatchEvent[]): void {
+  const skip = withoutPorcupine();
+  if (!skip) assert.deepEqual(checkWithPorcupine(history, events), { result: "Ok" });
+  const counts = `${history.length} operations, ${history.length - acknowledged} of them without a response`;
+  process.stdout.write(skip ? `﹣ Porcupine # ${skip}\n` : `Porcupine: linearizable (${counts})\n`);
 }
 
 /** Asserts that all voters have the same history hash up to a revision. Default: the leader's current revision. */
