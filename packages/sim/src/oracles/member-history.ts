@@ -3,7 +3,7 @@
  * membership.ts compares the members' lists with the result. The simulated operator reads this model instead of calling
  * the MemberList RPC.
  */
-import { decodeChange, type MembershipChange, subjectOf } from "@quorate/membership";
+import { decodeChange, type MembershipChange, subjectOf, type Witness } from "@quorate/membership";
 import { decodeConfChange, type Entry, EntryType, type NodeId } from "@quorate/raft";
 import type { ClusterView } from "../cluster/hooks.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
@@ -18,6 +18,7 @@ export interface MemberList {
   /** The index of the entry from which this list applies. */
   readonly index: number;
   readonly members: readonly Listed[];
+  readonly witness: Witness | null;
   readonly removed: readonly NodeId[];
   /**
    * The change that produced this list. Null for the first list. Also null if the entry at `index` is a change that
@@ -25,6 +26,8 @@ export interface MemberList {
    */
   readonly change: MembershipChange | null;
 }
+
+type Configuration = Pick<MemberList, "members" | "witness">;
 
 /** etcd's default for --max-learners, which simulated members keep. */
 const LEARNERS_MAX = 1;
@@ -38,7 +41,7 @@ export class MemberHistory {
   /** When this constructor runs, the cluster must have only the machines of its initial members. */
   constructor(cluster: ClusterView) {
     const members = cluster.nodes.map(({ id, name }) => ({ id, peerUrls: [peerUrlOf(name)], isLearner: false }));
-    this.lists = [{ index: members.length, members, removed: [], change: null }];
+    this.lists = [{ index: members.length, members, witness: null, removed: [], change: null }];
     cluster.listen(this);
   }
 
@@ -56,17 +59,17 @@ export class MemberHistory {
   }
 
   applying(node: SimNode, { type, index, data }: Entry, isFirst: boolean): void {
-    const { members, removed } = this.latest;
+    const { members, witness, removed } = this.latest;
     if (!isFirst || type === EntryType.Normal || index <= this.latest.index) return;
     const change = decodeChange(decodeConfChange(data));
-    const after = removed.includes(subjectOf(change)) ? null : changed(members, change);
+    const after = removed.includes(subjectOf(change)) ? null : changed(this.latest, change);
     if (after === null) {
-      this.lists.push({ index, members, removed, change: null });
+      this.lists.push({ index, members, witness, removed, change: null });
       return;
     }
     this.lists.push({
       index,
-      members: after,
+      ...after,
       removed: change.kind === "remove" ? [...removed, change.id] : removed,
       change,
     });
@@ -78,8 +81,28 @@ export function votersOf({ members }: Pick<MemberList, "members">): NodeId[] {
   return members.filter((each) => !each.isLearner).map(({ id }) => id);
 }
 
-/** Returns the members after the change, or null if the change must be rejected. */
-function changed(members: readonly Listed[], change: MembershipChange): Listed[] | null {
+/** Returns the voters of Raft's configuration: the voting members and the witness. */
+export function raftVotersOf(list: Configuration): NodeId[] {
+  return list.witness === null ? votersOf(list) : [...votersOf(list), list.witness.id];
+}
+
+/** Returns the configuration after the change, or null if the change must be rejected. */
+function changed({ members, witness }: Configuration, change: MembershipChange): Configuration | null {
+  if (change.kind === "addWitness") {
+    const { length } = votersOf({ members });
+    const fits = witness === null && length % 2 === 0 && length === change.witness.voterCount;
+    return fits ? { members, witness: change.witness } : null;
+  }
+  if (change.kind === "updateWitness") {
+    if (witness?.id !== change.witness.id) return null;
+    return { members, witness: { ...witness, sequence: Math.max(witness.sequence, change.witness.sequence) } };
+  }
+  if (subjectOf(change) === witness?.id) return change.kind === "remove" ? { members, witness: null } : null;
+  const after = changedMembers(members, change);
+  return after && { members: after, witness };
+}
+
+function changedMembers(members: readonly Listed[], change: Exclude<MembershipChange, { witness: Witness }>): Listed[] | null {
   const id = subjectOf(change);
   const present = members.find((each) => each.id === id);
   const others = members.filter((each) => each !== present);
