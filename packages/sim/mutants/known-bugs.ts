@@ -15,6 +15,7 @@ import { STORAGE } from "./storage-bugs.ts";
 import { SUPERVISOR } from "./supervisor-bugs.ts";
 import { WAL_BUGS } from "./wal-bugs.ts";
 import { WATCHES } from "./watch-bugs.ts";
+import { WITNESS_BUGS } from "./witness-bugs.ts";
 
 export const KNOWN_BUGS: readonly KnownBug[] = [
   ...APPLY,
@@ -32,4 +33,5 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   ...WATCHES,
   ...OBSERVERS,
   ...PKI_BUGS,
+  ...WITNESS_BUGS,
 ];

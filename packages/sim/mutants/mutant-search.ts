@@ -1,7 +1,7 @@
 /**
  * Runs the search against one mutant and returns a verdict. Every mutant gets the same search, which knows only whether
- * to use observers, life-cycle runs or PKI runs. A violation counts only if the injected bug caused it: the patch must be valid
- * code, and the unpatched code must pass the same run.
+ * to use observers, life-cycle runs, PKI runs or witness runs. A violation counts only if the injected bug caused it:
+ * the patch must be valid code, and the unpatched code must pass the same run.
  */
 
 import { type Mutant, StaleEditError } from "./mutant.ts";
@@ -53,6 +53,7 @@ export async function searchForMutant(
   if (mutant.needsObservers) args.push("--observers");
   if (mutant.needsLifecycle) args.push("--theme", "lifecycle");
   if (mutant.needsPki) args.push("--theme", "pki");
+  if (mutant.needsWitness) args.push("--theme", "witness");
   let exit: Exit;
   try {
     exit = await copy.patched(mutant, () => copy.simulate(args, { secondsMax: search.seconds + GRACE_SECONDS }));

@@ -34,6 +34,8 @@ export interface Mutant {
   readonly needsLifecycle?: true;
   /** Like `needsLifecycle`, for PKI runs. */
   readonly needsPki?: true;
+  /** Like `needsLifecycle`, for witness runs. */
+  readonly needsWitness?: true;
   /** The search's CPU time limit, in seconds. Defaults to `DEFAULT_SECONDS`. */
   readonly allowedSeconds?: number;
   /** The run spec with which the simulator found this bug in the product itself, at the commit before the fix. */

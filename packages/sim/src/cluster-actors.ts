@@ -17,6 +17,7 @@ import { MachineProvisioning } from "./operator/machine-provisioning.ts";
 import { MemberChanges } from "./operator/member-changes.ts";
 import { ObserverProvisioning } from "./operator/observer-provisioning.ts";
 import { VersionUpgrades } from "./operator/version-upgrades.ts";
+import { WitnessChanges } from "./operator/witness-changes.ts";
 import { CorruptionAlarms } from "./oracles/corruption-alarms.ts";
 import { DiskCleanup } from "./oracles/disk-cleanup.ts";
 import { EqualState } from "./oracles/equal-state.ts";
@@ -28,6 +29,7 @@ import { ObserverRules } from "./oracles/observer-rules.ts";
 import { RepairRules } from "./oracles/repair-rules.ts";
 import { ResourceLeaks } from "./oracles/resource-leaks.ts";
 import { RevisionMetadataRules } from "./oracles/revision-metadata.ts";
+import { WitnessRules } from "./oracles/witness-rules.ts";
 import { Backups } from "./recovery/backups.ts";
 import { Disaster } from "./recovery/disaster.ts";
 import { MistakenForce } from "./recovery/force-new-cluster.ts";
@@ -72,10 +74,12 @@ export function createActors(cluster: Cluster, active: ActiveCluster): Actor[] {
     ...(cluster.ledger.era === 0 ? leaseActorsOf(cluster, nemesis) : [new InheritedLeases(cluster)]),
     new AuthWorkload(cluster),
 
-    // The simulated operator, and the oracle for membership changes
+    // The simulated operator, and the oracles for membership changes and for the witness
     new MembershipRules(cluster),
     new MachineProvisioning(cluster),
-    new MemberChanges(cluster),
+    ...(cluster.sim.config.profile === "witness"
+      ? [new WitnessRules(cluster), new WitnessChanges(cluster, nemesis)]
+      : [new MemberChanges(cluster)]),
     new VersionUpgrades(cluster),
     cluster.operator,
 

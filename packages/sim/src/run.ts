@@ -11,6 +11,7 @@ import {
   pkiRunSpecOf,
   type RunSpec,
   runSpecOf,
+  witnessRunSpecOf,
 } from "./engine/run-spec.ts";
 import { Search } from "./search/search.ts";
 import { shrink } from "./search/shrink.ts";
@@ -20,7 +21,7 @@ const USAGE = `usage: npm run sim -- SPEC | --seeds FROM..TO | --search SECONDS
 
   SPEC                replays one run and prints its trace; SPEC is a seed such as 42, or the run spec that a failure printed
     --shrink          first removes all steps that the failure does not need
-  --seeds FROM..TO    runs each seed, every fourth again with observers, every second as a life-cycle run, and every fourth as a PKI run
+  --seeds FROM..TO    runs each seed, every fourth again with observers, every second as a life-cycle run, and every fourth as a PKI run and as a witness run
     --seconds N       the simulated seconds of faults in each run (default ${DEFAULT_SECONDS})
     --counts          prints the event counters
   --search SECONDS    runs a coverage-guided search, until a guarantee is violated or this much CPU time is used
@@ -54,6 +55,8 @@ const OBSERVED_EVERY = 4;
 const LIFECYCLE_EVERY = 2;
 /** One in this many seeds also gets a PKI run (revocation and CA rotation). With --theme pki every seed does. */
 const PKI_EVERY = 4;
+/** One in this many seeds also gets a run with a witness. With --theme witness every seed does. */
+const WITNESS_EVERY = 4;
 /** For each command-line option, the modes in which the option is allowed. In other modes it would have no effect. */
 const ONLY_WITH: Readonly<Record<string, readonly string[]>> = {
   seconds: ["--seeds"],
@@ -138,6 +141,8 @@ function* runSpecsOf(from: number, to: number, seconds: number): Generator<RunSp
     if (hasLifecycle && !isOnlyObserved) yield lifecycleRunSpecOf(seed, seconds);
     const hasPki = values.theme === "pki" || seed % PKI_EVERY === 2;
     if (hasPki && !isOnlyObserved) yield pkiRunSpecOf(seed, seconds);
+    const hasWitness = values.theme === "witness" || seed % WITNESS_EVERY === 1;
+    if (hasWitness && !isOnlyObserved) yield witnessRunSpecOf(seed, seconds);
   }
 }
 
@@ -244,6 +249,7 @@ function parseArguments() {
 function chosenProfiles(): readonly FaultProfile[] {
   if (values.theme === "lifecycle" && values.observers === true) usageError("life-cycle runs have no observers");
   if (values.theme === "pki" && values.observers === true) usageError("PKI runs bring their own observers");
+  if (values.theme === "witness" && values.observers === true) usageError("witness runs have no observers");
   const profiles = FAULT_PROFILES.filter((profile) => profile === (values.theme ?? profile));
   return profiles.length > 0 ? profiles : usageError(`there is no fault profile ${values.theme}`);
 }

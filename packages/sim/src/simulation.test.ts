@@ -16,6 +16,7 @@ import {
   pkiRunSpecOf,
   type RunSpec,
   runSpecOf,
+  witnessRunSpecOf,
 } from "./engine/run-spec.ts";
 import { FAULTS } from "./faults/nemesis.ts";
 import { chooseIncident, INCIDENTS } from "./lifecycle/incidents.ts";
@@ -29,6 +30,8 @@ const OBSERVED_SECONDS = 10;
 const RUNS_PER_INCIDENT = 2;
 const PKI_SEEDS = [160, 168, 173, 266];
 const PKI_SECONDS = 30;
+const WITNESS_SEEDS = [1, 2, 3, 4, 5, 6];
+const WITNESS_SECONDS = 15;
 
 const textOf = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
 
@@ -103,13 +106,33 @@ test(`no guarantee is violated in ${PKI_SEEDS.length} runs with revocations and 
   );
 });
 
+test(`no guarantee is violated in ${WITNESS_SEEDS.length} runs with a witness`, async () => {
+  const happened = new Set<string>();
+  for (const seed of WITNESS_SEEDS) {
+    for (const name of Object.keys((await expectNoViolation(witnessRunSpecOf(seed, WITNESS_SECONDS))).counts))
+      happened.add(name);
+  }
+  const wanted = `witnessVotes witnessEngagements witnessReleases witnessWritesUnconfirmed witnessWritesLate witnessesRemoved
+    failoversServed`;
+  assert.deepEqual(
+    wanted.split(/\s+/).filter((name) => !happened.has(name)),
+    [],
+  );
+});
+
 test("the regression seeds pass", async () => {
-  const specs = textOf("../regression-seeds.txt").match(/^[olp]?\d\S*/gm)!;
+  const specs = textOf("../regression-seeds.txt").match(/^[olpw]?\d\S*/gm)!;
   for (const spec of specs) await expectNoViolation(parseRunSpec(spec)!);
 });
 
 test("a run replays exactly, line by line, regardless of earlier runs and of tracing", async () => {
-  for (const spec of [runSpecOf(2, 8), runSpecOf(3, 8, true), lifecycleRunSpecOf(1, 1), pkiRunSpecOf(1, 3)]) {
+  for (const spec of [
+    runSpecOf(2, 8),
+    runSpecOf(3, 8, true),
+    lifecycleRunSpecOf(1, 1),
+    pkiRunSpecOf(1, 3),
+    witnessRunSpecOf(1, 4),
+  ]) {
     const traces: string[][] = [[], []];
     const silent = await simulate(spec);
     for (const lines of traces) {

@@ -68,7 +68,8 @@ export class KvWorkload implements Actor {
       cluster.sim.every("upkeep", maintenanceMs, (rng) => maintenance.step(rng, this.#generator(rng)));
     if (cluster.sim.hasObservers) this.#addBoundedReader();
     if (config.isExtreme) this.#addWiper(maintenance);
-    if (profile === "reads" || prngs.parameter("probes", [true, false, false, false])) this.#probeForStaleReads();
+    if (profile === "reads" || profile === "witness" || prngs.parameter("probes", [true, false, false, false]))
+      this.#probeForStaleReads();
   }
 
   pendingForService(): PendingCondition | null {

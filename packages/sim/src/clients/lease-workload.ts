@@ -20,7 +20,9 @@ import { LockClient } from "./lock-client.ts";
 export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
   const { prngs, config } = cluster.sim;
   const isAboutLeases = config.profile === "leases";
-  const hasLeases = config.profile === "everything" || prngs.parameter("leases", [true, false, false, false, false]);
+  const hasLeases =
+    config.profile === "everything" ||
+    prngs.parameter("leases", [true, config.profile === "witness", false, false, false]);
   if (!isAboutLeases && !hasLeases) return [];
   const requests = new AppliedRequests(cluster);
   const leader = new LeaderAvailability(cluster);
@@ -90,7 +92,7 @@ function addLeaseBurst(cluster: Cluster, oracles: LeaseOracles): void {
   const hasLargeBatches = config.applyBudget > 100 && Object.keys(config.raftLimits).length === 0;
   const size = prngs.parameter("crowd", hasLargeBatches ? [520, 520, 520, 520, 1010] : [0, 0, 20]);
   const calls = new LeaseCalls("crowd", cluster, oracles);
-  if (size === 0) return;
+  if (size === 0 || config.profile === "witness") return;
   sim.every("crowd", 2 * config.electionMs, () => {
     const at = cluster.leader();
     if (at === null) return true;

@@ -19,6 +19,7 @@ import { type NodeHost, peerUrlOf, SimNode, type SimNodeListener } from "./node.
 import { SimReplicationStreams } from "./replication-streams.ts";
 import { ServiceManager } from "./service-manager.ts";
 import { SimHost } from "./supervisor-host.ts";
+import { SimWitnesses } from "./witness-storage.ts";
 
 export class Cluster implements ClusterView, SimNodeListener {
   readonly sim: SimRun;
@@ -28,6 +29,7 @@ export class Cluster implements ClusterView, SimNodeListener {
   readonly on: Listeners = noListeners();
   readonly network: SimNetwork;
   readonly streams: SimReplicationStreams;
+  readonly witnesses: SimWitnesses;
   readonly durability: Durability;
   readonly invariants: RaftInvariants;
   readonly serviceManager: ServiceManager;
@@ -46,6 +48,7 @@ export class Cluster implements ClusterView, SimNodeListener {
     this.streams = new SimReplicationStreams(this, this.network, () =>
       this.operator.history.latest.members.map(({ peerUrls }) => peerUrls[0]!),
     );
+    this.witnesses = new SimWitnesses(this);
     this.durability = new Durability(this);
     this.invariants = new RaftInvariants(this, this.durability);
     this.serviceManager = new ServiceManager(this);
@@ -112,7 +115,7 @@ export class Cluster implements ClusterView, SimNodeListener {
   }
 
   nameOf(id: NodeId): string {
-    return this.machines.find((node) => node.id === id)?.name ?? id.toString(16);
+    return this.machines.find((node) => node.id === id)?.name ?? this.witnesses.get(id)?.name ?? id.toString(16);
   }
 
   /** Returns a one-line summary of the state of every member and observer. */
@@ -138,6 +141,7 @@ export class Cluster implements ClusterView, SimNodeListener {
       peerDeps: {
         network: (owner) => this.network.endpoint(node, owner),
         upstream: node.isObserver ? this.streams.linkOf(node) : undefined,
+        openWitness: ({ id }) => this.witnesses.open(node, id),
         fetchVersions: (members, done) =>
           this.#askVersions(
             node,

@@ -13,12 +13,14 @@ import type { PrngRegistry } from "./prng.ts";
 const SEED_PROFILES = ["elections", "reads", "members", "storage", "leases", "recovery", "everything"] as const;
 /**
  * The fault profiles that a seed never chooses. Instead, every seed has an additional run for each: "lifecycle" tests
- * member identity and data directories, and "pki" tests revocation and CA rotation.
+ * member identity and data directories, "pki" tests revocation and CA rotation, and "witness" tests clusters with a
+ * witness.
  */
-export type DeploymentProfile = "lifecycle" | "pki";
+export const EXTRA_PROFILES = ["lifecycle", "pki", "witness"] as const;
+export type ExtraProfile = (typeof EXTRA_PROFILES)[number];
 /** All fault profiles (the mixes of faults that a simulation can focus on). */
-export const FAULT_PROFILES: readonly FaultProfile[] = [...SEED_PROFILES, "lifecycle", "pki"];
-export type FaultProfile = (typeof SEED_PROFILES)[number] | DeploymentProfile;
+export const FAULT_PROFILES: readonly FaultProfile[] = [...SEED_PROFILES, ...EXTRA_PROFILES];
+export type FaultProfile = (typeof SEED_PROFILES)[number] | ExtraProfile;
 
 /** The behavior of the network links. A "one in" value of 0 means never. */
 export interface NetworkConditions {
@@ -96,7 +98,7 @@ export interface RunConfig {
  */
 const TINY_STREAMS: ReplicationStreamLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
 
-export function runConfigOf(prngs: PrngRegistry, given: DeploymentProfile | null = null): RunConfig {
+export function runConfigOf(prngs: PrngRegistry, given: ExtraProfile | null = null): RunConfig {
   const parameter = prngs.parameter.bind(prngs);
   const profile = given ?? parameter("theme", SEED_PROFILES);
   const isAboutRaft = profile === "elections" || profile === "reads" || profile === "members";
@@ -172,6 +174,7 @@ export function runConfigOf(prngs: PrngRegistry, given: DeploymentProfile | null
     },
     clockDrift: isLockstep ? 0 : parameter("drift", [0, 0.02, 0.1]),
   };
+  if (given === "witness") return witnessOf(config, prngs);
   if (given !== null) return lifecycleOf(config, prngs);
   return profile === "storage" && parameter("extreme", [true, false, false]) ? extremeOf(config) : config;
 }
@@ -219,6 +222,17 @@ function lifecycleOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
     applyBudget: 4096,
     network: { ...usual.network, ...reliable, delayMs, jitter: 0.2 },
     machine: { ...usual.machine, stallOneIn: 0 },
+  };
+}
+
+/** Returns the variant of the configuration for runs with a witness, which spend little work on the storage engine. */
+function witnessOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
+  return {
+    ...usual,
+    memberCount: prngs.parameter("voters beside the witness", [2, 2, 2, 2, 4]),
+    settings: { ...usual.settings, flushIntervalMs: prngs.parameter("flush interval", [100, 1000, 1000, 1000]) },
+    segmentBytes: 16 * 1024,
+    fileBytes: 16_384,
   };
 }
 

@@ -8,6 +8,7 @@ test("a run spec round-trips through parsing and formatting", () => {
     "o42",
     "o42:8s",
     "l42:8s",
+    "w42:8s",
     "42:8s",
     "42:0.5s/5120=7/6000=0",
     "42@",

@@ -6,11 +6,12 @@
  *   o42                       the same run with observers
  *   l42                       the life-cycle run of the same seed
  *   p42                       the PKI run of the same seed
+ *   w42                       the witness run of the same seed
  *   42:8s                     seed 42, but all faults heal after 8 seconds
  *   42:8s/5120=7              the same until 5,120 ms, when all PRNGs are reseeded with seed 7
  *   42:8s@faults.2.5,c1.9-11  only steps 2 and 5 of `faults` and 9 to 11 of `c1` are executed, and none of any other actor
  */
-import type { DeploymentProfile } from "./run-config.ts";
+import { EXTRA_PROFILES, type ExtraProfile } from "./run-config.ts";
 
 export interface Branch {
   /** The simulated time at which the PRNGs are reseeded, in whole milliseconds. */
@@ -25,7 +26,7 @@ export interface RunSpec {
   readonly seed: number;
   readonly hasObservers: boolean;
   /** The run's fault profile, or null if the seed chooses it. `hasObservers` is false unless this is null. */
-  readonly profile: DeploymentProfile | null;
+  readonly profile: ExtraProfile | null;
   /** The duration of the fault phase, after which all faults heal. */
   readonly seconds: number;
   /** The points at which the PRNGs are reseeded, in time order. */
@@ -37,7 +38,7 @@ export interface RunSpec {
 export const DEFAULT_SECONDS = 60;
 const SECONDS_MAX = 86_400;
 const STEP_MAX = 10_000_000;
-const RUN_SPEC = /^([olp]?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
+const RUN_SPEC = /^([olpw]?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
 const STEPS = /^([a-zA-Z][a-zA-Z\d]*)((?:\.\d+(?:-\d+)?)+)$/;
 
 export function runSpecOf(seed: number, seconds: number = DEFAULT_SECONDS, hasObservers = false): RunSpec {
@@ -52,6 +53,10 @@ export function pkiRunSpecOf(seed: number, seconds: number = DEFAULT_SECONDS): R
   return { ...runSpecOf(seed, seconds), profile: "pki" };
 }
 
+export function witnessRunSpecOf(seed: number, seconds: number = DEFAULT_SECONDS): RunSpec {
+  return { ...runSpecOf(seed, seconds), profile: "witness" };
+}
+
 /** Parses a run spec. Returns null if the text is invalid. */
 export function parseRunSpec(text: string): RunSpec | null {
   const [, mark, seed, seconds = DEFAULT_SECONDS, branchesText = "", onlyText] = RUN_SPEC.exec(text) ?? [];
@@ -64,7 +69,7 @@ export function parseRunSpec(text: string): RunSpec | null {
   return {
     seed: Number(seed),
     hasObservers: mark === "o",
-    profile: mark === "l" ? "lifecycle" : mark === "p" ? "pki" : null,
+    profile: EXTRA_PROFILES.find((profile) => profile[0] === mark) ?? null,
     seconds: Number(seconds),
     branches,
     only,

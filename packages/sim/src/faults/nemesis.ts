@@ -23,6 +23,8 @@ import { NETWORK_FAULTS } from "./network-faults.ts";
 import { OBSERVER_FAULTS } from "./observer-faults.ts";
 import { OBSERVER_LIVENESS } from "./observer-liveness.ts";
 import { PROCESS_FAULTS } from "./process-faults.ts";
+import { FAILOVER_CHECK } from "./witness-failover.ts";
+import { WITNESS_FAULTS } from "./witness-faults.ts";
 import { WRITE_BURST_FAULTS } from "./write-burst-faults.ts";
 import { WRONG_DATA_FAULTS } from "./wrong-data-faults.ts";
 
@@ -35,6 +37,16 @@ export const FAULTS: readonly Fault[] = [
   ...CHANGE_FAULTS,
   LEADER_ISOLATION,
   MAJORITY_LIVENESS,
+];
+
+/** The faults of runs with a witness. None destroys data, because repair and rescue do not know of witnesses. */
+const WITNESS_RUN_FAULTS: readonly Fault[] = [
+  ...PROCESS_FAULTS,
+  ...NETWORK_FAULTS,
+  ...LEADER_FAULTS,
+  ...FAULTS.filter(({ name }) => ["cutShort", "slowDisk", "hungDisk", "changeInDoubt", "moveInDoubt"].includes(name)),
+  ...WITNESS_FAULTS,
+  FAILOVER_CHECK,
 ];
 
 /** A fault that waits to be injected until a trigger fires (a notable event, such as an election). */
@@ -77,10 +89,12 @@ export class Nemesis implements Actor {
     const weightOf = ({ name, profiles, isAlwaysEnabled }: Fault): number => {
       if (isAlwaysEnabled && profiles.includes(config.profile))
         return prngs.parameter(`fault ${name}`, [4, 16, 16, 64]);
-      if (config.profile === "everything") return prngs.parameter(`fault ${name}`, [0, 1, 1, 4]);
+      if (config.profile === "everything" || (config.profile === "witness" && !profiles.includes("witness")))
+        return prngs.parameter(`fault ${name}`, [0, 1, 1, 4]);
       return prngs.parameter(`fault ${name}`, profiles.includes(config.profile) ? [0, 4, 4, 16] : [0, 0, 0, 1]);
     };
-    this.#weights = new Map(FAULTS.map((fault) => [fault, weightOf(fault)]));
+    const faults = config.profile === "witness" ? WITNESS_RUN_FAULTS : FAULTS;
+    this.#weights = new Map(faults.map((fault) => [fault, weightOf(fault)]));
     this.#isNoisy = sim.step("noise") !== null;
     if (!this.#isNoisy) this.heal();
     cluster.listen(this);
@@ -89,6 +103,17 @@ export class Nemesis implements Actor {
     // Inject random faults less often in simulation runs with extreme storage settings. Those runs have their own
     // faults (write-burst-faults.ts), which need a working cluster.
     sim.every("faults", config.isExtreme ? 8 * config.electionMs : everyMs, (rng) => this.#step(rng));
+    if (config.profile === "witness") {
+      // These faults also hit an idle cluster, which costs little to simulate.
+      const injectLater = (): void =>
+        void sim.time.after(prngs.get("timing of witness faults").between(0, 4 * config.electionMs), () => {
+          if (sim.phase !== "faults") return;
+          const rng = sim.isHighLoad ? null : sim.step("idleFaults");
+          if (rng !== null) this.#step(rng);
+          injectLater();
+        });
+      injectLater();
+    }
     if (sim.hasObservers) {
       const timeouts = prngs.parameter("observers fail every", [0.5, 1, 2, 4]);
       sim.every("observerFaults", timeouts * config.electionMs, (rng) =>
@@ -129,6 +154,11 @@ export class Nemesis implements Actor {
    */
   injectNow(fault: Fault, rng: Prng): void {
     this.#inject(fault, this.#anyVictim(rng), rng, "any time");
+  }
+
+  /** Injects no new fault for this long. Replaces an earlier block. */
+  blockNewFaults(forMs: number): void {
+    this.#blockedUntilMs = this.#cluster.sim.time.nowMs + forMs;
   }
 
   trigger(node: SimNode, name: string): void {
@@ -180,7 +210,7 @@ export class Nemesis implements Actor {
         ? rng.weighted(OBSERVER_FAULTS, ({ name }) =>
             this.#cluster.sim.prngs.parameter(`observers' ${name}`, [0, 1, 1, 4]),
           )
-        : rng.weighted(FAULTS, (each) => this.#weights.get(each)!);
+        : rng.weighted([...this.#weights.keys()], (each) => this.#weights.get(each)!);
       if (fault !== null) this.#inject(fault, victim, rng, triggerName);
     }
   }
@@ -209,9 +239,6 @@ export class Nemesis implements Actor {
         if (sim.phase === "faults" && healings === this.#healings) run();
       });
     };
-    const blockNewFaults = (forMs: number): void => {
-      this.#blockedUntilMs = sim.time.nowMs + forMs;
-    };
     const underWay = cluster.calls.methodsAt(victim);
     if (
       fault.inject({
@@ -221,7 +248,7 @@ export class Nemesis implements Actor {
         lastsMs,
         undoLater,
         later,
-        blockNewFaults,
+        blockNewFaults: (forMs) => this.blockNewFaults(forMs),
         suspendFaults: () => this.#suspendFaults(),
       }) === false
     )

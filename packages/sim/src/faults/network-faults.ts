@@ -155,7 +155,7 @@ function othersOf({ cluster, victim, rng }: FaultContext): SimNode[] {
 }
 
 /** Cuts the links between two groups for the fault's duration. Returns false if either group is empty. */
-function cut(
+export function cut(
   context: FaultContext,
   from: readonly SimNode[],
   to: readonly SimNode[],

@@ -33,7 +33,9 @@ export class MachineProvisioning implements Actor {
       cluster.trigger(node, `${change.kind} is committed`);
       if (change.kind === "add") this.#add(change.member, node.member.state.membership.clusterId);
       if (change.kind !== "remove") return;
-      const removed = cluster.nodes.find(({ id }) => id === change.id)!;
+      const removed = cluster.nodes.find(({ id }) => id === change.id);
+      // A witness has no machine.
+      if (removed === undefined) return;
       if (removed === node) sim.coverage.reach(`the leader removes itself, and leaves ${voterCount} voters`);
       sim.time.after(0, () => this.#pollRemoved(removed));
     });

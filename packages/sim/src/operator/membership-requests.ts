@@ -18,7 +18,7 @@ import type { CallResult, Calls } from "../clients/rpc-calls.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
 import type { SimNetwork } from "../cluster/network.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
-import { type MemberHistory, votersOf } from "../oracles/member-history.ts";
+import { type MemberHistory, raftVotersOf, votersOf } from "../oracles/member-history.ts";
 
 /** The operator's view of a cluster. */
 export interface OperatedCluster extends ClusterView {
@@ -121,9 +121,13 @@ export class MembershipRequests {
    */
   #leavesNoMajority(at: SimNode, after: (voters: NodeId[]) => NodeId[]): boolean {
     if (!at.machine.settings.strictReconfigCheck || at.process.isSuspended || at.member.isLearner) return false;
-    const known = votersOf({ members: at.member.state.membership.members() });
+    const { witness } = at.member.state.membership;
+    const known = raftVotersOf({ members: at.member.state.membership.members(), witness });
     const voters = after(known);
-    const connected = voters.filter((id) => id === at.id || this.#cluster.network.isConnected(at.id, id));
+    // The witness counts as connected, because a member notices an outage of the storage only at its next operation.
+    const connected = voters.filter(
+      (id) => id === at.id || id === witness?.id || this.#cluster.network.isConnected(at.id, id),
+    );
     if (!known.includes(at.id) || voters.length === 0 || connected.length > voters.length / 2) return false;
     this.#cluster.sim.count("unsafeChangesAsked");
     return true;

@@ -102,7 +102,10 @@ function changed({ members, witness }: Configuration, change: MembershipChange):
   return after && { members: after, witness };
 }
 
-function changedMembers(members: readonly Listed[], change: Exclude<MembershipChange, { witness: Witness }>): Listed[] | null {
+function changedMembers(
+  members: readonly Listed[],
+  change: Exclude<MembershipChange, { witness: Witness }>,
+): Listed[] | null {
   const id = subjectOf(change);
   const present = members.find((each) => each.id === id);
   const others = members.filter((each) => each !== present);

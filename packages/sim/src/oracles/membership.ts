@@ -5,11 +5,12 @@
  * operator/membership-requests.ts checks the responses to membership requests, and operator/machine-provisioning.ts
  * checks that removed members exit.
  */
+import type { Witness } from "@quorate/membership";
 import { type ConfState, type Message, MessageType, type NodeId, Role } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import { type Listed, type MemberHistory, votersOf } from "./member-history.ts";
+import { type Listed, type MemberHistory, raftVotersOf, votersOf } from "./member-history.ts";
 import type { Violation } from "./verdict.ts";
 
 export class MembershipRules implements Actor {
@@ -81,9 +82,14 @@ export class MembershipRules implements Actor {
       throw this.#violation(rule, `${node.name} has ${found} at ${backend.appliedIndex}, the log gives ${expected}`);
     };
     compare("members list what the log gives", this.#listText(membership.members()), this.#listText(list.members));
+    compare(
+      "members have the witness that the log gives",
+      this.#witnessText(membership.witness),
+      this.#witnessText(list.witness),
+    );
     compare("removed ids are remembered", this.#names(membership.removedIds()), this.#names(list.removed));
     const learners = list.members.filter((each) => each.isLearner).map(({ id }) => id);
-    const expected = this.#configText({ voters: votersOf(list), learners });
+    const expected = this.#configText({ voters: raftVotersOf(list), learners });
     const rule = "raft's configuration is the list of members";
     compare(rule, this.#configText(confState), expected);
     // Skip the Raft configuration while a snapshot is pending: Raft adopts the snapshot's configuration before the
@@ -95,6 +101,10 @@ export class MembershipRules implements Actor {
     const textOf = ({ id, isLearner, peerUrls }: Listed): string =>
       `${isLearner ? "learner" : "voter"} ${this.#cluster.nameOf(id)} at ${peerUrls.join(" ")}`;
     return members.map(textOf).sort().join(", ");
+  }
+
+  #witnessText(witness: Witness | null): string {
+    return witness === null ? "no witness" : `${this.#cluster.nameOf(witness.id)} with sequence ${witness.sequence}`;
   }
 
   #configText({ voters, learners }: Pick<ConfState, "voters" | "learners">): string {

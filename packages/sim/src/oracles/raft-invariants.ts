@@ -58,6 +58,8 @@ interface KnownEntry {
 }
 
 export class RaftInvariants implements Actor {
+  /** Returns true if `id` is a witness whose stored record keeps a member without the entry from getting its vote. */
+  isCoveredByWitness: (id: NodeId, entry: Entry) => boolean = () => false;
   readonly #cluster: ClusterView;
   readonly #names: (id: NodeId) => string;
   readonly #verdict: Verdict;
@@ -378,7 +380,9 @@ export class RaftInvariants implements Actor {
     const [newest] = this.#configs;
     if (newest === undefined || !isSameConfig(newest, config)) this.#configs = [config, ...this.#configs.slice(0, 1)];
     const holders = (voters: readonly NodeId[]): number =>
-      voters.filter((id) => this.#durability.logOf(id)?.holds(entry.index, entry.term) === true).length;
+      voters.filter(
+        (id) => this.#durability.logOf(id)?.holds(entry.index, entry.term) ?? this.isCoveredByWitness(id, entry),
+      ).length;
     const isQuorum = (voters: readonly NodeId[]): boolean => holders(voters) > Math.floor(voters.length / 2);
     const isCommittedIn = ({ voters, votersOutgoing }: ConfState): boolean =>
       isQuorum(voters) && (votersOutgoing.length === 0 || isQuorum(votersOutgoing));

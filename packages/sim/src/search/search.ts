@@ -8,8 +8,8 @@
  */
 
 import { hashOf, Prng, PrngRegistry } from "../engine/prng.ts";
-import { FAULT_PROFILES, type FaultProfile, runConfigOf } from "../engine/run-config.ts";
-import { lifecycleRunSpecOf, pkiRunSpecOf, type RunSpec, runSpecOf } from "../engine/run-spec.ts";
+import { EXTRA_PROFILES, FAULT_PROFILES, type FaultProfile, runConfigOf } from "../engine/run-config.ts";
+import { lifecycleRunSpecOf, pkiRunSpecOf, type RunSpec, runSpecOf, witnessRunSpecOf } from "../engine/run-spec.ts";
 import { type Outcome, simulate } from "../simulation.ts";
 
 interface Situation {
@@ -35,6 +35,7 @@ const NEW_RUN_TIMEOUTS = [12, 12, 15, 15, 20, 30, 60];
 const LIFECYCLE_SECONDS = 1;
 /** The duration of a PKI run, which leaves time for a membership change and a few rotations. */
 const PKI_SECONDS = 20;
+const WITNESS_SECONDS = 25;
 const BRANCH_TIMEOUTS = [4, 8, 12];
 /**
  * The search branches new runs only from situations (coverage points) that were reached within this many election
@@ -63,7 +64,7 @@ export class Search {
     hasObservers = false,
   ) {
     this.#profiles = profiles
-      .filter((profile) => (profile !== "lifecycle" && profile !== "pki") || !hasObservers)
+      .filter((profile) => EXTRA_PROFILES.every((extra) => extra !== profile) || !hasObservers)
       .map(
         (profile) =>
           new ProfileSearch(profile, new Prng(hashOf(seed, profile)), isSteered ? BRANCH_SHARE : 0, hasObservers),
@@ -111,6 +112,7 @@ class ProfileSearch {
     let seed = this.#rng.below(1e6);
     if (this.#profile === "lifecycle") return lifecycleRunSpecOf(seed, LIFECYCLE_SECONDS);
     if (this.#profile === "pki") return pkiRunSpecOf(seed, PKI_SECONDS);
+    if (this.#profile === "witness") return witnessRunSpecOf(seed, WITNESS_SECONDS);
     while (runConfigOf(new PrngRegistry(seed)).profile !== this.#profile) seed++;
     return runSpecOf(
       seed,

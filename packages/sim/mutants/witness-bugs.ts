@@ -1,0 +1,94 @@
+/** Mutants that each remove one rule of the witness protocol, in the order of the table in decision 0017. */
+import type { Edit, KnownBug, Mutant } from "./mutant.ts";
+
+function mutant(id: string, fault: string, ...edits: Edit[]): Mutant {
+  return { id, fault, losesData: true, needsWitness: true, edits };
+}
+
+function edit(file: string, find: string, put: string): Edit {
+  return { file: `raft/src/witness/${file}`, find, put };
+}
+
+export const WITNESS_BUGS: readonly KnownBug[] = [
+  mutant(
+    "witness-votes-twice",
+    "The witness votes for a second candidate in the same term.",
+    edit("record.ts", "candidate.term === record.term && record.vote !== candidate.id", "false"),
+  ),
+  mutant(
+    "witness-votes-in-old-term",
+    "The witness votes in a term before the one in its record.",
+    edit("record.ts", "if (candidate.term < record.term) return null;", ""),
+  ),
+  mutant(
+    "witness-vote-unconfirmed",
+    "The witness's vote counts before the storage has confirmed it.",
+    edit(
+      "proxy.ts",
+      "this.#client.write(voted, () => respond({ term }));",
+      "{ this.#client.write(voted, () => {}); respond({ term }); }",
+    ),
+  ),
+  mutant(
+    "witness-votes-while-engaged",
+    "An engaged witness votes for any candidate that has an entry of the leader's term.",
+    edit("record.ts", "record.lastIndex !== null && lastEntry.index", "record.lastIndex === null || lastEntry.index"),
+  ),
+  mutant(
+    "witness-index-ignored",
+    "A released witness votes for a candidate that lacks the recorded index.",
+    edit("record.ts", " && lastEntry.index >= record.lastIndex", ""),
+  ),
+  mutant(
+    "witness-later-term-ignored",
+    "A leader that finds a later term in the record keeps leading, and engages the witness.",
+    edit("proxy.ts", "record !== null && record.term > raft.term", "false"),
+    edit("record.ts", "assert(term >= record.term,", "assert(true,"),
+  ),
+  mutant(
+    "witness-engaged-unconfirmed",
+    "The witness acknowledges entries before the storage has confirmed the engagement.",
+    edit(
+      "proxy.ts",
+      '\n    engagement.state = "unknown";',
+      '\n    engagement.state = lastIndex === null ? "engaged" : "unknown";',
+    ),
+  ),
+  mutant(
+    "witness-engaged-across-terms",
+    "A leader that is elected again relies on the engagement of its earlier term.",
+    edit("proxy.ts", '{ term: raft.term, state: "released" }', "{ term: raft.term, state: this.#engagement.state }"),
+  ),
+  mutant(
+    "witness-acks-during-release",
+    "The witness acknowledges entries until the storage has confirmed the release.",
+    edit(
+      "proxy.ts",
+      '\n    engagement.state = "unknown";',
+      '\n    if (lastIndex === null) engagement.state = "unknown";',
+    ),
+  ),
+  mutant(
+    "witness-engaged-by-reading",
+    "A leader that reads its own engagement does not write another, although its release may still be in flight.",
+    edit(
+      "proxy.ts",
+      "  #engage(record: WitnessRecord): void {",
+      `  #engage(record: WitnessRecord): void {
+    if (record.lastIndex === null && record.leaderTerm === this.#raft.term) {
+      this.#engagement.state = "engaged";
+      return;
+    }`,
+    ),
+  ),
+  mutant(
+    "witness-acks-before-disk",
+    "The witness acknowledges entries that are not durable on the leader.",
+    edit("proxy.ts", "const index = raft.matchOf(raft.id);", "const index = raft.lastIndex;"),
+  ),
+  mutant(
+    "witness-commits-own-removal",
+    "A leader commits its own removal with the witness's acknowledgement.",
+    edit("proxy.ts", "!raft.hasOwnRemovalPending", "true"),
+  ),
+];
