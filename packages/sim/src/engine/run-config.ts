@@ -231,6 +231,12 @@ function witnessOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
     ...usual,
     memberCount: prngs.parameter("voters beside the witness", [2, 2, 2, 2, 4]),
     settings: { ...usual.settings, flushIntervalMs: prngs.parameter("flush interval", [100, 1000, 1000, 1000]) },
+    // Each reordered message makes the leader resend its whole window. With one entry per message, a member that is far
+    // behind would get tens of thousands of messages.
+    raftLimits: {
+      ...(usual.raftLimits.maxSizePerMessageBytes === 1 && { maxInflightMessages: 16 }),
+      ...usual.raftLimits,
+    },
     segmentBytes: 16 * 1024,
     fileBytes: 16_384,
   };
