@@ -81,3 +81,4 @@ export {
   type SpaceUsage,
   type VolumeReport,
 } from "./space-usage.ts";
+export type { WitnessReport } from "./witness-report.ts";

@@ -8,6 +8,7 @@ import type { BackupSettings, BackupsReport } from "./backup-reports.ts";
 import type { ObserversReport, UpstreamReport } from "./observer-reports.ts";
 import type { CaReport, RegistryProblem, SecurityReport } from "./security-reports.ts";
 import type { SpaceReport, VolumeReport } from "./space-usage.ts";
+import type { WitnessReport } from "./witness-report.ts";
 
 export interface ClusterReport {
   /** The ID of the member that supplied the member list. */
@@ -106,6 +107,8 @@ export interface SelfReport {
   readonly zone?: string;
   /** The member's --leader-priority; absent if it is 0. */
   readonly leaderPriority?: number;
+  /** Present if the cluster has a witness. */
+  readonly witness?: WitnessReport;
   readonly greedyClients?: readonly HeavyHitter[];
   /**
    * The peer URLs that the member advertises. Absent if none were configured, or if the member runs an older Quorate

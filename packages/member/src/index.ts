@@ -70,7 +70,7 @@ export type {
   CertificateOperations,
   RevocationOutcome,
 } from "./services/maintenance/certificates.ts";
-export { type ProcessReport, selfReportOf } from "./services/maintenance/health-report.ts";
+export { type ProcessReport, selfReportOf, witnessReportOf } from "./services/maintenance/health-report.ts";
 export {
   type MemberStatus,
   memberStatusOf,

@@ -37,10 +37,14 @@ export interface WitnessOptions extends StorageClientOptions {
 
 export interface WitnessStatus {
   readonly problem: WitnessProblem | null;
+  /** The cause, if `problem` is "unreachable". */
+  readonly error: Error | null;
   /** True if this member leads, and commits entries with the witness's acknowledgement. */
   readonly isEngaged: boolean;
   /** The highest sequence number of the record that this process has seen. */
   readonly sequence: number;
+  /** The member that may have committed entries which this member lacks, as of that record; null if there is none. */
+  readonly lacksEntriesOf: NodeId | null;
 }
 
 /** A leader's use of the witness in one term. "unknown" follows a write that was not confirmed, or a lost record. */
@@ -74,7 +78,12 @@ export class WitnessProxy {
   }
 
   get status(): WitnessStatus {
-    return { problem: this.#client.problem, isEngaged: this.#isEngaged, sequence: this.#client.highestSequence };
+    const { problem, error, newestRecord, highestSequence: sequence } = this.#client;
+    const { id, term, lastEntryId: lastEntry } = this.#raft;
+    const self = { id, term, lastEntry, hasRemoved: this.#options.hasRemoved };
+    const isBehind = newestRecord !== null && !hasAcknowledgedEntries(newestRecord, self);
+    const lacksEntriesOf = isBehind ? newestRecord.leader : null;
+    return { problem, error, isEngaged: this.#isEngaged, sequence, lacksEntriesOf };
   }
 
   /** Call before each tick of Raft. */

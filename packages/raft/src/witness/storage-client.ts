@@ -13,8 +13,8 @@ import { isWellFormed, type WitnessIdentity, type WitnessRecord } from "./record
  * before it has returned. Neither throws.
  */
 export interface WitnessStorage {
-  /** Calls back with null if the storage responds that there is no record. */
-  read(done: (result: WitnessRecord | null | Error) => void): void;
+  /** Calls back with null if the storage responds that there is no record, and "corrupt" if it cannot be decoded. */
+  read(done: (result: WitnessRecord | "corrupt" | null | Error) => void): void;
   /**
    * Atomically replaces the record if it equals `expected` in every field, and calls back with whether it did. Never
    * creates a record. After an error, the outcome is unknown.
@@ -42,8 +42,10 @@ export class StorageClient {
   record: WitnessRecord | null = null;
   /** Null if the last operation found a usable record. */
   problem: WitnessProblem | null = "unchecked";
-  /** The highest sequence number that this process has read or written. */
-  highestSequence = 0;
+  /** The cause, if `problem` is "unreachable". */
+  error: Error | null = null;
+  /** The newest record that this process has read or written. */
+  newestRecord: WitnessRecord | null = null;
   readonly #options: StorageClientOptions;
   readonly #completed: () => void;
   /** Identifies the operation in flight, so that a response after its timeout is ignored. */
@@ -68,8 +70,13 @@ export class StorageClient {
     return this.#operation === null && !this.#isBackingOff && !this.#isStopped && this.problem !== "rolled back";
   }
 
+  get highestSequence(): number {
+    return this.newestRecord?.sequence ?? 0;
+  }
+
   get isCheckDue(): boolean {
-    return this.#elapsedTicks >= (this.problem === null ? CHECK_ELECTIONS : 1) * this.#options.electionTicks;
+    const isSettled = this.problem === null && this.highestSequence >= this.#options.replicatedSequence();
+    return this.#elapsedTicks >= (isSettled ? CHECK_ELECTIONS : 1) * this.#options.electionTicks;
   }
 
   tick(): void {
@@ -91,8 +98,9 @@ export class StorageClient {
     const sequenceMin = Math.max(this.highestSequence, this.#options.replicatedSequence());
     const { storage, clusterId, witnessId } = this.#options;
     storage.read(
-      this.#begin<WitnessRecord | null>((record) => {
+      this.#begin<WitnessRecord | "corrupt" | null>((record) => {
         if (record === null) this.#failed("missing");
+        else if (record === "corrupt") this.#failed("corrupt");
         else if (record.clusterId !== clusterId || record.witnessId !== witnessId) this.#failed("foreign");
         else if (!isWellFormed(record)) this.#failed("corrupt");
         else if (record.sequence < sequenceMin) this.#failed("rolled back");
@@ -135,14 +143,16 @@ export class StorageClient {
   #accept(record: WitnessRecord): void {
     if (this.problem !== null) this.#options.log.info("the witness is available");
     this.problem = null;
+    this.error = null;
     this.record = record;
-    this.highestSequence = record.sequence;
+    this.newestRecord = record;
   }
 
   #failed(problem: WitnessProblem, error?: Error): void {
     if (problem !== this.problem)
       this.#options.log.warn("the witness is unavailable", { problem, ...(error && { error }) });
     this.problem = problem;
+    this.error = error ?? null;
     this.#backOff();
   }
 

@@ -4,7 +4,7 @@
  * field must be cheap to compute.
  */
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
-import { type ClusterReport, corruptionIn, reportText, type SelfReport } from "@quorate/health";
+import { type ClusterReport, corruptionIn, reportText, type SelfReport, type WitnessReport } from "@quorate/health";
 import { idText, VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import type { Method } from "@quorate/rpc";
@@ -38,6 +38,7 @@ export function selfReportOf(member: SelfReportMember, ofProcess: ProcessReport 
   const { id, consensus, counters, options, state } = member;
   const { leader, term, commitIndex, appliedIndex } = consensus;
   const followers = consensus.isLeader ? consensus.progress.filter((each) => each.id !== id) : [];
+  const witness = witnessReportOf(member);
   const damage = corruptionIn(state.corruption.text ?? "");
   return {
     id: idText(id),
@@ -68,9 +69,27 @@ export function selfReportOf(member: SelfReportMember, ofProcess: ProcessReport 
     electionTimeoutMs: options.electionTicks * options.heartbeatMs,
     ...(options.zone === undefined ? {} : { zone: options.zone }),
     ...(options.leaderPriority === undefined ? {} : { leaderPriority: options.leaderPriority }),
+    ...(witness === null ? {} : { witness }),
     greedyClients: options.traffic?.heavyHitters ?? [],
     ...observerReportOf(member),
     ...ofProcess,
+  };
+}
+
+/** Returns null if the cluster has no witness. */
+export function witnessReportOf({ consensus, state }: Pick<MemberView, "consensus" | "state">): WitnessReport | null {
+  const { witness } = state.membership;
+  if (witness === null) return null;
+  const named = { id: idText(witness.id), location: witness.location };
+  const status = consensus.witnessStatus;
+  if (status === null) return { ...named, problem: "unchecked", isEngaged: false };
+  const { problem, error, isEngaged, lacksEntriesOf } = status;
+  return {
+    ...named,
+    problem,
+    ...(error === null ? {} : { error: error.message }),
+    isEngaged,
+    ...(lacksEntriesOf === null ? {} : { lacksWritesOf: idText(lacksEntriesOf) }),
   };
 }
 

@@ -1,0 +1,19 @@
+/** The witness's part of a member's health report. */
+
+/** One member's view of the cluster's witness. */
+export interface WitnessReport {
+  readonly id: string;
+  /** An absolute path, or s3://BUCKET/PREFIX. */
+  readonly location: string;
+  /** Why this member cannot use the witness; null if its last operation succeeded. An observer reports "unchecked". */
+  readonly problem: "unchecked" | "unreachable" | "missing" | "foreign" | "corrupt" | "rolled back" | null;
+  /** The storage's error, if `problem` is "unreachable". */
+  readonly error?: string;
+  /** True if this member leads, and commits writes with the witness instead of a quorum of members. */
+  readonly isEngaged: boolean;
+  /**
+   * Present if the witness would not vote for this member, according to the record as last read: the ID of the member
+   * that may have committed writes which this member lacks.
+   */
+  readonly lacksWritesOf?: string;
+}
