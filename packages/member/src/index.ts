@@ -24,6 +24,7 @@ export type { FetchVersions } from "./leader/leader-tasks.ts";
 export { Member, type MemberCallbacks } from "./member.ts";
 export type { AutoCompaction, MemberOptions, MemberSettings } from "./member-options.ts";
 export type { MemberView } from "./member-view.ts";
+export { observersWithoutWitnessSupport } from "./observer/health-reports.ts";
 export { type ConnectedObserver, OBSERVERS_MAX } from "./observer/replication-sender.ts";
 export type {
   FetchedDatabase,

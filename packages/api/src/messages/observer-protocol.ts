@@ -64,6 +64,8 @@ export interface ObserverHello {
    * of one observer. Earlier releases send 0.
    */
   readonly process: bigint;
+  /** True if the observer can apply the entries of a cluster with a witness. Earlier releases send false. */
+  readonly supportsWitness: boolean;
 }
 export const ObserverHello: MessageType<ObserverHello> = message("quorate.ObserverHello", {
   id: uid(1),
@@ -73,6 +75,7 @@ export const ObserverHello: MessageType<ObserverHello> = message("quorate.Observ
   version: string(5),
   historyId: uid(6, "history_id"),
   process: uid(7),
+  supportsWitness: bool(8, "supports_witness"),
 });
 
 /**

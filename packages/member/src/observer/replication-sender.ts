@@ -474,11 +474,11 @@ class ObserverSession {
 }
 
 function observerOf({
-  hello: { id, name, clientUrls, version },
+  hello: { id, name, clientUrls, version, supportsWitness },
   progress,
   silentMs,
 }: LastObserverStatus): ConnectedObserver {
-  return { id, name, clientUrls, version, ...progress, silentMs };
+  return { id, name, clientUrls, version, supportsWitness, ...progress, silentMs };
 }
 
 function fieldsOf({ id, name }: ObserverHello): Record<string, string> {

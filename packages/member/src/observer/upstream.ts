@@ -182,6 +182,7 @@ export class Upstream implements PeerNetwork {
           version: VERSIONS.own,
           historyId: options.identity?.historyId ?? 0n,
           process: options.identity?.process ?? 0n,
+          supportsWitness: true,
         });
       },
       received: (connection, frame) => this.#received(connection, frame),
