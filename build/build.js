@@ -79,16 +79,16 @@ async function buildApart(name, entry, plugins, define) {
 }
 
 /**
- * Bundles the module `entry` and the parts of libraries that it uses into one file, which is loaded only when it is
+ * Bundles the modules `entries` and the library code that they use into one file, which is loaded only when it is
  * needed: the AWS SDK for a bucket, and age for an encrypted backup. The returned `plugin` makes the other bundles
  * import that file.
  */
-async function buildLazy(name, entry) {
+async function buildLazy(name, ...entries) {
   const { outputFiles } = await build({
     ...USUAL_OPTIONS,
     absWorkingDir: ROOT,
-    entryPoints: { [name]: join(ROOT, entry) },
-    entryNames: "[name]-[hash]",
+    stdin: { contents: entries.map((entry) => `export * from "./${entry}";`).join(""), resolveDir: ROOT },
+    entryNames: `${name}-[hash]`,
     format: "esm",
     // Tree shaking works only on the SDK's ES modules.
     mainFields: ["module", "main"],
@@ -98,7 +98,7 @@ async function buildLazy(name, entry) {
   });
   const [file] = outputFiles;
   const imported = () => ({ path: `./${basename(file.path)}`, external: true });
-  const filter = new RegExp(`^[.]/${basename(entry, ".ts")}[.]ts$`);
+  const filter = new RegExp(`^[.]/(${entries.map((entry) => basename(entry, ".ts")).join("|")})[.]ts$`);
   const plugin = { name, setup: ({ onResolve }) => onResolve({ filter }, imported) };
   return { file, plugin };
 }
@@ -107,6 +107,7 @@ async function buildLazy(name, entry) {
 const WORKERS = {
   "storage-worker": join(ROOT, "packages/server/src/storage/storage-worker.ts"),
   "backup-worker": join(ROOT, "packages/server/src/backups/backup-worker.ts"),
+  "witness-worker": join(ROOT, "packages/server/src/witness/witness-worker.ts"),
   "password-worker": join(ROOT, "packages/server/src/auth/password-worker.ts"),
 };
 
@@ -165,7 +166,11 @@ ${readFileSync(join(ROOT, "build/head.sh"), "utf8")}exec node "$0" "$@"
 
 /** The compiled files, as text or bytes by their path inside dist/. */
 async function compiled() {
-  const s3 = await buildLazy("s3", "packages/server/src/backups/s3-destination.ts");
+  const s3 = await buildLazy(
+    "s3",
+    "packages/server/src/backups/s3-destination.ts",
+    "packages/server/src/witness/s3-registers.ts",
+  );
   const age = await buildLazy("age", "packages/server/src/offline-tools/age-library.ts");
   const { hash, archive } = await buildWorkerArchive(s3, age);
   const define = { WORKERS_HASH: JSON.stringify(hash) };

@@ -35,6 +35,7 @@ export const SERVER_LAYERS: readonly string[] = [
   "observer",
   "offline-tools",
   "backups",
+  "witness",
   "recovery",
   "warm-up",
   "tcp-gateway",

@@ -7,11 +7,12 @@ import { constants, getPriority, setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
+import { exitWithParent, SHARED_DESCRIPTOR } from "../system/worker-process.ts";
 import { isRecorded } from "./backup-ownership.ts";
 import { tailOf } from "./directory-destination.ts";
 import { openDestination } from "./index.ts";
 import { claim, DIGEST_BYTES, expire, listWithSeries, prepareAndList } from "./owner-markers.ts";
-import { SHARED_DESCRIPTOR, type WorkerCommands, type WorkerRequest, type WorkerResponse } from "./worker-process.ts";
+import type { WorkerCommands, WorkerRequest, WorkerResponse } from "./worker-process.ts";
 
 const COMMANDS: WorkerCommands = {
   list: async (destination) => listWithSeries(await openDestination(destination)),
@@ -77,8 +78,7 @@ try {
   // Ignore the error: /proc/self/oom_score_adj exists only on Linux.
 }
 disableV8HelperThreads();
-// Exit with SIGKILL, because a normal exit would wait for any thread that is blocked on a network file system.
-process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
+exitWithParent();
 process.on("message", ({ kind, args }: WorkerRequest) => {
   const answer = (message: WorkerResponse): void => void process.send!(message, () => {});
   (COMMANDS[kind] as (...args: readonly unknown[]) => Promise<unknown>)(...args).then(

@@ -27,7 +27,7 @@ import type { BackupDestination } from "./destination.ts";
 import { type BucketClient, backOff, openClient, RETRIES_MAX, TIMING, type Timing } from "./s3-client.ts";
 import { ArchivedError, BucketError, explained, type SdkError, StalledError } from "./s3-errors.ts";
 
-type BucketAddress = Extract<DestinationAddress, { kind: "bucket" }> & {
+export type BucketAddress = Extract<DestinationAddress, { kind: "bucket" }> & {
   /** The encryption that every upload requests. Default: none, so the bucket's default applies. */
   readonly serverSideEncryption?: ServerSideEncryption | null;
 };
@@ -63,7 +63,7 @@ export function partsOf(sizeBytes: number): { partSize: number; queueSize: numbe
   return { partSize, queueSize: Math.max(1, Math.floor(SENDING_BYTES_MAX / partSize)) };
 }
 
-class S3Destination implements BackupDestination {
+export class S3Destination implements BackupDestination {
   readonly text: string;
   readonly #bucket: string;
   readonly #prefix: string;

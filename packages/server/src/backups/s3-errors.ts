@@ -19,7 +19,7 @@ export class ArchivedError extends BucketError {}
 export interface SdkError extends NodeJS.ErrnoException {
   readonly Code?: string;
   readonly Region?: string;
-  readonly $metadata?: { readonly httpStatusCode?: number };
+  readonly $metadata?: { readonly httpStatusCode?: number; readonly attempts?: number };
   readonly $response?: { readonly reason?: string; readonly headers?: Readonly<Record<string, string>> };
 }
 

@@ -1,15 +1,9 @@
-/**
- * Starts the backup worker (backup-worker.ts) and sends it requests. The worker is a process instead of a thread,
- * because a call that hangs on a network file system cannot be canceled. It would occupy a thread of libuv's pool,
- * which the WAL's fsyncs also use, and prevent the member from exiting.
- */
-import { type ChildProcess, spawn } from "node:child_process";
-import { fileURLToPath } from "node:url";
+/** Starts the backup worker process (backup-worker.ts) and sends it requests. */
 import type { BackupSeries } from "@quorate/health";
 import { formatDuration, type Timer, type Timers } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
 import type { ServerSideEncryption } from "../config/backups.ts";
-import { nodeProgram } from "../system/node-executable.ts";
+import { WorkerProcess } from "../system/worker-process.ts";
 import { workerScript } from "../system/worker-scripts.ts";
 import type { EncryptionRequest } from "./backup-encryption.ts";
 import type { ExpectedHash, Verdict } from "./restore-verification.ts";
@@ -28,7 +22,7 @@ export interface WorkerCommands {
   prepare(destination: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
   /** Turns the database at `path` into a snapshot file, and verifies it with a test restore. */
   try(path: string, expected: ExpectedHash): Promise<Verdict>;
-  /** Verifies and encrypts the database in the worker's {@link SHARED_DESCRIPTOR}. */
+  /** Verifies and encrypts the database in the worker's SHARED_DESCRIPTOR. */
   encrypt(request: EncryptionRequest): Promise<Verdict>;
   /**
    * Reserves the name of `backup` in the destination, for the snapshot file at `path`. The name contains a timestamp in
@@ -82,13 +76,12 @@ export type CallWorker = <Kind extends keyof WorkerCommands>(
  */
 const PROCESSES_MAX = 4;
 
-/** The descriptor under which a worker inherits the file that the member shares with it. */
-export const SHARED_DESCRIPTOR = 4;
+type BackupWorker = WorkerProcess<WorkerRequest, WorkerResponse>;
 
 export class BackupWorkers {
   readonly #timers: Timers;
-  /** The workers that have not exited yet, each with the function that cancels it. */
-  readonly #alive = new Map<ChildProcess, (reason: string) => void>();
+  /** The workers that have not exited yet. */
+  readonly #alive = new Set<BackupWorker>();
   #isStopped = false;
 
   constructor(timers: Timers) {
@@ -107,78 +100,54 @@ export class BackupWorkers {
     if (this.#isStopped) throw new Error("the member is stopping");
     if (this.#alive.size >= PROCESSES_MAX)
       throw new Error(`${PROCESSES_MAX} earlier attempts still hang, and cannot be killed`);
-    const child = startWorker(shared);
     const { promise: gone, reject } = rejection();
-    const cancel = (reason: string): void => {
-      reject(new Error(reason));
-      child.kill("SIGKILL");
-      child.unref();
-      child.channel?.unref();
-    };
-    this.#alive.set(child, cancel);
-    const abort = (): void => cancel("the work was aborted");
+    let onMessage = (_answer: WorkerResponse): void => {};
+    const worker: BackupWorker = new WorkerProcess({
+      name: "backup worker",
+      script: workerScript("backup-worker", import.meta.url),
+      shared,
+      onMessage: (answer) => onMessage(answer),
+      onFailure: reject,
+      onExit: () => this.#alive.delete(worker),
+    });
+    this.#alive.add(worker);
+    const abort = (): void => worker.kill("the work was aborted");
     signal?.addEventListener("abort", abort);
-    child.on("error", (error) => {
-      if (child.pid === undefined) this.#alive.delete(child);
-      cancel(`the backup worker process failed: ${error.message}`);
-    });
-    child.on("exit", (code, killer) => {
-      this.#alive.delete(child);
-      const how = killer === null ? `with code ${code}` : `by ${killer}`;
-      const hint = killer === "SIGKILL" ? ", which Linux sends when memory runs out" : "";
-      reject(new Error(`the backup worker process exited ${how}${hint}`));
-    });
 
     const callWorker = async (timeoutMs: number, kind: WorkerRequest["kind"], ...args: unknown[]): Promise<unknown> => {
       const startTimer = (): Timer =>
-        this.#timers.after(timeoutMs, () => cancel(`no answer within ${formatDuration(timeoutMs)}`));
+        this.#timers.after(timeoutMs, () => worker.kill(`no answer within ${formatDuration(timeoutMs)}`));
       let timer = startTimer();
       try {
         const answered = new Promise<WorkerResponse>((resolve) => {
-          child.on("message", (answer: WorkerResponse) => {
+          onMessage = (answer) => {
             if (answer.isProgress !== true) return resolve(answer);
             timer.cancel();
             timer = startTimer();
-          });
+          };
         });
-        // A send fails only if the worker has exited, and the "exit" event reports the cause.
-        if (child.connected) child.send({ kind, args } satisfies WorkerRequest, () => {});
+        worker.send({ kind, args });
         const { result, problem } = await Promise.race([gone, answered]);
         if (problem !== undefined) throw new Error(problem);
         return result;
       } finally {
         timer.cancel();
-        child.removeAllListeners("message");
+        onMessage = () => {};
       }
     };
     try {
       return await work(callWorker as CallWorker);
     } finally {
       signal?.removeEventListener("abort", abort);
-      cancel("the work is done");
+      worker.kill("the work is done");
     }
   }
 
   /** Kills all workers without waiting for them to exit, and prevents new ones from starting. */
   stop(): void {
     this.#isStopped = true;
-    for (const cancel of this.#alive.values()) cancel("the member is stopping");
+    for (const worker of this.#alive) worker.kill("the member is stopping");
   }
-}
-
-function startWorker(shared: number | undefined): ChildProcess {
-  const program = nodeProgram();
-  if (program === null) {
-    throw new Error(`${process.execPath} has been removed, and there is no other Node on the PATH: restart the member`);
-  }
-  return spawn(program, [fileURLToPath(workerScript("backup-worker", import.meta.url))], {
-    // The worker does not inherit the member's stdout or stderr, because a program that reads those pipes would wait
-    // for a hung worker to close them.
-    stdio: ["ignore", "ignore", "ignore", "ipc", ...(shared === undefined ? [] : [shared])],
-    // If the member is embedded in Electron, the executable would otherwise launch a second instance of the
-    // application.
-    env: { ...process.env, ELECTRON_RUN_AS_NODE: "1" },
-  });
 }
 
 /** Returns a promise that can only reject, and that does not cause an unhandled rejection. */
