@@ -29,7 +29,7 @@ import {
   until,
 } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
-import { HEALTHY } from "./monitoring/series.ts";
+import { HEALTHY, WITNESS } from "./monitoring/series.ts";
 
 const HOUR_MS = 3_600_000;
 const MONITORING = join(import.meta.dirname, "../packaging/monitoring");
@@ -207,16 +207,18 @@ describe("three members", () => {
     await until("the member with a CA is ready", () => withCa.log.includes("ready to serve client requests"));
     const ofWithCa = await (await fetch(`${clientUrl}/metrics`)).text();
     const text = `${await metrics()}${await metrics(backingUp)}${await metrics(observer)}${ofWithCa}`;
+    // witness-operations.test.ts checks the series of a cluster that has a witness.
+    assert.doesNotMatch(text, /quorate_witness/);
     const served = new Set(text.match(/^\w+/gm));
     assert.deepEqual(
-      [...named].filter((name) => !served.has(name)),
+      [...named].filter((name) => !served.has(name) && !(name in WITNESS)),
       [],
     );
     // The rules' own tests prove nothing unless their input has the labels of a real member. Ids and bucket limits may differ.
     const shapeOf = (series: string): string => series.replaceAll(/\b(To|le)="[^"]*"/g, "$1");
     const shapes = new Set(text.match(/^\w+(\{.*\})?/gm)!.map(shapeOf));
     assert.deepEqual(
-      Object.keys(HEALTHY).filter((series) => series !== "up" && !shapes.has(shapeOf(series))),
+      Object.keys(HEALTHY).filter((series) => series !== "up" && !(series in WITNESS) && !shapes.has(shapeOf(series))),
       [],
     );
   });

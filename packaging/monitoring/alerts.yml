@@ -67,6 +67,29 @@ groups:
         annotations:
           summary: "{{ $labels.job }} works, but something is wrong."
           description: quorate cluster status
+      - alert: QuorateWitnessUnavailable
+        expr: quorate_witness_available == 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the witness, so the failure of a member may stop writes."
+          description: "Check the mount or the object store: quorate cluster status"
+      - alert: QuorateWitnessEngaged
+        expr: quorate_witness_engaged == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} commits with the witness, so new writes have fewer copies."
+          description: "Keep it running, and bring the other members back: quorate cluster status"
+      - alert: QuorateWitnessRejectsMember
+        expr: >-
+          quorate_witness_lacks_writes == 1
+          unless on (cluster, namespace, job) etcd_server_has_leader == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} refuses to lead, because another member may have committed writes that it lacks."
+          description: "Start that member, because a rescue would lose those writes: quorate cluster status"
       - alert: QuorateRoundTripsLong
         expr: >-
           histogram_quantile(0.5, rate(etcd_network_peer_round_trip_time_seconds_bucket[5m]))

@@ -88,6 +88,19 @@ const CASES: readonly Case[] = [
   },
   limit("QuorateClusterDown", 'quorate_findings{severity="down"}', [1, 0], { labels: null }),
   limit("QuorateClusterDegraded", 'quorate_findings{severity="degraded"}', [1, 0], { labels: null }),
+  limit("QuorateWitnessUnavailable", "quorate_witness_available", [0, 1], { labels: {} }),
+  {
+    alert: "QuorateWitnessEngaged",
+    fires: { quorate_witness_engaged: 1 },
+    quiet: [{ quorate_witness_engaged: `0+0x${MINUTES - 2} 1 1` }],
+    labels: {},
+  },
+  {
+    alert: "QuorateWitnessRejectsMember",
+    fires: { quorate_witness_lacks_writes: 1, etcd_server_has_leader: 0 },
+    quiet: [{ quorate_witness_lacks_writes: 1 }, { etcd_server_has_leader: 0 }],
+    labels: {},
+  },
   { alert: "QuorateRoundTripsLong", fires: roundTrips(0.2, 0.4), quiet: [roundTrips(0.01, 0.2)], labels: { To: "b" } },
   limit("QuorateClocksDiffer", 'quorate_peer_clock_ahead_seconds{To="b"}', [-2, 0.9], { labels: null, value: "2s" }),
   limit("QuorateObserverStale", "quorate_observer_behind_seconds", [31, 30], { labels: {} }),
@@ -269,6 +282,15 @@ describe("promtool", { skip: without("promtool") }, () => {
     ];
     const alert_rule_test = [expectation("QuorateMemberDown", moved), expectation("QuorateClusterUnreachable", null)];
     testRules(RULES, [{ input_series, alert_rule_test }]);
+  });
+
+  it("has no critical alert while one of two members continues with the witness", () => {
+    const input_series = [
+      ...inputOf(FAILS, { ...targetOf(operator), instance: "m1", pod: "quorate-1" }),
+      ...inputOf({ ...HEALTHY, quorate_witness_engaged: 1 }, targetOf(operator)),
+    ];
+    const critical = RULES.filter(({ labels }) => labels.severity === "critical");
+    testRules(critical, [{ input_series, alert_rule_test: critical.map(({ alert }) => expectation(alert, null)) }]);
   });
 
   it("has a critical alert for a cluster that has been down for over a day, or was never scraped", () => {

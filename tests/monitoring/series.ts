@@ -26,8 +26,16 @@ export function histogram(name: string, fromSeconds: number, toSeconds: number, 
 export const CERTIFICATE = 'quorate_certificate_expiry_timestamp_seconds{of="member",shown_to="members"}';
 export const DAY_SECONDS = 86_400;
 
+/** The series that exist only with a witness. */
+export const WITNESS: Samples = {
+  quorate_witness_available: 1,
+  quorate_witness_engaged: 0,
+  quorate_witness_lacks_writes: 0,
+};
+
 /** Time begins at 0. diagnosis.test.ts checks that real members serve these series. */
 export const HEALTHY: Samples = {
+  ...WITNESS,
   up: 1,
   quorate_is_observer: 0,
   etcd_server_has_leader: 1,

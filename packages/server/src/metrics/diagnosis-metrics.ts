@@ -2,7 +2,7 @@
  * Exposes metrics for the values that `quorate cluster status` uses to diagnose problems, where etcd has no such
  * metric. Alerts (packaging/monitoring) can then track the same problems.
  */
-import type { Finding, SelfReport } from "@quorate/health";
+import type { Finding, SelfReport, WitnessReport } from "@quorate/health";
 import type { MetricsRegistry } from "./exposition.ts";
 
 export interface DiagnosisSources {
@@ -45,7 +45,27 @@ const GAUGES: readonly (readonly [name: string, help: string, read: (report: Sel
     "The memory of the container, or else of the machine.",
     ({ memory }) => (memory === undefined ? [] : [[{}, memory.limit]]),
   ],
+  [
+    "quorate_witness_available",
+    "1 if this member's last operation on the witness found a usable record.",
+    ofWitness(({ problem }) => problem === null),
+  ],
+  [
+    "quorate_witness_engaged",
+    "1 while this member leads, and commits writes with the witness instead of a quorum of members.",
+    ofWitness(({ isEngaged }) => isEngaged),
+  ],
+  [
+    "quorate_witness_lacks_writes",
+    "1 if the witness would not vote for this member, because another may have committed writes that it lacks.",
+    ofWitness(({ lacksWritesOf }) => lacksWritesOf !== undefined),
+  ],
 ];
+
+/** Returns a reader that has no series without a witness, or on an observer, which never checks the witness. */
+function ofWitness(holds: (witness: WitnessReport) => boolean): (report: SelfReport) => Series {
+  return ({ witness, isObserver }) => (witness === undefined || isObserver ? [] : [[{}, Number(holds(witness))]]);
+}
 
 export function watchDiagnosis(registry: MetricsRegistry, { selfReport, findings }: DiagnosisSources): void {
   // A scrape reads all metric families synchronously, so the families can share one status report of this member.
