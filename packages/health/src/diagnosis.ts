@@ -24,9 +24,7 @@ import {
   faultToleranceFindings,
   leaderFindings,
   observerPartitionFindings,
-  type Quorum,
   quorumFindings,
-  quorumOf,
   reachedOnlyByPeers,
   unreachableFindings,
 } from "./findings/quorum.ts";
@@ -35,8 +33,10 @@ import { resourceFindings } from "./findings/resource-limits.ts";
 import { slowDiskFindings } from "./findings/slow-disks.ts";
 import { withDisplaced, withSplits } from "./findings/split-brain.ts";
 import { unmergedWritesFindings } from "./findings/unmerged-writes.ts";
+import { witnessFindings } from "./findings/witness.ts";
 import { zoneFindings } from "./findings/zones.ts";
 import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "./report.ts";
+import { type Quorum, quorumOf } from "./votes.ts";
 
 /**
  * The overall health of the cluster. "unknown" means that it cannot be determined whether writes work, because too many
@@ -77,6 +77,8 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
   const quorum = quorumOf(members);
   const observing: readonly (string | undefined)[] = members.filter(isObserverMember).map(({ id }) => id);
   const found = [
+    // What a rescue would lose comes before the advice to run one.
+    ...witnessFindings(members),
     ...quorumFindings(report, quorum),
     ...unreachableFindings(report, quorum),
     ...leaderFindings(members, quorum),
@@ -101,7 +103,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...backupFindings(members),
     ...auditLogFindings(members),
     ...largeRevisionFindings(report),
-    ...clusterSetupFindings(members, quorum.voters),
+    ...clusterSetupFindings(members, quorum),
     ...zoneFindings(members, quorum),
     ...observerPartitionFindings(reachedByPeers),
     ...observerFindings(report, nowMs),
@@ -116,7 +118,8 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
   return { health: worstSeverity === "note" ? "healthy" : worstSeverity, findings, quorum, leadership };
 }
 
-function leadershipOf(leader: ReportedMember, { voters, survives }: Quorum): string {
+function leadershipOf(leader: ReportedMember, { voters, survives, witness }: Quorum): string {
   const led = voters === 1 ? "alone" : `${voters} voting members`;
-  return `${nameOf(leader)} leads ${led}; the cluster survives ${failures(survives)}.`;
+  const beside = witness === undefined ? "" : `${voters === 1 ? ", with" : " and"} a witness`;
+  return `${nameOf(leader)} leads ${led}${beside}; the cluster survives ${failures(survives)}.`;
 }

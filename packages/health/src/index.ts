@@ -26,6 +26,7 @@ export { peerUrlFindings } from "./findings/peer-urls.ts";
 export { CLIENT_PORT_CLOSED, inconclusiveAdvice, isQuorumKnownLost, withClosedClientPorts } from "./findings/quorum.ts";
 export { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";
 export { canRejoin, clusterAt, splitText, withDisplaced } from "./findings/split-brain.ts";
+export { witnessFindings } from "./findings/witness.ts";
 export { type SecurityCheck, securityChecksOf } from "./insecure-settings.ts";
 export {
   type Change,
@@ -81,4 +82,6 @@ export {
   type SpaceUsage,
   type VolumeReport,
 } from "./space-usage.ts";
+export { type VoterState, witnessViewOf } from "./votes.ts";
 export type { WitnessReport } from "./witness-report.ts";
+export { witnessAccessText, witnessStatusOf } from "./witness-status.ts";

@@ -15,7 +15,7 @@
  * 3. Remove the member.
  *
  * Invariants:
- * - A step is rejected unless a quorum of the voters is reachable after it.
+ * - A step is rejected unless a quorum of the voters is reachable after it. votes.ts decides whether a witness counts.
  * - A learner that reports being an observer (read replica) is never promoted.
  * - A reachable voter is removed only after its replacement is a voter, unless the replacement needs its address.
  * - A reachable voter is not removed while it holds a CA key that all reachable remaining voters report lacking.
@@ -23,17 +23,16 @@
 import { caReportOf } from "./findings/ca-rotation.ts";
 import { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";
 import { type ClusterReport, entriesBehind, isObserverMember, leaderOf, nameOf } from "./report.ts";
+import { countVotes, type VoterState, votesOf, witnessViewOf } from "./votes.ts";
 
 /** The state of a member that matters for planning. */
-export interface MemberState {
+export interface MemberState extends VoterState {
   /** The member ID in hexadecimal. */
   readonly id: string;
   /** The member's name; "" until it has started. */
   readonly name: string;
   readonly peerUrls: readonly string[];
-  readonly isLearner: boolean;
   readonly isLeader: boolean;
-  readonly isReachable: boolean;
   /** True if the member has started and has nearly all of the leader's Raft log. */
   readonly isCaughtUp: boolean;
   /** True if the member is an observer (read replica) that is in the member list as a learner. Default false. */
@@ -87,6 +86,7 @@ export function memberStatesOf(report: ClusterReport, earlier: ClusterReport = r
     const behind = entriesBehind(member, report, earlier) ?? FAR_BEHIND_ENTRIES;
     const isCaughtUp = isReachable && clientUrls.length > 0 && behind < FAR_BEHIND_ENTRIES;
     const heldKeys = member.report?.ca?.heldKeys;
+    const witness = witnessViewOf(member, report.members);
     return {
       id,
       name,
@@ -97,6 +97,7 @@ export function memberStatesOf(report: ClusterReport, earlier: ClusterReport = r
       isCaughtUp,
       isObserver: isObserverMember(member),
       caKeys: heldKeys && currentKeys.filter((key) => heldKeys[key] === true),
+      ...(witness && { witness }),
     };
   });
 }
@@ -173,24 +174,19 @@ export function stepText(step: Step): string {
 }
 
 /** Returns a quorum summary like "2 of 3 voters answer, and 2 are needed". */
-export function quorumText(members: readonly Pick<MemberState, "isLearner" | "isReachable">[]): string {
-  const { voters, answering, needed } = countOf(members);
+export function quorumText(members: readonly VoterState[]): string {
+  const quorum = countVotes(members);
+  const { voters, reachable, needed, witness } = quorum;
   if (voters === 0) return "no voter is left";
-  const of = voters === 1 ? "1 voter" : `${voters} voters`;
-  return `${answering} of ${of} ${answering === 1 ? "answers" : "answer"}, and ${needed} ${needed === 1 ? "is" : "are"} needed`;
+  const answer = `${reachable} of ${voters === 1 ? "1 voter" : `${voters} voters`} ${reachable === 1 ? "answers" : "answer"}`;
+  if (witness === undefined) return `${answer}, and ${needed} ${needed === 1 ? "is" : "are"} needed`;
+  const { total, majority } = votesOf(quorum);
+  return `${answer}, the witness ${needed < majority ? "counts" : "does not count"}, and ${majority} of ${total} votes are needed`;
 }
 
-export function hasMajority(members: readonly Pick<MemberState, "isLearner" | "isReachable">[]): boolean {
-  const { answering, needed } = countOf(members);
-  return answering >= needed;
-}
-
-function countOf(
-  members: readonly Pick<MemberState, "isLearner" | "isReachable">[],
-): Record<"voters" | "answering" | "needed", number> {
-  const voters = members.filter(({ isLearner }) => !isLearner);
-  const answering = voters.filter(({ isReachable }) => isReachable).length;
-  return { voters: voters.length, answering, needed: Math.floor(voters.length / 2) + 1 };
+export function hasMajority(members: readonly VoterState[]): boolean {
+  const { reachable, needed } = countVotes(members);
+  return reachable >= needed;
 }
 
 /** Returns the next step, without checking that it is safe; null if the change is complete. */
@@ -250,10 +246,19 @@ function membersAfter(members: readonly MemberState[], step: Step): readonly Mem
   if (step.kind === "add") {
     const { peerUrl } = step;
     const unstarted = { name: "", isLearner: true, isLeader: false, isReachable: false, isCaughtUp: false };
-    return [...members, { id: `at ${peerUrl}`, peerUrls: [peerUrl], ...unstarted }];
+    const hasWitness = members.some(({ witness }) => witness !== undefined);
+    const view = hasWitness && ({ witness: { problem: "unchecked", isEngaged: false } } as const);
+    return [...members, { id: `at ${peerUrl}`, peerUrls: [peerUrl], ...unstarted, ...view }];
   }
   if (step.kind === "remove") return members.filter((member) => member !== step.member);
-  if (step.kind === "hand-over") return members.map((member) => ({ ...member, isLeader: member === step.to }));
+  if (step.kind === "hand-over") {
+    // An engagement of the witness ends with the leader's term.
+    return members.map((member) => ({
+      ...member,
+      isLeader: member === step.to,
+      ...(member.witness && { witness: { problem: member.witness.problem, isEngaged: false } }),
+    }));
+  }
   if (step.kind === "wait-for-key") {
     const caKeys = [...(step.member.caKeys ?? []), ...(step.from.caKeys ?? [])];
     return members.map((member) => (member === step.member ? { ...member, caKeys } : member));

@@ -105,6 +105,8 @@ export interface SelfReport {
   readonly electionTimeoutMs?: number;
   /** The member's --zone; absent if it has none. */
   readonly zone?: string;
+  /** The zones that other members last reported to this process, by member ID; absent if there are none. */
+  readonly peerZones?: Readonly<Record<string, string>>;
   /** The member's --leader-priority; absent if it is 0. */
   readonly leaderPriority?: number;
   /** Present if the cluster has a witness. */

@@ -27,6 +27,7 @@ import type { PageProps } from "../routing.ts";
 import { type Action, ActionDialog } from "./action-dialog.tsx";
 import { MemberCard } from "./member-card.tsx";
 import { ObserverList } from "./observer-list.tsx";
+import { WitnessCard } from "./witness-card.tsx";
 
 /**
  * The interval for polling the cluster status. It is short enough that the page shows a failure within two seconds,
@@ -96,6 +97,7 @@ export function ClusterPage(_: PageProps) {
           />
         ))}
       </div>
+      {error === null && <WitnessCard report={{ ...report, members }} />}
       {error === null && <ObserverList observers={observersOf(report)} report={report} />}
       {action.asked !== null && (
         <ActionDialog

@@ -1,8 +1,9 @@
 /** Notes about a cluster's setup: learners, an even number of voters, unsafe flags and version skew. */
 import { isObserverMember, nameOf, type ReportedMember } from "../report.ts";
+import type { Quorum } from "../votes.ts";
 import { type Finding, failures, finding, isReachable, namedReportsOf, ROLL } from "./finding.ts";
 
-export function clusterSetupFindings(members: readonly ReportedMember[], voters: number): Finding[] {
+export function clusterSetupFindings(members: readonly ReportedMember[], { voters, witness }: Quorum): Finding[] {
   const findings = members
     .filter((member) => member.isLearner && isReachable(member) && !isObserverMember(member))
     .map((member) => {
@@ -15,10 +16,19 @@ export function clusterSetupFindings(members: readonly ReportedMember[], voters:
         commands: [`member promote ${member.id}`],
       });
     });
-  if (voters > 0 && voters % 2 === 0) {
+  if (voters > 0 && voters % 2 === 0 && witness === undefined) {
     const survived = failures(Math.ceil(voters / 2) - 1);
     const title = `${voters} voting members survive ${survived}, the same as ${voters - 1}: use an odd number.`;
-    findings.push(finding("note", "even-voters", title, { clusterCommand: "resize ADDRESSES" }));
+    const hasEtcd = members.some(
+      ({ etcdVersion, report }) => etcdVersion !== null || report?.version.startsWith("etcd"),
+    );
+    const advice = 'Without another machine, "quorate cluster witness LOCATION" adds a vote on shared storage.';
+    findings.push(
+      finding("note", "even-voters", title, {
+        ...(voters <= 4 && !hasEtcd && { advice }),
+        clusterCommand: "resize ADDRESSES",
+      }),
+    );
   }
   const unsynced = namedReportsOf(members).flatMap(({ name, isUnsynced }) => (isUnsynced === true ? name : []));
   if (unsynced.length > 0) {

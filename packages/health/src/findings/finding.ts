@@ -64,6 +64,10 @@ export type FindingKind =
   | "unsynced"
   | "version-skew"
   | "volume-nearly-full"
+  | "witness-engaged"
+  | "witness-rejects"
+  | "witness-surplus"
+  | "witness-unavailable"
   | "zone-quorum";
 
 /**

@@ -3,23 +3,10 @@
  * tolerates.
  */
 import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "../report.ts";
+import { type Quorum, quorumOf, votesOf } from "../votes.ts";
 import { type Finding, type FindingKind, finding, isReachable, namedReportsOf, replaceCommand } from "./finding.ts";
 import { LONE_CLUSTER_THERE } from "./split-brain.ts";
-
-export interface Quorum {
-  readonly voters: number;
-  readonly needed: number;
-  readonly reachable: number;
-  /** The number of additional voter failures that the cluster tolerates; 0 without a quorum. */
-  readonly survives: number;
-}
-
-export function quorumOf(members: readonly ReportedMember[]): Quorum {
-  const voters = members.filter(({ isLearner }) => !isLearner);
-  const needed = Math.floor(voters.length / 2) + 1;
-  const reachable = voters.filter(isReachable).length;
-  return { voters: voters.length, needed, reachable, survives: Math.max(0, reachable - needed) };
-}
+import { rejectedBecauseOf } from "./witness.ts";
 
 /**
  * Returns the members that are running, but unreachable for the observer (read replica) that collected this report. A
@@ -80,9 +67,21 @@ export function withClosedClientPorts<Member extends ReportedMember>(members: re
   });
 }
 
-/** True if so many voters are known to be down that the remaining voters cannot form a quorum. */
+/**
+ * True if so many voters are known to be down that the remaining voters cannot form a quorum. A witness is known to be
+ * of no help only if it rejects them all: storage that is unreachable or not mounted may return.
+ */
 export function isQuorumKnownLost(members: readonly ReportedMember[]): boolean {
-  return members.filter((each) => !each.isLearner && !isKnownDown(each)).length < quorumOf(members).needed;
+  const quorum = quorumOf(members);
+  const left = members.filter((each) => !each.isLearner && !isKnownDown(each));
+  const mayVote = quorum.witness !== undefined && left.some((each) => rejectedBecauseOf(each, members) === undefined);
+  return left.length + Number(mayVote) < votesOf(quorum).majority;
+}
+
+/** True if the reachable voters lack only the witness's vote, and the witness has not rejected them. */
+function awaitsWitness(members: readonly ReportedMember[], { witness, needed, reachable }: Quorum): boolean {
+  const isRejecting = members.some((each) => rejectedBecauseOf(each, members) !== undefined);
+  return witness === "unavailable" && needed - reachable === 1 && !isRejecting;
 }
 
 /** Returns advice on what to check first when members are unreachable but not known to be down. */
@@ -94,7 +93,8 @@ export function inconclusiveAdvice(members: readonly ReportedMember[]): string {
     : "That error does not show that a member is down: correct its cause first.";
 }
 
-export function quorumFindings(report: ClusterReport, { voters, needed, reachable }: Quorum): Finding[] {
+export function quorumFindings(report: ClusterReport, quorum: Quorum): Finding[] {
+  const { voters, needed, reachable } = quorum;
   const { members, isSeenByObserver = false } = report;
   if (reachable >= needed) return [];
   if (isSeenByObserver) {
@@ -111,14 +111,26 @@ export function quorumFindings(report: ClusterReport, { voters, needed, reachabl
     const title = `Only ${reachable} of ${voters} voting members report their status, ${unsure}.`;
     return [finding("unknown", "not-admitted", title)];
   }
+  if (awaitsWitness(members, quorum)) {
+    const title = `${reachable} of ${voters} voting members answer, which is no quorum without the witness's vote.`;
+    const advice =
+      `Nothing can be written until the witness votes${reachable < voters ? ", or another member is back" : ""}. ` +
+      'If that can never happen, see "quorate cluster help".';
+    return [finding("down", "no-quorum", title, { advice })];
+  }
+  const title = `Only ${reachable} of ${voters} voting members answer; ${neededText(quorum)}.`;
   const missing = needed - reachable;
   const hears = members.some(({ report }) => report !== null && report.leader !== null);
   const isLost = isQuorumKnownLost(members);
   const advice =
     "Nothing can be written, and only serializable reads are answered, until " +
     `${missing} more ${missing === 1 ? "is" : "are"} back.${hears ? FOLLOWING : ""} ${isLost ? RESCUE : inconclusiveAdvice(members)}`;
-  const title = `Only ${reachable} of ${voters} voting members answer; ${needed} are needed.`;
   return [finding("down", "no-quorum", title, { advice, ...(isLost ? { clusterCommand: "rescue" } : {}) })];
+}
+
+function neededText({ needed, witness }: Quorum): string {
+  const beside = witness === undefined ? "" : ` ${witness === "unavailable" ? "without" : "with"} the witness's vote`;
+  return `${needed} ${needed === 1 && witness !== undefined ? "is" : "are"} needed${beside}`;
 }
 
 const RESCUE =
@@ -171,7 +183,8 @@ export function unreachableFindings(report: ClusterReport, { needed, reachable, 
     });
 }
 
-export function leaderFindings(members: readonly ReportedMember[], { needed, reachable }: Quorum): Finding[] {
+export function leaderFindings(members: readonly ReportedMember[], quorum: Quorum): Finding[] {
+  const { needed, reachable } = quorum;
   // Find out which leader the members report. Observers (read replicas) that are in the member list as learners are
   // normally ignored here. Their reports are used only if no other member has sent one, as when all voters run etcd.
   const counted = namedReportsOf(members.filter((member) => !isObserverMember(member)));
@@ -180,9 +193,11 @@ export function leaderFindings(members: readonly ReportedMember[], { needed, rea
   if (leaders.length === 0) {
     // Without a quorum there can be no leader, and the quorum loss already has its own finding.
     if (reachable < needed) return [];
-    const advice =
-      "Enough members answer, so an election should be under way; if this persists, the members cannot reach each other's peer " +
-      "addresses.";
+    const cause =
+      reachable < votesOf(quorum).majority
+        ? "the witness's storage is too slow or rejects writes"
+        : "the members cannot reach each other's peer addresses";
+    const advice = `Enough members answer, so an election should be under way; if this persists, ${cause}.`;
     return [finding("down", "no-leader", "There is no leader: nothing can be written.", { advice })];
   }
   const findings: Finding[] = [];
@@ -239,14 +254,16 @@ export function faultToleranceFindings(
       .map(nameOf);
   if (reachable < needed) return [];
   const hanging = having(["disk-hangs"]);
-  if (reachable - hanging.length < needed) {
+  // The witness acknowledges only entries that are durable on the leader.
+  const isLeaderHanging = members.some((each) => each.report?.leader === each.id && hanging.includes(nameOf(each)));
+  if (reachable - hanging.length < (isLeaderHanging ? votesOf(quorum).majority : needed)) {
     const title = `Writes wait for the disk of ${hanging.join(", ")}${voters === 1 ? "" : ": the other voting members are not a quorum"}.`;
     return [finding("down", "no-margin", title)];
   }
   const weak = having(WEAKNESSES);
   const sound = reachable - weak.length;
-  if (weak.length === 0 || sound > needed) return [];
-  const left = `without ${weak.join(", ")}, ${sound} of ${voters} voting members keep up, and ${needed} are needed`;
+  if (weak.length === 0 || quorum.survives > weak.length) return [];
+  const left = `without ${weak.join(", ")}, ${sound} of ${voters} voting members keep up, and ${neededText(quorum)}`;
   const advice = "Do not restart or remove another member until that is fixed.";
   return [finding("degraded", "no-margin", `The cluster has no safety margin: ${left}.`, { advice })];
 }

@@ -24,3 +24,9 @@ test("spread voters, unknown zones, learners and a single member cause no findin
   assert.deepEqual(titlesFor("ab", silent(3)), []);
   assert.deepEqual(titlesFor("abc", member(4, { zone: "a" }, { isLearner: true })), []);
 });
+
+test("an unreachable voter keeps the zone that another member remembers", () => {
+  assert.deepEqual(titlesFor("a", silent(2), member(3, { zone: "b", peerZones: { a1: "c", a2: "a" } })), [
+    "Losing zone a (m1, m2) would stop writes: 2 of 3 votes are needed.",
+  ]);
+});

@@ -1,22 +1,28 @@
 /** Notes the zones (--zone) whose failure would cost the cluster its quorum. */
 import { nameOf, type ReportedMember } from "../report.ts";
+import { type Quorum, votesOf } from "../votes.ts";
 import { type Finding, finding } from "./finding.ts";
-import type { Quorum } from "./quorum.ts";
 
 /**
- * A voter whose zone is unknown, because it has none or is unreachable, is assumed to survive the loss of any zone. The
+ * The witness, and a voter whose zone is unknown, are assumed to survive the loss of any zone. The
  * finding is a note, like that of an even number of voters: it describes a layout, which the operator may have chosen.
  */
-export function zoneFindings(members: readonly ReportedMember[], { voters, needed }: Quorum): Finding[] {
-  if (voters < 2) return [];
+export function zoneFindings(members: readonly ReportedMember[], quorum: Quorum): Finding[] {
+  if (quorum.voters < 2) return [];
+  const { total, majority } = votesOf(quorum);
+  const zoneOf = ({ id, report }: ReportedMember): string | undefined =>
+    report === null ? members.flatMap((each) => each.report?.peerZones?.[id] ?? [])[0] : report.zone;
   const voting = members.filter(({ isLearner }) => !isLearner);
-  const zones = new Set(voting.flatMap(({ report }) => report?.zone ?? []));
+  const zones = new Set(voting.flatMap((each) => zoneOf(each) ?? []));
   const critical = [...zones].sort().flatMap((zone) => {
-    const names = voting.filter(({ report }) => report?.zone === zone).map(nameOf);
-    return voters - names.length < needed ? `zone ${zone} (${names.join(", ")})` : [];
+    const names = voting.filter((each) => zoneOf(each) === zone).map(nameOf);
+    return total - names.length < majority ? `zone ${zone} (${names.join(", ")})` : [];
   });
   if (critical.length === 0) return [];
-  const title = `Losing ${critical.join(" or ")} would stop writes: ${needed} of ${voters} votes are needed.`;
-  const advice = "Spread the voting members over three or more zones, with fewer than half of them in each.";
+  const title = `Losing ${critical.join(" or ")} would stop writes: ${majority} of ${total} votes are needed.`;
+  const advice =
+    quorum.witness !== undefined && quorum.voters % 2 === 0
+      ? "Put at most half of the voting members in each zone, and the witness in none of those zones."
+      : "Spread the voting members over three or more zones, with fewer than half of them in each.";
   return [finding("note", "zone-quorum", title, { advice })];
 }

@@ -42,6 +42,7 @@ import {
   type Step,
   sentencesOf,
   stepText,
+  witnessFindings,
 } from "@quorate/health";
 import { CommandFailure, confirmPlan, printLine, sleep, stepsText } from "../confirmation-prompt.ts";
 import { type ConnectionOptions, STATUS_TIMEOUTS } from "../connection/connection-options.ts";
@@ -173,6 +174,8 @@ export class ChangeExecutor {
     const before = report.members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls);
     const gone = before.filter((url) => !urls.includes(url));
     if (gone.length > 0) printLine(clientAdvice(gone, hasOwnCa(after.members)));
+    const surplus = witnessFindings(after.members).find(({ kind }) => kind === "witness-surplus");
+    if (surplus !== undefined) printLine(`${surplus.title} "${ownCommand()} cluster status" says what to do.`);
     await this.#adviseRotation(report, after);
     return true;
   }
@@ -344,6 +347,11 @@ export function requireMajority(report: StatusReport): void {
   const memberStates = memberStatesIn(report);
   if (hasMajority(memberStates)) return;
   const { members } = report;
+  const ofWitness = witnessFindings(members).filter(({ severity }) => severity !== "note");
+  if (ofWitness.length > 0) {
+    const refusal = `${quorumText(memberStates)}, so no member can be added or removed.`;
+    throw new CommandFailure([refusal, ...rejectionsIn(report), ...ofWitness.map(sentencesOf)].join("\n"));
+  }
   if (isQuorumKnownLost(members)) {
     const rescue = `if they are permanently lost, "${ownCommand()} cluster rescue" recovers without them`;
     throw new CommandFailure(

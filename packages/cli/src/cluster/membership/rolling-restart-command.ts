@@ -10,7 +10,15 @@
  * the members that were already restarted. Running `cluster roll` again starts from the beginning.
  */
 import { spawn } from "node:child_process";
-import { type FindingKind, hasMajority, isObserverMember, leaderOf, nameOf, quorumText } from "@quorate/health";
+import {
+  type FindingKind,
+  hasMajority,
+  isObserverMember,
+  leaderOf,
+  nameOf,
+  quorumText,
+  witnessFindings,
+} from "@quorate/health";
 import {
   CONFIRMATION_OPTIONS,
   CommandFailure,
@@ -89,6 +97,8 @@ const BLOCKING_FINDINGS: readonly FindingKind[] = [
   "not-admitted",
   "slow",
   "unreachable",
+  "witness-engaged",
+  "witness-rejects",
 ];
 
 /** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandFailure}. */
@@ -105,7 +115,7 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
   const given = await resolveConnection(values);
   const seen = await fetchStatus(given);
   const { report } = seen;
-  const problems = problemsOf(seen, report?.members ?? []);
+  const problems = problemsOf(seen, report?.members ?? [], BLOCKING_FINDINGS);
   if (report === null || problems.length > 0)
     throw failureWith("nothing was restarted, because the cluster is not healthy", problems);
   const snapshot = values["no-snapshot"] === true ? null : snapshotName(new Date());
@@ -124,7 +134,8 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
     given.addresses.every((known) => addressText(known) !== addressText(each)),
   );
   const observers = report.members.filter(isObserverMember);
-  const rolling = { connection: { ...given, addresses: [...given.addresses, ...others] }, waitMs, observers };
+  const blocking = BLOCKING_FINDINGS.concat(isWitnessFailing(report) ? [] : "witness-unavailable");
+  const rolling = { connection: { ...given, addresses: [...given.addresses, ...others] }, waitMs, observers, blocking };
   const touched: MemberStatus[] = [];
   const failure = await roll(rolledIn(report), template, rolling, touched);
   if (failure === null) return 0;
@@ -145,6 +156,16 @@ interface Rolling {
    * time without blocking the restart.
    */
   readonly observers: readonly MemberStatus[];
+  /** The kinds of finding that block the next restart. */
+  readonly blocking: readonly FindingKind[];
+}
+
+/**
+ * A witness that fails from the start does not block the restarts, which may be what gives the members new credentials.
+ * The plan then shows when writes stop.
+ */
+function isWitnessFailing({ members }: StatusReport): boolean {
+  return witnessFindings(members).some(({ kind }) => kind === "witness-unavailable");
 }
 
 /**
@@ -161,7 +182,7 @@ function rolledIn({ members }: StatusReport): MemberStatus[] {
 async function roll(
   members: readonly MemberStatus[],
   template: string,
-  { connection, waitMs, observers }: Rolling,
+  { connection, waitMs, observers, blocking }: Rolling,
   touched: MemberStatus[] | null,
 ): Promise<CommandFailure | null> {
   let left = members;
@@ -174,7 +195,7 @@ async function roll(
       seen.report === null
         ? touched === null && left === members
         : seen.report.members.some(({ id, kind }) => id === member.id && kind === "silent");
-    const before = isDown ? [] : problemsOf(seen, observers);
+    const before = isDown ? [] : problemsOf(seen, observers, blocking);
     if (before.length > 0)
       return failureWith(`the cluster is not healthy before the restart of ${nameOf(member)}`, before);
     left = rest;
@@ -193,8 +214,8 @@ async function roll(
         adviceOn(member, await fetchStatus(connection)),
       );
     }
-    seen = await untilHealthy(connection, [...left, ...observers], waitMs);
-    const after = problemsOf(seen, [...left, ...observers]);
+    seen = await untilHealthy(connection, [...left, ...observers], blocking, waitMs);
+    const after = problemsOf(seen, [...left, ...observers], blocking);
     if (after.length > 0) {
       const reason = `the cluster is not healthy after the restart of ${nameOf(member)}; no further member was touched`;
       return failureWith(reason, [...after, ...adviceOn(member, seen)]);
@@ -269,15 +290,20 @@ function fetchStatus({ addresses, credentials }: ConnectionOptions): Promise<Col
  * Returns the titles of the health problems that block a restart. The members in `excused` are allowed to be down: they
  * are observers (read replicas), or have not been restarted yet.
  */
-function problemsOf(seen: CollectedStatus, excused: readonly MemberStatus[]): string[] {
+function problemsOf(
+  seen: CollectedStatus,
+  excused: readonly MemberStatus[],
+  blocking: readonly FindingKind[],
+): string[] {
   const down = seen.report?.members.filter(({ kind }) => kind === "silent") ?? [];
   const isExcused = down.every(({ id }) => excused.some((each) => each.id === id));
+  // The witness cannot be released before the voters that are down have been restarted.
+  const mayBeEngaged = isExcused && down.some(({ isLearner }) => !isLearner);
   return diagnoseStatus(seen, Date.now())
     .findings.filter(
-      ({ severity, kind, isAboutObserver }) =>
-        severity !== "note" && !isAboutObserver && BLOCKING_FINDINGS.includes(kind),
+      ({ severity, kind, isAboutObserver }) => severity !== "note" && !isAboutObserver && blocking.includes(kind),
     )
-    .filter(({ kind }) => !(kind === "unreachable" && isExcused))
+    .filter(({ kind }) => !(kind === "unreachable" && isExcused) && !(kind === "witness-engaged" && mayBeEngaged))
     .map(({ title }) => title);
 }
 
@@ -285,13 +311,14 @@ function problemsOf(seen: CollectedStatus, excused: readonly MemberStatus[]): st
 async function untilHealthy(
   connection: ConnectionOptions,
   excused: readonly MemberStatus[],
+  blocking: readonly FindingKind[],
   waitMs: number,
 ): Promise<CollectedStatus> {
   const deadlineMs = performance.now() + waitMs;
   for (let healthyCount = 0; ; ) {
     await sleep(POLL_INTERVAL_MS);
     const seen = await fetchStatus(connection);
-    healthyCount = problemsOf(seen, excused).length === 0 ? healthyCount + 1 : 0;
+    healthyCount = problemsOf(seen, excused, blocking).length === 0 ? healthyCount + 1 : 0;
     if (healthyCount === HEALTHY_POLLS_REQUIRED || (healthyCount === 0 && performance.now() > deadlineMs)) return seen;
   }
 }
@@ -304,7 +331,11 @@ function planText(report: StatusReport, template: string, snapshot: string | nul
     // then.
     const during = memberStates.map((memberState) => {
       const at = order.findIndex(({ id }) => id === memberState.id);
-      return { ...memberState, isReachable: at < i || (at > i && memberState.isReachable) };
+      // Each later step waits until the witness is released.
+      const view = memberState.witness;
+      const witness =
+        i === 0 ? view : view && { problem: isWitnessFailing(report) ? view.problem : null, isEngaged: false };
+      return { ...memberState, witness, isReachable: at < i || (at > i && memberState.isReachable) };
     });
     const stops = hasMajority(during) ? "" : ": nothing can be written for that time";
     return `${nameOf(member)}: ${commandFor(template, member)}; meanwhile ${quorumText(during)}${stops}`;

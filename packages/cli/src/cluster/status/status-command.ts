@@ -12,6 +12,7 @@ import {
   observersOf,
   securityChecksOf,
   sentencesOf,
+  witnessStatusOf,
 } from "@quorate/health";
 import { divergedDirectory } from "@quorate/server/local-ca";
 import { escapeForTerminal } from "../../ctl/terminal.ts";
@@ -53,7 +54,7 @@ const HELP = `Usage:
   quorate cluster status [flags]
     Show every member of a running cluster, Quorate's or etcd's, diagnose problems, and print the commands that fix them:
     members that are down or lagging, slow disks, certificates that expire within 30 days, clock skew, network latency,
-    alarms, a full database, memory, file descriptors, heavy-hitter clients, backups, observers.
+    alarms, a full database, memory, file descriptors, heavy-hitter clients, backups, observers, the witness.
     QUOTA USED is how close a member is to rejecting writes. RECLAIMABLE is the space that a defragmentation would free.
 
 Flags:
@@ -261,6 +262,7 @@ function jsonOf(
     leader: (report && leaderOf(report)?.id) ?? null,
     quorum,
     members: members ?? [],
+    witness: witnessStatusOf(report?.members ?? []),
     ...(observers.length === 0 ? {} : { observers }),
     findings: findings.map((finding) => ({
       kind: finding.kind,

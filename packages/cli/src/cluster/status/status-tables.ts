@@ -1,6 +1,6 @@
 /**
- * Renders the tables of `quorate cluster status`: one for the members, and one for the observers (read replicas) if
- * there are any.
+ * Renders the tables of `quorate cluster status`: one for the members, and one each for the witness and the observers
+ * (read replicas) if there are any.
  */
 import {
   conditionText,
@@ -14,6 +14,8 @@ import {
   type SelfReport,
   shortened,
   unlistedCount,
+  witnessAccessText,
+  witnessStatusOf,
 } from "@quorate/health";
 import { sizeText } from "../../command-line/result-printer.ts";
 import { escapeForTerminal } from "../../ctl/terminal.ts";
@@ -39,6 +41,7 @@ const PLACEMENT_COLUMNS = [
   { title: "ZONE", field: "zone", unset: "" },
   { title: "PRIORITY", field: "leaderPriority", unset: "0" },
 ] as const;
+const WITNESS_COLUMNS = ["WITNESS", "ID", "STATE", "ACCESS"] as const;
 const OBSERVER_COLUMNS = ["OBSERVER", "ID", "ENDPOINT", "VERSION", "FOLLOWS", "APPLIED", "LAG", "STATE"] as const;
 /**
  * The maximum number of rows in the table of observers (read replicas). If there are more observers, only unhealthy
@@ -59,7 +62,14 @@ export function tablesOf(report: StatusReport): string[] {
     [...COLUMNS.slice(0, at), ...titles, ...COLUMNS.slice(at)],
     report.members.map((member) => rowOf(member, report).toSpliced(at, 0, ...cellsOf(member))),
   );
-  return [members, "", ...observerLines(report)];
+  return [members, "", ...witnessLines(report), ...observerLines(report)];
+}
+
+function witnessLines({ members }: StatusReport): string[] {
+  const witness = witnessStatusOf(members);
+  if (witness === undefined) return [];
+  const row = [witness.location, witness.id, witness.state, witnessAccessText(witness)];
+  return [tableText(WITNESS_COLUMNS, [row.map(printable)]), ""];
 }
 
 function observerLines(report: StatusReport): string[] {

@@ -7,6 +7,7 @@ import { ERRORS, type ErrorKind } from "@quorate/api";
 import { type Change, FAR_BEHIND_ENTRIES, type MemberState, nextStep, stepText } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import type { MemberView } from "../../member-view.ts";
+import { witnessReportOf } from "../maintenance/health-report.ts";
 import { Reconfiguration } from "./cluster.ts";
 
 export type MembershipChangeOutcome =
@@ -74,7 +75,7 @@ export function advanceMembershipChange(
 
 /**
  * The leader does not know who holds the built-in CA's key. A voter that it removes keeps that key unless another voter
- * holds it (lifecycle/src/pki/key-handover.ts).
+ * holds it (lifecycle/src/pki/key-handover.ts). Nor does it know whether the other members can reach the witness.
  */
 function membersSeenByLeader({
   id: ownId,
@@ -83,12 +84,14 @@ function membersSeenByLeader({
   network,
 }: Pick<MemberView, "consensus" | "id" | "network" | "state">): MemberState[] {
   const { progress, commitIndex } = consensus;
+  const ownView = witnessReportOf({ consensus, state }) ?? undefined;
   return state.membership.members().map(({ id, name, peerUrls, clientUrls, isLearner }) => {
     const isLeader = id === ownId;
     const isReachable = isLeader || network.activeSinceMs(id) !== null;
     const match = progress.find((each) => each.id === id)?.match ?? 0;
     const isCaughtUp = isReachable && clientUrls.length > 0 && commitIndex - match < FAR_BEHIND_ENTRIES;
-    return { id: idText(id), name, peerUrls, isLearner, isLeader, isReachable, isCaughtUp };
+    const witness = isLeader ? ownView : ownView && ({ problem: "unchecked", isEngaged: false } as const);
+    return { id: idText(id), name, peerUrls, isLearner, isLeader, isReachable, isCaughtUp, witness };
   });
 }
 

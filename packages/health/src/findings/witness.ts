@@ -1,0 +1,112 @@
+/** Findings about the witness: who cannot use it, whether it is engaged, and whom it keeps from leading. */
+import { nameOf, type ReportedMember } from "../report.ts";
+import { shellQuote } from "../shell-quoting.ts";
+import { type Quorum, quorumOf, votesOf, witnessViewOf } from "../votes.ts";
+import { type WitnessAccess, type WitnessStatus, witnessStatusOf } from "../witness-status.ts";
+import { type Finding, finding } from "./finding.ts";
+
+export function witnessFindings(members: readonly ReportedMember[]): Finding[] {
+  const witness = witnessStatusOf(members);
+  if (witness === undefined) return [];
+  const quorum = quorumOf(members);
+  const alike = Map.groupBy(witness.members, ({ access, error }) => `${access} ${error}`);
+  return [
+    ...(quorum.reachable < quorum.needed ? members.flatMap((each) => rejectionFindings(each, members)) : []),
+    ...[...alike.values()].flatMap((group) => accessFindings(group, witness, quorum)),
+    ...engagementFindings(witness, quorum),
+    ...oddVoterFindings(quorum),
+  ];
+}
+
+/**
+ * Returns the ID of the member because of whose writes the witness rejects this voter, or undefined. Only a voter that
+ * campaigns and reaches the storage has a current record.
+ */
+export function rejectedBecauseOf(member: ReportedMember, members: readonly ReportedMember[]): string | undefined {
+  const view = witnessViewOf(member, members);
+  return !member.isLearner && member.report?.leader === null && view?.problem === null ? view.lacksWritesOf : undefined;
+}
+
+function rejectionFindings(member: ReportedMember, members: readonly ReportedMember[]): Finding[] {
+  const id = rejectedBecauseOf(member, members);
+  if (id === undefined) return [];
+  const holder = members.find((each) => each.id === id);
+  const [name, other] = [nameOf(member), nameOf(holder ?? { id, name: "" })];
+  const title = `${name} refuses to lead: ${other} continued with the witness, and may have committed writes that ${name} lacks.`;
+  const advice =
+    `Start ${other}, or reconnect it: nothing is lost then. A rescue from the data of ${name} would lose every write that ` +
+    `${other} acknowledged without ${name}. The witness does not record whether there are any.`;
+  // A member that runs, but denies access to its status, may still be leading.
+  const severity = holder?.kind === "refusing" ? "unknown" : "down";
+  return [finding(severity, "witness-rejects", title, { advice, memberId: member.id })];
+}
+
+const RECORD_PROBLEMS = {
+  missing: "is missing",
+  foreign: "belongs to another cluster or witness",
+  corrupt: "is corrupt",
+  "rolled back": "was rolled back to an older version",
+} as const;
+
+/** All voters in `group` have the same access and error. */
+function accessFindings(group: readonly WitnessAccess[], { location }: WitnessStatus, quorum: Quorum): Finding[] {
+  const { access, error = "unknown error" } = group[0]!;
+  if (access === "ok" || access === "unknown") return [];
+  const names = group.map(({ name }) => name).join(", ");
+  const found = (title: string, advice: string, more: Pick<Finding, "clusterCommand"> = {}): Finding[] => [
+    finding("degraded", "witness-unavailable", title, { advice, ...more }),
+  ];
+  if (access === "unchecked") {
+    const advice = "That is normal for a moment after a start; ask again.";
+    return found(`The witness at ${location} is not yet known to be reachable from ${names}.`, advice);
+  }
+  const effect = effectOf(group, quorum);
+  const isBucket = location.startsWith("s3://");
+  if (access === "unreachable") {
+    const causes = isBucket ? "the object store, the network and the credentials" : "the mount and its permissions";
+    return found(`${names} cannot reach the witness at ${location}: ${error}.`, `${effect}Check ${causes}.`);
+  }
+  const title = `The witness's record at ${location} ${RECORD_PROBLEMS[access]}, as read by ${names}.`;
+  const cause = isBucket ? "the members use the right S3 endpoint" : "the right share is mounted there";
+  const advice = `${effect}First check that ${cause}. Never restore the record from a backup.`;
+  if (quorum.reachable < quorum.voters || quorum.reachable < quorum.needed)
+    return found(title, `${advice} A new witness needs a quorum, and all voting members.`);
+  if (quorum.voters % 2 === 1) return found(title, advice);
+  // Another cluster may depend on a foreign record.
+  const [where, target] = access === "foreign" ? [" at another location", "LOCATION"] : ["", shellQuote(location)];
+  return found(title, `${advice} If the record is lost, create a new witness${where}.`, {
+    clusterCommand: `witness ${target}`,
+  });
+}
+
+function effectOf(group: readonly WitnessAccess[], { reachable, needed }: Quorum): string {
+  if (reachable < needed) return "";
+  const leader = group.find(({ isEngaged }) => isEngaged);
+  return leader === undefined
+    ? "Writes continue, but the witness may not make up for a member that fails. "
+    : `Writes continue while ${leader.name} leads, but it can neither release the witness nor get its vote after a restart. `;
+}
+
+function engagementFindings({ members }: WitnessStatus, { voters, needed }: Quorum): Finding[] {
+  const leader = members.find(({ isEngaged }) => isEngaged);
+  // A single voter always commits with the witness, and has a note of its own.
+  if (leader === undefined || voters === 1) return [];
+  const copies = needed === 1 ? `one copy, on ${leader.name}` : `${needed} copies`;
+  const title = `${leader.name} has engaged the witness: new writes may have only ${copies}.`;
+  const others = voters === 2 ? "the other member has" : "enough members have";
+  const advice = `Keep ${leader.name} running, because the witness votes for no other member. It is released automatically once ${others} caught up.`;
+  return [finding("degraded", "witness-engaged", title, { advice })];
+}
+
+function oddVoterFindings(quorum: Quorum): Finding[] {
+  const { voters } = quorum;
+  if (voters % 2 === 0) return [];
+  const { total, majority } = votesOf(quorum);
+  const title =
+    voters === 1
+      ? "The only voting member depends on the witness, which adds no fault tolerance: both votes are needed."
+      : `The witness adds no fault tolerance to ${voters} voting members: ${majority} of ${total} votes are needed.`;
+  const retirement = voters === 1 ? "" : "A cluster that has grown retires its witness automatically. ";
+  const advice = `${retirement}Unless you are about to add or remove a member, remove the witness.`;
+  return [finding("note", "witness-surplus", title, { advice, clusterCommand: "witness --remove" })];
+}
