@@ -75,5 +75,10 @@ test("a client built from the .proto files can call every method of Quorate's ow
   // This member has no built-in CA. tests/revoke-command.test.ts calls one that has.
   for (const name of ["CertificateList", "CertificateRevoke"])
     await assert.rejects(call("quorate.Certificates", name), /FAILED_PRECONDITION: .*--client-crl-file/);
+  await assert.rejects(
+    call("quorate.Witness", "WitnessSet", { location: "/mnt/witness" }),
+    /needs 2 or 4 voting members/,
+  );
+  assert.equal((await call("quorate.Witness", "WitnessRemove")).isChanged, false);
   assert.deepEqual([...uncalled].map(String), []);
 });

@@ -21,6 +21,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   "protobuf-raft": "raft/src/codec.test.ts",
   "peer-frames": "server/src/peers/message-frames.test.ts",
   "member-json": "membership/src/member-json.test.ts",
+  "witness-probes": "lifecycle/src/witness/probe-protocol.test.ts",
   "witness-json": "membership/src/witness.test.ts",
   certificates: "certificates/src/verify-peer.property.test.ts",
   "tls-hello": "server/src/tls/client-hello.test.ts",

@@ -192,6 +192,8 @@ export const EXTENSION_METHODS: readonly MethodRow[] = [
   row("quorate.Space", "SpaceUsage", ["/v3/quorate/space/usage"], "root", { learner: "served" }),
   row("quorate.Space", "SpaceByPrefix", ["/v3/quorate/space/by-prefix"], "root"),
   row("quorate.Traffic", "Top", ["/v3/quorate/traffic/top"], "root", { learner: "served" }),
+  row("quorate.Witness", "WitnessSet", ["/v3/quorate/witness/set"], "root", { response: "WitnessResponse" }),
+  row("quorate.Witness", "WitnessRemove", ["/v3/quorate/witness/remove"], "root", { response: "WitnessResponse" }),
 ];
 
 /** {@link METHODS} and {@link EXTENSION_METHODS} by path. */

@@ -64,6 +64,7 @@ export {
 export { Reconfiguration } from "./services/cluster/cluster.ts";
 export { advanceMembershipChange, type MembershipChangeOutcome } from "./services/cluster/membership-change.ts";
 export { peerRequestsOf } from "./services/cluster/peer-request-handlers.ts";
+export type { WitnessChange, WitnessOperations } from "./services/cluster/witness.ts";
 export { LocalMethods } from "./services/locks/in-process-calls.ts";
 export type { BackupListing } from "./services/maintenance/backup-list.ts";
 export type {

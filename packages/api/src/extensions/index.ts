@@ -5,3 +5,4 @@ export * from "./diagnosis.ts";
 export * from "./history.ts";
 export * from "./space.ts";
 export * from "./traffic.ts";
+export * from "./witness.ts";

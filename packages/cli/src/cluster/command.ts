@@ -75,6 +75,11 @@ const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
     does: "Scale or move a cluster: add and remove members until it has exactly the named ones.",
     load: async () => (await import("./membership/membership-commands.ts")).resizeCommand,
   },
+  witness: {
+    operands: " DIRECTORY|s3://BUCKET/PREFIX|--remove [flags]",
+    does: "Add, move or remove a witness, with which two machines survive the failure of either.",
+    load: async () => (await import("./membership/witness-command.ts")).witnessCommand,
+  },
   rescue: {
     operands: " [COPY...] [flags]",
     does: "Recover from quorum loss (disaster recovery), using the newest surviving data.",

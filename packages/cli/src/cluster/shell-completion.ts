@@ -12,6 +12,7 @@ import { RESERVED_FLAGS, UP_OPTIONS } from "./local/up-command.ts";
 import { INVITE_OPTIONS } from "./membership/join-token-command.ts";
 import { REMOVE_OPTIONS, REPLACE_OPTIONS, RESIZE_OPTIONS } from "./membership/membership-commands.ts";
 import { ROLL_OPTIONS } from "./membership/rolling-restart-command.ts";
+import { WITNESS_OPTIONS } from "./membership/witness-command.ts";
 import { completionFlagsOf, type OptionTable } from "./option-parser.ts";
 import { MERGE_OPTIONS } from "./recovery/merge-command.ts";
 import { RECOVERY_OPTIONS, RESTORE_OPTIONS } from "./recovery/recovery-commands.ts";
@@ -31,6 +32,7 @@ export type ClusterCommand =
   | "revoke"
   | "replace"
   | "resize"
+  | "witness"
   | "rescue"
   | "restore"
   | "merge"
@@ -50,6 +52,7 @@ const OPTIONS: Readonly<Record<ClusterCommand, OptionTable>> = {
   revoke: REVOKE_OPTIONS,
   replace: REPLACE_OPTIONS,
   resize: RESIZE_OPTIONS,
+  witness: WITNESS_OPTIONS,
   rescue: RECOVERY_OPTIONS,
   restore: RESTORE_OPTIONS,
   merge: MERGE_OPTIONS,

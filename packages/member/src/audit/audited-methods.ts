@@ -5,7 +5,7 @@
  */
 import { AlarmAction, AlarmType, METHODS_BY_PATH, type MethodRow, prefixEnd, watchedKeyOf } from "@quorate/api";
 import * as messages from "@quorate/api/messages";
-import { NO_BYTES } from "@quorate/platform";
+import { NO_BYTES, withoutUrlPasswords } from "@quorate/platform";
 import type { AuditFields } from "./json-fields.ts";
 import { revocationText } from "./request-audit.ts";
 
@@ -198,6 +198,9 @@ const ROWS: Readonly<Record<string, Row>> = {
   "Health/Check": READ,
   "Health/Watch": READ,
   "Health/List": READ,
+  "Witness/WitnessSet": admin(messages.WitnessSetRequest, ({ location }) => ({
+    location: withoutUrlPasswords(location),
+  })),
   // The request's name may be a join token, so the line has what the response says was revoked.
   "Certificates/CertificateRevoke": {
     ...admin(messages.CertificateRevokeRequest, ({ dryRun }) => ({ dry_run: dryRun })),

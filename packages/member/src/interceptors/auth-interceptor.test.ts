@@ -113,6 +113,8 @@ const CASES: readonly [string, string, object, Expected][] = [
   ["/quorate.Backups/BackupList", "BackupListRequest", {}, ROOT_ONLY],
   ["/quorate.Certificates/CertificateList", "CertificateListRequest", {}, ROOT_ONLY],
   ["/quorate.Certificates/CertificateRevoke", "CertificateRevokeRequest", { name: "app" }, ROOT_ONLY],
+  ["/quorate.Witness/WitnessSet", "WitnessSetRequest", {}, ROOT_ONLY],
+  ["/quorate.Witness/WitnessRemove", "WitnessRemoveRequest", {}, ROOT_ONLY],
   ["/quorate.Diagnosis/DismissUnmerged", "DismissUnmergedRequest", {}, ROOT_ONLY],
   ["/quorate.Diagnosis/Report", "ReportRequest", {}, ANY_USER],
   ["/quorate.History/Stamps", "StampsRequest", {}, ANY_USER],

@@ -10,6 +10,7 @@ import type { MemberView } from "../member-view.ts";
 import type { LeaderLink } from "../peers/peer-requests.ts";
 import { authMethods } from "./auth/auth.ts";
 import { clusterMethods } from "./cluster/cluster.ts";
+import { type WitnessOperations, witnessMethods } from "./cluster/witness.ts";
 import { historyMethods } from "./history/history.ts";
 import { KvWrites, kvMethods } from "./kv/kv.ts";
 import { KvReads, keyVersions } from "./kv/kv-reads.ts";
@@ -33,6 +34,8 @@ export interface ServiceOptions extends AdmissionOptions {
   readonly listBackups?: ListBackups | undefined;
   /** Lists and revokes credentials. Absent unless the cluster has the built-in CA. */
   readonly certificates?: CertificateOperations | undefined;
+  /** Changes the witness. Absent on an observer. */
+  readonly witness?: WitnessOperations | undefined;
   /**
    * Stops the health warning about writes that an earlier cluster accepted and that this cluster lacks. Absent if the
    * member does not track such writes.
@@ -59,6 +62,7 @@ export function allMethods(member: MemberView, options: ServiceOptions): [string
     ...maintenanceMethods(member, health),
     backupListMethod(member, options.listBackups),
     ...certificateMethods(member, options.certificates),
+    ...witnessMethods(member, options.witness),
     ...authMethods(member),
     ...healthMethods(health),
     reportMethod(member, options.ofProcess, options.collectClusterReport),

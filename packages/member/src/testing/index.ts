@@ -19,6 +19,7 @@ export type { MemberResources, RaftLimits } from "../startup/open-member.ts";
 export { FakeCall } from "./fake-call.ts";
 export { type Deliver, MemoryReplicationStream } from "./memory-replication-stream.ts";
 export { MemoryWitness, type WitnessLink } from "./memory-witness.ts";
+export { type ClusterMachine, SimulatedCluster } from "./simulated-cluster.ts";
 export {
   FakeStream,
   identityOf,

@@ -29,11 +29,11 @@ export class MemoryWitness {
       });
     return {
       read: (done) => run(false, () => this.record, done),
-      compareAndSwap: (expected, next, done) => run(true, () => this.#swap(expected, next), done),
+      compareAndSwap: (expected, next, done) => run(true, () => this.swap(expected, next), done),
     };
   }
 
-  #swap(expected: WitnessRecord, next: WitnessRecord): boolean {
+  swap(expected: WitnessRecord, next: WitnessRecord): boolean {
     const fields = Object.keys(expected) as (keyof WitnessRecord)[];
     if (!fields.every((field) => this.record?.[field] === expected[field])) return false;
     this.record = next;

@@ -73,7 +73,8 @@ export class SimulatedCluster {
   readingMs = 0;
   /** Selects the Raft messages to drop. Their sender is notified, as when a connection breaks. */
   isLost: (message: Message) => boolean = () => false;
-  readonly #witnesses = new Map<bigint, MemoryWitness>();
+  /** The storage of each witness, by its ID. */
+  readonly witnesses: Map<bigint, MemoryWitness> = new Map();
   readonly #latency = new SeededRandom(99);
   readonly #settings: Partial<MachineSettings>;
   readonly #memberOptions: Partial<MemberOptions>;
@@ -141,9 +142,9 @@ export class SimulatedCluster {
   /** Creates a witness, and runs until the leader has added it. */
   addWitness(): MemoryWitness {
     const { state, proposals } = this.leader.member;
-    const id = BigInt(this.#witnesses.size + 1);
+    const id = BigInt(this.witnesses.size + 1);
     const stored = new MemoryWitness(newWitnessRecord({ clusterId: state.membership.clusterId, witnessId: id }));
-    this.#witnesses.set(id, stored);
+    this.witnesses.set(id, stored);
     const witness = { id, location: "memory", voterCount: state.membership.voters().length, sequence: 0 };
     proposals.proposeChange({ kind: "addWitness", witness }, { applied: () => {}, failed: () => {} }, null);
     this.advance(200);
@@ -279,7 +280,7 @@ export class SimulatedCluster {
       },
       upstream: this.#upstreamOf(machine),
       openWitness: ({ id }) =>
-        this.#witnesses.get(id)!.storageOver((operation) => {
+        this.witnesses.get(id)!.storageOver((operation) => {
           if (machine.witnessLink !== null) machine.witnessLink(operation);
           else if (!machine.isPartitioned) this.platform.nextTurn(() => operation.execute()());
         }),

@@ -5,7 +5,7 @@ import type { ServerSideEncryption } from "../config/backups.ts";
 import type { BackupDestination } from "./destination.ts";
 import { DirectoryDestination } from "./directory-destination.ts";
 
-export { readSource } from "../config/backup-destination.ts";
+export { readDestination, readSource } from "../config/backup-destination.ts";
 export { type Backup, backupOf, byTime, isEncryptedName } from "../config/backup-names.ts";
 export { isRecorded } from "./backup-ownership.ts";
 export { readLedger, type StoredLedger } from "./ledger.ts";

@@ -48,7 +48,7 @@ export type RouteName =
   | ("version" | "members" | "promote" | "hashKv" | "leaseKeepAlive" | "leaseTimeToLive" | "downgradeEnabled")
   | ("registry" | "certificates" | "revoke")
   | ("rotateCa" | "oldClients" | "keyDeleted")
-  | ("report" | "database" | "checkpoint" | "observe" | "stopState" | "lineage")
+  | ("report" | "database" | "checkpoint" | "observe" | "stopState" | "lineage" | "witness")
   | ("identity" | "leave" | "diverged" | "recoveryLock" | "renew" | "caKey" | "join" | "greet" | "summary");
 
 /** The name of the native storage format, as used in peer requests. */
@@ -86,6 +86,7 @@ export const ROUTES: Readonly<Record<RouteName, Route>> = {
   leave: route("POST", "/members/leave", "member certificate"),
   diverged: route("POST DELETE", "/members/diverged", "member certificate", "cluster ID"),
   recoveryLock: route("POST", "/members/recovery-lock", "member certificate", "cluster ID"),
+  witness: route("POST", "/members/witness", "member certificate", "cluster ID"),
   renew: route("POST", "/members/renew", "member certificate"),
   caKey: route("GET", "/members/authority", "voter certificate"),
   certificates: route("POST", "/admin/certificates", "own key"),

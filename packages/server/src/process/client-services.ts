@@ -10,6 +10,7 @@ import {
   type Platform,
   type ProcessReport,
   selfReportOf,
+  type WitnessOperations,
 } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
 import { type HttpHandler, type Method, RpcServer } from "@quorate/rpc";
@@ -46,6 +47,7 @@ export interface ServiceDeps {
   readonly metrics: ServerMetrics;
   readonly backups: BackupController | null;
   readonly registry: RegistryController | null;
+  readonly witness: WitnessOperations | undefined;
   readonly guard: QuorumGuard | null;
   readonly tracing: Tracing | null;
   readonly audit: AuditLog | null;
@@ -96,6 +98,7 @@ export function servicesOf(deps: ServiceDeps): Services {
       leaderLink,
       dismissUnmerged: deps.unmerged.dismiss,
       certificates: deps.registry?.operationsOn(member),
+      witness: deps.witness,
       listBackups: backups?.list,
       ofProcess,
       collectClusterReport: (done) => void clusterReport().then(done),

@@ -72,6 +72,7 @@ import type { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { logTls } from "../tls/credentials.ts";
 import type { Tracing } from "../tracing/tracing.ts";
+import { WitnessLoader } from "../witness/witness-loader.ts";
 import { servicesOf } from "./client-services.ts";
 import { Listeners, type TrafficHandlers, trafficHandlers, withBoundPorts } from "./listeners.ts";
 import { openTls, probeListenersOf, processResourcesOf, releaseResources } from "./process-resources.ts";
@@ -114,6 +115,7 @@ export interface OpenedServer {
   readonly registry: RegistryController | null;
   /** Carries out this machine's part of a CA rotation. Null without the built-in CA. */
   readonly rotation: ProcessRotation | null;
+  readonly witness: WitnessLoader;
   readonly client: PeerClient;
   readonly splits: SplitDetector;
   readonly identity: MemberIdentity;
@@ -266,10 +268,12 @@ export async function openServer(
     const snapshotDirectory = snapshotDirectoryOf(config);
     const checkpointPath = directory.parts.indexCheckpoint.path;
     const seeds = (): readonly string[] => observerController?.seeds ?? [];
+    const witness = new WitnessLoader(() => member, client.http, log.for("witness"));
     const member: Member = new Member(
       directory.parts,
       { ...memberOptionsOf(config, platform, { tokens, passwords }), traffic: metrics.traffic, observes, identity },
       {
+        openWitness: (each) => witness.open(clusterId, each),
         fetchVersions: versionFetcherOf(client),
         upstream: upstreamLinkOf({ local, seeds, http: client.http, snapshotDirectory }),
         network: (networkOwner, view) => {
@@ -351,6 +355,7 @@ export async function openServer(
       hooks,
       ofProcess,
       registry,
+      witness: observes ? undefined : witness.operations,
     };
     const { rpc, http, monitoring, findingLog } = servicesOf({ ...serviceDeps, unmerged });
     metrics.watch(member, { rpc, limiters: Object.values(limiters), features: config.features });
@@ -368,6 +373,7 @@ export async function openServer(
           }),
           diverged: (call) => handleDiverged(diverged, call),
           recoveryLock: answerRecoveryLock,
+          witness: (call) => witness.handleProbe(call),
           summary: (call) => handleSummary(splits, call),
           identity: identityRoute((question) => (member.isStopping ? null : identityMonitor.answer(question))),
         },
@@ -413,6 +419,7 @@ export async function openServer(
       observerController,
       registry,
       rotation,
+      witness,
       client,
       splits,
       identity,

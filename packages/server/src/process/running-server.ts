@@ -447,6 +447,7 @@ export class RunningServer {
       new Promise<void>((resolve) => member.prepareStop(LEADER_TRANSFER_MS, resolve)),
     ]);
     listeners.abandon();
+    this.#opened.witness.stop();
     passwords.stop();
     await this.#opened.registry?.stop();
     await tracing?.stop();

@@ -142,6 +142,13 @@ export class ChangeExecutor {
     return report;
   }
 
+  /** Returns a client for the leader in a report of {@link fetchStatus}, or else for any voter. The caller closes it. */
+  leaderEndpoint(report: StatusReport, timeoutMs: number): Endpoint {
+    const leader = report.members.find(({ id }) => id === leaderOf(report)?.id);
+    const address = this.#addresses.get(leader?.endpoint ?? "") ?? this.#addresses.values().next().value!;
+    return new Endpoint(address, this.#connection.credentials, timeoutMs);
+  }
+
   /**
    * Prints the plan, asks for confirmation, and executes it. `waitMs` is how long each new member may take to start and
    * catch up. Resolves with false for --dry-run. Rejects with {@link CommandFailure}.
@@ -292,9 +299,7 @@ export class ChangeExecutor {
    * the leader, because only the leader can transfer leadership.
    */
   async #runStep(step: Step, report: StatusReport): Promise<string> {
-    const leader = report.members.find(({ id }) => id === leaderOf(report)?.id);
-    const address = this.#addresses.get(leader?.endpoint ?? "") ?? this.#addresses.values().next().value!;
-    const endpoint = new Endpoint(address, this.#connection.credentials, RPC_TIMEOUT_MS);
+    const endpoint = this.leaderEndpoint(report, RPC_TIMEOUT_MS);
     const call = <Request extends object>(
       path: string,
       type: MessageType<Request>,

@@ -20,6 +20,7 @@ import { invite, isBuiltInCaFile } from "@quorate/server/local-ca";
 import { CONFIRMATION_OPTIONS, CommandFailure, printLine } from "../confirmation-prompt.ts";
 import {
   CONNECTION_OPTIONS,
+  type ConnectionOptions,
   givenDirectory,
   resolveConnection,
   trustedCaOf,
@@ -170,6 +171,18 @@ export async function removeCommand(args: readonly string[]): Promise<number> {
   return run(values, locally, (report) => removeChange(memberStatesIn(report), name));
 }
 
+/** Rejects with {@link CommandFailure} if the given data directory belongs to another cluster than `report`. */
+export async function requireIntendedCluster(
+  values: OptionValues,
+  connection: ConnectionOptions,
+  report: StatusReport,
+): Promise<void> {
+  // $ETCD_DATA_DIR may be set for the whole shell, so it does not count against endpoints that the user has named.
+  const directory = connection.areGiven ? textOf(values, "data-dir") : givenDirectory(values);
+  const mismatch = await clusterMismatch(directory, report.clusterId);
+  if (mismatch !== null) throw new CommandFailure(`${mismatch}; nothing was changed. ${NAME_ENDPOINTS}`);
+}
+
 function help(text: string): number {
   process.stdout.write(text);
   return 0;
@@ -198,10 +211,7 @@ async function run(
       ? error
       : new CommandFailure(`${error.message} And ${notRunning(local).message}`, { cause: error });
   });
-  // $ETCD_DATA_DIR may be set for the whole shell, so it does not count against endpoints that the user has named.
-  const directory = connection.areGiven ? textOf(values, "data-dir") : givenDirectory(values);
-  const mismatch = await clusterMismatch(directory, report.clusterId);
-  if (mismatch !== null) throw new CommandFailure(`${mismatch}; nothing was changed. ${NAME_ENDPOINTS}`);
+  await requireIntendedCluster(values, connection, report);
   requireMajority(report);
   const change = changeOf(report);
   // Look for a member that advertises a different peer URL than the member list has. Such a member would make the

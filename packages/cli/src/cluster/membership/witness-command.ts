@@ -1,0 +1,114 @@
+/** `quorate cluster witness`: asks the leader to add, move or remove the witness (lifecycle/src/witness/witness-admin.ts). */
+import { WitnessRemoveRequest, WitnessResponse, WitnessSetRequest } from "@quorate/api/messages";
+import { diagnose, leaderOf } from "@quorate/health";
+import { readDestination } from "@quorate/server/backups";
+import { CommandFailure, printLine } from "../confirmation-prompt.ts";
+import { CONNECTION_OPTIONS, resolveConnection } from "../connection/connection-options.ts";
+import type { Endpoint } from "../connection/endpoint-client.ts";
+import { HOST_MEMBER_OPTIONS } from "../connection/member-on-this-host.ts";
+import { type OptionTable, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
+import type { StatusReport } from "../status/status-report.ts";
+import { ownCommand } from "../suggested-commands.ts";
+import { ChangeExecutor } from "./change-executor.ts";
+import { requireIntendedCluster } from "./membership-commands.ts";
+
+export const WITNESS_OPTIONS: OptionTable = {
+  remove: { type: "boolean", help: "Remove the witness, and delete its record." },
+  "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
+  ...CONNECTION_OPTIONS,
+  help: { type: "boolean", short: "h" },
+};
+
+const HELP = `Usage:
+
+  quorate cluster witness DIRECTORY|s3://BUCKET/PREFIX [flags]
+    Give a cluster of 2 or 4 voting members a witness: one small record on shared storage, which votes as a tiebreaker.
+    The storage must not depend on a member's machine. Every voter must be up, and must have the directory mounted at this
+    path, or have the AWS_* variables for the bucket in its own environment. The voters test the storage first.
+    The command also moves an existing witness, and replaces a record that was deleted or rolled back.
+
+  quorate cluster witness --remove [flags]
+    Remove the witness, unless that would cost the quorum.
+
+Flags:
+${optionsText(WITNESS_OPTIONS)}
+Exit codes: 0 the cluster is as requested; 1 the change was rejected or not confirmed, and can be repeated; 2 invalid arguments.
+`;
+
+/** The storage test makes about 100 consecutive operations. */
+const CHANGE_TIMEOUT_MS = 300_000;
+/** Above this share of the election timeout for a write, a failover may take more than three election timeouts. */
+const SLOW_WRITE = 0.25;
+
+/** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandFailure}. */
+export async function witnessCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, WITNESS_OPTIONS);
+  if (values.help === true) {
+    process.stdout.write(HELP);
+    return 0;
+  }
+  if (names.length !== (values.remove === true ? 0 : 1)) {
+    throw new UsageError(
+      `name one shared directory or s3://BUCKET/PREFIX, or give --remove; "${ownCommand()} cluster status" shows the witness`,
+    );
+  }
+  const location = names[0] === undefined ? null : locationOf(names[0]);
+  const connection = await resolveConnection(values);
+  const executor = new ChangeExecutor(connection);
+  const report = await executor.fetchStatus();
+  await requireIntendedCluster(values, connection, report);
+
+  if (location !== null) printLine(`... test ${location} from every voting member`);
+  const response = await change(executor.leaderEndpoint(report, CHANGE_TIMEOUT_MS), location);
+  if (location !== null) printLine(storageText(response, report));
+  printLine(outcomeText(response, location));
+  response.warnings.forEach(printLine);
+  const after = await executor.fetchStatus().catch(() => null);
+  const leadership = after === null ? "" : diagnose(after, Date.now()).leadership;
+  if (leadership !== "") printLine(leadership);
+  return 0;
+}
+
+function locationOf(typed: string): string {
+  try {
+    return readDestination(typed, process.env);
+  } catch (error) {
+    const reason = (error as Error).message.replace("a backup destination", "it").replace(/; without backups[^;]*/, "");
+    throw new UsageError(`invalid location: ${reason}`);
+  }
+}
+
+/** Sets the witness, or removes it if `location` is null. Closes the endpoint. */
+async function change(endpoint: Endpoint, location: string | null): Promise<WitnessResponse> {
+  try {
+    return await (location === null
+      ? endpoint.call("/quorate.Witness/WitnessRemove", WitnessRemoveRequest, WitnessResponse, {})
+      : endpoint.call("/quorate.Witness/WitnessSet", WitnessSetRequest, WitnessResponse, { location }));
+  } catch (cause) {
+    const { message } = cause as Error;
+    if (/^unknown (service|method)/.test(message)) {
+      throw new CommandFailure(`${endpoint.text} runs etcd or a release without witnesses; upgrade it first`, {
+        cause,
+      });
+    }
+    const isDenied = /^etcdserver: (permission denied|user name is empty)/.test(message);
+    throw new CommandFailure(isDenied ? `${message}; this requires --user with the role root` : message, { cause });
+  } finally {
+    endpoint.close();
+  }
+}
+
+function storageText({ writeMs }: WitnessResponse, report: StatusReport): string {
+  const electionMs = leaderOf(report)?.report?.electionTimeoutMs ?? Number.POSITIVE_INFINITY;
+  const slow = writeMs > SLOW_WRITE * electionMs ? " That is slow: a failover needs three such operations." : "";
+  return `The members share the storage, and its compare-and-swap excludes. A write takes ${writeMs} ms.${slow}`;
+}
+
+function outcomeText({ isChanged, previousLocation }: WitnessResponse, location: string | null): string {
+  if (location === null)
+    return isChanged ? `Removed the witness at ${previousLocation}.` : "The cluster has no witness.";
+  if (!isChanged) return `The witness is already at ${location}.`;
+  if (previousLocation === "") return `Added a witness at ${location}.`;
+  if (previousLocation === location) return `Replaced the witness at ${location} with a new one.`;
+  return `Moved the witness from ${previousLocation} to ${location}.`;
+}

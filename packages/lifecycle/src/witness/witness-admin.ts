@@ -1,0 +1,291 @@
+/**
+ * Adds, moves and removes the witness, on the voter that receives `quorate cluster witness`.
+ *
+ *   check the members ─▶ test the storage ─▶ create the record ─▶ remove the old witness ─▶ add the new one
+ *                                        ─▶ wait until every voter uses it ─▶ delete the records of removed witnesses
+ *
+ * Invariants:
+ * - a record is created once, under a new random ID, and before that ID is proposed. So an interruption at any step
+ *   leaves at worst an unused record, or a cluster without a witness, and the operation can be repeated;
+ * - a witness is removed only while the responding voters are a quorum without it.
+ */
+import { ERRORS, type ErrorKind } from "@quorate/api";
+import type { MemberView, WitnessChange, WitnessOperations } from "@quorate/member";
+import { idText, type Member, type MembershipChange, type Witness } from "@quorate/membership";
+import { sleep, throwIfBroken } from "@quorate/platform";
+import { newWitnessRecord, type WitnessIdentity } from "@quorate/raft";
+import { isLocation, type Probe, type ProbeResult } from "./probe-protocol.ts";
+import { type ProbedMember, runProbe } from "./probe-responder.ts";
+import { checkStorage, type Prober } from "./storage-check.ts";
+import type { WitnessStoreAt } from "./store.ts";
+
+/** "unsupported" means that the member is etcd, or a release without witnesses. */
+export type ProbeOutcome =
+  | ProbeResult
+  | { readonly kind: "unsupported" }
+  | { readonly kind: "unreachable"; readonly message: string };
+
+export interface WitnessAdminDeps {
+  readonly member: ProbedMember & Pick<MemberView, "isStopping" | "network" | "proposals" | "requestTimeoutMs">;
+  readonly storeAt: WitnessStoreAt;
+  /** Sends a probe to another member, with a timeout. Never rejects. */
+  readonly probe: (member: Member, probe: Probe) => Promise<ProbeOutcome>;
+}
+
+type Status = Extract<ProbeResult, { kind: "status" }>;
+
+/** A candidate must get the witness's vote before its next campaign. The unit is the election timeout. */
+const WRITE_LATENCY_MAX = 0.7;
+/** How long a step is retried, in request timeouts. */
+const RETRY_TIMEOUTS = 3;
+
+export class WitnessAdmin implements WitnessOperations {
+  readonly #deps: WitnessAdminDeps;
+  #isBusy = false;
+  /** The round-trip time of the last status probe of another member. */
+  #roundTripMs = 0;
+
+  constructor(deps: WitnessAdminDeps) {
+    this.#deps = deps;
+  }
+
+  set(location: string): Promise<WitnessChange> {
+    return this.#exclusively(() => this.#set(location));
+  }
+
+  remove(): Promise<WitnessChange> {
+    return this.#exclusively(async () => {
+      const { witness } = this.#membership;
+      if (witness === null) return { isChanged: false };
+      await this.#remove(witness);
+      const warnings = await this.#deleteRemovedRecords(witness.location);
+      return { isChanged: true, previousLocation: witness.location, warnings };
+    });
+  }
+
+  get #membership(): MemberView["state"]["membership"] {
+    return this.#deps.member.state.membership;
+  }
+
+  /** Runs one operation at a time, after a linearizable read has brought the membership up to date. */
+  async #exclusively(run: () => Promise<WitnessChange>): Promise<WitnessChange> {
+    if (this.#isBusy) throw new Error("another change of the witness is in progress");
+    this.#isBusy = true;
+    try {
+      await new Promise<void>((readReady, reject) => {
+        const readFailed = (kind: ErrorKind): void =>
+          reject(new Error(`the cluster needs a leader to change its witness: ${ERRORS[kind].message}`));
+        this.#deps.member.consensus.read({ readReady, readFailed });
+      });
+      return await run();
+    } finally {
+      this.#isBusy = false;
+    }
+  }
+
+  async #set(location: string): Promise<WitnessChange> {
+    if (!isLocation(location)) {
+      throw new Error("a witness's location is an absolute path or s3://BUCKET/PREFIX, of at most 768 characters");
+    }
+    const old = this.#membership.witness;
+    const members = this.#membership.members();
+    const voters = this.#membership.voters();
+    checkVoterCount(voters.length);
+    await this.#checkReleases(members);
+    const writeMs = await this.#checkLocation(location, voters);
+    if (old?.location === location && old.voterCount === voters.length && (await this.#isIntact(old, voters))) {
+      return { isChanged: false, writeMs };
+    }
+    if (rolesText(this.#membership.members()) !== rolesText(members)) {
+      throw new Error("the members changed while the storage was tested; try again");
+    }
+
+    const identity = this.#newIdentity();
+    await this.#deps.storeAt(location).create(newWitnessRecord(identity));
+    if (old !== null) await this.#remove(old);
+    await this.#add({ id: identity.witnessId, location, voterCount: voters.length, sequence: 0 }, voters);
+    const warnings: string[] = [];
+    for (const each of new Set([location, old?.location ?? location])) {
+      warnings.push(...(await this.#deleteRemovedRecords(each)));
+    }
+    return { isChanged: true, previousLocation: old?.location ?? "", writeMs, warnings };
+  }
+
+  async #checkReleases(members: readonly Member[]): Promise<void> {
+    const statuses = await Promise.all(members.map((each) => this.#statusOf(each)));
+    const [name] = statuses.flatMap(({ oldObservers }) => oldObservers);
+    if (name !== undefined) throw new Error(`the observer ${name} runs a release without witnesses; upgrade it first`);
+  }
+
+  /** Resolves with the latency of a write, in milliseconds. */
+  async #checkLocation(location: string, voters: readonly Member[]): Promise<number> {
+    const { member, storeAt } = this.#deps;
+    const store = storeAt(location);
+    const records = await store.list().catch((error: Error) => {
+      throwIfBroken(error);
+      throw unusableStorage(member.options.name, error.message);
+    });
+    const foreign = records.find(({ clusterId }) => clusterId !== this.#membership.clusterId);
+    if (foreign !== undefined) {
+      const owner = idText(foreign.clusterId);
+      throw new Error(`${location} holds the witness of another cluster, ${owner}; give each cluster its own location`);
+    }
+    const probers = voters.map((each) => this.#proberOf(each));
+    const writeMs = await checkStorage({ location, store, identity: this.#newIdentity(), voters: probers });
+    const electionMs = member.options.electionTicks * member.options.heartbeatMs;
+    if (writeMs <= WRITE_LATENCY_MAX * electionMs) return writeMs;
+    throw new Error(
+      `a write to the storage takes ${writeMs} ms, which is too slow for an election timeout of ${electionMs} ms; ` +
+        "use closer storage, or raise --election-timeout",
+    );
+  }
+
+  /** Reads the record too, because the voters' last checks may be some seconds old. */
+  async #isIntact({ id: witnessId, location, sequence }: Witness, voters: readonly Member[]): Promise<boolean> {
+    const { member, storeAt } = this.#deps;
+    const sequenceMin = Math.max(sequence, member.consensus.witnessStatus?.sequence ?? 0);
+    const record = await storeAt(location).read({ clusterId: this.#membership.clusterId, witnessId });
+    if (record === null || record === "corrupt" || record.witnessId !== witnessId) return false;
+    return record.sequence >= sequenceMin && (await this.#notUsing(witnessId, voters)).length === 0;
+  }
+
+  async #add(witness: Witness, voters: readonly Member[]): Promise<void> {
+    await this.#commit("adding the witness", { kind: "addWitness", witness }, () => this.#membership.witness !== null);
+    if (this.#membership.witness?.id !== witness.id) {
+      const identity = { clusterId: this.#membership.clusterId, witnessId: witness.id };
+      await this.#deps.storeAt(witness.location).delete(identity).catch(throwIfBroken);
+      throw new Error("another command has changed the witness meanwhile");
+    }
+    // A voter that has not applied the change cannot take over yet.
+    await this.#retry(async () => {
+      const names = await this.#notUsing(witness.id, voters);
+      return names.length === 0 ? null : `the witness was added, but ${names.join(" and ")} cannot use it yet`;
+    });
+  }
+
+  async #remove({ id }: Witness): Promise<void> {
+    const { member } = this.#deps;
+    const voters = this.#membership.voters();
+    const statuses = await this.#statusesOf(voters);
+    const down = voters.filter(
+      (each, i) => each.id !== member.id && (statuses[i] === null || member.network.activeSinceMs(each.id) === null),
+    );
+    if (2 * down.length >= voters.length) {
+      throw new Error(`the cluster needs its witness for a quorum while it lacks ${down.map(nameOf).join(" and ")}`);
+    }
+    await this.#commit("removing the witness", { kind: "remove", id }, () => this.#membership.isRemoved(id));
+  }
+
+  /** Proposes a change until `isDone`. Raft drops a change during an election, and while another one is pending. */
+  #commit(what: string, change: MembershipChange, isDone: () => boolean): Promise<void> {
+    return this.#retry(async () => {
+      const error = await new Promise<ErrorKind | null>((resolve) =>
+        this.#deps.member.proposals.proposeChange(
+          change,
+          { applied: (_pending, result) => resolve(result.error), failed: (_pending, kind) => resolve(kind) },
+          null,
+        ),
+      );
+      return error === null || isDone() ? null : `${what} was not confirmed: ${ERRORS[error].message}`;
+    });
+  }
+
+  /** Repeats `attempt` until it resolves with null. Rejects with its last problem when the time is up. */
+  async #retry(attempt: () => Promise<string | null>): Promise<void> {
+    const { member } = this.#deps;
+    const { clock, timers, heartbeatMs } = member.options;
+    const deadlineMs = clock.monotonicMs() + RETRY_TIMEOUTS * member.requestTimeoutMs;
+    for (let problem = await attempt(); problem !== null; problem = await attempt()) {
+      await sleep(timers, heartbeatMs);
+      if (member.isStopping || clock.monotonicMs() > deadlineMs) throw new Error(problem);
+    }
+  }
+
+  /** Resolves with a warning if that fails. Another record with this cluster ID may belong to a clone, and stays. */
+  async #deleteRemovedRecords(location: string): Promise<string[]> {
+    const store = this.#deps.storeAt(location);
+    try {
+      for (const identity of await store.list()) {
+        const isOwn = identity.clusterId === this.#membership.clusterId;
+        if (isOwn && this.#membership.isRemoved(identity.witnessId)) await store.delete(identity);
+      }
+      return [];
+    } catch (error) {
+      throwIfBroken(error);
+      return [`The old record at ${location} is unused, but could not be deleted: ${(error as Error).message}`];
+    }
+  }
+
+  /** Returns the names of the voters that do not confirm that they can use this witness. */
+  async #notUsing(id: bigint, voters: readonly Member[]): Promise<string[]> {
+    const statuses = await this.#statusesOf(voters);
+    return voters.filter((_, i) => statuses[i]?.usableWitnessId !== idText(id)).map(nameOf);
+  }
+
+  #statusesOf(members: readonly Member[]): Promise<(Status | null)[]> {
+    const none = (error: unknown): null => {
+      throwIfBroken(error);
+      return null;
+    };
+    return Promise.all(members.map((each) => this.#statusOf(each).catch(none)));
+  }
+
+  async #statusOf(target: Member): Promise<Status> {
+    const { id, options } = this.#deps.member;
+    const startMs = options.clock.monotonicMs();
+    const status = await this.#proberOf(target).probe({ kind: "status" });
+    if (target.id !== id) this.#roundTripMs = options.clock.monotonicMs() - startMs;
+    if (status.memberId !== idText(target.id)) throw new Error(`another member has the address of ${nameOf(target)}`);
+    return status;
+  }
+
+  #proberOf(target: Member): Prober {
+    const name = nameOf(target);
+    const probe = async (sent: Probe): Promise<ProbeResult> => {
+      const { member } = this.#deps;
+      if (member.isStopping) throw new Error(`${member.options.name} is stopping`);
+      const outcome = await (target.id === member.id ? this.#probeLocally(sent) : this.#deps.probe(target, sent));
+      if (outcome.kind === "failed") throw unusableStorage(name, outcome.message);
+      if (outcome.kind === "unreachable") {
+        throw new Error(`all members must be up, and ${name} does not respond: ${outcome.message}`);
+      }
+      if (outcome.kind !== sent.kind)
+        throw new Error(`${name} runs etcd or a release without witnesses; upgrade it first`);
+      return outcome;
+    };
+    return { name, probe: probe as Prober["probe"] };
+  }
+
+  /** Delays a write at random, because it would otherwise always begin before a competing probe reaches its member. */
+  async #probeLocally(probe: Probe): Promise<ProbeResult> {
+    const { member, storeAt } = this.#deps;
+    const { timers, random, heartbeatMs } = member.options;
+    const delayMsMax = Math.floor(Math.min(this.#roundTripMs, heartbeatMs));
+    if (probe.kind === "swap") await sleep(timers, random.below(delayMsMax + 1));
+    return runProbe(member, storeAt, probe);
+  }
+
+  #newIdentity(): WitnessIdentity {
+    const { random } = this.#deps.member.options;
+    const witnessId = (BigInt(1 + random.below(2 ** 32 - 2)) << 32n) | BigInt(random.below(2 ** 32));
+    return { clusterId: this.#membership.clusterId, witnessId };
+  }
+}
+
+function checkVoterCount(count: number): void {
+  if (count === 2 || count === 4) return;
+  const reason = count % 2 === 1 ? "; beside an odd number, a witness adds no fault tolerance" : "";
+  throw new Error(`a witness needs 2 or 4 voting members, and this cluster has ${count}${reason}`);
+}
+
+function unusableStorage(name: string, message: string): Error {
+  return new Error(`${name} cannot use the storage: ${message}`);
+}
+
+function nameOf({ id, name }: Member): string {
+  return name || idText(id);
+}
+
+function rolesText(members: readonly Member[]): string {
+  return members.map(({ id, isLearner }) => `${id} ${isLearner}`).join();
+}

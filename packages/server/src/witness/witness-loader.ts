@@ -1,0 +1,63 @@
+/** Loads the {@link WitnessController} at its first use, so that a cluster without a witness never does. */
+import type { MemberView, WitnessOperations } from "@quorate/member";
+import type { Witness } from "@quorate/membership";
+import type { Log } from "@quorate/platform";
+import type { WitnessStorage } from "@quorate/raft";
+import { text } from "../http/responses.ts";
+import type { HttpClient } from "../peers/http-client.ts";
+import type { PeerCall } from "../peers/router.ts";
+import type { WitnessController } from "./witness-controller.ts";
+
+export class WitnessLoader {
+  readonly operations: WitnessOperations = {
+    set: async (location) => (await this.#load()).admin.set(location),
+    remove: async () => (await this.#load()).admin.remove(),
+  };
+  readonly #member: () => MemberView;
+  readonly #http: HttpClient;
+  readonly #log: Log;
+  #controller: WitnessController | null = null;
+  #isStopped = false;
+
+  /** `member` is first called after the member's constructor has returned. */
+  constructor(member: () => MemberView, http: HttpClient, log: Log) {
+    this.#member = member;
+    this.#http = http;
+    this.#log = log;
+  }
+
+  /** Returns the storage through which Raft uses a witness of the cluster `clusterId`. */
+  open(clusterId: bigint, { id: witnessId, location }: Witness): WitnessStorage {
+    const store = async () => (await this.#load()).stores.at(location);
+    return {
+      read: (done) =>
+        void store()
+          .then((each) => each.read({ clusterId, witnessId }))
+          .then(done, done),
+      compareAndSwap: (expected, next, done) =>
+        void store()
+          .then((each) => each.compareAndSwap(expected, next))
+          .then(done, done),
+    };
+  }
+
+  handleProbe(call: PeerCall): void {
+    void this.#load().then(
+      (controller) => controller.handleProbe(call),
+      (error: Error) => call.respond(text(503, `${error.message}\n`)),
+    );
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#controller?.stores.close();
+  }
+
+  async #load(): Promise<WitnessController> {
+    if (this.#controller !== null) return this.#controller;
+    const { WitnessController } = await import("./witness-controller.ts");
+    if (this.#isStopped) throw new Error("this member is stopping");
+    this.#controller ??= new WitnessController(this.#member(), this.#http, this.#log);
+    return this.#controller;
+  }
+}
