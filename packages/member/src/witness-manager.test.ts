@@ -260,3 +260,26 @@ test("of four members, a follower can lead with the votes of the witness and of 
   cluster.advance(5000);
   assert.ok(b.member.consensus.isLeader && has(b, "k"));
 });
+
+test("of four members, the leader is not removed while it has the witness engaged", async () => {
+  const { cluster, a, cutOff, remove } = await withWitness(4, { strictReconfigCheck: false });
+  const away = cluster.followers.slice(1);
+  for (const machine of away) cutOff(machine);
+  a.witnessLink = () => {};
+  cluster.reconnect(away[0]!);
+  cluster.advance(10_000);
+  assert.throws(() => remove(a.id), /proposal dropped/);
+  a.witnessLink = null;
+  cluster.advance(5000);
+  remove(a.id);
+  cutOff(a);
+  assert.ok(cluster.leader.member.state.membership.isRemoved(a.id));
+});
+
+test("an engaged witness cannot be removed while its storage is down", async () => {
+  const { cluster, witness, a, b, cutOff, remove } = await withWitness();
+  cutOff(b);
+  a.witnessLink = () => {};
+  cluster.advance(10_000);
+  assert.throws(() => remove(witness.record!.witnessId), /unhealthy cluster/);
+});

@@ -35,6 +35,7 @@ export type DropReason =
   | "forwarding is disabled"
   | "meant for another leader"
   | "this leader was removed"
+  | "this leader must stay"
   | "leadership is being transferred"
   | "too many uncommitted bytes";
 

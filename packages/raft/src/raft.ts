@@ -33,6 +33,7 @@ import { Tracker } from "./tracker.ts";
 import {
   asV2,
   type ConfChange,
+  ConfChangeType,
   type ConfChangeV2,
   type ConfState,
   Entry,
@@ -89,6 +90,8 @@ export class Raft {
    * removal leaves that candidate as the only voter; see {@link RawNode.trustLogOf}.
    */
   trusted: NodeId = NO_NODE;
+  /** The term in which this leader drops its own removal, or 0 for none; see {@link RawNode.blockOwnRemoval}. */
+  removalBlockedTerm: Term = 0 as Term;
 
   readonly #electionTicks: number;
   readonly #heartbeatTicks: number;
@@ -851,6 +854,9 @@ export class Raft {
       }
       return "leadership is being transferred";
     }
+    if (this.removalBlockedTerm === this.term && proposed.some((entry) => this.isOwnRemoval(entry))) {
+      return "this leader must stay";
+    }
     let entries = proposed;
     for (let i = 0; i < proposed.length; i++) {
       if (proposed[i]!.type === EntryType.Normal) continue;
@@ -869,6 +875,12 @@ export class Raft {
   /** True if this leader would replace a proposed configuration change with an empty entry, because one may be unapplied. */
   get hasPendingConfChange(): boolean {
     return this.#pendingConfIndex > this.raftLog.applied && !this.#disableConfChangeValidation;
+  }
+
+  isOwnRemoval(entry: Entry): boolean {
+    if (entry.type === EntryType.Normal) return false;
+    const { changes } = asV2(confChangeOf(entry));
+    return changes.some(({ type, nodeId }) => type === ConfChangeType.RemoveNode && nodeId === this.id);
   }
 
   /** Whether a configuration change may enter the log at `index`. */

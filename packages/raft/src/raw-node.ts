@@ -30,7 +30,7 @@
 
 import { assert } from "@quorate/platform";
 import { checkMessage } from "./check-message.ts";
-import { confChangeOf, encodeConfChange, encodeConfChangeV2 } from "./codec.ts";
+import { encodeConfChange, encodeConfChangeV2 } from "./codec.ts";
 import type { RaftConfig } from "./config.ts";
 import { LocalMessageFromPeer, ProposalDropped, UnknownPeer } from "./errors.ts";
 import type { SameData } from "./log.ts";
@@ -49,9 +49,7 @@ import {
 import type { ProgressState } from "./progress.ts";
 import { Raft, type ReadState, Role } from "./raft.ts";
 import {
-  asV2,
   type ConfChange,
-  ConfChangeType,
   type ConfChangeV2,
   type ConfState,
   Entry,
@@ -232,15 +230,17 @@ export class RawNode {
 
   /** True if this node leads, and its log holds a change that removes it and is not applied yet. */
   get hasOwnRemovalPending(): boolean {
-    const { id, raftLog, hasPendingConfChange } = this.#raft;
+    const { raftLog, hasPendingConfChange } = this.#raft;
     if (!hasPendingConfChange) return false;
     const first = Math.max(raftLog.applied + 1, raftLog.firstIndex()) as Index;
     const unapplied = raftLog.entriesFrom(first, Number.POSITIVE_INFINITY);
     assert(unapplied !== undefined, "the entries from the first index on are not compacted");
-    return unapplied
-      .filter(({ type }) => type !== EntryType.Normal)
-      .flatMap((entry) => asV2(confChangeOf(entry)).changes)
-      .some(({ type, nodeId }) => type === ConfChangeType.RemoveNode && nodeId === id);
+    return unapplied.some((entry) => this.#raft.isOwnRemoval(entry));
+  }
+
+  /** Makes this leader drop proposals of its own removal, forwarded ones too, until the next call or the next term. */
+  blockOwnRemoval(isBlocked: boolean): void {
+    this.#raft.removalBlockedTerm = (isBlocked ? this.term : 0) as Term;
   }
 
   /** True if some entries of the log are not known to be durable yet. */

@@ -124,6 +124,7 @@ export class WitnessProxy {
   /** Ignores the storage's outstanding response, and begins no further operation. */
   stop(): void {
     this.#client.stop();
+    this.#raft.blockOwnRemoval(false);
   }
 
   get #isEngaged(): boolean {
@@ -140,12 +141,21 @@ export class WitnessProxy {
     return raft.voters.length === 2 || !raft.hasOwnRemovalPending;
   }
 
+  /**
+   * With more than two members, a leader could commit its own removal without the witness, and exit before the others
+   * learn of the commit. If they then needed the witness, the leader's engagement would reject them forever.
+   */
+  #updateRemovalBlock(): void {
+    this.#raft.blockOwnRemoval(this.#engagement.state !== "released" && this.#raft.voters.length > 3);
+  }
+
   /** Acts on the known record, and begins the operation that is needed next. */
   #advance(): void {
     const raft = this.#raft;
     const client = this.#client;
     const { record, problem } = client;
     if (this.#engagement.term !== raft.term) this.#engagement = { term: raft.term, state: "released" };
+    this.#updateRemovalBlock();
     // An engagement outlasts an outage of the storage. It ends if the record is lost, since it protects nothing then.
     const isLost = problem !== null && problem !== "unreachable";
     if (isLost && this.#engagement.state === "engaged") this.#engagement.state = "unknown";
@@ -218,6 +228,7 @@ export class WitnessProxy {
   #writeAsLeader(record: WitnessRecord, lastIndex: Index | null, written: () => void): void {
     const engagement = this.#engagement;
     engagement.state = "unknown";
+    this.#updateRemovalBlock();
     this.#client.write(withLeader(record, this.#raft.id, engagement.term, lastIndex), () => {
       engagement.state = lastIndex === null ? "engaged" : "released";
       written();

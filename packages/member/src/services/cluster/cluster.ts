@@ -297,7 +297,8 @@ export class Reconfiguration {
       };
     });
     if (membership.witness === null) return members;
-    const activeMs = this.#member.consensus.witnessStatus?.problem === null ? Number.POSITIVE_INFINITY : null;
+    const status = this.#member.consensus.witnessStatus;
+    const activeMs = status?.problem === null || status?.isEngaged ? Number.POSITIVE_INFINITY : null;
     return [...members, { id: membership.witness.id, isLearner: false, isStarted: true, isSelf: false, activeMs }];
   }
 
