@@ -27,7 +27,7 @@ export function operationCalls<Operations>(
   return async <Response extends object>(
     call: ServerCall,
     type: MessageType<Response>,
-    run: (operations: Operations) => Promise<object>,
+    run: (operations: Operations) => Promise<Partial<Omit<Response, "header">>>,
   ) => {
     if (operations === undefined) return call.fail(StatusCode.FailedPrecondition, unavailableText);
     if (callCount >= CALLS_MAX) return failWith(call, "TooManyRequests");
