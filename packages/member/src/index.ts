@@ -94,7 +94,7 @@ export {
   isRepairUnfinished,
   mayStopToRepair,
 } from "./startup/database-repair.ts";
-export { DatabaseSet, databasesIn, removeSnapshotFiles } from "./startup/database-set.ts";
+export { DatabaseSet, databasesIn, removeSnapshotFiles, WITNESS_MARKER_DIRECTORY } from "./startup/database-set.ts";
 export {
   type FindSurvivors,
   ForceNewClusterMarker,
@@ -116,6 +116,7 @@ export {
 } from "./startup/open-member.ts";
 export { AppliedState, CONF_STATE_KEY, confStateJson } from "./state-machine/applied-state.ts";
 export { corruptionMessage, MemberHalted } from "./state-machine/corruption-tracker.ts";
-export type { Databases, OutgoingFile } from "./state-machine/databases.ts";
+export type { Databases, OutgoingFile, WitnessMarker } from "./state-machine/databases.ts";
 export { Traffic } from "./traffic/traffic-accounting.ts";
 export { freeSpaceForStart } from "./volumes/reserve-file.ts";
+export { WITNESS_UNSUPPORTED } from "./witness-barrier.ts";

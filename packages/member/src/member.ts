@@ -12,6 +12,7 @@
  *   SnapshotInstallation, OutgoingSnapshots   snapshots from the leader and to followers
  *   ReplicationSender, Upstream               the member's and the observer's side of the replication streams
  *   VolumeMonitor, DiskSpaceGuard             the free disk space of this member, and on the leader that of all voters
+ *   WitnessBarrier                            keeps etcd and earlier releases away from data with a witness
  *   WitnessManager                            connects Consensus to the witness, if the cluster has one
  *   Publisher                                 publishes the member's name and client URLs to the cluster
  *
@@ -65,6 +66,7 @@ import { MemberHalted } from "./state-machine/corruption-tracker.ts";
 import { LargestPrefixes } from "./state-machine/largest-prefixes.ts";
 import { StateMachine, type StateMachineCallbacks } from "./state-machine/state-machine.ts";
 import { VolumeMonitor } from "./volumes/volume-monitor.ts";
+import { WitnessBarrier } from "./witness-barrier.ts";
 import { type OpenWitness, WitnessManager } from "./witness-manager.ts";
 
 export interface MemberCallbacks {
@@ -151,6 +153,7 @@ export class Member implements MemberView {
   readonly #preferred: PreferredLeader;
   readonly #installation: SnapshotInstallation;
   readonly #publisher: Publisher;
+  readonly #witnessBarrier: WitnessBarrier;
   readonly #witness: WitnessManager;
   readonly #autoCompactor: AutoCompactor | null;
   readonly #retentionCompactor: RetentionCompactor | null;
@@ -196,7 +199,12 @@ export class Member implements MemberView {
     this.#intervals = new Intervals(timers);
 
     // The write path: an entry is written to the WAL, committed, and applied to the state.
-    const walWriter = new WalWriter(wal, resources.markerIndex, (error) => callbacks.failed(error));
+    const walWriter = new WalWriter(
+      wal,
+      resources.markerIndex,
+      (error) => callbacks.failed(error),
+      (entries, save) => this.#witnessBarrier.beforeSave(entries, save),
+    );
     this.walWriter = walWriter;
     const state = new StateMachine(
       resources.state,
@@ -205,6 +213,7 @@ export class Member implements MemberView {
       this.#stateMachineCallbacks(),
     );
     this.state = state;
+    this.#witnessBarrier = new WitnessBarrier({ state, logStorage, marker: databases.witnessMarker, log: options.log });
     const volumes = new VolumeMonitor(
       { ...resources.volumePaths, wal, state, measured: () => this.#measured() },
       options,
@@ -383,6 +392,11 @@ export class Member implements MemberView {
     return !this.#isPublished && !this.#isStopping && this.consensus.leader !== NO_NODE;
   }
 
+  /** True while this member's state or Raft log has a witness, which etcd and earlier releases cannot decode. */
+  get requiresWitnessSupport(): boolean {
+    return this.#witnessBarrier.isRaised;
+  }
+
   get isStopping(): boolean {
     return this.#isStopping;
   }
@@ -395,6 +409,7 @@ export class Member implements MemberView {
   start(): void {
     const { heartbeatMs, electionTicks, advanceFirstElection, downgradeCheckMs, tokens } = this.options;
     this.volumes.start(this.walWriter.markerIndex);
+    this.#witnessBarrier.start();
     this.#peers.begin(this.#initialPeers);
     this.#witness.membershipChanged();
     this.#intervals.every(heartbeatMs, () => this.#tick());
@@ -595,6 +610,7 @@ export class Member implements MemberView {
     const { membership } = this.state;
     this.proposals.stateReplaced();
     this.#peers.replaced(old);
+    this.#witnessBarrier.stateReplaced();
     this.#witness.membershipChanged();
     // The entries that the snapshot covers may have invalidated any user's credentials.
     this.#dropCredentials(null);
@@ -677,6 +693,7 @@ export class Member implements MemberView {
     this.staleness.tick();
     this.leaderWaits.tick();
     this.#witness.tick();
+    this.#witnessBarrier.tick();
     if (!this.#peers.isRemoved) return;
     // A removed member receives no more entries. Fail client requests now instead of at exit, so that clients move to
     // other members.

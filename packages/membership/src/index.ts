@@ -48,4 +48,4 @@ export {
   urlListProblem,
 } from "./urls.ts";
 export { VERSIONS } from "./versions.ts";
-export type { Witness } from "./witness.ts";
+export { mentionsWitness, type Witness } from "./witness.ts";

@@ -26,6 +26,11 @@ export function encodeWitness({ id, location, voterCount, sequence }: Witness): 
   return JSON.stringify({ id: `witness ${idText(id)}`, location, voterCount, sequence });
 }
 
+/** True if an encoded ConfChange has a witness as its context. The change need not be well-formed. */
+export function mentionsWitness(change: Uint8Array): boolean {
+  return Buffer.from(change).includes(PREFIX);
+}
+
 /** Returns null if the text does not claim to be a witness. Throws {@link MalformedMember} if it is a malformed one. */
 export function decodeWitness(text: string): Witness | null {
   if (!text.startsWith(PREFIX)) return null;

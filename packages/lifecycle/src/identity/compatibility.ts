@@ -42,6 +42,14 @@ export const SUPERSEDED_HEADER = "x-quorate-superseded";
 /** The response body of a rejection that has {@link SUPERSEDED_HEADER}. */
 export const SUPERSEDED_TEXT = "another cluster has taken the place of yours";
 
+/**
+ * The header that lists, separated by commas, the features which a cluster may require of its peers. Every peer request
+ * has it, and so has the response that opens a Raft stream. etcd and earlier releases neither send nor read it.
+ */
+export const FEATURES_HEADER = "x-quorate-features";
+/** This release's value of {@link FEATURES_HEADER}. */
+export const FEATURES = "witness";
+
 /** The version assumed when the header is absent, because the sender predates that header. */
 const OLDEST_VERSION = "2.0.0";
 
@@ -90,6 +98,11 @@ export function incompatibilityOf(local: LocalIdentity, headers: ReceivedHeaders
 /** Returns true if the dialed member supports Raft streams, as all but the oldest etcd versions do. */
 export function servesStreams(headers: ReceivedHeaders): boolean {
   return minorOf(headerOf(headers, "x-server-version") || OLDEST_VERSION) >= minorOf("2.1.0");
+}
+
+/** Returns true if the sender of these headers can take part in a cluster with a witness. */
+export function supportsWitness(headers: ReceivedHeaders): boolean {
+  return headerOf(headers, FEATURES_HEADER).split(",").includes("witness");
 }
 
 /** The first value of a header, "" if it is absent. */

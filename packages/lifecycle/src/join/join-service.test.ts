@@ -58,6 +58,7 @@ function answerTo(wants: JoinRequest["wants"], { asked, known = [], reached, reg
     isRemoved: () => false,
     leader: () => FIRST.id,
     isConnected: () => false,
+    requiresWitnessSupport: () => false,
     add: (member, done) => {
       members.push(member);
       done(null);

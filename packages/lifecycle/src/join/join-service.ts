@@ -26,6 +26,7 @@ import {
   type MembershipChangeOutcome,
   Reconfiguration,
   type Member as RunningMember,
+  WITNESS_UNSUPPORTED,
 } from "@quorate/member";
 import { encodeMember, idText, type Member, parseUrl } from "@quorate/membership";
 import { assert, type Clock, type Log, throwIfBroken } from "@quorate/platform";
@@ -108,6 +109,8 @@ export interface JoinHost {
   /** Returns the leader's ID; 0n if no leader is known. */
   leader(): bigint;
   isConnected(id: bigint): boolean;
+  /** True while a release without witness support must not join. */
+  requiresWitnessSupport(): boolean;
   add(member: Member, done: (error: ErrorKind | null) => void): void;
   reshape(change: Change, done: (outcome: MembershipChangeOutcome) => void): void;
 }
@@ -121,6 +124,7 @@ export function hostOf(member: RunningMember): JoinHost {
     isRemoved: (id) => member.state.membership.isRemoved(id),
     leader: () => member.consensus.leader,
     isConnected: (id) => id === member.id || member.network.activeSinceMs(id) !== null,
+    requiresWitnessSupport: () => member.requiresWitnessSupport,
     add: (added, done) => {
       reconfiguration.add(added, null, (_members, error) => done(error));
       member.flush();
@@ -194,10 +198,13 @@ export class JoinService {
     this.#options = options;
   }
 
-  /** A failure of this member, such as an unreadable CA key, is logged and answered with "later". */
-  async answer(asked: JoinRequest | ObserverRequest): Promise<JoinAnswer> {
+  /**
+   * `supportsWitness` is false if the caller runs a release without witness support. A failure of this member, such as
+   * an unreadable CA key, is logged and answered with "later".
+   */
+  async answer(asked: JoinRequest | ObserverRequest, supportsWitness = true): Promise<JoinAnswer> {
     try {
-      const answer = await this.#decide(asked);
+      const answer = await this.#decide(asked, supportsWitness);
       this.#problem = "";
       return answer;
     } catch (error) {
@@ -210,7 +217,7 @@ export class JoinService {
     }
   }
 
-  async #decide(asked: JoinRequest | ObserverRequest): Promise<JoinAnswer> {
+  async #decide(asked: JoinRequest | ObserverRequest, supportsWitness: boolean): Promise<JoinAnswer> {
     const { host, authority, registry, clock } = this.#options;
     if (this.#options.isServing?.() === false) return { kind: "later", why: "the member that was asked is starting" };
     if (!authority.hasKey) return this.#elsewhere((member) => !member.isLearner);
@@ -238,6 +245,11 @@ export class JoinService {
     if (revoked !== null) return refused(revoked);
     if (known === undefined && clock.wallMs() > untilMs) return refused(expiredText(untilMs));
     if (known !== undefined && !known.peerUrls.includes(asked.peerUrl)) return usedBy(known);
+    if (!supportsWitness && host.requiresWitnessSupport()) {
+      const fields = { "peer-url": asked.peerUrl, error: WITNESS_UNSUPPORTED };
+      this.#options.log.warn("rejected a peer without witness support", fields);
+      return refused(WITNESS_UNSUPPORTED);
+    }
     const there = host.members().find(({ id, peerUrls }) => id !== memberId && peerUrls.includes(asked.peerUrl));
     if (there !== undefined && asked.wants === "certificate" && host.isConnected(there.id)) {
       return {

@@ -399,6 +399,9 @@ export type WalFile = Pick<
   "save" | "saveSnapshotMark" | "replaceWithSnapshot" | "release" | "trimSpares" | "writesDone" | "writtenBytes"
 >;
 
+/** Calls `save` once, when the entries may be written. The WAL counts as busy until then. */
+type BeforeSave = (entries: readonly Entry[], save: () => void) => void;
+
 interface PendingSave {
   readonly entries: readonly Entry[];
   readonly hardState: HardState | null;
@@ -424,6 +427,7 @@ interface PendingMarker {
 export class WalWriter implements DurableLog {
   readonly #wal: WalFile;
   readonly #failed: (error: Error) => void;
+  readonly #beforeSave: BeforeSave;
   #isBusy = false;
   #save: PendingSave | null = null;
   #marker: PendingMarker | null = null;
@@ -440,7 +444,13 @@ export class WalWriter implements DurableLog {
    * `markerIndex` is the index of the newest snapshot marker in the WAL, or 0 if there is none. `failed` is called when
    * a marker could not be written or the WAL has become unusable; nothing is written afterwards.
    */
-  constructor(wal: WalFile, markerIndex: number, failed: (error: Error) => void) {
+  constructor(
+    wal: WalFile,
+    markerIndex: number,
+    failed: (error: Error) => void,
+    beforeSave: BeforeSave = (_entries, save) => save(),
+  ) {
+    this.#beforeSave = beforeSave;
     this.#wal = wal;
     this.#markerIndex = markerIndex;
     this.#failed = failed;
@@ -519,7 +529,7 @@ export class WalWriter implements DurableLog {
   #begin(entries: readonly Entry[], hardState: HardState | null, done: Done): void {
     this.#isBusy = true;
     this.#saveDone = done;
-    this.#attempt(() => this.#wal.save(entries, hardState, this.#onSaved));
+    this.#beforeSave(entries, () => this.#attempt(() => this.#wal.save(entries, hardState, this.#onSaved)));
   }
 
   /** Runs a WAL operation. If it throws, the WAL is unusable, and `#isBusy` stays true so that no write follows. */

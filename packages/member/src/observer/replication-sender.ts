@@ -44,6 +44,7 @@ import type { MemberOptions, ReplicationStreamLimits } from "../member-options.t
 import { checkForwarded } from "../proposals/forwarded-proposals.ts";
 import type { SpaceQuota } from "../proposals/space-quota.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
+import { WITNESS_UNSUPPORTED } from "../witness-barrier.ts";
 import { DisconnectedObservers, type LastObserverStatus } from "./disconnected-observers.ts";
 import { containsPosition, type History } from "./divergence-check.ts";
 import {
@@ -198,6 +199,7 @@ export class ReplicationSender {
     for (const session of this.#sessions) {
       if (++session.silentTicks > SILENT_ELECTIONS_MAX * electionTicks)
         this.#end(session, "no data received before the timeout");
+      else if (this.#lacksWitnessSupport(session)) this.#end(session, WITNESS_UNSUPPORTED);
       else if (session.hello !== null) this.#checkIdentity(session, session.hello);
     }
     if (++this.#ticks % keepaliveTicksOf(electionTicks) === 0) this.broadcastStatus();
@@ -272,6 +274,7 @@ export class ReplicationSender {
    */
   #replicate(session: ObserverSession): boolean {
     const { consensus, logStorage } = this.#deps;
+    if (this.#lacksWitnessSupport(session)) return false;
     if (session.unchecked !== null && !this.#check(session)) {
       this.#sendStatus(session);
       return true;
@@ -329,6 +332,11 @@ export class ReplicationSender {
       hello?.id === id && hello.process !== process && silentTicks < electionTicks && !isDuplicate;
     session.isDuplicate = this.#sessions.slice(0, this.#sessions.indexOf(session)).some(isOriginal);
     if (session.isDuplicate) log.warn("an observer is a clone of another running observer", fieldsOf(session.hello!));
+  }
+
+  /** True for an observer of an earlier release that connected before the witness was added. */
+  #lacksWitnessSupport({ hello }: ObserverSession): boolean {
+    return hello?.supportsWitness === false && this.#deps.state.membership.witness !== null;
   }
 
   #markDiverged(session: ObserverSession): void {

@@ -29,6 +29,8 @@ export interface DatabaseSetOptions extends Omit<RevisionStorageOptions, "onCorr
 
 const FIRST = "db";
 const NAME = /^db(\.[0-9a-f]{16})?$/;
+/** The directory of the witness marker (witness-barrier.ts). It is named like a database, but no snapshot has index 0. */
+export const WITNESS_MARKER_DIRECTORY = "db.0000000000000000";
 
 /** Matches outgoing and incoming snapshot files. Other files in their directory are not ours, and are left alone. */
 const OWN_SNAPSHOT = /^(outgoing-\d+\.db|tmp\d+-\d+|[0-9a-f]{16}\.snap\.db)$/;
@@ -55,7 +57,7 @@ export function removeTree(disk: Disk, path: string): void {
 /** Returns the paths of the databases in a member directory, oldest first; empty if the directory does not exist. */
 export function databasesIn(disk: Disk, directory: string): string[] {
   if (!disk.exists(directory)) return [];
-  const names = disk.readDirectory(directory).filter((name) => NAME.test(name));
+  const names = disk.readDirectory(directory).filter((name) => NAME.test(name) && name !== WITNESS_MARKER_DIRECTORY);
   return names.sort().map((name) => `${directory}/${name}`);
 }
 

@@ -295,6 +295,11 @@ export class StateMachine {
     this.#writeBehind.whenFlushed(done);
   }
 
+  /** See {@link WriteBehind.truncateLogUpTo}. Call repeatedly until it returns true. */
+  truncateLogUpTo(appliedIndex: number): boolean {
+    return this.#writeBehind.truncateLogUpTo(appliedIndex);
+  }
+
   /** Calls back when all compactions scheduled so far are complete and flushed, or when the store has been replaced. */
   whenCompacted(done: CompactedDone): void {
     if (this.store.isCompactionStuck) return done(this.#compactionError);

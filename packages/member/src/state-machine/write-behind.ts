@@ -226,6 +226,26 @@ export class WriteBehind {
     if (!this.#isFull && this.#hasWindow()) this.#flush();
   }
 
+  /**
+   * Takes the next step toward a Raft log that starts after this applied index, both in memory and after a restart.
+   * Returns true once it does. Entries stay in memory while a follower needs them.
+   */
+  truncateLogUpTo(appliedIndex: number): boolean {
+    const { backend, logStorage, walWriter } = this.#deps;
+    if (this.#isClosing) return false;
+    if (backend.flushedIndex < appliedIndex) {
+      if (!this.#isFull) this.#flush();
+      return false;
+    }
+    if (walWriter.markerIndex < appliedIndex) {
+      this.#writeMarker();
+      return false;
+    }
+    if (logStorage.firstIndex() <= appliedIndex && this.#callbacks.neededIndex() >= appliedIndex)
+      logStorage.compact(index(appliedIndex));
+    return logStorage.firstIndex() > appliedIndex;
+  }
+
   /** Starts saving the key index to its file, however little has changed. */
   saveIndex(): void {
     if (!this.#isClosing) this.#deps.indexCheckpoint.save();
@@ -340,12 +360,17 @@ export class WriteBehind {
   }
 
   #truncateLog(): void {
-    const { backend, walWriter, indexCheckpoint } = this.#deps;
+    const { backend, walWriter } = this.#deps;
     this.#trimMemoryLog();
     const isDue =
       backend.flushedIndex - walWriter.markerIndex >= this.#options.snapshotCount ||
       this.#unmarkedBytes >= MARKER_BYTES;
     if (this.#isClosing || !(isDue || this.#mayReleaseEarly())) return;
+    this.#writeMarker();
+  }
+
+  #writeMarker(): void {
+    const { walWriter, indexCheckpoint } = this.#deps;
     this.#unmarkedBytes = 0;
     const { clock } = this.#options;
     const startedMs = clock.monotonicMs();

@@ -11,6 +11,7 @@ import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { type Backup, backupOf, byTime } from "../config/backup-names.ts";
 import { freeBytes } from "../storage/storage-disk.ts";
+import { syncDirectory } from "../system/directory-sync.ts";
 import { type BackupDestination, compare, RESERVE_BYTES } from "./destination.ts";
 
 const PARTIAL = /^(.+)\.[0-9a-f]{8}\.partial$/;
@@ -145,19 +146,6 @@ async function copyDurably(from: string, to: string): Promise<void> {
     }
   } finally {
     await target.close();
-  }
-}
-
-/** Fsyncs a directory. Rejects with file system errors. */
-export async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path);
-  try {
-    await directory.sync();
-  } catch (error) {
-    // Some network file systems make renames durable on their own, and do not support a directory fsync.
-    if (!["EINVAL", "ENOTSUP"].includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
-  } finally {
-    await directory.close();
   }
 }
 

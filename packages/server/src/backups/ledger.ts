@@ -21,8 +21,8 @@ import type { BackupSeries } from "@quorate/health";
 import { assert } from "@quorate/platform";
 import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
+import { syncDirectory } from "../system/directory-sync.ts";
 import { merged, type Policy, recordsIn, seriesToContinue } from "./backup-ownership.ts";
-import { syncDirectory } from "./directory-destination.ts";
 
 /**
  * Identifies the directory and the machine in which the `backup-ledger` file is stored, so that a copy of the file can

@@ -6,6 +6,7 @@
 
 import type { TLSSocket } from "node:tls";
 import { statusOfMember } from "@quorate/lifecycle/bootstrap/peer-status";
+import { supportsWitness } from "@quorate/lifecycle/identity/compatibility";
 import type { SplitDetector } from "@quorate/lifecycle/identity/split-brain-detector";
 import {
   type JoinRequest,
@@ -74,7 +75,7 @@ export class JoinListener {
       const asked = body === null ? null : joinRequestIn(body.toString("utf8"));
       if (asked === null) return respond(json(400, ""));
       audit?.({ fields: { wants: asked.wants, peer_url: "peerUrl" in asked ? asked.peerUrl : undefined } });
-      void this.#service.answer(asked).then((answer) => {
+      void this.#service.answer(asked, supportsWitness(request.headers)).then((answer) => {
         const isPostponed = answer.kind === "later" || answer.kind === "elsewhere";
         audit?.({ outcome: answer.kind === "refused" ? "denied" : isPostponed ? "failed" : "ok" });
         respond(json(200, JSON.stringify(answer)));

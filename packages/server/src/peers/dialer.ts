@@ -8,7 +8,7 @@
  */
 import type { Agent, ClientRequest, IncomingMessage, OutgoingHttpHeaders, RequestOptions } from "node:http";
 import { connect, type OnReadOpts, type Socket } from "node:net";
-import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
+import { FEATURES, FEATURES_HEADER, OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import type { Timer, Timers } from "@quorate/platform";
 import { KEEP_ALIVE_MS, keepAlive } from "../system/sockets.ts";
@@ -80,7 +80,7 @@ export class Dialer {
     const request = http.request({
       method,
       path,
-      headers: this.#isObserver ? { "User-Agent": OBSERVER_MARK, ...headers } : headers,
+      headers: { ...(this.#isObserver && { "User-Agent": OBSERVER_MARK }), ...headers, [FEATURES_HEADER]: FEATURES },
       ...(url.path === "" ? { host: hostOf(url), port: url.port } : { host: "localhost" }),
       ...way,
     });

@@ -1,7 +1,7 @@
 /**
  * Dispatches peer port requests according to the table in routes.ts. The status codes and texts match etcd.
  *
- *   fencing ─▶ not from a browser ─▶ path ─▶ credential ─▶ method ─▶ cluster ID and version ─▶ handler
+ *   fencing ─▶ not from a browser ─▶ path ─▶ credential ─▶ method ─▶ cluster ID and version ─▶ witness ─▶ handler
  *
  * Invariant: a handler sees only requests that have the credential, method and headers which its route requires.
  */
@@ -13,6 +13,7 @@ import { idText } from "@quorate/membership";
 import { assert, type Log, type Timers } from "@quorate/platform";
 import { type HttpResponse, text } from "../http/responses.ts";
 import { allows, type Credential, type Match, ROUTES, type RouteName, routeNameOf } from "./routes.ts";
+import type { WitnessGate } from "./witness-gate.ts";
 
 export interface PeerCall {
   readonly request: IncomingMessage;
@@ -49,6 +50,8 @@ export interface PeerPort {
   readonly timers: Timers;
   readonly log: Log;
   readonly audit?: PeerAudit | undefined;
+  /** Default: no caller is rejected for lack of witness support. */
+  readonly witnessGate?: WitnessGate;
   /** Called first for each request. If it returns false, the connection is closed without a response. */
   readonly accepts: (request: IncomingMessage, response: ServerResponse) => boolean;
   /** Called when a request to this route is rejected because of its credential, method or headers. */
@@ -97,7 +100,7 @@ export function peerRouter(port: PeerPort): RequestListener {
     const name = routeNameOf(request.method ?? "", call.path);
     const handler = name === null ? undefined : port.handlers[name];
     if (name === null || handler === undefined) return call.respond(NOT_FOUND);
-    const rejection = rejectionOf(name, call, port);
+    const rejection = rejectionOf(name, call, port) ?? port.witnessGate?.rejectionOf(name, request) ?? null;
     if (rejection === null) return handler(call);
     port.rejected(name);
     call.respond(rejection);

@@ -135,6 +135,9 @@ export class StreamReader {
         gate?.dialRejected(url.text, claim, urlIn(headerOf(response.headers, DUPLICATE_HEADER)) ?? "");
         answer.leaveBody();
         this.#rejected(request, url, response);
+      } else if (this.#deps.witnessGate?.admits(response, idText(this.#peer)) === false) {
+        this.#failed(request, url, "the peer does not support a witness");
+        request.destroy();
       } else if (gate?.acceptsStream(this.#peer, claim, url.text) === false) {
         this.#failed(request, url, "a clone of the member responds, or a member with another history ID");
         request.destroy();

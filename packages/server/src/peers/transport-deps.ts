@@ -13,6 +13,7 @@ import type { Message, NodeId } from "@quorate/raft";
 import type { PeerMetrics, PeerSeries } from "../metrics/peer-metrics.ts";
 import type { Dialer } from "./dialer.ts";
 import type { LinkTimeouts } from "./limits.ts";
+import type { WitnessGate } from "./witness-gate.ts";
 
 export interface TransportDeps {
   readonly clock: Clock;
@@ -28,6 +29,8 @@ export interface TransportDeps {
    * member it claims to be.
    */
   readonly gate?: PeerGate | undefined;
+  /** Default: no peer is rejected for lack of witness support. */
+  readonly witnessGate?: WitnessGate;
   /**
    * Returns how far this member's data has advanced, as text to send to peers. If a disaster recovery has replaced this
    * cluster, the new cluster can tell from it whether this member holds writes that were lost (unmerged-writes.ts).

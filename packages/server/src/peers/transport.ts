@@ -48,6 +48,7 @@ import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
 import type { StreamKind } from "./stream-writer.ts";
 import type { PeerEvents, Received, TransportDeps } from "./transport-deps.ts";
+import { WitnessGate } from "./witness-gate.ts";
 
 export interface PeerTransportOptions extends LocalIdentity {
   readonly owner: PeerNetworkCallbacks;
@@ -77,6 +78,8 @@ export interface PeerTransportOptions extends LocalIdentity {
   readonly streamRejected?: PeerEvents["streamRejected"];
   /** Verifies the identity of the process behind each peer request and stream; see {@link TransportDeps.gate}. */
   readonly gate?: TransportDeps["gate"];
+  /** Returns true while etcd and earlier releases must be rejected; see {@link WitnessGate}. Default: never. */
+  readonly requiresWitnessSupport?: () => boolean;
   /** Returns how far this member's data has advanced, which is sent to peers; see {@link TransportDeps.position}. */
   readonly position?: () => string;
   /**
@@ -133,6 +136,7 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     this.#owner = owner;
     this.#streamRejected = options.streamRejected;
     this.#followerAhead = options.followerAhead;
+    const witnessGate = new WitnessGate(options.requiresWitnessSupport ?? (() => false), clock, log);
     this.#deps = {
       timers,
       clock,
@@ -143,6 +147,7 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
       metrics,
       events: this,
       gate: options.gate,
+      witnessGate,
       position: options.position,
     };
     options.gate?.attach({
@@ -169,6 +174,7 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
       local: options,
       timers,
       log,
+      witnessGate,
       accepts: (request, response) => {
         if (!this.#isStopped) options.followed?.incoming(request, response);
         return !this.#isStopped;

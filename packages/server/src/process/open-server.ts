@@ -291,6 +291,7 @@ export async function openServer(
             snapshotDirectory,
             checkpointPath,
             gate: identityMonitor.gate,
+            requiresWitnessSupport: () => member.requiresWitnessSupport,
             position: () => positionText(view),
             followerAhead: (id) => diverged.add(id),
             streamRejected: listener.streamRejected,

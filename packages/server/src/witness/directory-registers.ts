@@ -14,7 +14,7 @@
 import { randomBytes } from "node:crypto";
 import { access, constants, readdir, rename, statfs, unlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { syncDirectory } from "../backups/directory-destination.ts";
+import { syncDirectory } from "../system/directory-sync.ts";
 import { areRivals } from "./record-codec.ts";
 import { KEY_PREFIX, OUTCOME_UNKNOWN, RECORD_EXISTS, type Registers } from "./registers.ts";
 

@@ -210,6 +210,11 @@ function validate(member: ServedMember, call: ServerCall, text: string, valid: (
   afterRead(member, call, () => {
     if (!isDowngradeOf(clusterVersionOf(member)!, target)) return failWith(call, "InvalidDowngradeTargetVersion");
     if (member.state.membership.downgradeTarget !== null) return failWith(call, "DowngradeInProgress");
+    if (member.state.membership.witness !== null)
+      return call.fail(
+        StatusCode.FailedPrecondition,
+        "cannot downgrade a cluster with a witness: remove the witness first",
+      );
     valid(target);
   });
 }

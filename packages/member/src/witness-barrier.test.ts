@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { DowngradeAction } from "@quorate/api";
+import { DowngradeRequest, MemberRemoveRequest, MemberRemoveResponse, ObserverHello } from "@quorate/api/messages";
+import { observersWithoutWitnessSupport } from "./observer/health-reports.ts";
+import { FrameKind, frameOf } from "./observer/replication-stream.ts";
+import { SimulatedCluster } from "./testing/simulated-cluster.ts";
+
+test("each member requires witness support until it has applied the removal and truncated its Raft log", async () => {
+  const cluster = await SimulatedCluster.serving(2);
+  const [a, b] = [cluster.leader, cluster.followers[0]!];
+  const required = (): boolean[] => [a, b].map(({ member }) => member.requiresWitnessSupport);
+  assert.deepEqual(required(), [false, false]);
+  cluster.addWitness();
+  cluster.advance(6000);
+  assert.deepEqual(required(), [true, true]);
+  const ID = a.member.state.membership.witness!.id;
+  cluster.call(a, "/etcdserverpb.Cluster/MemberRemove", MemberRemoveRequest, { ID }, MemberRemoveResponse);
+  const removalIndex = a.member.consensus.appliedIndex;
+  assert.deepEqual(required(), [true, true]);
+  cluster.advance(1000);
+  assert.deepEqual(required(), [false, false]);
+  for (const { member } of [a, b]) assert.ok(member.walWriter.markerIndex >= removalIndex);
+});
+
+test("an observer of an earlier release is named, and is disconnected when a witness is added", async () => {
+  const cluster = await SimulatedCluster.serving(2);
+  const { member } = cluster.leader;
+  const closed: string[] = [];
+  for (const hello of [
+    { id: 1n, name: "earlier" },
+    { id: 2n, name: "current", supportsWitness: true },
+  ]) {
+    const stream = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => void closed.push(hello.name) };
+    member.replicationSender.accept(stream).received(frameOf(FrameKind.Hello, ObserverHello, hello));
+  }
+  assert.deepEqual(observersWithoutWitnessSupport(member), ["earlier"]);
+  cluster.addWitness();
+  cluster.advance(200);
+  assert.deepEqual(closed, ["earlier"]);
+});
+
+test("a cluster with a witness rejects etcd's downgrade", async () => {
+  const cluster = await SimulatedCluster.serving(2);
+  cluster.addWitness();
+  cluster.advance(6000);
+  for (const action of [DowngradeAction.VALIDATE, DowngradeAction.ENABLE]) {
+    const call = cluster.leader.send("/etcdserverpb.Maintenance/Downgrade", DowngradeRequest, {
+      action,
+      version: "3.6",
+    });
+    cluster.settle();
+    assert.match(call.status!.message, /cannot downgrade a cluster with a witness/);
+  }
+});
