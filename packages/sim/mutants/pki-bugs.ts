@@ -12,9 +12,9 @@ export const PKI_BUGS: readonly KnownBug[] = [
   mutant(
     "pki-acknowledged-by-one",
     "A revocation is acknowledged as soon as one voter has stored it.",
-    "registry-service.ts",
-    '"confirmed").length >= majorityOf(voters.length)',
-    '"confirmed").length >= 1',
+    "registry-quorum.ts",
+    '"confirmed").length < majorityOf(voters.length)',
+    '"confirmed").length < 1',
   ),
   mutant(
     "pki-confirmed-from-memory",

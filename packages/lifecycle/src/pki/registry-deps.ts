@@ -45,6 +45,8 @@ export interface RegistryCluster {
   selfId(): string;
   /** The current members, including this one. */
   members(): readonly RegistryMember[];
+  /** True if the cluster has a witness, and so keeps its quorum with half of its voting members. */
+  hasWitness(): boolean;
   /** The observers that replicate from this member or have lost their connection to it, except revoked ones. */
   observers(): readonly RegistryObserver[];
   /** The fingerprints of all CAs that may have issued a credential of this cluster. */

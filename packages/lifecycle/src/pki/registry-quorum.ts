@@ -1,10 +1,34 @@
-/** Decides when a machine has heard from enough voters to know every acknowledged revocation. */
+/**
+ * Decides when a revocation is acknowledged, and when a machine has heard from enough voters to know every acknowledged
+ * revocation. "Voters" are members here, because a witness stores no registry.
+ */
 
 /** What a request for a member's registry showed. "lost" means that the member has lost its stored registry. */
 export type PullState = "intact" | "lost" | "unsupported" | "rejected" | "unreachable";
 
 export function majorityOf(voterCount: number): number {
   return Math.floor(voterCount / 2) + 1;
+}
+
+/**
+ * Returns true if enough members have stored a change for it to be acknowledged. That is a majority of the voters.
+ *
+ * With a witness, half of the voters serve on their own ({@link mayServe}). So fewer than half may lack the change, even
+ * after a learner's promotion or the removal of an odd voter: no member with up to three voters, and one with four or five.
+ */
+export function isAcknowledged(
+  holders: readonly { readonly role: string; readonly state: string }[],
+  hasWitness: boolean,
+): boolean {
+  const voters = holders.filter(({ role }) => role === "voter");
+  if (voters.filter(({ state }) => state === "confirmed").length < majorityOf(voters.length)) return false;
+  const lackingCount = holders.filter(({ role, state }) => role !== "observer" && state !== "confirmed").length;
+  return !hasWitness || lackingCount === 0 || lackingCount < Math.floor(voters.length / 2);
+}
+
+/** Returns true if a machine that has caught up with its cluster has heard from enough voters to admit certificates. */
+export function mayServe(states: readonly PullState[], hasWitness: boolean): boolean {
+  return hasWitness ? knowsAllRevocations(states) : hasHeardMajority(states);
 }
 
 /**

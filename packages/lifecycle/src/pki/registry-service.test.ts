@@ -6,7 +6,7 @@ import { ManualPlatform } from "@quorate/platform/simulated";
 import { Registry } from "./registry.ts";
 import { decodeRegistry, encodeRegistry } from "./registry-codec.ts";
 import type { FetchOutcome, RegistryMember, RegistryRequest } from "./registry-deps.ts";
-import { knowsAllRevocations } from "./registry-quorum.ts";
+import { isAcknowledged, knowsAllRevocations } from "./registry-quorum.ts";
 import { type Confirmations, RegistryService } from "./registry-service.ts";
 
 /** A member or observer. One whose ID begins with "o" is an observer, and all others are voters. */
@@ -34,6 +34,7 @@ class Cluster {
   readonly time = new ManualPlatform();
   readonly #machines: Map<string, Machine>;
   requestCount = 0;
+  hasWitness = false;
   #idCount = 0;
 
   constructor(...ids: string[]) {
@@ -116,6 +117,7 @@ class Cluster {
             isConnected: reaches(other),
             isUnsupported: other.isEarlierRelease,
           })),
+        hasWitness: () => this.hasWitness,
         cas: () => ["ca"],
       },
       fetch: (member, request, signal) => this.#fetch(id, member, request, () => reaches(this.at(member.id)), signal),
@@ -363,4 +365,42 @@ test("a voter asks the others once for any number of requests for a majority", a
     cluster.at("a").service!.answer({ id: "o", isObserver: true }, request, (each) => responses.push(each.hasMajority));
   await cluster.pass(250);
   assert.deepEqual([cluster.requestCount - countBefore, responses], [2, Array(100).fill(true)]);
+});
+
+test("with a witness, one of two voters and its observer sync without the other voter, but nothing is revoked", async () => {
+  const cluster = await Object.assign(new Cluster("a", "b", "o"), { hasWitness: true }).start("a", "b");
+  assert.ok((await cluster.revoke("app")).hasQuorum);
+  await cluster.stop("a", "b");
+  await cluster.start("b", "o");
+  for (const id of ["b", "o"]) assert.ok(cluster.at(id).service!.isSynced && cluster.at(id).knows("app"));
+  await cluster.stop("b");
+  await cluster.start("a");
+  await assert.rejects(cluster.revoke("other"), /most voters do not respond/);
+});
+
+test("a witness does not stand in for a lost registry, or for a second voter of four", async () => {
+  for (const ids of ["ab", "abcd"]) {
+    const cluster = Object.assign(new Cluster(...ids), { hasWitness: true });
+    cluster.at("a").isLost = ids === "ab";
+    await cluster.start("a");
+    assert.ok(!cluster.at("a").service!.isSynced);
+    await cluster.start("b");
+    assert.ok(cluster.at("a").service!.isSynced);
+  }
+});
+
+test("with a witness, a revocation is not acknowledged while members that could come to serve alone lack it", async () => {
+  const cluster = await Object.assign(new Cluster("a", "b", "c"), { hasWitness: true }).start("a", "c");
+  assert.equal((await cluster.revoke("app")).hasQuorum, false);
+  // "V" is a voter that has stored it, "v" one that has not, and "l" a learner that has not.
+  const isEnough = (members: string): boolean =>
+    isAcknowledged(
+      [...members].map((each) => ({
+        role: each === "l" ? "learner" : "voter",
+        state: each === "V" ? "confirmed" : "unreachable",
+      })),
+      true,
+    );
+  assert.ok(["V", "VV", "VVV", "VVVv", "VVVVv"].every(isEnough));
+  assert.ok(!["Vl", "Vv", "VVl", "VVvv", "VVVvl", "VVVvv"].some(isEnough));
 });

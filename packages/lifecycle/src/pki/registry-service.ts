@@ -6,7 +6,7 @@
  *                         └─────────┘ ──▶ listeners, which close the connections of rejected certificates
  *
  * Invariants:
- * - A revocation is reported as held by a quorum only when a majority of the voters have stored it.
+ * - A revocation is reported as held by a quorum only when at least a majority of the voters have stored it.
  * - {@link RegistryService.isSynced} becomes true only when the replica has every revocation that was acknowledged
  *   before the member caught up with its cluster (registry-quorum.ts), or on an observer that reaches only
  *   voters of an earlier release.
@@ -16,7 +16,7 @@ import type { Registry, Revocation, RevocationTarget } from "./registry.ts";
 import type { RegistryDeps, RegistryMember, RegistryRequest, RegistryResponse } from "./registry-deps.ts";
 import { type RegistryCaller, RegistryFeed } from "./registry-feed.ts";
 import { RegistryPuller } from "./registry-puller.ts";
-import { hasHeardMajority, majorityOf, type PullState } from "./registry-quorum.ts";
+import { hasHeardMajority, isAcknowledged, majorityOf, mayServe, type PullState } from "./registry-quorum.ts";
 import { RegistryReplica } from "./registry-replica.ts";
 import { planRevocation, RegistryRefusal } from "./revocation.ts";
 
@@ -30,7 +30,7 @@ export interface Holder {
 }
 
 export interface Confirmations {
-  /** True if a majority of the voters have stored the change, so that every machine learns of it before it serves. */
+  /** True if so many members have stored the change that every machine learns of it before it serves. */
   readonly hasQuorum: boolean;
   readonly holders: readonly Holder[];
 }
@@ -221,7 +221,7 @@ export class RegistryService {
 
   /** Waits until all members and observers have stored the revocations and rotation state of {@link current}. */
   confirm(): Promise<Confirmations> {
-    const { clock } = this.#deps;
+    const { clock, cluster } = this.#deps;
     const wanted = this.current.withoutIssued();
     const startMs = clock.monotonicMs();
     const included = new Map<Registry, boolean>();
@@ -232,8 +232,7 @@ export class RegistryService {
     return new Promise((resolve) => {
       const check = (): void => {
         const all = this.#holders(isIn);
-        const voters = all.filter(({ role }) => role === "voter");
-        const hasQuorum = voters.filter(({ state }) => state === "confirmed").length >= majorityOf(voters.length);
+        const hasQuorum = isAcknowledged(all, cluster.hasWitness());
         const waitedMs = clock.monotonicMs() - startMs;
         const isAwaited = ({ role, state, isConnected }: (typeof all)[number]): boolean => {
           const isWorthWaiting = isConnected || (role === "voter" && !hasQuorum);
@@ -268,7 +267,7 @@ export class RegistryService {
     this.#isAskingMajority = true;
     const answers = [...this.#majorityRequests];
     // The feed serves only what is stored.
-    const hasMajority = (await this.#pullUntil(hasHeardMajority)) && (await this.#replica.save());
+    const hasMajority = (await this.#pullUntil((states) => this.#mayServe(states))) && (await this.#replica.save());
     this.#isAskingMajority = false;
     if (this.#phase === "stopped") return;
     for (const answer of answers) if (this.#majorityRequests.delete(answer)) answer(hasMajority);
@@ -329,7 +328,7 @@ export class RegistryService {
     this.#isAttemptingSync = true;
     const hasMajority = await this.#pullUntil(
       // After a rescue or a promotion, a revocation may be on fewer than a majority, so no connected voter is left out.
-      (states, pending) => hasHeardMajority(states) && pending.every(({ activeSinceMs }) => activeSinceMs === null),
+      (states, pending) => this.#mayServe(states) && pending.every(({ activeSinceMs }) => activeSinceMs === null),
     );
     const isEnough = hasMajority || (this.#phase === "syncing" && (await this.#pullThroughVoter()));
     this.#isAttemptingSync = false;
@@ -389,6 +388,10 @@ export class RegistryService {
       if (await this.#replica.save()) await spool.remove();
     });
     return this.#spoolRead;
+  }
+
+  #mayServe(states: readonly PullState[]): boolean {
+    return mayServe(states, this.#deps.cluster.hasWitness());
   }
 
   #voters(): RegistryMember[] {

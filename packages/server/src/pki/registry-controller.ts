@@ -82,6 +82,7 @@ export class RegistryController {
       cluster: {
         selfId: () => idText(this.#running?.member.id ?? 0n),
         members: () => this.#members(),
+        hasWitness: () => this.#running !== null && this.#running.member.state.membership.witness !== null,
         observers: () => this.#admittedObservers(),
         cas: () => this.#ca.trustedFingerprints,
       },

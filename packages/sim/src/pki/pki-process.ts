@@ -129,6 +129,11 @@ export abstract class PkiProcess implements PeerCaller, RegistryCluster {
   /** Called when a member has responded at its peer URL with this certificate. */
   protected abstract dialed(member: RegistryMember, certificate: Certificate): void;
 
+  /** The runs with the built-in CA add no witness. */
+  hasWitness(): boolean {
+    return false;
+  }
+
   cas(): readonly string[] {
     return this.host.files.trust.anchors;
   }

@@ -1,6 +1,7 @@
 /** The output of `quorate cluster revoke`: what is revoked, who enforces it, and what the operator should do next. */
 import type { Confirmation, Credential, Revocation } from "@quorate/api/messages";
 import { timeText } from "@quorate/health";
+import { isAcknowledged } from "@quorate/lifecycle/pki/registry-quorum";
 import { counted } from "../../history/output-format.ts";
 import { shellQuote } from "../suggested-commands.ts";
 import { shownName, shownText } from "./credential-table.ts";
@@ -56,7 +57,11 @@ export function confirmationReport({ confirmations, hasQuorum }: RevocationOutco
   }
   if (unsupported.length > 0)
     lines.push(`NOT ENFORCED by ${namesOf(unsupported)}: an earlier release ignores revocations until you upgrade it.`);
-  if (!hasQuorum)
+  if (!hasQuorum && isAcknowledged(confirmations, false)) {
+    lines.push(
+      "With a witness, those members could later serve without the others, so the revocation can be lost: start or remove them, and run the command again.",
+    );
+  } else if (!hasQuorum)
     lines.push("A majority of the voters has NOT confirmed, so the revocation can be lost: run the command again.");
   return { lines, isEnforced: hasQuorum && unsupported.length === 0 };
 }

@@ -4,8 +4,16 @@
  */
 import type { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { type Confirmation, MemberListRequest, MemberListResponse } from "@quorate/api/messages";
+import {
+  type Confirmation,
+  MemberListRequest,
+  MemberListResponse,
+  ReportRequest,
+  ReportResponse,
+} from "@quorate/api/messages";
+import type { SelfReport } from "@quorate/health";
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
+import { isAcknowledged } from "@quorate/lifecycle/pki/registry-quorum";
 import { certificatesInFile } from "@quorate/server/certificate-inspection";
 import { directoryWithCa, hasMember, unreadableDirectory } from "@quorate/server/local-ca";
 import { CommandFailure, confirmPlan, printLine, sleep } from "../confirmation-prompt.ts";
@@ -131,6 +139,7 @@ async function revokeOwn(
   connection: ConnectionOptions,
 ): Promise<RevocationOutcome> {
   const members = await membersOf(connection);
+  const hasWitness = await reportsWitness(connection);
   try {
     return await client.revoke({ ...subject, dryRun: false });
   } catch (error) {
@@ -142,8 +151,7 @@ async function revokeOwn(
       }),
     );
     if (!confirmations.some(({ state }) => state === "confirmed")) throwAsUnknownOutcome(error);
-    const voters = confirmations.filter(({ role }) => role === "voter");
-    const hasQuorum = 2 * voters.filter(({ state }) => state === "confirmed").length > voters.length;
+    const hasQuorum = isAcknowledged(confirmations, hasWitness);
     printLine("The voter has closed this command's connection, so only the members were asked for confirmation.");
     return { ...plan, confirmations, hasQuorum };
   }
@@ -159,6 +167,18 @@ async function stateAt(address: Address, connection: ConnectionOptions, deadline
     }
     if (performance.now() >= deadline.atMs) return failure instanceof NoResponse ? "unreachable" : "unsupported";
     await sleep(POLL_INTERVAL_MS);
+  }
+}
+
+async function reportsWitness({ addresses, credentials }: ConnectionOptions): Promise<boolean> {
+  const endpoints = addresses.map((each) => new Endpoint(each, credentials, 2 * STATUS_TIMEOUTS.timeoutMs));
+  try {
+    const reports = endpoints.map((each) => each.call("/quorate.Diagnosis/Report", ReportRequest, ReportResponse, {}));
+    return (JSON.parse((await Promise.any(reports)).json) as SelfReport).witness !== undefined;
+  } catch (cause) {
+    throw new CommandFailure("no endpoint returned its status, and nothing was changed", { cause });
+  } finally {
+    for (const endpoint of endpoints) endpoint.close();
   }
 }
 
