@@ -1,19 +1,26 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { identityOn, newDisk, OWN_URL } from "../identity/testing/identities.ts";
-import { oldUrlsOf, witnessCountFor } from "./address-change.ts";
+import { fenceCountFor, oldUrlsOf } from "./address-change.ts";
 
 const OLD = "https://10.0.9.1:2380";
 
-test("an address change needs enough witnesses that the old copy has no quorum, and any two changes share a witness", () => {
-  const counts = [1, 2, 3, 4, 5, 6, 7].map((voterCount) => witnessCountFor(voterCount, true, false));
+test("an address change needs enough voters that the old copy has no quorum, and any two changes share a voter", () => {
+  const counts = [1, 2, 3, 4, 5, 6, 7].map((voterCount) => fenceCountFor(voterCount, true, false));
   assert.deepEqual(counts, [0, 1, 2, 2, 3, 3, 4]);
   for (const [otherCount, count] of counts.entries()) assert.ok(otherCount === 0 || 2 * count > otherCount);
 });
 
+test("with a witness, which would vote for the old copy, all three others of four voters must record a move", () => {
+  assert.deepEqual(
+    [1, 2, 3, 4, 5].map((voterCount) => fenceCountFor(voterCount, true, false, true)),
+    [0, 1, 2, 3, 3],
+  );
+});
+
 test("a confirmed move needs a quorum that includes the moving member", () => {
   assert.deepEqual(
-    [1, 2, 3, 4, 5].map((voterCount) => witnessCountFor(voterCount, true, true)),
+    [1, 2, 3, 4, 5].map((voterCount) => fenceCountFor(voterCount, true, true)),
     [0, 1, 1, 2, 2],
   );
 });

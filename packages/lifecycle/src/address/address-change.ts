@@ -3,21 +3,24 @@
  *
  * Suppose member A starts at a new address. A cannot tell whether its data directory was moved there or copied. If it
  * was copied, a second A may still run at the old address, or start there again. So A takes no part in Raft until
- * enough of the other voters (the witnesses) reject the old address. To tell the two apart, each move gives A a new
+ * enough of the other voters reject the old address. To tell the two apart, each move gives A a new
  * "incarnation": its new URL, plus a counter that grows at each move.
  *
  * Steps, with their names in the code:
- * 1. "look": A and the witnesses probe the old URL. If a second A responds, the move is rejected and nothing changes.
+ * 1. "look": A and the other voters probe the old URL. If a second A responds, the move is rejected and nothing changes.
  * 2. "claimed": A durably stores its new incarnation.
- * 3. "recorded": enough witnesses durably store it (address-change-witness.ts), and reject the old one. A starts Raft.
+ * 3. "recorded": enough voters durably store it (address-fence.ts), and reject the old one. A starts Raft.
  * 4. "listed": the member list has A's new URL.
  *
- * Each step may be repeated after a crash. Members that move at the same time act as witnesses for each other while
+ * Each step may be repeated after a crash. Members that move at the same time record each other's moves while
  * they wait.
  *
  * Invariant: the voters that have not recorded the move are too few to form a quorum with a second A at the old
  * address. The one exception is a move that the operator has confirmed with --new-addresses. Then it is enough that A
- * and the witnesses that have recorded the move form a quorum.
+ * and the voters that have recorded the move form a quorum.
+ *
+ * A witness (decision 0017) records no move, and would vote for either A. With one or two voting members the invariant
+ * therefore cannot hold: a second A that reaches the witness but no other member has a quorum.
  */
 import { type Member, Reconfiguration } from "@quorate/member";
 import { idText, type Member as ListedMember } from "@quorate/membership";
@@ -31,7 +34,7 @@ import type { Interruption } from "../supervisor/actions.ts";
 export interface MoveOptions {
   readonly member: Member;
   readonly identity: MemberIdentity;
-  readonly monitor: Pick<IdentityMonitor, "ask" | "processAt" | "witness">;
+  readonly monitor: Pick<IdentityMonitor, "ask" | "processAt" | "fence">;
   /** The member list after the whole Raft log has been applied. */
   readonly members: readonly ListedMember[];
   /**
@@ -59,9 +62,9 @@ export interface MoveOptions {
   readonly isEnding: () => boolean;
 }
 
-/** The responses of the witnesses (the other voters) to one round of address change requests. */
-interface WitnessResults {
-  /** What each witness (another voter) has reported about the address change, by the witness's member ID. */
+/** The responses of the other voters to one round of address change requests. */
+interface FenceResults {
+  /** What each other voter has reported about the address change, by the voter's member ID. */
   readonly findings: ReadonlyMap<string, MoveFinding>;
   /** The highest incarnation number (address change counter) that any responding voter has recorded for this member. */
   readonly number: number;
@@ -71,7 +74,7 @@ interface WitnessResults {
  * The round trips to allow for a voter's response to an address change request. Before responding, the voter connects
  * to the old URL, completes a handshake and sends a request there.
  */
-const WITNESS_ROUND_TRIPS = 5;
+const FENCE_ROUND_TRIPS = 5;
 const QUERY_BACKOFF = new Backoff({ minMs: 100, maxMs: 1000 });
 /**
  * The maximum number of peer URLs to learn from other voters' responses. This is far more than a cluster has members.
@@ -96,12 +99,16 @@ export function oldUrlsOf({ record, peerUrl }: MemberIdentity, members: readonly
 }
 
 /** Returns how many voters, besides the moving member, must record its address change. */
-export function witnessCountFor(voterCount: number, isVoter: boolean, isConfirmed: boolean): number {
+export function fenceCountFor(voterCount: number, isVoter: boolean, isConfirmed: boolean, hasWitness = false): number {
   const quorum = Math.floor(voterCount / 2) + 1;
   const forQuorum = isVoter ? quorum - 1 : quorum;
   if (isConfirmed || !isVoter) return Math.min(forQuorum, voterCount);
-  const count = Math.min(Math.max(forQuorum, voterCount - quorum + 1), voterCount - 1);
-  assert(voterCount === 1 || voterCount - count < quorum, "the old copy has no quorum without the witnesses");
+  const membersInQuorum = hasWitness ? Math.ceil(voterCount / 2) : quorum;
+  const count = Math.min(Math.max(forQuorum, voterCount - membersInQuorum + 1), voterCount - 1);
+  assert(
+    membersInQuorum === 1 || voterCount - count < membersInQuorum,
+    "the old copy has no quorum without the voters that fence it",
+  );
   return count;
 }
 
@@ -143,13 +150,11 @@ export class Move {
       identity.record.incarnation?.peerUrl === identity.peerUrl && identity.record.incarnation.stage === "claimed";
     for (let roundCount = 1; !isEnding(); roundCount++) {
       const step = isClaimed() ? "record" : "look";
-      const { findings, number } = await (step === "look"
-        ? this.#probeOldUrls(oldUrls)
-        : this.#queryWitnesses({ step }));
+      const { findings, number } = await (step === "look" ? this.#probeOldUrls(oldUrls) : this.#queryVoters({ step }));
       if (isEnding()) break;
       const refusal = this.#rejectionFrom(findings);
       if (refusal !== null) return refusal;
-      const lack = this.#missingWitnessesText(findings, step === "look" ? "absent" : "recorded");
+      const lack = this.#missingVotersText(findings, step === "look" ? "absent" : "recorded");
       const own = identity.record.incarnation?.number ?? 0;
       if (lack !== null) {
         waiting(lack);
@@ -198,11 +203,11 @@ export class Move {
       throw new Error("cannot write this member's new address into its data directory");
   }
 
-  async #probeOldUrls(oldUrls: readonly string[]): Promise<WitnessResults> {
+  async #probeOldUrls(oldUrls: readonly string[]): Promise<FenceResults> {
     const { identity, monitor } = this.#options;
     const { memberId } = identity.record;
     const [survey, ...processes] = await Promise.all([
-      this.#queryWitnesses({ step: "look", oldUrls }),
+      this.#queryVoters({ step: "look", oldUrls }),
       ...oldUrls.map((url) => monitor.processAt(url, memberId)),
     ]);
     const at = processes.findIndex((process) => process !== null && process !== identity.claim.process);
@@ -211,13 +216,13 @@ export class Move {
     return { ...survey, findings: new Map([...survey.findings, [memberId, found]]) };
   }
 
-  async #queryWitnesses(request: MoveRequest): Promise<WitnessResults> {
+  async #queryVoters(request: MoveRequest): Promise<FenceResults> {
     const { identity, monitor, newUrls, seeds } = this.#options;
     const { memberId } = identity.record;
     const listed = this.#members.flatMap(({ id, peerUrls }) => (id === memberId ? [] : peerUrls));
-    const urls = new Set([...listed, ...newUrls, ...seeds, ...monitor.witness.newUrls, ...this.#learnedUrls]);
+    const urls = new Set([...listed, ...newUrls, ...seeds, ...monitor.fence.newUrls, ...this.#learnedUrls]);
     urls.delete(identity.peerUrl);
-    const outcomes = await Promise.all([...urls].map((url) => monitor.ask(url, request, WITNESS_ROUND_TRIPS)));
+    const outcomes = await Promise.all([...urls].map((url) => monitor.ask(url, request, FENCE_ROUND_TRIPS)));
     const findings = new Map<string, MoveFinding>();
     let number = 0;
     for (const outcome of outcomes) {
@@ -237,7 +242,7 @@ export class Move {
     return { findings, number };
   }
 
-  #rejectionFrom(findings: WitnessResults["findings"]): Interruption | null {
+  #rejectionFrom(findings: FenceResults["findings"]): Interruption | null {
     const { member } = this.#options;
     for (const finding of findings.values())
       if (finding.kind === "elsewhere") return duplicateOf(member.id, finding.peerUrl);
@@ -254,17 +259,18 @@ export class Move {
    * Returns a message that says which voters must still confirm this member's address change; null if enough voters
    * have responded with the `wanted` result.
    */
-  #missingWitnessesText(findings: WitnessResults["findings"], wanted: MoveFinding["kind"]): string | null {
-    const { identity, newUrls } = this.#options;
+  #missingVotersText(findings: FenceResults["findings"], wanted: MoveFinding["kind"]): string | null {
+    const { identity, member, newUrls } = this.#options;
     const others = this.#otherVoters();
     const voterCount = this.#members.filter(({ isLearner }) => !isLearner).length;
     const isVoter = voterCount > others.length;
     const missing = others.filter(({ id }) => findings.get(id)?.kind !== wanted);
     const count = others.length - missing.length;
-    const lackingCount = witnessCountFor(voterCount, isVoter, newUrls.includes(identity.peerUrl)) - count;
+    const hasWitness = member.state.membership.witness !== null;
+    const lackingCount = fenceCountFor(voterCount, isVoter, newUrls.includes(identity.peerUrl), hasWitness) - count;
     if (lackingCount <= 0) return null;
     const advice =
-      count >= witnessCountFor(voterCount, isVoter, true)
+      count >= fenceCountFor(voterCount, isVoter, true)
         ? `If they are down, and this machine is no clone, confirm the move: add --new-addresses ${identity.peerUrl.replace(/^https:\/\//, "")}`
         : "If they have new addresses too, start each member with --new-addresses and the new addresses of all";
     const urls = missing.map(({ peerUrls }) => peerUrls[0]).join(", ");

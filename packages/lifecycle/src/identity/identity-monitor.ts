@@ -21,7 +21,7 @@ import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
 import type { Member, MemberResources } from "@quorate/member";
 import { idText, type Member as ListedMember } from "@quorate/membership";
 import { assert, Backoff } from "@quorate/platform";
-import { MoveWitness } from "../address/address-change-witness.ts";
+import { AddressFence } from "../address/address-fence.ts";
 import { lineageOf } from "../disaster-recovery/lineage.ts";
 import { hasRescuedMore, positionOf, unmergedOfRival, withCaller } from "../disaster-recovery/unmerged-writes.ts";
 import type { Interruption } from "../supervisor/actions.ts";
@@ -81,7 +81,7 @@ const FORMER_BACKOFF = new Backoff({ minMs: 1000, maxMs: 15_000 });
 
 export class IdentityMonitor {
   readonly gate: PeerGate;
-  readonly witness: MoveWitness;
+  readonly fence: AddressFence;
   readonly #options: IdentityMonitorOptions;
   readonly #tracker: HistoryTracker;
   /**
@@ -105,7 +105,7 @@ export class IdentityMonitor {
       duplicate: (peerUrl) => options.interrupt(duplicateOf(this.#member.id, peerUrl)),
     });
     this.#tracker = new HistoryTracker({ ...options, gate: this.gate, ask: (url) => this.ask(url) });
-    this.witness = new MoveWitness({ ...options, gate: this.gate, processAt: (url, id) => this.processAt(url, id) });
+    this.fence = new AddressFence({ ...options, gate: this.gate, processAt: (url, id) => this.processAt(url, id) });
   }
 
   get profile(): Profile {
@@ -193,7 +193,7 @@ export class IdentityMonitor {
     if (this.#isLeftOutBy(own, from)) void this.#compareSoon(from.claim.peerUrl);
     if (areRivals(own, from)) this.#answerRival(own, from);
     else if (move !== undefined && from.clusterId === own.clusterId && from.memberId !== own.memberId)
-      return { from: own, testimony: await this.witness.testify(from, move) };
+      return { from: own, testimony: await this.fence.testify(from, move) };
     return { from: own };
   }
 

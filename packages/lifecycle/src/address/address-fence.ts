@@ -1,6 +1,6 @@
 /**
  * The other voters' side of an address change (see address-change.ts). When member A starts at a new address, it asks
- * each other voter B to act as a witness. This file runs on B, and handles A's two requests:
+ * each other voter B to fence off its old address. This file runs on B, and handles A's two requests:
  * 1. "look": B probes A's old URLs, and reports whether A still runs there.
  * 2. "record": B stores A's new incarnation, which is the new URL plus a counter that grows each time A moves. From
  *    then on, B rejects a copy of A at the old address.
@@ -12,7 +12,7 @@ import type { MoveFinding, MoveRequest, Profile, Testimony } from "../identity/i
 import type { MemberIdentity } from "../identity/member-identity.ts";
 import type { PeerGate } from "../identity/peer-gate.ts";
 
-interface WitnessOptions {
+interface AddressFenceOptions {
   readonly identity: MemberIdentity;
   readonly member: () => Member;
   readonly gate: Pick<PeerGate, "recordMove" | "urlsOf">;
@@ -27,15 +27,15 @@ interface WitnessOptions {
 /** The maximum number of other members' new peer URLs to remember. This is far more than a cluster has members. */
 const CLAIMED_URLS_MAX = 24;
 
-export class MoveWitness {
-  readonly #options: WitnessOptions;
+export class AddressFence {
+  readonly #options: AddressFenceOptions;
   /**
    * The new peer URLs of the members that have sent an address change request, by member ID. Members that move at the
    * same time find each other through these URLs.
    */
   readonly #claimedUrls = new Map<string, string>();
 
-  constructor(options: WitnessOptions) {
+  constructor(options: AddressFenceOptions) {
     this.#options = options;
   }
 
