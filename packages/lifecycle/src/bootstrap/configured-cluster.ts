@@ -36,20 +36,23 @@ export function ownMember(config: Pick<ClusterConfig, "name">, cluster: readonly
 }
 
 /**
- * Throws {@link BootstrapError} if this member is starting with a missing or empty Raft log, although the cluster's
+ * Rejects with {@link BootstrapError} if this member starts with a missing or empty Raft log, although the cluster's
  * member list shows that it has run before. A member publishes its client URLs only once its Raft log has entries. So
  * if the list has client URLs for this member, its WAL was lost or is stale, and it has forgotten its votes and
  * entries.
  */
-export function rejectIfAlreadyStarted(
-  members: readonly Member[],
+export async function rejectIfAlreadyStarted(
+  { clusterId, members }: MemberList,
   memberId: bigint,
   own: ClusterMember,
+  { peers }: DiscoveryDeps,
   has?: "nothing" | "an empty log",
-): void {
+): Promise<void> {
   if (!isRunning(members, memberId)) return;
+  const others = members.filter(({ id, isLearner }) => id !== memberId && !isLearner);
+  const witness = others.length === 1 ? await peers.witness?.(others[0]!, clusterId, LIST_TIMEOUT_MS) : null;
   throw new BootstrapError(`member ${idText(memberId)} has already been bootstrapped`, {
-    advice: replaceAdvice(own, memberId, members, has),
+    advice: replaceAdvice(own, memberId, members, has, witness),
   });
 }
 
@@ -64,7 +67,7 @@ export async function rejectIfKnownToPeers(
   deps: DiscoveryDeps,
 ): Promise<void> {
   const knowing = (await listsOfMembers(urls, deps)).find(({ members }) => isRunning(members, memberId));
-  if (knowing !== undefined) rejectIfAlreadyStarted(knowing.members, memberId, own);
+  if (knowing !== undefined) await rejectIfAlreadyStarted(knowing, memberId, own, deps);
 }
 
 /** Returns true if `members` lists `memberId` as a member that has started at least once. */

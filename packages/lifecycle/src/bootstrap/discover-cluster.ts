@@ -76,7 +76,7 @@ export async function discoverAgain(
   const urls = cluster.flatMap(({ peerUrls }) => peerUrls).filter((url) => !config.advertisePeerUrls.includes(url));
   const lists = (await memberListsWithRetry(urls, deps)).filter(({ clusterId }) => clusterId === stored.clusterId);
   const own = { name: config.name, peerUrls: config.advertisePeerUrls };
-  for (const { members } of lists) rejectIfAlreadyStarted(members, stored.memberId, own, "an empty log");
+  for (const list of lists) await rejectIfAlreadyStarted(list, stored.memberId, own, deps, "an empty log");
   // A lagging peer may not list this member yet.
   const known = lists.find(({ members }) => members.some(({ id }) => id === stored.memberId)) ?? lists[0];
   return { ...stored, members: known?.members ?? [], token: config.initialClusterToken };

@@ -3,6 +3,7 @@
  * keys.
  */
 
+import type { WitnessReport } from "@quorate/health";
 import type { Member } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import type { DiscoveryConfig } from "./initial-cluster.ts";
@@ -31,6 +32,8 @@ export interface PeerQueries {
   version(url: string, timeoutMs: number): Promise<{ readonly server: string; readonly cluster: string }>;
   /** GET /downgrade/enabled. */
   downgradeEnabled(url: string, timeoutMs: number): Promise<boolean>;
+  /** Resolves with a member's view of the witness, or with null if it reports none. Never rejects. Default: null. */
+  witness?(member: Member, clusterId: bigint, timeoutMs: number): Promise<WitnessReport | null>;
 }
 
 export interface MemberList {

@@ -41,7 +41,7 @@ export async function joinCluster(
   const memberId = matched.get(own)!;
   // Reject a member that has started before and lost its data. etcd would continue here, and the member could vote
   // twice in one term. The operator must remove the member and add it again instead.
-  rejectIfAlreadyStarted(members, memberId, own);
+  await rejectIfAlreadyStarted({ clusterId, members }, memberId, own, deps);
   // Ask the other peers too. The peer that sent the member list might lag, and not yet have the entry that marks this
   // member as started.
   await rejectIfKnownToPeers(memberId, own, otherUrls(cluster, own), deps);

@@ -58,3 +58,11 @@ test("a member that the cluster knows is told the right --initial-cluster", () =
     "the cluster's members are --initial-cluster=m1=http://h1:2380,m3=http://h3:2380",
   );
 });
+
+test("with a witness, a rescue is advised for a wiped member only if the other voter lacks its writes", () => {
+  const advice = (view: object): string =>
+    replaceAdvice(own, 3n, [member(1n), member(3n)], "nothing", { problem: null, isEngaged: false, ...view });
+  assert.match(advice({}), /quorate cluster replace 3 /);
+  assert.match(advice({ lacksWritesOf: "3" }), /may lack acknowledged writes.*cluster rescue/);
+  assert.doesNotMatch(advice({ problem: "unreachable" }), /rescue|cluster replace/);
+});

@@ -3,6 +3,7 @@
  * removed, or has lost its data. Names and URLs come from configurations, including those of other members, so each is
  * shell-quoted.
  */
+import type { WitnessReport } from "@quorate/health";
 import { shellQuote } from "@quorate/health";
 import { idText, type Member } from "@quorate/membership";
 import type { ClusterMember } from "./initial-cluster.ts";
@@ -18,20 +19,33 @@ const RESIZE = '"quorate cluster resize" with the addresses of all members';
 
 /**
  * Returns advice for the operator on replacing the member `own`, which has run as `memberId` and has since lost all its
- * data, or has only an empty WAL left.
+ * data, or has only an empty WAL left. `witness` is the view of the only other voter, if the cluster has a witness.
  */
 export function replaceAdvice(
   own: ClusterMember,
   memberId: bigint,
   members: readonly Member[],
   has: "nothing" | "an empty log" = "nothing",
+  witness: Pick<WitnessReport, "problem" | "isEngaged" | "lacksWritesOf"> | null = null,
 ): string {
   const what = has === "nothing" ? "this member's data is gone" : "this member's log is empty, as in an old copy";
   const lost = `${what}, but the cluster knows it as one that has been running`;
   const clear = has === "nothing" ? "" : "move its data directory away and ";
   const isLearner = members.some((each) => each.id === memberId && each.isLearner);
   const voterCount = members.filter((each) => !each.isLearner).length;
-  if (!isLearner && voterCount === 2) {
+  if (witness?.lacksWritesOf === idText(memberId)) {
+    return (
+      `${lost}, and it has led alone with the witness, so the other voter may lack acknowledged writes: bring its data directory ` +
+      'back. If that is lost for good, run "quorate cluster rescue" on the machine of the other, which continues without those writes'
+    );
+  }
+  if (witness !== null && witness.problem !== null && !witness.isEngaged) {
+    return (
+      `${lost}, and the other voter cannot replace it while the witness is ${witness.problem}: bring its data directory back, ` +
+      'or see "quorate cluster status" on the machine of the other'
+    );
+  }
+  if (!isLearner && voterCount === 2 && witness === null) {
     return (
       `${lost}, and the other voter alone is no majority that could replace it: bring its data directory back, or run ` +
       '"quorate cluster rescue" on the machine of the other, and then "quorate cluster resize" with both addresses. With etcd\'s ' +

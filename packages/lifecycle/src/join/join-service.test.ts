@@ -59,6 +59,7 @@ function answerTo(wants: JoinRequest["wants"], { asked, known = [], reached, reg
     leader: () => FIRST.id,
     isConnected: () => false,
     requiresWitnessSupport: () => false,
+    hasWitness: () => false,
     add: (member, done) => {
       members.push(member);
       done(null);
@@ -213,4 +214,11 @@ test("a member that cannot read the CA key asks a joining member to try again", 
     throw new Error("EACCES: permission denied");
   });
   for (const wants of ["certificate", "observer"]) assert.equal((await answerTo(wants as never)).kind, "later");
+});
+
+test("with a witness, a voter's machine gets a new certificate only once another member leads", async () => {
+  const known = [{ ...NEW, id: 9n, isLearner: false }];
+  const under = async (leader: bigint): Promise<string> =>
+    (await answerTo("certificate", { known, hasWitness: () => true, leader: () => leader })).kind;
+  assert.deepEqual([await under(0n), await under(9n), await under(FIRST.id)], ["later", "later", "certificate"]);
 });

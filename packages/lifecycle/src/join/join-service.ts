@@ -111,6 +111,7 @@ export interface JoinHost {
   isConnected(id: bigint): boolean;
   /** True while a release without witness support must not join. */
   requiresWitnessSupport(): boolean;
+  hasWitness(): boolean;
   add(member: Member, done: (error: ErrorKind | null) => void): void;
   reshape(change: Change, done: (outcome: MembershipChangeOutcome) => void): void;
 }
@@ -125,6 +126,7 @@ export function hostOf(member: RunningMember): JoinHost {
     leader: () => member.consensus.leader,
     isConnected: (id) => id === member.id || member.network.activeSinceMs(id) !== null,
     requiresWitnessSupport: () => member.requiresWitnessSupport,
+    hasWitness: () => member.state.membership.witness !== null,
     add: (added, done) => {
       reconfiguration.add(added, null, (_members, error) => done(error));
       member.flush();
@@ -255,6 +257,14 @@ export class JoinService {
       return {
         kind: "later",
         why: `the member at ${asked.peerUrl} still runs: stop it, or give this one another --address`,
+      };
+    }
+    // A machine quarantines its old member's files once it has a certificate. Only another member's election proves that
+    // those files are not the only copy of writes which the old member committed with the witness.
+    if (there?.isLearner === false && host.hasWitness() && [0n, there.id].includes(host.leader())) {
+      return {
+        kind: "later",
+        why: `no other member has taken over from the one at ${asked.peerUrl}, whose data may be the only copy of the last writes: keep it, and see "quorate cluster status"`,
       };
     }
     switch (asked.wants) {

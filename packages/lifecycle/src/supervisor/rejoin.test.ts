@@ -34,3 +34,12 @@ test("a member that has missed a rotation of the CA does not issue itself a join
     );
   assert.deepEqual([withOldKeyAt(1n), withOldKeyAt(2n)], ["never", "now"]);
 });
+
+test("one of two members gives up its files only while the other leads with the witness", () => {
+  const beside = (hasLeader: boolean, isEngaged: boolean): string =>
+    whenToRejoin(1n, [
+      { id: 1n, isLearner: false, hasLeader: false },
+      { id: 2n, isLearner: false, hasLeader, witness: { isEngaged } },
+    ]);
+  assert.deepEqual([beside(true, true), beside(true, false), beside(false, false)], ["now", "later", "later"]);
+});

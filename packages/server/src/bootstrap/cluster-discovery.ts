@@ -45,6 +45,10 @@ function peerQueriesOf(client: PeerClient): DiscoveryDeps["peers"] {
       if (answer.kind === "unreachable") throw new Error(answer.message);
       return { server: answer.server, cluster: answer.cluster ?? "not_decided" };
     },
+    witness: async (member, clusterId, timeoutMs) => {
+      const answer = await client.report(member, clusterId, timeoutMs);
+      return answer.kind === "reported" ? (answer.report.witness ?? null) : null;
+    },
     downgradeEnabled: async (url, timeoutMs) => {
       const answer = await client.downgradeEnabled([url], timeoutMs);
       if (answer.kind !== "answered") throw new Error(answer.message);

@@ -145,7 +145,8 @@ async function issueOwnJoinToken(
   const memberStates = (list.kind === "answered" ? list : cached).members.map((member) => {
     const outcome = answers.get(member);
     const hasLeader = outcome?.kind === "reported" && outcome.report.leader !== null;
-    return { ...member, hasLeader, hasOldCaKey: withOldCaKey.includes(member.name || idText(member.id)) };
+    const witness = outcome?.kind === "reported" ? outcome.report.witness : undefined;
+    return { ...member, hasLeader, witness, hasOldCaKey: withOldCaKey.includes(member.name || idText(member.id)) };
   });
   const listed = memberStates.find(({ id }) => id === cached.memberId)?.peerUrls ?? [];
   const when = whenToRejoin(cached.memberId, memberStates, !listed.includes(config.advertisePeerUrls[0]!));
