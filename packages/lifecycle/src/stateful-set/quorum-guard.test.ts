@@ -21,7 +21,7 @@ class Cluster {
   readonly guards: readonly QuorumGuard[];
   readonly #platform: ManualPlatform = new ManualPlatform();
 
-  constructor(size: number, seed = 1) {
+  constructor(size: number, seed = 1, witnessStatus: { problem: string | null } | null = null) {
     this.replicas = size;
     const set = {
       name: "db",
@@ -41,10 +41,17 @@ class Cluster {
       return state;
     };
     const read = (waiter: { readReady(): void; readFailed(): void }): void =>
-      this.hasLeader && this.running.size > size / 2 ? waiter.readReady() : waiter.readFailed();
+      this.hasLeader && this.running.size + (witnessStatus?.problem === null ? 0.5 : 0) > size / 2
+        ? waiter.readReady()
+        : waiter.readFailed();
     const network = { activeSinceMs: (id: bigint) => (this.running.has(Number(id)) ? 0 : null) };
     this.guards = voters.map(({ id }, ordinal) => {
-      const member = { id, state: { membership: { voters: () => voters } }, consensus: { read }, network } as never;
+      const member = {
+        id,
+        state: { membership: { voters: () => voters } },
+        consensus: { read, witnessStatus },
+        network,
+      } as never;
       return new QuorumGuard({
         member,
         client: { stopState },
@@ -186,4 +193,18 @@ test("a pod pauses the rollout only to protect a lower ordinal that would not wa
   cluster.unguarded.add(2);
   assert.equal(await cluster.rolloutProblem(1), null);
   assert.equal(await cluster.rolloutProblem(2), null);
+});
+
+test("of members with a witness that are told to stop together, half keep running, or a majority if the witness is down", async () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    for (const [size, problem, quorum] of [
+      [2, null, 1],
+      [4, null, 2],
+      [4, "unreachable", 3],
+    ] as const) {
+      const cluster = new Cluster(size, seed, { problem });
+      cluster.terminate(...cluster.running);
+      assert.equal((await cluster.settled()).length, quorum, `seed ${seed}, ${size} members`);
+    }
+  }
 });

@@ -81,11 +81,11 @@ export class QuorumGuard {
       });
     }
     let others = await this.#askOthers();
-    if (isQuorumWithout([...others.values()])) {
+    if (isQuorumWithout([...others.values(), ...this.#witnessStates()])) {
       this.#state = "stopping";
       others = await this.#askOthers();
       assert(this.#state === "stopping", "a member reports that it stops throughout its last check");
-      if (isQuorumWithout([...others.values()])) return true;
+      if (isQuorumWithout([...others.values(), ...this.#witnessStates()])) return true;
       this.#state = "waiting";
     }
     const replicas = await this.#replicas();
@@ -143,6 +143,12 @@ export class QuorumGuard {
     const isQuorumConnected = others.filter((each) => this.#isConnected(each)).length + 1 > (others.length + 1) / 2;
     const elections = isQuorumConnected ? NO_LEADER_ELECTIONS : NO_QUORUM_ELECTIONS;
     return !this.#hadQuorum && nowMs - this.#signalledMs >= elections * this.#deps.electionTimeoutMs;
+  }
+
+  /** Returns the witness's state as that of one more voter, as this member sees it; nothing if there is no witness. */
+  #witnessStates(): VoterState[] {
+    const status = this.#deps.member.consensus.witnessStatus;
+    return status === null ? [] : [status.problem === null ? "serving" : "down"];
   }
 
   #isConnected({ id }: ClusterMember): boolean {
