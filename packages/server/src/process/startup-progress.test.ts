@@ -13,7 +13,7 @@ function member(size: number, reached: readonly bigint[], leader = 0n): StartedM
   }));
   return {
     id: 1n,
-    consensus: { leader },
+    consensus: { leader, witnessStatus: null },
     state: { membership: { voters: () => voters } },
     network: { activeSinceMs: (id) => (reached.includes(id) ? 5 : null) },
   };
@@ -47,4 +47,26 @@ test("an observer reports the problem with each of its connections", () => {
     "waiting for a member to follow; http://h1:2380: cluster ID mismatch; http://h2:2380: no answer yet",
   );
   assert.ok(isStuck);
+});
+
+test("a member counts a witness that would vote for it, and otherwise says why the witness would not", () => {
+  const textOf = (size: number, status: object): string => {
+    const witnessStatus = {
+      problem: null,
+      error: null,
+      isEngaged: false,
+      sequence: 0,
+      lacksEntriesOf: null,
+      ...status,
+    };
+    return waitOf({ ...member(size, []), consensus: { leader: 0n, witnessStatus } }).text;
+  };
+  assert.equal(textOf(2, {}), "waiting for the members to elect a leader");
+  assert.match(textOf(4, {}), /one more member, .* 2 of 4 have to run before clients are served$/);
+  assert.match(textOf(2, { lacksEntriesOf: 2n }), /2 of 2 .* m2 may have acknowledged writes that this member lacks$/);
+  assert.match(textOf(2, { problem: "unreachable", error: new Error("EIO") }), /cannot use the witness \(EIO\)$/);
+  assert.equal(
+    textOf(1, { problem: "missing" }),
+    "waiting, because this member cannot use the witness (its record is missing)",
+  );
 });

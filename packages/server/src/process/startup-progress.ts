@@ -7,7 +7,7 @@ import type { Consensus, PeerNetwork, UpstreamConnection } from "@quorate/member
 import { type Member as ClusterMember, idText, type Membership } from "@quorate/membership";
 import type { Log, Timers } from "@quorate/platform";
 import { Intervals } from "@quorate/platform";
-import { NO_NODE } from "@quorate/raft";
+import { NO_NODE, type WitnessStatus } from "@quorate/raft";
 
 /** The delay before the first check, and the interval between checks. A faster startup logs nothing. */
 const CHECK_INTERVAL_MS = 3000;
@@ -17,7 +17,7 @@ const REPEAT_CHECKS = 10;
 /** The parts of a starting member that show what it is waiting for. */
 export interface StartedMember {
   readonly id: bigint;
-  readonly consensus: Pick<Consensus, "leader">;
+  readonly consensus: Pick<Consensus, "leader" | "witnessStatus">;
   readonly state: { readonly membership: Pick<Membership, "voters"> };
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
   /**
@@ -69,28 +69,41 @@ export function waitOf(member: StartedMember): Wait {
   const isReached = ({ id }: ClusterMember): boolean => id === member.id || member.network.activeSinceMs(id) !== null;
   const running = voters.filter(isReached);
   const unreachable = voters.filter((each) => !isReached(each));
-  const neededCount = Math.floor(voters.length / 2) + 1;
+  const { leader, witnessStatus } = member.consensus;
+  const obstacle = witnessStatus === null || leader !== NO_NODE ? null : witnessObstacle(witnessStatus, voters);
+  const quorum = Math.floor((voters.length + (witnessStatus === null ? 0 : 1)) / 2) + 1;
+  const neededCount = witnessStatus !== null && obstacle === null ? quorum - 1 : quorum;
   const missingCount = neededCount - running.length;
   const fields = { running: running.map(nameOf), "not-reached": unreachable.map(addressOf) };
+  if (missingCount > unreachable.length) return { text: `waiting, because ${obstacle}`, isStuck: true, fields };
   if (missingCount > 0) {
     const others = missingCount === 1 ? "one more member" : `${missingCount} more members`;
     const whom = unreachable.length === missingCount ? "" : "any of ";
     return {
       text:
         `waiting for ${others}, ${whom}${unreachable.map(addressOf).join(", ")}: ` +
-        `${neededCount} of ${voters.length} have to run before clients are served`,
+        `${neededCount} of ${voters.length} have to run before clients are served${obstacle === null ? "" : `, because ${obstacle}`}`,
       isStuck: true,
       fields,
     };
   }
   return {
-    text:
-      member.consensus.leader === NO_NODE
-        ? "waiting for the members to elect a leader"
-        : "waiting for the leader's answer",
+    text: leader === NO_NODE ? "waiting for the members to elect a leader" : "waiting for the leader's answer",
     isStuck: false,
     fields,
   };
+}
+
+/** Says why the witness does not vote for this member; null if it would. */
+function witnessObstacle(
+  { problem, error, lacksEntriesOf }: WitnessStatus,
+  voters: readonly ClusterMember[],
+): string | null {
+  if (problem !== null) return `this member cannot use the witness (${error?.message ?? `its record is ${problem}`})`;
+  if (lacksEntriesOf === null) return null;
+  const holder = voters.find(({ id }) => id === lacksEntriesOf);
+  const name = holder === undefined ? idText(lacksEntriesOf) : nameOf(holder);
+  return `the witness does not vote for this member: ${name} may have acknowledged writes that this member lacks`;
 }
 
 function observersWaitOf(
