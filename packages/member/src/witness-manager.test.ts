@@ -283,3 +283,31 @@ test("an engaged witness cannot be removed while its storage is down", async () 
   cluster.advance(10_000);
   assert.throws(() => remove(witness.record!.witnessId), /unhealthy cluster/);
 });
+
+test("an observer's linearizable reads continue without either member, and none is served through the deposed one", async () => {
+  const { cluster, a, b, put, has, cutOff } = await withWitness();
+  const [observer, stranded] = [await cluster.observe("o1"), await cluster.observe("o2")];
+  stranded.unreached.add(b);
+  cluster.advance(3000);
+  assert.ok(put(a, "0") && has(observer, "0") && has(stranded, "0"));
+
+  cluster.isLost = () => true;
+  b.member.consensus.campaign();
+  cluster.advance(50);
+  assert.ok(a.member.consensus.isLeader && b.member.consensus.isLeader, "both lead, in different terms");
+  assert.throws(() => has(stranded, "0"), /waits/);
+  cluster.isLost = () => false;
+
+  for (const [i, [victim, survivor]] of (
+    [
+      [a, b],
+      [b, a],
+    ] as const
+  ).entries()) {
+    cluster.advance(15_000);
+    cutOff(victim);
+    cluster.advance(3000);
+    assert.ok(put(survivor, `k${i}`) && has(observer, `k${i}`));
+    cluster.reconnect(victim);
+  }
+});

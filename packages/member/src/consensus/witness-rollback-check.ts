@@ -1,0 +1,52 @@
+/**
+ * Keeps a member whose disk was restored from an old copy from using the witness. The witness always votes for the
+ * leader that its record names, so such a member would be elected without the writes that it had committed alone.
+ *
+ * The record proves an old copy if it holds a vote or an index that this member made durable and no longer has. An
+ * engaged record holds no index, so a copy from the term of the engagement is not detected.
+ */
+import { NO_NODE, type NodeId, type WitnessRecord, type WitnessStorage } from "@quorate/raft";
+import type { Consensus } from "./consensus.ts";
+
+/** A member's state before this process first reads the record, and therefore before it can have written it. */
+interface Start {
+  readonly id: NodeId;
+  readonly term: number;
+  readonly lastEntry: Consensus["lastEntry"];
+  /** True if the member and the witness are a quorum, so that no later leader replaces the entries that both have. */
+  readonly commitsAlone: boolean;
+}
+
+const OLD_COPY =
+  "its record shows that this member's data directory is an old copy, as after a revert of its VM or disk: put the newest copy back";
+
+/**
+ * Returns `storage` with reads that fail while the record proves that the member began from an old copy. The check ends
+ * with the first record that passes, or when the member has an entry of a leader that the members have elected.
+ */
+export function withRollbackCheck(
+  storage: WitnessStorage,
+  member: Pick<Start, "id" | "commitsAlone">,
+  consensus: Pick<Consensus, "lastEntry" | "leader" | "term">,
+): WitnessStorage {
+  const start: Start = { ...member, term: consensus.term, lastEntry: consensus.lastEntry };
+  let isTrusted = false;
+  return {
+    compareAndSwap: (expected, next, done) => storage.compareAndSwap(expected, next, done),
+    read: (done) =>
+      storage.read((result) => {
+        if (result === null || result === "corrupt" || result instanceof Error) return done(result);
+        const isLed = consensus.leader !== NO_NODE && consensus.lastEntry.term === consensus.term;
+        isTrusted ||= isLed || !provesOldCopy(result, start);
+        done(isTrusted ? result : new Error(OLD_COPY));
+      }),
+  };
+}
+
+function provesOldCopy(record: WitnessRecord, { id, term, lastEntry, commitsAlone }: Start): boolean {
+  // A member's term is durable before the member asks for a vote in that term.
+  if (record.vote === id && record.term > term) return true;
+  if (record.leader !== id) return false;
+  if (record.leaderTerm > term) return true;
+  return commitsAlone && lastEntry.term === record.leaderTerm && lastEntry.index < (record.lastIndex ?? 0);
+}
