@@ -404,3 +404,13 @@ test("with a witness, a revocation is not acknowledged while members that could 
   assert.ok(["V", "VV", "VVV", "VVVv", "VVVVv"].every(isEnough));
   assert.ok(!["Vl", "Vv", "VVl", "VVvv", "VVVvl", "VVVvv"].some(isEnough));
 });
+
+test("replicating to all fails until the last member has stored what a majority has acknowledged", async () => {
+  const cluster = await new Cluster("a", "b", "c").start();
+  cluster.at("b").isDiskFull = true;
+  assert.ok((await cluster.revoke("app")).hasQuorum);
+  const replicate = (): Promise<void> => cluster.at("a").service!.replicateToAll();
+  await Promise.all([assert.rejects(replicate(), /b has not stored/), cluster.pass(9000)]);
+  cluster.at("b").isDiskFull = false;
+  await Promise.all([replicate(), cluster.pass(9000)]);
+});

@@ -180,6 +180,21 @@ export class RegistryService {
     );
   }
 
+  /**
+   * Resolves when every member has stored every acknowledged revocation, as they must before a witness lets half of them
+   * serve. Rejects with {@link RegistryRefusal} if one has not.
+   */
+  async replicateToAll(): Promise<void> {
+    await this.refresh();
+    const lacking = (await this.confirm()).holders.find(
+      ({ role, state }) => role !== "observer" && state !== "confirmed",
+    );
+    if (lacking === undefined) return;
+    throw new RegistryRefusal(
+      `${lacking.name || lacking.id} has not stored the list of revoked certificates; see its log output`,
+    );
+  }
+
   /** Merges records that need not be durable at once. They are stored within {@link TICK_MS}. */
   record(registry: Registry): void {
     this.#replica.merge(registry);

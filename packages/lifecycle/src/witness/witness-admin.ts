@@ -14,6 +14,7 @@ import type { MemberView, WitnessChange, WitnessOperations } from "@quorate/memb
 import { idText, type Member, type MembershipChange, type Witness } from "@quorate/membership";
 import { sleep, throwIfBroken } from "@quorate/platform";
 import { newWitnessRecord, type WitnessIdentity } from "@quorate/raft";
+import type { RegistryService } from "../pki/registry-service.ts";
 import { isLocation, type Probe, type ProbeResult } from "./probe-protocol.ts";
 import { type ProbedMember, runProbe } from "./probe-responder.ts";
 import { checkStorage, type Prober } from "./storage-check.ts";
@@ -30,6 +31,8 @@ export interface WitnessAdminDeps {
   readonly storeAt: WitnessStoreAt;
   /** Sends a probe to another member, with a timeout. Never rejects. */
   readonly probe: (member: Member, probe: Probe) => Promise<ProbeOutcome>;
+  /** The certificate registry. Absent without the built-in CA. */
+  readonly registry?: Pick<RegistryService, "replicateToAll"> | undefined;
 }
 
 type Status = Extract<ProbeResult, { kind: "status" }>;
@@ -96,6 +99,7 @@ export class WitnessAdmin implements WitnessOperations {
     if (old?.location === location && old.voterCount === voters.length && (await this.#isIntact(old, voters))) {
       return { isChanged: false, writeMs };
     }
+    await this.#deps.registry?.replicateToAll();
     if (rolesText(this.#membership.members()) !== rolesText(members)) {
       throw new Error("the members changed while the storage was tested; try again");
     }

@@ -268,7 +268,7 @@ export async function openServer(
     const snapshotDirectory = snapshotDirectoryOf(config);
     const checkpointPath = directory.parts.indexCheckpoint.path;
     const seeds = (): readonly string[] => observerController?.seeds ?? [];
-    const witness = new WitnessLoader(() => member, client.http, log.for("witness"));
+    const witness = new WitnessLoader(() => member, client.http, log.for("witness"), registry?.service);
     const member: Member = new Member(
       directory.parts,
       { ...memberOptionsOf(config, platform, { tokens, passwords }), traffic: metrics.traffic, observes, identity },

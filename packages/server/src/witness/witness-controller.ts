@@ -1,4 +1,6 @@
 /** Connects the witness's administration (lifecycle/src/witness) to the real storage and the peer port. */
+
+import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
 import { PROBE_BYTES_MAX, type Probe, parseProbe, parseProbeResult } from "@quorate/lifecycle/witness/probe-protocol";
 import { runProbe } from "@quorate/lifecycle/witness/probe-responder";
 import { type ProbeOutcome, WitnessAdmin } from "@quorate/lifecycle/witness/witness-admin";
@@ -21,11 +23,16 @@ export class WitnessController {
   readonly #member: MemberView;
   readonly #http: HttpClient;
 
-  constructor(member: MemberView, http: HttpClient, log: Log) {
+  constructor(member: MemberView, http: HttpClient, log: Log, registry?: RegistryService) {
     this.#member = member;
     this.#http = http;
     this.stores = new WitnessStores({ timers: member.options.timers, log });
-    this.admin = new WitnessAdmin({ member, storeAt: this.stores.at, probe: (to, probe) => this.#send(to, probe) });
+    this.admin = new WitnessAdmin({
+      member,
+      registry,
+      storeAt: this.stores.at,
+      probe: (to, probe) => this.#send(to, probe),
+    });
   }
 
   /** Handles POST /members/witness. */

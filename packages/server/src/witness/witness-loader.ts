@@ -1,4 +1,5 @@
 /** Loads the {@link WitnessController} at its first use, so that a cluster without a witness never does. */
+import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
 import type { MemberView, WitnessOperations } from "@quorate/member";
 import type { Witness } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
@@ -16,14 +17,16 @@ export class WitnessLoader {
   readonly #member: () => MemberView;
   readonly #http: HttpClient;
   readonly #log: Log;
+  readonly #registry: RegistryService | undefined;
   #controller: WitnessController | null = null;
   #isStopped = false;
 
   /** `member` is first called after the member's constructor has returned. */
-  constructor(member: () => MemberView, http: HttpClient, log: Log) {
+  constructor(member: () => MemberView, http: HttpClient, log: Log, registry?: RegistryService) {
     this.#member = member;
     this.#http = http;
     this.#log = log;
+    this.#registry = registry;
   }
 
   /** Returns the storage through which Raft uses a witness of the cluster `clusterId`. */
@@ -57,7 +60,7 @@ export class WitnessLoader {
     if (this.#controller !== null) return this.#controller;
     const { WitnessController } = await import("./witness-controller.ts");
     if (this.#isStopped) throw new Error("this member is stopping");
-    this.#controller ??= new WitnessController(this.#member(), this.#http, this.#log);
+    this.#controller ??= new WitnessController(this.#member(), this.#http, this.#log, this.#registry);
     return this.#controller;
   }
 }
