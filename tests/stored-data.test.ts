@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
@@ -41,16 +41,19 @@ describe("a data directory of an earlier release opens without loss", () => {
     });
   }
   for (const { name } of folders.filter((each) => !isObservers(each))) {
-    it(name, async () => {
+    const skip = name.endsWith("-witness") && !existsSync("/proc/self/cwd") && "the witness's location needs /proc";
+    it(name, { skip }, async () => {
       const expected = JSON.parse(readFileSync(join(RECORDED, name, "contents.json"), "utf8"));
       // At each start a member publishes its name and clears a stale alarm, so these flags keep both unchanged.
       const flags = [`--name=${expected.members[0].split(" ")[1]}`, "--auto-disarm-nospace=false"];
       const directory = mkdtempSync(join(tmpdir(), "quorate-stored-"));
       try {
         unpackFolder(join(RECORDED, name, "data"), join(directory, "data"));
+        // The member cannot lead without the witness's record, which it finds through its working directory.
+        if (name.endsWith("-witness")) unpackFolder(join(RECORDED, name, "witness"), join(directory, "witness"));
         // Start twice: the directory must still be intact after the first start has modified it.
         for (const signal of ["SIGTERM", "SIGKILL"] as const) {
-          const server = await ServerProcess.quorate({ directory, flags });
+          const server = await ServerProcess.quorate({ directory, flags, cwd: directory });
           const calls = new Calls(server.ports.client);
           try {
             assert.deepEqual(await contentsOf(calls), expected);

@@ -259,14 +259,16 @@ export class Cluster {
   }
 
   /** Adds a member and starts it. Retries while the cluster says it is not healthy enough for that. */
-  async add(options: { readonly isLearner?: boolean } = {}): Promise<ClusterMember> {
-    return this.#join(await this.#newMember(), options.isLearner ?? false);
+  async add(options: { readonly isLearner?: boolean; readonly program?: Program } = {}): Promise<ClusterMember> {
+    const member = await this.#newMember();
+    member.program = options.program ?? member.program;
+    return this.#join(member, options.isLearner ?? false);
   }
 
   /** Starts an observer of the current members, without waiting for readiness. `flags` also apply to its restarts. */
-  async observe(flags: readonly string[] = []): Promise<ClusterMember> {
+  async observe(flags: readonly string[] = [], program: Program = [NODE, MAIN, "serve"]): Promise<ClusterMember> {
     const observer = await this.#newMember("o", ["--observer", ...flags]);
-    observer.program = [NODE, MAIN, "serve"];
+    observer.program = program;
     observer.joins(initialClusterOf(this.members), "existing");
     this.observers.push(observer);
     await observer.start();

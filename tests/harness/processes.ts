@@ -69,6 +69,8 @@ export interface StartOptions {
   readonly hasPeerTls?: boolean;
   readonly flags?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
+  /** The server's working directory. Default: the test's. */
+  readonly cwd?: string;
   /** Whether to wait until /health reports ready. Default: true. */
   readonly waitUntilReady?: boolean;
   /** The main file of another release. Default: this repository's. */
@@ -130,7 +132,12 @@ export class ServerProcess extends MemberProcess {
     ];
     const limited = limits.length === 0 ? [] : ["sh", "-c", `${limits.join("; ")}; exec "$@"`, "sh"];
     const [program, ...args] = [...(isProcess1 ? IN_PID_NAMESPACE : []), ...limited, ...command, ...flags];
-    server.launch({ program: program!, args, environment: { ...process.env, ...options.environment } });
+    server.launch({
+      program: program!,
+      args,
+      directory: options.cwd ?? process.cwd(),
+      environment: { ...process.env, ...options.environment },
+    });
     if (options.waitUntilReady ?? true) {
       try {
         await server.untilReady();

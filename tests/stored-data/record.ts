@@ -7,12 +7,14 @@
  *     NAME-torn        after a power failure in the middle of a write to the log
  *     NAME-joined      of a member that joined with a snapshot and is now alone, with an alarm; killed
  *     NAME-observer    of an observer that has fetched a database and followed entries; killed
+ *     NAME-witness     of the only member beside a witness, with the witness's record; killed
  *
  * each with the contents that the release itself told its clients.
  */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import {
   AlarmRequest,
   AlarmResponse,
@@ -71,6 +73,7 @@ try {
 }
 await recordJoined(main);
 await recordObserver(main);
+await recordWitness(resolve(main));
 
 async function using(server: ServerProcess, use: (calls: Calls) => Promise<void>): Promise<void> {
   const calls = new Calls(server.ports.client);
@@ -150,6 +153,31 @@ async function recordObserver(main: string): Promise<void> {
     const contents = await contentsOf(observer.calls);
     await observer.end("SIGKILL");
     pack(join(observer.directory, "data"), contents, `${name}-observer`);
+  } finally {
+    await cluster.dispose();
+  }
+}
+
+async function recordWitness(main: string): Promise<void> {
+  const cluster = await Cluster.make({ size: 2, program: [process.execPath, main, "serve"] });
+  try {
+    const [kept, removed] = cluster.members as [ClusterMember, ClusterMember];
+    // The location is part of the data, so it must be valid wherever the data is unpacked.
+    const location = "/proc/self/cwd/witness";
+    process.chdir(kept.directory);
+    mkdirSync(location);
+    for (const member of cluster.members) await member.start();
+    await cluster.lead(kept);
+    execFileSync(process.execPath, [main, "cluster", "witness", location, `--endpoints=${kept.clientUrl}`]);
+    await cluster.remove(removed);
+    await until("the other member has left", () => removed.hasExited);
+    await cluster.untilHealthy();
+    await secure(kept.calls);
+    await write(kept.calls, 1);
+    const contents = await contentsOf(kept.calls);
+    await kept.end("SIGKILL");
+    pack(join(kept.directory, "data"), contents, `${name}-witness`);
+    packFolder(location, join(import.meta.dirname, `${name}-witness/witness`));
   } finally {
     await cluster.dispose();
   }

@@ -4,7 +4,6 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { hash, randomBytes } from "node:crypto";
 import {
   chmodSync,
   chownSync,
@@ -29,6 +28,7 @@ import { NotifySocket } from "../harness/notify-socket.ts";
 import { runQuorate, ServerProcess, type StartOptions, until } from "../harness/processes.ts";
 import { Calls } from "../harness/rpc.ts";
 import { unpackFolder } from "../stored-data/packed-folder.ts";
+import { filesIn } from "./file-hashes.ts";
 import { FIRST_RELEASE, release, withoutReleases } from "./release-builder.ts";
 
 /** A build from before the first release. */
@@ -171,12 +171,4 @@ async function assertRefused(options: StartOptions & { readonly directory: strin
   } finally {
     await server.dispose();
   }
-}
-
-/** Returns the names and hashes of all files except the locks, which every start recreates. */
-function filesIn(directory: string): string[] {
-  return readdirSync(directory, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile() && !/^lock|-lock$/.test(entry.name))
-    .map(({ parentPath, name }) => `${parentPath}/${name} ${hash("sha1", readFileSync(join(parentPath, name)))}`)
-    .sort();
 }

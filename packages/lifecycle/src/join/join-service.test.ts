@@ -44,12 +44,16 @@ const NOTHING_REVOKED: JoinRegistry = {
 interface Scene extends Partial<JoinHost> {
   readonly asked?: Partial<JoinRequest>;
   readonly known?: readonly Member[];
+  readonly supportsWitness?: boolean;
   readonly reached?: MembersOutcome;
   readonly registry?: Partial<JoinRegistry>;
 }
 
 /** Returns the join service's response to a joining member. By default the service is a leader that would admit it. */
-function answerTo(wants: JoinRequest["wants"], { asked, known = [], reached, registry, ...host }: Scene = {}) {
+function answerTo(
+  wants: JoinRequest["wants"],
+  { asked, known = [], reached, registry, supportsWitness, ...host }: Scene = {},
+) {
   const members = [FIRST, ...known];
   const defaults: JoinHost = {
     clusterId: 7n,
@@ -79,7 +83,7 @@ function answerTo(wants: JoinRequest["wants"], { asked, known = [], reached, reg
     log: silentLog,
   });
   const publicKey = createPublicKey(authority.memberKey()).export({ type: "spki", format: "pem" }) as string;
-  return service.answer({ code, peerUrl: URL, wants, publicKey, ...asked });
+  return service.answer({ code, peerUrl: URL, wants, publicKey, ...asked }, supportsWitness);
 }
 
 async function refusal(wants: JoinRequest["wants"], scene: Scene): Promise<string> {
@@ -87,6 +91,14 @@ async function refusal(wants: JoinRequest["wants"], scene: Scene): Promise<strin
   assert.equal(answer.kind, "refused");
   return (answer as { readonly why: string }).why;
 }
+
+test("a release without witness support is refused only by a cluster with a witness", async () => {
+  const requiresWitnessSupport = (): boolean => true;
+  for (const wants of ["certificate", "place", "vote"] as const)
+    assert.match(await refusal(wants, { requiresWitnessSupport, supportsWitness: false }), /has a witness/);
+  assert.equal((await answerTo("place", { requiresWitnessSupport })).kind, "place");
+  assert.equal((await answerTo("place", { supportsWitness: false })).kind, "place");
+});
 
 test("a joining member receives a certificate, is added as a learner and is promoted", async () => {
   const certified = await answerTo("certificate");

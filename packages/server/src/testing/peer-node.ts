@@ -39,6 +39,8 @@ export interface PeerNodeOptions {
    * Default: 1.
    */
   readonly speed?: number;
+  /** Default: false. */
+  readonly requiresWitnessSupport?: boolean;
 }
 
 export interface LogLine {
@@ -114,6 +116,7 @@ export class PeerNode {
           this.#wake();
         },
       },
+      requiresWitnessSupport: () => options.requiresWitnessSupport === true,
       requests: { ...NO_REQUESTS, ...options.requests },
       ...accelerated(options.speed ?? 1),
       log,
