@@ -96,6 +96,7 @@ export {
 } from "./startup/database-repair.ts";
 export { DatabaseSet, databasesIn, removeSnapshotFiles, WITNESS_MARKER_DIRECTORY } from "./startup/database-set.ts";
 export {
+  changesAfter,
   type FindSurvivors,
   ForceNewClusterMarker,
   type ForceNewClusterPlan,
@@ -113,6 +114,7 @@ export {
   openMember,
   type Platform,
   type StartupSettings,
+  usableWitnessOf,
 } from "./startup/open-member.ts";
 export { AppliedState, CONF_STATE_KEY, confStateJson } from "./state-machine/applied-state.ts";
 export { corruptionMessage, MemberHalted } from "./state-machine/corruption-tracker.ts";

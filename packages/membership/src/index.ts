@@ -48,4 +48,4 @@ export {
   urlListProblem,
 } from "./urls.ts";
 export { VERSIONS } from "./versions.ts";
-export { mentionsWitness, type Witness } from "./witness.ts";
+export { decodeWitness, mentionsWitness, type Witness } from "./witness.ts";

@@ -74,5 +74,11 @@ export {
   term,
 } from "./types.ts";
 export { type WitnessOptions, WitnessProxy, type WitnessStatus } from "./witness/proxy.ts";
-export { newWitnessRecord, type WitnessIdentity, type WitnessRecord } from "./witness/record.ts";
+export {
+  hasAcknowledgedEntries,
+  isWellFormed,
+  newWitnessRecord,
+  type WitnessIdentity,
+  type WitnessRecord,
+} from "./witness/record.ts";
 export type { WitnessStorage } from "./witness/storage-client.ts";

@@ -83,7 +83,8 @@ export function goesOnWithout(memberId: bigint, { isSuperseded, hasLeader, membe
 
 /**
  * Returns the voters whose Raft logs the recovery has not inspected, if those voters form a quorum; otherwise null.
- * Such a quorum may have acknowledged writes that the recovered data lacks.
+ * Such a quorum may have acknowledged writes that the recovered data lacks. With a witness, fewer voters suffice
+ * (witness-loss.ts).
  */
 export function unseenQuorum(members: readonly Member[], seenIds: readonly bigint[]): Member[] | null {
   const voters = members.filter(({ isLearner }) => !isLearner);

@@ -12,7 +12,7 @@ import {
   createWal,
   type Platform,
 } from "@quorate/member";
-import { encodeMember, idText, type Member } from "@quorate/membership";
+import { decodeWitness, encodeMember, idText, type Member } from "@quorate/membership";
 import { Backend, type Storage, type StoragePlatform, type Table, type TableChange } from "@quorate/mvcc";
 import { type Log, NO_BYTES, silentLog } from "@quorate/platform";
 import { EMPTY_CONF_STATE, index, type Term, term } from "@quorate/raft";
@@ -61,6 +61,7 @@ export async function buildMember(
     };
     writeFirstIdentity(memberDirectory, newIdentity(bootstrap, history), platform.disk);
     if (bumpRevision > 0) await raiseRevision(storage, revision, bumpRevision, platform.log);
+    warnOfWitness(storage, platform.log);
     await commitRows(storage, newClusterChanges(storage, bootstrap));
     const removals = [...new Set(removedIds)].map(
       (id): TableChange => ({ table: "members_removed", key: Buffer.from(idText(id)), value: Buffer.from("removed") }),
@@ -116,6 +117,21 @@ function latestRevisionOf(storage: Storage): number {
     else latest = found;
   }
   return latest;
+}
+
+/** A restore from a file cannot know whether the snapshot's cluster stays in use, so it leaves the witness's record. */
+function warnOfWitness(storage: Storage, log: Log): void {
+  storage.scan("members", (_key, value) => {
+    const witness = decodeWitness(Buffer.from(value).toString());
+    if (witness === null) return;
+    log.warn(
+      "the restored cluster has no witness, but a member of the snapshot's cluster can still lead with the old one",
+      {
+        location: witness.location,
+        advice: `unless that cluster stays in use, delete the record there whose name contains ${idText(witness.id)}; "quorate cluster witness LOCATION" adds a new witness`,
+      },
+    );
+  });
 }
 
 function newClusterChanges(storage: Storage, bootstrap: Bootstrap): TableChange[] {

@@ -6,7 +6,15 @@
  * newest acknowledged writes are among them. They may include a few writes that were never acknowledged.
  */
 import type { BackupSettings, LogEnd } from "@quorate/health";
-import { type AppliedState, Member, type MemberOptions, type MemberResources, type PeerNetwork } from "@quorate/member";
+import {
+  type AppliedState,
+  Member,
+  type MemberOptions,
+  type MemberResources,
+  type PeerNetwork,
+  usableWitnessOf,
+} from "@quorate/member";
+import type { Witness } from "@quorate/membership";
 import { assert } from "@quorate/platform";
 import { EMPTY_HARD_STATE } from "@quorate/raft";
 import { type CachedMemberList, cachedMemberListOf } from "../directory/member-list-cache.ts";
@@ -34,6 +42,8 @@ export interface CopyContents {
    * null. A recovery resets the Raft terms and indexes.
    */
   readonly foundedAs: string | null;
+  /** The witness that the cluster's members may be using, even if only the WAL has it. Default: none. */
+  readonly witness?: Witness | undefined;
   readonly lastEntry: LogEnd;
   readonly revision: number;
   /** The last revision that is known to be committed. Default: `revision`. */
@@ -69,6 +79,7 @@ export async function applyWholeLog(
   // Read the revision before the WAL is replayed, while the database contains only committed entries.
   const committedRevision = stopped.parts.state.store.revision;
   const committedAuthVersion = authVersionOf(stopped.parts.state.auth);
+  const witness = usableWitnessOf(stopped.parts, options.maxLearners) ?? undefined;
   const lastEntry = await commitAll(stopped);
   const { parts, locks } = await open();
   try {
@@ -89,7 +100,7 @@ export async function applyWholeLog(
     const known = { roster: cachedMemberListOf(member), isObservers: parts.isObserver, ...knownOf(state) };
     await settled((done) => state.backend.storage.writeSnapshot(snapshotPath, done));
     await settled((done) => member.stop(done));
-    return { snapshotPath, lastEntry, committedRevision, ...known, committedAuthVersion };
+    return { snapshotPath, lastEntry, committedRevision, ...known, committedAuthVersion, witness };
   } finally {
     for (const lock of locks) lock.release();
   }
@@ -117,6 +128,7 @@ export function knownOf(
   const memberIds = [...membership.members().map(({ id }) => id), ...membership.removedIds()];
   return {
     memberIds,
+    witness: membership.witness ?? undefined,
     foundedAs: storedLineage(state)?.clusterId ?? null,
     revision: store.revision,
     committedAuthVersion: authVersionOf(state.auth),

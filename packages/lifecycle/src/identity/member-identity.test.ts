@@ -25,6 +25,7 @@ function forcing(otherUrls: readonly string[]): ForceNewClusterPlan {
     own: member(1, OWN_URL),
     others,
     lastEntry: { term: 2, index: 9 },
+    witness: null,
     uncommittedCount: 1,
     state,
   };

@@ -9,12 +9,13 @@ import {
   RangeRequest,
   RangeResponse,
 } from "@quorate/api/messages";
+import { encodeChange } from "@quorate/membership";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { decodeConfChange, term } from "@quorate/raft";
+import { decodeConfChange, Entry, EntryType, encodeConfChange, index, term } from "@quorate/raft";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import type { SimulatedMachine } from "../testing/simulated-machine.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
-import { forcedEntries, type Survivor } from "./force-new-cluster.ts";
+import { forcedEntries, type Survivor, usableWitness } from "./force-new-cluster.ts";
 
 const PUT = "/etcdserverpb.KV/Put";
 const RANGE = "/etcdserverpb.KV/Range";
@@ -210,4 +211,20 @@ test("a forced member continues without the witness of its cluster", async () =>
   await startAlone(machine);
   const { state, consensus } = machine.member;
   assert.deepEqual([state.membership.witness, state.confState.voters, consensus.isLeader], [null, [machine.id], true]);
+});
+
+test("a witness counts from the entry that adds it until its removal is known to be committed", async () => {
+  const { state } = (await SimulatedCluster.serving(2)).leader.member;
+  const witness = { id: 9n, location: "/share", voterCount: 2, sequence: 0 };
+  const flushed = state.backend.flushedIndex;
+  const entries = [encodeChange({ kind: "addWitness", witness }), encodeChange({ kind: "remove", id: 9n })].map(
+    (change, at) =>
+      new Entry(EntryType.ConfChange, term(2), index(flushed + 1 + at), encodeConfChange({ id: 0n, ...change })),
+  );
+  const found = (count: number, committedCount: number) =>
+    usableWitness(state, entries.slice(0, count), flushed + committedCount, 1);
+  assert.deepEqual(
+    [found(0, 0), found(1, 0), found(2, 0), found(2, 1), found(2, 2)],
+    [null, witness, witness, witness, null],
+  );
 });

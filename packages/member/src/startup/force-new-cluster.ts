@@ -20,6 +20,7 @@ import {
   type Member,
   type Membership,
   type MembershipChange,
+  type Witness,
 } from "@quorate/membership";
 import { type Disk, type Log, throwIfBroken } from "@quorate/platform";
 import {
@@ -63,11 +64,13 @@ export interface ForceNewClusterPlan {
   readonly own: Member | undefined;
   /** The members that will be removed. */
   readonly others: readonly Member[];
+  /** The witness that the removed members could still use; null if there is none. */
+  readonly witness: Witness | null;
   readonly lastEntry: { readonly term: number; readonly index: number };
   /** The number of entries at the end of the Raft log that are not known to be committed. */
   readonly uncommittedCount: number;
-  /** The applied state stored in the database. Valid only until the callback returns. */
-  readonly state: Pick<AppliedState, "auth">;
+  /** The applied state stored in the database. Valid only until the callback has finished. */
+  readonly state: Pick<AppliedState, "auth" | "membership">;
 }
 
 interface ForcedStart {
@@ -113,7 +116,7 @@ interface ForceOptions {
   readonly maxLearners: number;
   readonly marker: ForceNewClusterMarker;
   readonly findSurvivors: FindSurvivors;
-  readonly onForcing?: ((plan: ForceNewClusterPlan) => void) | undefined;
+  readonly onForcing?: ((plan: ForceNewClusterPlan) => void | Promise<void>) | undefined;
   readonly log: Log;
 }
 
@@ -152,11 +155,12 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
   const saved = replay.hardState ?? EMPTY_HARD_STATE;
   const at: Term = term(Math.max(saved.term, state.backend.flushedTerm));
   const { flushedIndex, flushedTerm } = state.backend;
-  options.onForcing?.({
+  await options.onForcing?.({
     clusterId: state.membership.clusterId,
     memberId,
     own: members.find(({ id }) => id === memberId),
     others,
+    witness: usableWitness(state, replay.entries, saved.commit, options.maxLearners),
     lastEntry: { term: replay.entries.at(-1)?.term ?? flushedTerm, index: replay.lastIndex },
     uncommittedCount: replay.lastIndex - Math.max(saved.commit, flushedIndex),
     state,
@@ -199,6 +203,25 @@ async function rejectIfPeersRun(others: readonly Member[], options: ForceOptions
       `${own}). Start it without the flag. If the quorum is permanently lost, "quorate cluster rescue" recovers from the newest data; ` +
       "or stop the remaining members, and use the flag on the one with the highest revision",
   );
+}
+
+/**
+ * Returns the witness that other members may be using, according to a stopped member's database and Raft log. A witness
+ * counts from the entry that adds it until its removal is known to be committed, because the others may lack that removal.
+ */
+export function usableWitness(
+  { backend, membership }: Pick<AppliedState, "backend" | "membership">,
+  entries: readonly Entry[],
+  commitIndex: number,
+  maxLearners: number,
+): Witness | null {
+  const changes = changesAfter(backend.flushedIndex, entries);
+  const committedCount = changes.length - changesAfter(Math.max(commitIndex, backend.flushedIndex), entries).length;
+  for (let count = changes.length; count >= committedCount; count--) {
+    const { witness } = membership.after(changes.slice(0, count), maxLearners);
+    if (witness !== null) return witness;
+  }
+  return null;
 }
 
 /** Returns the membership changes among the entries after `appliedIndex`. */

@@ -13,7 +13,7 @@
  * - a WAL that belongs to a different member than the database is rejected, and nothing on disk is changed;
  * - the saved key index is only a cache: the member still opens if that file is missing or corrupt.
  */
-import { type Member as ClusterMember, idText, tooOldMessage, VERSIONS } from "@quorate/membership";
+import { type Member as ClusterMember, idText, tooOldMessage, VERSIONS, type Witness } from "@quorate/membership";
 import { Backend, type Storage } from "@quorate/mvcc";
 import type { Clock, Disk, Log, Random, Timers } from "@quorate/platform";
 import { type Entry, type HardState, index, type RaftConfig, RawNode, type Term } from "@quorate/raft";
@@ -32,6 +32,7 @@ import {
   ForceNewClusterMarker,
   type ForceNewClusterPlan,
   forceNewCluster,
+  usableWitness,
 } from "./force-new-cluster.ts";
 import { isOwnedBy, MemberIdFile } from "./member-id-file.ts";
 
@@ -130,7 +131,7 @@ export interface OpenOptions {
   /** Probes for other members that are still running. Called before `forceNewCluster` removes the other members. */
   readonly findSurvivors: FindSurvivors;
   /** Called when `forceNewCluster` has passed its checks, before it changes the WAL. */
-  readonly onForcing?: ((plan: ForceNewClusterPlan) => void) | undefined;
+  readonly onForcing?: ((plan: ForceNewClusterPlan) => void | Promise<void>) | undefined;
 }
 
 const MESSAGE_BYTES_MAX = 1024 * 1024;
@@ -354,9 +355,18 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
  * applied.
  */
 export function membersAtLogEnd({ state, logStorage }: MemberResources, maxLearners: number): ClusterMember[] {
-  const [first, end] = [logStorage.firstIndex(), index(logStorage.lastIndex() + 1)];
-  const entries = first < end ? logStorage.entries(first, end, Number.MAX_SAFE_INTEGER)! : [];
+  const entries = entriesOf(logStorage);
   return state.membership.after(changesAfter(state.backend.flushedIndex, entries), maxLearners).members();
+}
+
+/** Returns the {@link usableWitness} of a member that has not started. */
+export function usableWitnessOf({ state, logStorage }: MemberResources, maxLearners: number): Witness | null {
+  return usableWitness(state, entriesOf(logStorage), logStorage.initialState().hardState?.commit ?? 0, maxLearners);
+}
+
+function entriesOf(logStorage: RaftLogStorage): Entry[] {
+  const [first, end] = [logStorage.firstIndex(), index(logStorage.lastIndex() + 1)];
+  return first < end ? logStorage.entries(first, end, Number.MAX_SAFE_INTEGER)! : [];
 }
 
 /** Throws {@link DataDirectoryError} if the WAL with this metadata does not belong to the database's `owner`. */

@@ -28,6 +28,7 @@ import { assert, formatDuration, Intervals, type Log, throwIfBroken } from "@quo
 import { NO_NODE } from "@quorate/raft";
 import { type Backup, isEncryptedName } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
+import { locationOf } from "../data-directory/directory-location.ts";
 import type { PeerClient, ReportOutcome } from "../peers/peer-client.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
 import { freeMemory } from "../system/free-memory.ts";
@@ -35,7 +36,7 @@ import { openUnlinked } from "../system/unlinked-file.ts";
 import { type AttemptResult, attemptBackup, SHORT_TIMEOUT_MS } from "./backup-attempt.ts";
 import { isRecorded, type Review, review } from "./backup-ownership.ts";
 import { carriedCaOf } from "./carried-ca.ts";
-import { Ledger, locationOf } from "./ledger.ts";
+import { Ledger } from "./ledger.ts";
 import {
   attemptBytes,
   killCountAt,

@@ -6,8 +6,9 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { type Backup, backupOf } from "../config/backup-names.ts";
 import { parseRetention } from "../config/backups.ts";
+import { type Location, locationOf } from "../data-directory/directory-location.ts";
 import { type Review, review } from "./backup-ownership.ts";
-import { Ledger, type LedgerOptions, type Location, locationOf } from "./ledger.ts";
+import { Ledger, type LedgerOptions } from "./ledger.ts";
 
 const HOUR_MS = 3_600_000;
 const START_MS = Date.UTC(2026, 0, 1);

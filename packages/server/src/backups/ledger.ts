@@ -13,29 +13,16 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { readFileSync, realpathSync, statSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { rename, writeFile } from "node:fs/promises";
-import { hostname } from "node:os";
 import { join } from "node:path";
 import type { BackupSeries } from "@quorate/health";
 import { assert } from "@quorate/platform";
 import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
+import type { Location } from "../data-directory/directory-location.ts";
 import { syncDirectory } from "../system/directory-sync.ts";
 import { merged, type Policy, recordsIn, seriesToContinue } from "./backup-ownership.ts";
-
-/**
- * Identifies the directory and the machine in which the `backup-ledger` file is stored, so that a copy of the file can
- * be detected. The strings are only compared for equality.
- */
-export interface Location {
-  /** The inode and birth time of `member/`, which change when the files are copied or replaced. */
-  readonly directory: string;
-  /** The kernel's boot ID and the device number, or "" on systems without a boot ID. */
-  readonly mount: string;
-  /** The host name, the machine ID and the directory's path. */
-  readonly machine: string;
-}
 
 export interface StoredLedger {
   /** The cluster ID, in hexadecimal. */
@@ -142,30 +129,6 @@ export function readLedger(dataDirectory: string): StoredLedger | null {
     return typeof clusterId === "string" ? { clusterId, location: location ?? {}, records: recordsIn(records) } : null;
   } catch {
     return null;
-  }
-}
-
-/**
- * Returns the properties that identify where a data directory is stored, such as its inode, boot ID and host name.
- * Throws a file system error if the directory has no `member/`.
- */
-export function locationOf(dataDirectory: string): Location {
-  const path = realpathSync(join(dataDirectory, "member"));
-  const { dev, ino, birthtimeNs, ctimeNs } = statSync(path, { bigint: true });
-  const bootId = textOf("/proc/sys/kernel/random/boot_id");
-  return {
-    // Without the statx system call, Node reports the ctime as the birth time.
-    directory: `${ino} ${birthtimeNs === ctimeNs ? 0 : birthtimeNs}`,
-    mount: bootId === "" ? "" : `${bootId} ${dev}`,
-    machine: [hostname(), textOf("/etc/machine-id"), path].join(" "),
-  };
-}
-
-function textOf(path: string): string {
-  try {
-    return readFileSync(path, "utf8").trim();
-  } catch {
-    return "";
   }
 }
 

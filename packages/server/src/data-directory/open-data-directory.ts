@@ -77,6 +77,7 @@ export function snapshotDirectoryOf(config: Config): string {
  * - `findSurvivors` looks for other members that still run, before --force-new-cluster removes them. The default finds
  *   none, and is for tools that never use that flag.
  * - `onConverting` receives the progress of converting an earlier release's database.
+ * - `fenceWitness` runs before --force-new-cluster changes the WAL. The default does nothing.
  *
  * Rejects with {@link DataDirectoryError}, DirectoryLockError, BootstrapError, or a WAL or database error, after
  * releasing all locks.
@@ -87,6 +88,7 @@ export async function openDataDirectory(
   discover: (stored: WalIdentity | null) => Promise<Bootstrap>,
   findSurvivors: FindSurvivors = () => Promise.resolve([]),
   onConverting: (text: string) => void = () => {},
+  fenceWitness: (forcing: ForceNewClusterPlan) => Promise<void> = () => Promise.resolve(),
 ): Promise<OpenedMember> {
   const memberDirectory = `${config.dataDirectory}/member`;
   rejectEtcdData(config, platform.disk);
@@ -124,9 +126,10 @@ export async function openDataDirectory(
     await databases.convert(onConverting);
     const storages = databases.open();
     const options = { settings: config, storages, databases, memberDirectory, platform, created, findSurvivors };
-    const onForcing = (forcing: ForceNewClusterPlan): void => {
+    const onForcing = (forcing: ForceNewClusterPlan): Promise<void> => {
       recordForcedStart(forcing, config.advertisePeerUrls, config.dataDirectory, platform);
       if (config.builtInCa !== null) warnOfMissedRevocations(forcing, platform.log);
+      return fenceWitness(forcing);
     };
     return { parts: await openMember({ ...options, identify: discover, onForcing }), locks };
   } catch (error) {

@@ -14,7 +14,7 @@ import { writeEtcdLog, writeSnapFile } from "@quorate/etcd-wal";
 import { exportObstacle, inspect } from "@quorate/lifecycle";
 import { closeDatabase } from "@quorate/lifecycle/disaster-recovery/database-steps";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
-import type { Platform, RaftLogStorage } from "@quorate/member";
+import { changesAfter, type Platform, type RaftLogStorage } from "@quorate/member";
 import { encodeV2Store } from "@quorate/membership";
 import type { SnapshotInfo } from "@quorate/mvcc";
 import { assert, type Disk, type Log } from "@quorate/platform";
@@ -102,7 +102,7 @@ export async function openForExport(
   });
   // Check again for marker files that forbid an export, because the member may have written one while this process
   // waited for the directory lock.
-  const marked = obstacle();
+  const marked = obstacle() ?? witnessObstacle(member, config);
   if (marked === null && !member.parts.isObserver) return member;
   await close(member);
   throw (
@@ -110,6 +110,23 @@ export async function openForExport(
     new RefusedError(
       `${from} is an observer's, and etcd has no observers: export a member's, or give etcd a snapshot by "quorate ctl snapshot save"`,
     )
+  );
+}
+
+/** etcd cannot decode a witness, whether in the database or in the entries that it would have to apply. */
+function witnessObstacle({ parts }: OpenedMember, { dataDirectory, maxLearners }: Config): RefusedError | null {
+  const { isObserver, logStorage, state } = parts;
+  if (isObserver) return null;
+  const applied = index(state.backend.flushedIndex);
+  const changes = changesAfter(applied, entriesBetween(logStorage, applied, logStorage.lastIndex()));
+  if (state.membership.after(changes, maxLearners).witness !== null) {
+    return new RefusedError(
+      `the cluster of ${dataDirectory} has a witness, which etcd does not support: start the member, run "quorate cluster witness --remove", and stop it again`,
+    );
+  }
+  if (state.membership.witness === null && !changes.some((change) => "witness" in change)) return null;
+  return new RefusedError(
+    `the database in ${dataDirectory} has not applied the removal of the witness yet: start the member, and stop it when it is ready`,
   );
 }
 

@@ -23,6 +23,7 @@ import {
   corruptionMessage,
   type FetchHash,
   type FindSurvivors,
+  type ForceNewClusterPlan,
   Member,
   membersAtLogEnd,
   type Platform,
@@ -205,10 +206,16 @@ export async function openServer(
       const deps = { probes: peerProbesOf(client, timers), timers, ownUrls: config.advertisePeerUrls, callers };
       return findSurvivors(others, membership.clusterId, deps);
     };
-    const directory = await openDataDirectory(config, platform, discoverOthers, askSurvivors, (text) => {
+    const fenceWitness = async (forcing: ForceNewClusterPlan): Promise<void> => {
+      if (forcing.witness === null) return;
+      const { fenceWitnessOfForcedStart } = await import("../recovery/old-witness.ts");
+      await fenceWitnessOfForcedStart(forcing.witness, forcing, config, { ...platform, log: log.for("recovery") });
+    };
+    const converting = (text: string): void => {
       listeners.openToEarlyProbes();
       hooks.converting?.(text);
-    });
+    };
+    const directory = await openDataDirectory(config, platform, discoverOthers, askSurvivors, converting, fenceWitness);
     locks = directory.locks;
     observerController?.adopt(directory.parts);
     if (!directory.parts.isObserver) config = await bind(true);

@@ -14,6 +14,7 @@ import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescu
 import type { Member } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { type Intervals, type Log, throwIfBroken } from "@quorate/platform";
+import { fingerprintOf } from "../data-directory/directory-location.ts";
 import { writeCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { stagedIn, withdraw } from "../data-directory/staging-and-quarantine.ts";
 import { type PeerClient, supersessionIn } from "../peers/peer-client.ts";
@@ -82,11 +83,13 @@ export class RecoveryMonitor {
 
   saveMemberList(): void {
     const { member, dataDirectory, log } = this.#options;
-    const encoded = encodeCachedMemberList(cachedMemberListOf(member));
+    const list = cachedMemberListOf(member);
+    const encoded = encodeCachedMemberList(list);
     if (encoded === this.#writtenMemberList) return;
     this.#writtenMemberList = encoded;
     try {
-      writeCachedMemberList(dataDirectory, encoded);
+      const witness = list.witness && { ...list.witness, usedFrom: fingerprintOf(dataDirectory) };
+      writeCachedMemberList(dataDirectory, witness ? encodeCachedMemberList({ ...list, witness }) : encoded);
     } catch (error) {
       throwIfBroken(error);
       log.warn("cannot write the cached member list", { error });

@@ -70,10 +70,11 @@ import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { BackupCa } from "./backup-ca.ts";
 import { chownedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyParents } from "./file-ownership.ts";
 import { clientOf } from "./member-rejoin.ts";
+import { OldWitnessAccess } from "./old-witness.ts";
 import { type CollectedRegistry, collectRegistry, hasIssuingKey, keepRegistry } from "./registry-recovery.ts";
 
 export { requestSwitch, switchOutcomeIn, withdrawSwitch } from "./cluster-switch.ts";
-export type { CachedMemberList, Copy, Loss, RunningPeer, SalvagedCopy };
+export type { CachedMemberList, Copy, Loss, OldWitnessAccess, RunningPeer, SalvagedCopy };
 export { isRunningIn, readCachedMemberList };
 
 export interface RecoveryTargetOptions {
@@ -272,6 +273,18 @@ export class RecoveryTarget {
     const walDirectory = this.freePath();
     makeDurably(walDirectory, this.#platform);
     return filesOf({ dataDirectory: path, walDirectory });
+  }
+
+  /**
+   * Returns the access to the witness of the `old` cluster, or null if it has none. `newest` is the most recent data of
+   * that cluster, if any was read.
+   */
+  witnessOf(old: CachedMemberList | null, newest: Copy | null): OldWitnessAccess | null {
+    const found = newest?.witness ?? old?.witness;
+    if (old === null || found === undefined) return null;
+    const sequence = newest?.witness?.sequence ?? 0;
+    const witness = { clusterId: old.clusterId, witnessId: found.id, location: found.location, sequence };
+    return new OldWitnessAccess(witness, this.config.dataDirectory, this.#platform);
   }
 
   /** Probes all members, including the local one, and resolves with those that are running. */

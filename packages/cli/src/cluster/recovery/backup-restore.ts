@@ -36,9 +36,11 @@ export async function restore(context: RecoveryContext, [given]: readonly string
   const latest = Math.max(known?.revision ?? 0, ...running.map(({ report }) => report?.revision ?? 0));
   if (latest > copy.revision)
     printLine(`The cluster has reached revision ${latest}. All writes after the backup are discarded.`);
+  // The backup's own witness is not used, because the backup may come from another cluster.
+  const witness = recoveryTarget.witnessOf(old, own);
   // Check again after the confirmation, because another restore may have finished while the operator was reading the
   // plan.
-  await recreateCluster(context, recreation, () => rejectSecondRecovery(recoveryTarget, old));
+  await recreateCluster(context, recreation, witness, () => rejectSecondRecovery(recoveryTarget, old));
 }
 
 async function readBackup({ recoveryTarget, values, local }: RecoveryContext, given: string): Promise<Copy> {

@@ -8,7 +8,14 @@ import { backupFlags, backupSettingsOf, placeOf, quorumText } from "@quorate/hea
 import { firstRevision, isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
 import type { Member } from "@quorate/membership";
 import { hasDeletedKeys } from "@quorate/server/local-ca";
-import type { CachedMemberList, Copy, NewClusterPlan, RecoveryTarget, RunningPeer } from "@quorate/server/recovery";
+import type {
+  CachedMemberList,
+  Copy,
+  NewClusterPlan,
+  OldWitnessAccess,
+  RecoveryTarget,
+  RunningPeer,
+} from "@quorate/server/recovery";
 import { CommandFailure, confirmPlan, printLine, sleep, stepsText } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import type { ControlClient } from "../local/control-api.ts";
@@ -16,6 +23,7 @@ import { textOf } from "../option-parser.ts";
 import { directoryFlag, ownCommand, shellQuote } from "../suggested-commands.ts";
 import type { RecoveryContext } from "./recovery-context.ts";
 import { memberName, NO_REPORT_ADVICE } from "./source-selection.ts";
+import { planWitness } from "./witness-recovery.ts";
 
 const SERVING_WITHIN_MS = 10 * 60_000;
 const POLL_INTERVAL_MS = 200;
@@ -106,11 +114,13 @@ export function planRecreation(
 
 /**
  * Prints the plan, asks for confirmation, and creates the new cluster. `finalCheck` runs after the new cluster's data
- * has been written but before it takes effect. It may abort the recovery by rejecting.
+ * has been written but before it takes effect. It may abort the recovery by rejecting. `witness` is that of the old
+ * cluster, or null.
  */
 export async function recreateCluster(
   context: RecoveryContext,
   recreation: NewClusterPlan,
+  witness: OldWitnessAccess | null,
   finalCheck: () => Promise<void>,
 ): Promise<void> {
   const { recoveryTarget, values, isRunning, local } = context;
@@ -119,7 +129,9 @@ export async function recreateCluster(
   const left = old?.members.filter((each) => !taken.some(({ peerUrls }) => peerUrls[0] === each.peerUrls[0])) ?? [];
   const names = (members: readonly Pick<Member, "id" | "name">[]): string => members.map(memberName).join(", ");
   const voters = taken.map(() => ({ isLearner: false, isReachable: true }));
+  const witnessPlan = await planWitness(witness, recreation);
   const steps = [
+    ...(witnessPlan.step === null ? [] : [witnessPlan.step]),
     `begin a new cluster of ${names(taken)} with ${copy.path}: after this step ${quorumText(voters)}`,
     `raise the revision to ${revision} and compact what is before, so that old watches resync`,
     ...(recoveryTarget.hasMember || along.length > 0
@@ -140,6 +152,7 @@ export async function recreateCluster(
       'create a new CA: programs need new files from "cluster client", and this member is started without --join',
     );
   printLine(stepsText(steps));
+  if (witnessPlan.warning !== null) printLine(witnessPlan.warning);
   if (await recoveryTarget.mayMissRevocations(recreation)) {
     printLine(
       "Warning: most of the old voters cannot be read, so a revocation that only they had stored would be lost. " +
@@ -166,7 +179,7 @@ export async function recreateCluster(
     throw new CommandFailure(`${obstacle}. Nothing was changed here; see "${ownCommand()} cluster status"`);
   await finalCheck();
   const lostVoters = recoveryTarget.keepsCa(recreation) ? left.filter(({ isLearner }) => !isLearner) : [];
-  const created = await install(isRunning);
+  const created = await witnessPlan.fenceAndInstall(() => install(isRunning));
   if (lostVoters.length > 0) {
     printLine(
       `The CA key stays on the disk of ${names(lostVoters)}. Unless that rejoins or is destroyed, rotate the CA when the cluster runs:  ` +

@@ -5,13 +5,27 @@
  * - Read the copies of the data, and recover what is readable from corrupt copies.
  * - Check whether the cluster was already recovered, or can still reach a quorum.
  * - Check whether a running member has newer data.
+ * - Read the record of the cluster's witness, if it has one.
  * - Create the new cluster (cluster-recreation.ts).
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { compareLogEnds, hasMajority, quorumText } from "@quorate/health";
+import { compareLogEnds, hasMajority, quorumText, type VoterState } from "@quorate/health";
+import {
+  hasWitnessedWrites,
+  type WitnessReading,
+  wasUsedBetween,
+  witnessLossOf,
+} from "@quorate/lifecycle/disaster-recovery/witness-loss";
 import type { Member } from "@quorate/membership";
-import type { CachedMemberList, Copy, CorruptDirectory, RunningPeer, SalvagedCopy } from "@quorate/server/recovery";
+import type {
+  CachedMemberList,
+  Copy,
+  CorruptDirectory,
+  OldWitnessAccess,
+  RunningPeer,
+  SalvagedCopy,
+} from "@quorate/server/recovery";
 import { CommandFailure, printLine, sleep } from "../confirmation-prompt.ts";
 import { directoryFlag, ownCommand } from "../suggested-commands.ts";
 import { planRecreation, recreateCluster, rejectIfRemoved, rejectSecondRecovery } from "./cluster-recreation.ts";
@@ -24,6 +38,7 @@ import {
   ranked,
   rejectIfNewerMemberRuns,
 } from "./source-selection.ts";
+import { witnessLossText } from "./witness-recovery.ts";
 
 /**
  * How long to wait for members to report that they have no leader. They notice a quorum loss only after an election
@@ -100,31 +115,45 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
     }
   }
 
+  const witness = recoveryTarget.witnessOf(old, best);
+  const reading = (await witness?.read()) ?? null;
+  if (witness !== null && own !== null && !context.isRunning && canStart(running))
+    await rejectIfElectable(witness, reading!, { old: old!, own, best }, running);
+
   if (old !== null) printLine(`Now ${quorumText(seatsOf(old, running))}.`);
   printLine(`The copies, the best first:\n${order.map((copy) => `  ${copyText(copy)}`).join("\n")}`);
   const seenIds = [
     ...copies.flatMap(({ roster: cachedMembers }) => cachedMembers?.memberId ?? []),
     ...running.map(({ member }) => member.id),
   ];
+  const loss =
+    old &&
+    reading &&
+    witnessLossOf(reading, {
+      members: old.members,
+      removedIds: removedIdsOf(best),
+      seenIds,
+      lastEntry: best.lastEntry,
+    });
+  if (loss !== null) printLine(witnessLossText(loss, old!.members, best.revision));
   const missing =
     old === null
       ? null
-      : missingText(
-          old,
-          seenIds,
-          best,
-          salvaged.every(({ loss }) => loss === null),
-        );
+      : missingText(old, seenIds, best, loss === null && salvaged.every((copy) => copy.loss === null));
   if (missing !== null) printLine(missing);
   const newer = newerObserverText(running, best);
   if (newer !== null) printLine(newer);
-  await recreateCluster(context, recreation, async () => {
+  await recreateCluster(context, recreation, witness, async () => {
     // Check the running members again, because the operator may have taken a long time to confirm.
     const now = old === null ? [] : await recoveryTarget.findRunningMembers(old);
     if (old !== null && hasMajority(seatsOf(old, now)))
       throw new CommandFailure("most members run again, so nothing was changed");
     await rejectIfRemoved(recoveryTarget, old);
     rejectIfNewerMemberRuns(now, best);
+    if (witness !== null && wasUsedBetween(reading!, await witness.read()))
+      throw new CommandFailure(
+        "a member has led the cluster with the witness since the plan was made, so nothing was changed",
+      );
     // If the corruption destroyed the records of users and roles, root has been given a new password. Print it before
     // the new cluster is installed, so that a crash cannot leave a cluster with an unknown root password.
     if (chosen?.rootPassword) {
@@ -134,6 +163,40 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
       );
     }
   });
+}
+
+/**
+ * Rejects with {@link CommandFailure} if the stopped member here only needs to be started, because the witness would vote
+ * for it and complete its quorum.
+ */
+async function rejectIfElectable(
+  witness: OldWitnessAccess,
+  reading: WitnessReading,
+  { old, own, best }: { readonly old: CachedMemberList; readonly own: Copy; readonly best: Copy },
+  running: readonly RunningPeer[],
+): Promise<void> {
+  const member = old.members.find(({ id }) => id === old.memberId);
+  if (member === undefined || member.isLearner || compareLogEnds(own.lastEntry, best.lastEntry) < 0) return;
+  const seats = seatsOf(old, running).map((seat) => ({
+    ...seat,
+    isReachable: seat.isReachable || seat.id === member.id,
+    witness: WITNESS_USABLE,
+  }));
+  const data = { removedIds: removedIdsOf(own), seenIds: [member.id], lastEntry: own.lastEntry };
+  if (!hasMajority(seats) || !hasWitnessedWrites(reading, data)) return;
+  // A copy must not be started, because it would compete with its original for the witness.
+  if ((await witness.drillSign(member.peerUrls)) !== null)
+    return printLine(
+      `${memberName(member)} needs no rescue if its original data directory can be started: the witness would vote for it.`,
+    );
+  throw new CommandFailure(
+    "start the member here instead: the witness's record shows that it has every acknowledged write, so it can lead with the " +
+      "witness. If it cannot use the witness, run this command again while it runs",
+  );
+}
+
+function removedIdsOf({ memberIds, roster }: Copy): bigint[] {
+  return roster === null ? [] : memberIds.filter((id) => roster.members.every((member) => member.id !== id));
 }
 
 interface Copies {
@@ -211,7 +274,8 @@ async function hasLeaderStill(
       );
       return true;
     }
-    if ((isLed || hasMajority(memberStates)) && performance.now() < deadlineMs) continue;
+    const mayElect = hasMajority(memberStates) || running.some(mayGetWitnessVote);
+    if ((isLed || mayElect) && performance.now() < deadlineMs) continue;
     if (hasMajority(memberStates))
       throw new CommandFailure(
         `${quorumText(memberStates)}: "${ownCommand()} cluster status" tells what else is wrong`,
@@ -232,13 +296,14 @@ async function hasLeaderStill(
  */
 function rejectIfStartable(
   local: NonNullable<RecoveryContext["local"]>,
-  { members }: CachedMemberList,
+  { members, witness }: CachedMemberList,
   copies: readonly Copy[],
 ): void {
   const memberStates = members.map((each) => {
     const own = local.members.get(each.peerUrls[0]!)?.dataDirectory;
     return {
       ...each,
+      witness: witness && WITNESS_UNCHECKED,
       isReachable: copies.some(
         ({ path, roster: cachedMembers }) => resolve(path) === own && cachedMembers?.memberId === each.id,
       ),
@@ -255,9 +320,23 @@ function rejectIfStartable(
   );
 }
 
-function seatsOf(
-  { members }: CachedMemberList,
-  running: readonly RunningPeer[],
-): (Member & { readonly isReachable: boolean })[] {
-  return members.map((each) => ({ ...each, isReachable: running.some(({ member }) => member.id === each.id) }));
+const WITNESS_USABLE: VoterState["witness"] = { problem: null, isEngaged: false };
+const WITNESS_UNCHECKED: VoterState["witness"] = { problem: "unchecked", isEngaged: false };
+
+/**
+ * Returns the members as they count toward the quorum. The witness counts only while a leader has engaged it, because
+ * storage that members can read may still reject their votes.
+ */
+function seatsOf({ members, witness }: CachedMemberList, running: readonly RunningPeer[]): (Member & VoterState)[] {
+  return members.map((each) => {
+    const peer = running.find(({ member }) => member.id === each.id);
+    const view = peer?.report?.witness?.isEngaged ? peer.report.witness : witness && WITNESS_UNCHECKED;
+    return { ...each, isReachable: peer !== undefined, witness: view };
+  });
+}
+
+/** True if the member knows no reason why the witness would not vote for it. */
+function mayGetWitnessVote({ report }: RunningPeer): boolean {
+  const { problem, lacksWritesOf } = report?.witness ?? {};
+  return (problem === null || problem === "unchecked") && lacksWritesOf === undefined;
 }

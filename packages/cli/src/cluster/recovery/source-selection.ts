@@ -53,18 +53,20 @@ export const NO_REPORT_ADVICE: string =
  * write is acknowledged once a quorum has it, so it can be missing if the members whose Raft logs are unknown form a
  * quorum. `seenIds` are the members whose logs are known, from a copy of their data or because they are running.
  *
- * Returns null if enough logs are known but some data was unreadable (`isAllRead` is false). The report on the corrupt
- * directories has then already listed the losses.
+ * Returns null if enough logs are known but `isOtherwiseComplete` is false, because the report on corrupt directories or
+ * on the witness has already named a loss.
  */
 export function missingText(
-  { members }: CachedMemberList,
+  { members, witness }: CachedMemberList,
   seenIds: readonly bigint[],
   best: Copy,
-  isAllRead = true,
+  isOtherwiseComplete = true,
 ): string | null {
   const unseen = unseenQuorum(members, seenIds);
   if (unseen === null) {
-    if (!isAllRead) return null;
+    if (!isOtherwiseComplete) return null;
+    if (witness !== undefined)
+      return "The data has all that was committed with or without the witness, so no acknowledged write is missing, unless a copy is an old one.";
     return "Every majority includes a member whose data was read, so no acknowledged write is missing, unless a copy is an old one.";
   }
   return (

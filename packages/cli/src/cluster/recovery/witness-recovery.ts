@@ -1,0 +1,102 @@
+/**
+ * The part of `cluster rescue` and `cluster restore` that concerns the old cluster's witness: explaining which writes may
+ * be lost, and deleting its record. The decisions are made in packages/lifecycle.
+ */
+import type { WitnessLoss } from "@quorate/lifecycle/disaster-recovery/witness-loss";
+import { idText, type Member } from "@quorate/membership";
+import type { NewClusterPlan, OldWitnessAccess } from "@quorate/server/recovery";
+import { escapeForTerminal } from "../../ctl/terminal.ts";
+import { printLine } from "../confirmation-prompt.ts";
+import { ownCommand, shellQuote } from "../suggested-commands.ts";
+import { memberName } from "./source-selection.ts";
+
+const SPLIT_BRAIN = "An old member that returns could use it to run a second cluster (split brain).";
+const UNLESS_DRILL = "If the old cluster stays in use, leave it. Otherwise delete";
+
+/** Says what a rescue from data that ends at `revision` would lose. */
+export function witnessLossText(loss: WitnessLoss, members: readonly Member[], revision: number): string {
+  if (loss.kind === "unknown") {
+    const names = loss.unseen.map(memberName).join(" and ");
+    return printable(
+      `The loss is unknown: ${names} may have acknowledged writes with the witness after revision ${revision}, and the witness ` +
+        `cannot rule that out (${loss.problem}). Starting ${names} instead loses nothing.`,
+    );
+  }
+  const name = memberName(members.find(({ id }) => id === loss.leaderId) ?? { id: loss.leaderId, name: "" });
+  return printable(
+    `The witness records that ${name} continued without this data. A rescue loses whatever ${name} acknowledged after revision ` +
+      `${revision}; the amount is unknown. Starting ${name} instead loses nothing. If only its disk is left, give a copy of its data directory.`,
+  );
+}
+
+/** What a recovery does about the old cluster's witness. */
+export interface WitnessPlan {
+  /** The step of the printed plan; null if the record is kept. */
+  readonly step: string | null;
+  /** The warning that follows the printed plan; null if the record is to be deleted. */
+  readonly warning: string | null;
+  /** Carries out `step`, then runs `install`, which makes the recovery take effect. Rejects only if `install` does. */
+  fenceAndInstall<Result>(install: () => Promise<Result>): Promise<Result>;
+}
+
+/** `access` is null if the old cluster has no witness, or if that cluster is unknown. */
+export async function planWitness(
+  access: OldWitnessAccess | null,
+  { old, own, copy }: NewClusterPlan,
+): Promise<WitnessPlan> {
+  if (access === null) {
+    if (old !== null || copy.witness === undefined)
+      return { step: null, warning: null, fenceAndInstall: (install) => install() };
+    // A snapshot lacks the cluster ID, which is the other part of the record's name.
+    const { id, location } = copy.witness;
+    return keepingPlan(
+      "this machine has no member of the old cluster",
+      `the record in ${location} whose name contains ${idText(id)}`,
+    );
+  }
+  const { recordPath, witness } = access;
+  const drillSign = await access.drillSign(own.peerUrls);
+  if (drillSign !== null) return keepingPlan(drillSign, recordPath);
+  return {
+    step: printable(`delete the witness's record ${recordPath}, so that no old member can lead with it`),
+    warning: null,
+    async fenceAndInstall(install) {
+      const problem = await access.delete();
+      const warning = `Warning: the witness's record may still exist: ${problem}. ${SPLIT_BRAIN} Before one starts, delete ${recordPath}`;
+      printLine(problem === null ? "The witness's record is deleted." : printable(warning));
+      const location = printable(shellQuote(witness.location));
+      const result = await install().catch((error: Error) => {
+        printLine(
+          `If you keep the old cluster, start all its members, and replace the record:  ${ownCommand()} cluster witness ${location}`,
+        );
+        throw error;
+      });
+      printHowToAdd(location);
+      return result;
+    },
+  };
+}
+
+function keepingPlan(drillSign: string, record: string): WitnessPlan {
+  return {
+    step: null,
+    warning: printable(
+      `Warning: the witness's record is kept, because this may be a drill: ${drillSign}. ${SPLIT_BRAIN} ${UNLESS_DRILL} ${record}`,
+    ),
+    async fenceAndInstall(install) {
+      const result = await install();
+      printHowToAdd("LOCATION");
+      return result;
+    },
+  };
+}
+
+function printHowToAdd(location: string): void {
+  printLine(
+    `The new cluster has no witness. To add one when it has two or four voters:  ${ownCommand()} cluster witness ${location}`,
+  );
+}
+
+function printable(text: string): string {
+  return escapeForTerminal(Buffer.from(text));
+}

@@ -1,0 +1,44 @@
+/** Tells a data directory from a copy of it, by properties that copying the files does not preserve. */
+import { readFileSync, realpathSync, statSync } from "node:fs";
+import { hostname } from "node:os";
+import { join } from "node:path";
+
+/** Identifies a data directory and its machine. The strings are only compared for equality. */
+export interface Location {
+  /** The inode and birth time of `member/`, which change when the files are copied or replaced. */
+  readonly directory: string;
+  /** The kernel's boot ID and the device number, or "" on systems without a boot ID. */
+  readonly mount: string;
+  /** The host name, the machine ID and the directory's path. */
+  readonly machine: string;
+}
+
+/**
+ * Returns the properties that identify where a data directory is stored, such as its inode, boot ID and host name.
+ * Throws a file system error if the directory has no `member/`.
+ */
+export function locationOf(dataDirectory: string): Location {
+  const path = realpathSync(join(dataDirectory, "member"));
+  const { dev, ino, birthtimeNs, ctimeNs } = statSync(path, { bigint: true });
+  const bootId = textOf("/proc/sys/kernel/random/boot_id");
+  return {
+    // Without the statx system call, Node reports the ctime as the birth time.
+    directory: `${ino} ${birthtimeNs === ctimeNs ? 0 : birthtimeNs}`,
+    mount: bootId === "" ? "" : `${bootId} ${dev}`,
+    machine: [hostname(), textOf("/etc/machine-id"), path].join(" "),
+  };
+}
+
+/** Returns the parts of the location that survive a reboot, as one string. Throws like {@link locationOf}. */
+export function fingerprintOf(dataDirectory: string): string {
+  const { directory, machine } = locationOf(dataDirectory);
+  return `${directory} ${machine}`;
+}
+
+function textOf(path: string): string {
+  try {
+    return readFileSync(path, "utf8").trim();
+  } catch {
+    return "";
+  }
+}
