@@ -39,6 +39,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   "storage-restarts": "mvcc/src/store/store.test.ts",
   salvage: "member/src/salvage/readers.property.test.ts",
   "index-file": "member/src/state-machine/index-checkpoint.test.ts",
+  "witness-record": "server/src/witness/record-codec.test.ts",
   "owner-file": "member/src/startup/member-id-file.test.ts",
   roster: "server/src/data-directory/member-list-cache.test.ts",
   lmdb: "server/src/storage/legacy-format/conversion.test.ts",

@@ -85,12 +85,12 @@ export class S3Destination implements BackupDestination {
   }
 
   async list(): Promise<Backup[]> {
-    const objects = await this.#objects("quorate-");
+    const objects = await this.objects("quorate-");
     return objects.flatMap(({ name, sizeBytes }) => backupOf(name, sizeBytes) ?? []).sort(byTime);
   }
 
   async names(prefix: string): Promise<string[]> {
-    return (await this.#objects(prefix)).map(({ name }) => name);
+    return (await this.objects(prefix)).map(({ name }) => name);
   }
 
   async tail({ name, sizeBytes }: Backup, lengthBytes: number): Promise<Buffer | null> {
@@ -153,7 +153,7 @@ export class S3Destination implements BackupDestination {
   }
 
   /** Lists the objects whose names begin with `prefix`. */
-  async #objects(prefix: string): Promise<{ name: string; sizeBytes: number }[]> {
+  async objects(prefix: string): Promise<{ name: string; sizeBytes: number }[]> {
     const objects: { name: string; sizeBytes: number }[] = [];
     const wanted = { Bucket: this.#bucket, Prefix: this.#prefix + prefix, Delimiter: "/" };
     let ContinuationToken: string | undefined;

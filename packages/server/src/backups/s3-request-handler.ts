@@ -74,6 +74,10 @@ export class BucketRequests extends NodeHttpHandler {
         response.body = body.once("close", () => watch.end());
         return { response };
       }
+      // After MinIO has rejected a conditional write, it may respond to the connection's next request with an empty
+      // 200, without executing that request.
+      if (request.method === "PUT" && response.statusCode >= 400)
+        (response.body.req as http.ClientRequest).shouldKeepAlive = false;
       const document = await documentOf(this.#received(response.body, watch, idleTimeoutMs));
       // Trim, because the SDK detects an error in a 200 response only if the body ends exactly with </Error>.
       response.body = Readable.from([Buffer.from(document.trim())]);

@@ -44,6 +44,8 @@ export class FakeS3 {
   /** The injected faults by operation. Each runs instead of `call.serve()`. */
   readonly faults: Record<string, (call: S3Call) => unknown> = {};
   endpoint = "";
+  /** The x-amz-meta-* headers of each object. */
+  readonly #metadata = new Map<string, Record<string, string>>();
 
   /** Starts a server whose bucket is named "vault". */
   static async start(t: TestContext, tls?: ServerOptions): Promise<FakeS3> {
@@ -103,8 +105,7 @@ export class FakeS3 {
     }
     switch (operation) {
       case "PutObject":
-        this.objects.set(key, body);
-        return call.answer(200, "", etagOf(body));
+        return this.#put(call, body);
       case "CreateMultipartUpload": {
         const UploadId = `upload-${call.count}`;
         this.uploads.set(UploadId, []);
@@ -139,11 +140,25 @@ export class FakeS3 {
     }
   }
 
+  #put({ key, request: { headers }, answer, refuse }: S3Call, body: Buffer): Promise<void> {
+    const object = this.objects.get(key);
+    const { "if-match": ifMatch, "if-none-match": ifNoneMatch } = headers;
+    if (object === undefined) {
+      if (ifMatch !== undefined) return refuse(404, "NoSuchKey");
+    } else if (ifNoneMatch === "*" || (ifMatch !== undefined && ifMatch !== etagOf(object).etag)) {
+      return refuse(412, "PreconditionFailed");
+    }
+    const names = Object.keys(headers).filter((name) => name.startsWith("x-amz-meta-"));
+    this.#metadata.set(key, Object.fromEntries(names.map((name) => [name, String(headers[name])])));
+    this.objects.set(key, body);
+    return answer(200, "", etagOf(body));
+  }
+
   #get({ key, request, answer, refuse }: S3Call): Promise<void> {
     const object = this.objects.get(key);
     if (object === undefined) return refuse(404, "NoSuchKey");
     const first = Number(/^bytes=(\d+)-$/.exec(request.headers.range ?? "")?.[1] ?? 0);
-    if (first === 0) return answer(200, object, etagOf(object));
+    if (first === 0) return answer(200, object, { ...etagOf(object), ...this.#metadata.get(key) });
     const range = `bytes ${first}-${object.length - 1}/${object.length}`;
     return answer(206, object.subarray(first), { ...etagOf(object), "content-range": range });
   }

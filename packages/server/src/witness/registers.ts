@@ -11,7 +11,7 @@ export interface Registers {
   list(): Promise<string[]>;
   /** Rejects if the key exists. */
   create(key: string, value: string): Promise<void>;
-  /** Resolves with null if the key does not exist, and with "" if what is stored cannot be one value. */
+  /** Resolves with null if the key does not exist. A corrupt register yields a text that is no record. */
   read(key: string): Promise<string | null>;
   /** Resolves with false only if this call has changed nothing. */
   compareAndSwap(key: string, expected: string, next: string): Promise<boolean>;
