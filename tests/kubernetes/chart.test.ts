@@ -37,6 +37,16 @@ describe("the chart", { skip: without("helm") }, () => {
     assert.equal(podsOf(statefulSet("--set=replicas=1")), podsOf(statefulSet()));
   });
 
+  it("keeps the members on different nodes, unless another anti-affinity is given", () => {
+    assert.match(
+      statefulSet('--set-json=affinity={"nodeAffinity":{}}'),
+      /nodeAffinity: {}\s+podAntiAffinity:\s+preferred/,
+    );
+    assert.deepEqual(statefulSet('--set-json=affinity={"podAntiAffinity":{}}').match(/podAnti.*/g), [
+      "podAntiAffinity: {}",
+    ]);
+  });
+
   it("spreads the members over zones, unless other constraints are given", () => {
     assert.match(statefulSet(), /topologyKey: topology.kubernetes.io\/zone\s+whenUnsatisfiable: ScheduleAnyway/);
     const given = statefulSet('--set-json=topologySpreadConstraints=[{"topologyKey":"rack"}]');

@@ -43,7 +43,7 @@ resources:
   requests: { cpu: 250m, memory: 512Mi }
   limits: { memory: 2Gi }
 
-# If unset, members prefer nodes that have no other member.
+# Unless this has a podAntiAffinity, members prefer nodes that have no other member.
 affinity: {}
 # If unset, members are spread evenly over zones and nodes where that is possible.
 topologySpreadConstraints: []

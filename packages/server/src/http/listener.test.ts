@@ -491,9 +491,10 @@ async function serveBurst(slots: number): Promise<number> {
   });
   const responses = await Promise.all(
     Array.from({ length: 120 }, () => connect(listener.port, "127.0.0.1").end(HTTP1).toArray()),
-  );
-  clearInterval(busy);
-  listener.stop();
+  ).finally(() => {
+    clearInterval(busy);
+    listener.stop();
+  });
   assert.deepEqual([new Set(responses.map(String)), addresses], [new Set(["here"]), new Set(["127.0.0.1"])]);
   return turnCount;
 }
