@@ -19,6 +19,7 @@ import type { BackupController } from "../backups/backup-controller.ts";
 import type { Config } from "../config/config.ts";
 import { collectClusterReport, sharedReports } from "../diagnosis/cluster-report.ts";
 import { FindingLog } from "../diagnosis/finding-log.ts";
+import { PeerZones } from "../diagnosis/peer-zones.ts";
 import { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import { debugRoutesOf } from "../http/debug-routes.ts";
 import { Endpoints } from "../http/monitoring-endpoints.ts";
@@ -66,7 +67,9 @@ export interface Services {
 }
 
 export function servicesOf(deps: ServiceDeps): Services {
-  const { config, log, platform, member, client, metrics, backups, guard, tracing, hooks, ofProcess } = deps;
+  const { config, log, platform, member, client, metrics, backups, guard, tracing, hooks } = deps;
+  const zones = new PeerZones();
+  const ofProcess = (): ProcessReport => ({ ...deps.ofProcess(), ...zones.report });
   const { clock } = platform;
   const { clusterId } = member.state.membership;
   const counting: AdmissionOptions = { clientRequests: (type, version) => metrics.clientRequests(type, version) };
@@ -108,6 +111,7 @@ export function servicesOf(deps: ServiceDeps): Services {
     if (member.upstream !== null) return reports.selfReport();
     const report = await collectClusterReport(reports, REPORT_LIMIT_MS, clock);
     if (!member.isStopping) deps.unmerged.copyFrom(report);
+    zones.copyFrom(report);
     return report;
   };
   const findingLog = new FindingLog(collectReport, { ...platform, log: log.for("diagnosis") });
