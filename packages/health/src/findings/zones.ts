@@ -4,8 +4,8 @@ import { type Quorum, votesOf } from "../votes.ts";
 import { type Finding, finding } from "./finding.ts";
 
 /**
- * The witness, and a voter whose zone is unknown, are assumed to survive the loss of any zone. The
- * finding is a note, like that of an even number of voters: it describes a layout, which the operator may have chosen.
+ * The witness, and a voter whose zone is unknown, are assumed to survive the loss of any zone. The finding is a note,
+ * like that of an even number of voters: it describes a layout, which the operator may have chosen.
  */
 export function zoneFindings(members: readonly ReportedMember[], quorum: Quorum): Finding[] {
   if (quorum.voters < 2) return [];

@@ -70,13 +70,17 @@ async function ask(
   limitMs: number,
   clock: Clock,
 ): Promise<ReportedMember> {
+  if (member.id === sources.member.id)
+    return reportedMemberOf(member, { kind: "reported", report: sources.selfReport() }, null);
+  const askedMs = clock.monotonicMs();
+  const outcome = await sources.askReport(member, limitMs);
+  return reportedMemberOf(member, outcome, clock.monotonicMs() - askedMs);
+}
+
+export function reportedMemberOf(member: Member, outcome: ReportOutcome, roundTripMs: number | null): ReportedMember {
   const { id, name, isLearner, peerUrls, clientUrls } = member;
   const known = { id: idText(id), name, isLearner, peerUrls, clientUrls };
   const nothing = { report: null, etcdVersion: null, roundTripMs: null, problem: null };
-  if (id === sources.member.id) return { ...known, ...nothing, kind: "reported", report: sources.selfReport() };
-  const askedMs = clock.monotonicMs();
-  const outcome = await sources.askReport(member, limitMs);
-  const roundTripMs = clock.monotonicMs() - askedMs;
   switch (outcome.kind) {
     case "reported":
       return { ...known, ...nothing, kind: "reported", report: outcome.report, roundTripMs };

@@ -69,11 +69,12 @@ import { writePrivateFile } from "../system/private-file.ts";
 import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { BackupCa } from "./backup-ca.ts";
 import { chownedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyParents } from "./file-ownership.ts";
-import { clientOf } from "./member-rejoin.ts";
 import { OldWitnessAccess } from "./old-witness.ts";
+import { commandClientOf, type PeerTlsFiles } from "./peer-port-client.ts";
 import { type CollectedRegistry, collectRegistry, hasIssuingKey, keepRegistry } from "./registry-recovery.ts";
 
 export { requestSwitch, switchOutcomeIn, withdrawSwitch } from "./cluster-switch.ts";
+export { reportsAtPeerPorts } from "./peer-port-client.ts";
 export type { CachedMemberList, Copy, Loss, OldWitnessAccess, RunningPeer, SalvagedCopy };
 export { isRunningIn, readCachedMemberList };
 
@@ -87,7 +88,7 @@ export interface RecoveryTargetOptions {
    * The certificate files with which this command authenticates to https peer URLs. Null uses the certificates in the
    * data directory.
    */
-  readonly tls: { readonly caFile: string; readonly certFile: string; readonly keyFile: string } | null;
+  readonly tls: PeerTlsFiles | null;
   /** The paths of age identity files, which decrypt encrypted backups. Default: none. */
   readonly identityFiles?: readonly string[];
 }
@@ -185,15 +186,7 @@ export class RecoveryTarget {
     this.#work = `${this.#scratch}/work/${randomUUID()}`;
     this.#owner = ownerFor(directory);
     this.#isNew = !existsSync(directory);
-    const files = tls ?? ownCertificates(directory);
-    const peerTls = {
-      "peer-trusted-ca-file": files?.caFile,
-      "peer-cert-file": files?.certFile,
-      "peer-key-file": files?.keyFile,
-    };
-    const shown = Object.entries(peerTls).filter((each): each is [string, string] => each[1] !== undefined);
-    const listening: [string, string][] = files === null ? [] : [["listen-peer-urls", "https://localhost:2380"]];
-    this.#client = clientOf(configOf(new Map([...shown, ...listening]), true), this.#platform);
+    this.#client = commandClientOf(tls ?? ownCertificates(directory), this.#platform);
   }
 
   get hasMember(): boolean {

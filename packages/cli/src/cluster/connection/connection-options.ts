@@ -243,7 +243,7 @@ export function trustedCaOf(values: OptionValues): string | null {
  * Returns the TLS files that the user has named. If there are none, falls back to the certificates of a member on this
  * machine that was started with --address or --join.
  */
-function tlsFilesOf(values: OptionValues): Record<"caFile" | "certFile" | "keyFile", string | null> {
+export function tlsFilesOf(values: OptionValues): Record<"caFile" | "certFile" | "keyFile", string | null> {
   const file = (name: string): string | null => setting(values, name) ?? null;
   const given = { caFile: file("cacert"), certFile: file("cert"), keyFile: file("key") };
   if (given.caFile !== null || given.certFile !== null) return given;

@@ -18,7 +18,7 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { hasMajority, quorumText } from "@quorate/health";
+import { hasMajority, PRESUMED_WITNESS, quorumText } from "@quorate/health";
 import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
 import type { ListedMember } from "@quorate/local-cluster/member-probes";
 import { directoryFlag, ownCommand } from "../suggested-commands.ts";
@@ -135,12 +135,13 @@ function makeDirectory(directory: string): void {
 
 /**
  * Throws {@link ClusterConfigError} if the flags contradict the existing cluster, or if the members that still have
- * their data are not a quorum.
+ * their data are not a quorum, even with the vote of a witness.
  */
 export function checkAgainst(
   config: ClusterConfig,
   directory: string,
   asked: { readonly memberCount: number | undefined; readonly basePort: number | undefined },
+  hasWitness = false,
 ): void {
   const count = config.members.length;
   const instead = "leave the flag out, or choose another --data-dir";
@@ -162,6 +163,7 @@ export function checkAgainst(
     ...each,
     isLearner: each.isLearner === true,
     isReachable: hasData(directory, each),
+    witness: hasWitness ? PRESUMED_WITNESS : undefined,
   }));
   if (hasMajority(memberStates)) return;
   const lost = memberStates.filter(({ isReachable }) => !isReachable).map(({ name }) => name);

@@ -20,12 +20,15 @@
  * interrupt those commands at any point.
  */
 
+import { setTimeout as delay } from "node:timers/promises";
+import { countVotes, PRESUMED_WITNESS } from "@quorate/health";
 import { PER_MEMBER_FLAGS } from "@quorate/local-cluster/member-flags";
 import { isServing, type ListedMember, membersAt } from "@quorate/local-cluster/member-probes";
 import { type MemberExit, MemberProcess, STOP_TIMEOUT_MS } from "@quorate/local-cluster/member-process";
 import { Backoff, throwIfBroken } from "@quorate/platform";
 import { ignoresHangup } from "../../launcher-environment.ts";
 import { shownDirectory as shown } from "../suggested-commands.ts";
+import { listWithWitness } from "./cached-witness.ts";
 import {
   type ClusterConfig,
   clientUrl,
@@ -70,6 +73,8 @@ const HEALTH_EVERY_MS = 100;
  */
 const DESPITE_ALARMS = "?exclude=NOSPACE&exclude=CORRUPT";
 const STILL_WAITING_EVERY_MS = 10_000;
+/** How long `cluster start` waits for a member that needs the witness, which may never vote for it. */
+const WITNESS_VOTE_MS = 15_000;
 const RESTART_BACKOFF = new Backoff({ minMs: 1000, maxMs: 30_000 });
 /** The restart backoff is reset after a member has run for this long. */
 const BACKOFF_RESET_MS = 10_000;
@@ -318,10 +323,19 @@ export class ClusterSupervisor implements ControlHandler {
     if (this.#state !== "running") return { name, isDone: false, text: "cannot start: the cluster is stopping" };
     if (start === null && member.process.hasExited) return { name, isDone: false, text: this.#lostText(member) };
     if (start === null) return { name, isDone: true, text: `runs already, pid ${pid}` };
-    const { running, needed, all } = this.#counts();
+    const { running, needed, all, hasWitness } = this.#counts();
     if (running < needed) {
       const text = `is started, pid ${pid}, and waits for others: ${running} of ${all} run, ${needed} are needed`;
       return { name, isDone: false, text };
+    }
+    const needsWitness = hasWitness && running === needed;
+    if (needsWitness && (await Promise.race([start, delay(WITNESS_VOTE_MS, null, { ref: false })])) === null) {
+      const status = this.#options.commandFor("cluster status");
+      return {
+        name,
+        isDone: false,
+        text: `is started, pid ${pid}, and waits for the witness or another member: ${status}`,
+      };
     }
     if (await start) return { name, isDone: true, text: readyText(member) };
     return { name, isDone: false, text: "has exited again; the terminal of quorate cluster up shows why" };
@@ -526,20 +540,31 @@ export class ClusterSupervisor implements ControlHandler {
 
   /** Describes whether the running members still have a quorum, and how many more failures they tolerate. */
   #quorumText(): string {
-    const { running, needed, all } = this.#counts();
+    const { running, needed, all, hasWitness } = this.#counts();
     if (running < needed) {
       const missing = needed - running === 1 ? "one is" : `${needed - running} are`;
       return `${running} of ${all} run, ${needed} are needed: nothing can be written until ${missing} back`;
     }
     const spare = running - needed;
+    if (hasWitness)
+      return `${running} of ${all} run, the cluster keeps serving${spare === 0 ? " if the witness votes" : ""}`;
     const rest = spare === 0 ? "one more loss stops it" : `it survives ${spare} more`;
     return `${running} of ${all} run, the cluster keeps serving; ${rest}`;
   }
 
-  #counts(): { readonly running: number; readonly needed: number; readonly all: number } {
-    const voters = this.#members.filter((member) => !this.#isLearner(member));
-    const running = voters.filter((member) => !member.process.hasExited).length;
-    return { running, needed: Math.floor(voters.length / 2) + 1, all: voters.length };
+  /** `needed` presumes that a witness votes, which only the members can find out. */
+  #counts(): Readonly<Record<"running" | "needed" | "all", number> & { hasWitness: boolean }> {
+    // The files of a member that has exited may be out of date.
+    const configs = this.#members.flatMap(({ config, process }) => (process.hasExited ? [] : config));
+    const hasWitness = listWithWitness(this.#options.directory, configs) !== undefined;
+    const { reachable, needed, voters } = countVotes(
+      this.#members.map((member) => ({
+        isLearner: this.#isLearner(member),
+        isReachable: !member.process.hasExited,
+        witness: hasWitness ? PRESUMED_WITNESS : undefined,
+      })),
+    );
+    return { running: reachable, needed, all: voters, hasWitness };
   }
 
   #onSignal(signal: NodeJS.Signals): void {

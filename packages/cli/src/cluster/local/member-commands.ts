@@ -1,11 +1,12 @@
 /** `quorate cluster start`, `stop` and `add`, which manage the members of a running `quorate cluster up`. */
 
-import { hasMajority, quorumText } from "@quorate/health";
+import { hasMajority, quorumText, type VoterState, witnessViewOf } from "@quorate/health";
 import { membersAt } from "@quorate/local-cluster/member-probes";
 import { CONFIRMATION_OPTIONS, CommandFailure, confirmPlan, printLine } from "../confirmation-prompt.ts";
 import { CONNECTION_OPTIONS } from "../connection/connection-options.ts";
 import { type OptionTable, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT, directoryOf, ownCommand, shownDirectory } from "../suggested-commands.ts";
+import { listWithWitness } from "./cached-witness.ts";
 import { type ClusterConfig, peerUrl } from "./cluster-config.ts";
 import type { Outcome } from "./control-api.ts";
 import { localAddChange, noMember } from "./member-arguments.ts";
@@ -67,7 +68,8 @@ export async function stopCommand(args: readonly string[]): Promise<number> {
   rejectUnknownNames(names, config);
   const control = await requireSupervisor(directory);
   if (names.length > 0) {
-    const before = await probeMembers(config, await supervisorResponse(control.exitedMembers()));
+    const probed = await probeMembers(config, await supervisorResponse(control.exitedMembers()));
+    const before = await withWitnessViews(probed, directory, config);
     const after = before.map((each) => ({ ...each, isReachable: each.isReachable && !names.includes(each.name) }));
     const stops = hasMajority(after) ? "" : ": nothing can be written";
     printLine(`stop ${[...new Set(names)].join(", ")}: after this step ${quorumText(after)}${stops}`);
@@ -114,11 +116,9 @@ async function requireLocalCluster(directory: string): Promise<void> {
   }
 }
 
-interface MemberLiveness {
+interface MemberLiveness extends VoterState {
   /** The member's name in `cluster.json`; "" for a member that was added by hand. */
   readonly name: string;
-  readonly isLearner: boolean;
-  readonly isReachable: boolean;
 }
 
 /** Checks which members are reachable. Uses the peer ports, which need neither a password nor a quorum. */
@@ -134,6 +134,20 @@ async function probeMembers({ members }: ClusterConfig, ended: readonly string[]
       return { name: members[at]?.name ?? "", isLearner, isReachable: list !== null };
     }),
   );
+}
+
+async function withWitnessViews(
+  members: MemberLiveness[],
+  directory: string,
+  config: ClusterConfig,
+): Promise<MemberLiveness[]> {
+  const list = listWithWitness(directory, config.members);
+  if (list === undefined) return members;
+  const reported = await (await import("@quorate/server/recovery")).reportsAtPeerPorts(list, null);
+  return members.map((member) => {
+    const report = reported.find(({ name }) => name === member.name)?.report ?? null;
+    return { ...member, witness: witnessViewOf({ report }, reported) };
+  });
 }
 
 function rejectUnknownNames(names: readonly string[], config: ClusterConfig): void {

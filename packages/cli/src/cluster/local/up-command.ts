@@ -10,6 +10,7 @@ import { limitDebugger } from "@quorate/server/exposure";
 import { newDirectoryProblem } from "@quorate/server/unexpanded";
 import { type OptionTable, optionsText, readOptions, textOf, UsageError, wholeNumber } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT, directoryFlag, directoryOf, ownCommand, shownDirectory } from "../suggested-commands.ts";
+import { listWithWitness } from "./cached-witness.ts";
 import {
   type ClusterConfig,
   ClusterConfigError,
@@ -149,7 +150,7 @@ async function loadOrCreateConfig(
   const found = readClusterConfig(directory);
   if (found !== null) {
     await rejectIfRunning(directory);
-    checkAgainst(found, directory, { memberCount, basePort });
+    checkAgainst(found, directory, { memberCount, basePort }, listWithWitness(directory, found.members) !== undefined);
     const config = await observed(found);
     await rejectPortsInUse(
       config,

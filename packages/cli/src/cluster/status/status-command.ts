@@ -32,6 +32,7 @@ import { securityText } from "./security-listing.ts";
 import { type CollectedStatus, collectStatus, diagnoseStatus } from "./status-collector.ts";
 import type { StatusReport } from "./status-report.ts";
 import { printable, roleOf, tablesOf } from "./status-tables.ts";
+import { witnessFindingsAtPeerPorts } from "./status-via-peer-port.ts";
 import { type RenderedStatus, watchStatus } from "./watch-mode.ts";
 
 export const STATUS_OPTIONS: OptionTable = {
@@ -111,7 +112,11 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
     const areDown = addresses.every((each) => seen.unreachable.some(({ endpoint }) => endpoint === addressText(each)));
     const endpoints = others.map((each) => `${each.isTls ? "https" : "http"}://${addressText(each)}`).join();
     const formatter = commandFormatterFor(areDown && endpoints !== "" ? { ...values, endpoints } : values, local);
-    const diagnosis = diagnoseStatus(seen, Date.now(), trustedCaFindings(trustedCaOf(values), Date.now()));
+    const ofWitness = report === null ? await witnessFindingsAtPeerPorts(values, { addresses, areGiven }) : [];
+    const diagnosis = diagnoseStatus(seen, Date.now(), [
+      ...ofWitness,
+      ...trustedCaFindings(trustedCaOf(values), Date.now()),
+    ]);
     const { health, findings } = diagnosis;
     const observerIds =
       report === null

@@ -1,0 +1,42 @@
+/**
+ * Lets a command on a member's machine call the members' peer ports. Those respond without a
+ * quorum, whereas a restarted member opens its client port only once there is a leader.
+ */
+import type { ReportedMember } from "@quorate/health";
+import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
+import type { Platform } from "@quorate/member";
+import { silentLog } from "@quorate/platform";
+import { configOf } from "../config/config.ts";
+import { reportedMemberOf } from "../diagnosis/cluster-report.ts";
+import { machinePlatform } from "../offline-tools/staging-directory.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import { clientOf } from "./member-rejoin.ts";
+
+const RESPONSE_TIMEOUT_MS = 2000;
+
+export type PeerTlsFiles = Readonly<Record<"caFile" | "certFile" | "keyFile", string>>;
+
+/** Returns a client that presents these files at https peer URLs. Throws if they are unusable. */
+export function commandClientOf(files: PeerTlsFiles | null, platform: Platform): PeerClient {
+  const peerTls = {
+    "peer-trusted-ca-file": files?.caFile,
+    "peer-cert-file": files?.certFile,
+    "peer-key-file": files?.keyFile,
+  };
+  const shown = Object.entries(peerTls).filter((each): each is [string, string] => each[1] !== undefined);
+  const listening: [string, string][] = files === null ? [] : [["listen-peer-urls", "https://localhost:2380"]];
+  return clientOf(configOf(new Map([...shown, ...listening]), true), platform);
+}
+
+/** Fetches each member's health report. `tls` is for https peer URLs. Rejects only if those files are unusable. */
+export async function reportsAtPeerPorts(
+  { members, clusterId }: CachedMemberList,
+  tls: PeerTlsFiles | null,
+): Promise<ReportedMember[]> {
+  const client = commandClientOf(tls, machinePlatform(silentLog));
+  return Promise.all(
+    members.map(async (each) =>
+      reportedMemberOf(each, await client.report(each, clusterId, RESPONSE_TIMEOUT_MS), null),
+    ),
+  );
+}
