@@ -11,6 +11,8 @@ export interface WorkerProcessOptions<Response> {
   /** The worker's name in error messages, such as "backup worker". */
   readonly name: string;
   readonly script: URL;
+  /** Command-line flags for Node. Default: none. */
+  readonly flags?: readonly string[];
   /** A file descriptor that the worker inherits as {@link SHARED_DESCRIPTOR}. It stays the caller's. */
   readonly shared?: number | undefined;
   readonly onMessage: (message: Response) => void;
@@ -30,9 +32,9 @@ export class WorkerProcess<Request extends object, Response> {
   #hasFailed = false;
 
   /** Starts the process. Throws an Error for the user if there is no Node executable. */
-  constructor({ name, script, shared, onMessage, onFailure, onExit }: WorkerProcessOptions<Response>) {
+  constructor({ name, script, flags = [], shared, onMessage, onFailure, onExit }: WorkerProcessOptions<Response>) {
     this.#onFailure = onFailure;
-    this.#child = start(script, shared);
+    this.#child = start([...flags, fileURLToPath(script)], shared);
     this.#child.on("message", (message) => {
       if (!this.#hasFailed) onMessage(message as Response);
     });
@@ -73,12 +75,12 @@ export function exitWithParent(): void {
   if (process.connected === false) exit();
 }
 
-function start(script: URL, shared: number | undefined): ChildProcess {
+function start(args: readonly string[], shared: number | undefined): ChildProcess {
   const program = nodeProgram();
   if (program === null) {
     throw new Error(`${process.execPath} has been removed, and there is no other Node on the PATH: restart the member`);
   }
-  return spawn(program, [fileURLToPath(script)], {
+  return spawn(program, args, {
     // The worker does not inherit the member's stdout or stderr, because a program that reads those pipes would wait
     // for a hung worker to close them.
     stdio: ["ignore", "ignore", "ignore", "ipc", ...(shared === undefined ? [] : [shared])],

@@ -117,6 +117,8 @@ class LocationWorker {
     this.#process = new WorkerProcess({
       name: "witness worker",
       script: workerScript("witness-worker", import.meta.url),
+      // By default, V8 lets the young generation grow to tens of megabytes.
+      flags: ["--max-semi-space-size=1"],
       onMessage: (response) => this.#settle(response),
       onFailure: (error) => this.#fail(error),
       onExit,
