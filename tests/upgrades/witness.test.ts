@@ -19,6 +19,7 @@ import { release, withoutReleases } from "./release-builder.ts";
 /** The last release without witness support. */
 const EARLIER = "f942494b";
 const UNSUPPORTED = /the cluster has a witness, which etcd and earlier Quorate releases do not support/;
+const ADMITTED = /the data holds no witness any more/;
 const LATER_FORMAT = /has format .*quorate-storage 3.*this program reads/;
 /** The database is flushed only on demand, so that after kill -9 the witness is only in the WAL. */
 const FLAGS = ["--backend-batch-interval=1h", "--strict-reconfig-check=false", LONG_RAFT_LOG];
@@ -27,17 +28,10 @@ const skip = withoutReleases(EARLIER) || without("etcd 3.7");
 it("a witness keeps etcd and an earlier release out until it is removed", { skip, timeout: 300_000 }, async () => {
   const earlier: Program = [NODE, release(EARLIER), "serve"];
   await withCluster({ size: 2, flags: FLAGS }, async (cluster) => {
-    const [a, b] = cluster.members as [ClusterMember, ClusterMember];
-    const location = join(a.directory, "witness");
-    mkdirSync(location);
-    await changeWitness(cluster, location);
-
-    for (const signal of ["SIGKILL", "SIGTERM"] as const) {
-      await Promise.all([a.end(signal), b.end(signal)]);
-      await assertDataRefused(b, earlier);
-      for (const member of [a, b]) await startWith(member, THIS_PROGRAM);
-      await cluster.untilHealthy();
-    }
+    const [a, b] = await stopWithWitness(cluster, "SIGKILL");
+    await assertDataRefused(b, earlier);
+    for (const member of [a, b]) await startWith(member, THIS_PROGRAM);
+    await cluster.untilHealthy();
 
     const joiner = await cluster.add({ program: earlier });
     await assertExits(joiner, UNSUPPORTED);
@@ -55,7 +49,7 @@ it("a witness keeps etcd and an earlier release out until it is removed", { skip
     );
 
     await changeWitness(cluster, "--remove");
-    for (const member of [a, b]) await untilLogged(member, /the data holds no witness any more/);
+    for (const member of [a, b]) await untilLogged(member, ADMITTED);
     await joiner.start();
     await cluster.untilHealthy();
     await b.end("SIGKILL");
@@ -66,6 +60,32 @@ it("a witness keeps etcd and an earlier release out until it is removed", { skip
     }
   });
 });
+
+it("an earlier release refuses a database with a witness until --force-new-cluster has removed it", {
+  skip,
+  timeout: 300_000,
+}, async () => {
+  const earlier: Program = [NODE, release(EARLIER), "serve"];
+  await withCluster({ size: 2 }, async (cluster) => {
+    const [member] = await stopWithWitness(cluster, "SIGTERM");
+    await assertDataRefused(member, earlier);
+    await startWith(member, THIS_PROGRAM, ["--force-new-cluster"]);
+    await untilLogged(member, ADMITTED);
+    await member.end("SIGKILL");
+    await startWith(member, earlier);
+    await member.untilHealthy();
+  });
+});
+
+/** Adds a witness to a cluster of two, and returns the stopped members. The first one was the last to run. */
+async function stopWithWitness(cluster: Cluster, signal: NodeJS.Signals): Promise<[ClusterMember, ClusterMember]> {
+  const [a, b] = cluster.members as [ClusterMember, ClusterMember];
+  const location = join(a.directory, "witness");
+  mkdirSync(location);
+  await changeWitness(cluster, location);
+  for (const member of [b, a]) await member.end(signal);
+  return [a, b];
+}
 
 /** Neither a start, nor --force-new-cluster, nor a rescue by `earlier` changes the stopped member's files. */
 async function assertDataRefused(member: ClusterMember, earlier: Program): Promise<void> {
