@@ -195,6 +195,8 @@ export class JoinService {
   readonly #options: JoinServiceOptions;
   /** Why the last request failed, or "". Any caller can repeat a failure, so it is logged once until an answer succeeds. */
   #problem = "";
+  /** The peer URL last rejected for lack of witness support. A machine with a join secret retries, and is logged once. */
+  #unsupportedUrl = "";
 
   constructor(options: JoinServiceOptions) {
     this.#options = options;
@@ -249,7 +251,9 @@ export class JoinService {
     if (known !== undefined && !known.peerUrls.includes(asked.peerUrl)) return usedBy(known);
     if (!supportsWitness && host.requiresWitnessSupport()) {
       const fields = { "peer-url": asked.peerUrl, error: WITNESS_UNSUPPORTED };
-      this.#options.log.warn("rejected a peer without witness support", fields);
+      if (asked.peerUrl !== this.#unsupportedUrl)
+        this.#options.log.warn("rejected a peer without witness support", fields);
+      this.#unsupportedUrl = asked.peerUrl;
       return refused(WITNESS_UNSUPPORTED);
     }
     const there = host.members().find(({ id, peerUrls }) => id !== memberId && peerUrls.includes(asked.peerUrl));
