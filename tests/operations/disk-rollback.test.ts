@@ -1,26 +1,17 @@
 /** Machines that are reverted to an earlier snapshot, or lose power, while a client writes. */
 import assert from "node:assert/strict";
-import { closeSync, cpSync, openSync, readdirSync, readFileSync, renameSync, rmSync, writeSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { readCachedMemberList } from "@quorate/server/recovery";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
+import { corruptWal, snapshotOf } from "./data-directory-faults.ts";
 import { addressesOf, expectExit, type Machine, Machines, untilHealthy, Writer } from "./simulated-machines.ts";
 
 const VOTES = /this member votes now/;
 const READY = /ready to serve client requests/;
 const PROBE_PORT = 2381;
-
-/** Copies the data directory of a stopped member. Returns a function that restores the copy. */
-function snapshotOf(machine: Machine): () => void {
-  const [directory, copy] = [machine.dataDirectory, join(machine.directory, "snapshot")];
-  cpSync(directory, copy, { recursive: true, filter: (path) => !/\/lock[^/]*$/.test(path) });
-  return () => {
-    rmSync(directory, { recursive: true });
-    renameSync(copy, directory);
-  };
-}
 
 /** Repeats a write that an election has interrupted. */
 function acknowledged(write: () => Promise<unknown>): Promise<boolean> {
@@ -65,10 +56,7 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 48
     machines.during(async () => {
       await writer.untilWritten();
       await Promise.all([a.kill(), b.kill(), c.kill()]);
-      const wal = join(c.dataDirectory, "member/wal");
-      const segment = openSync(join(wal, readdirSync(wal).find((name) => name.endsWith(".wal"))!), "r+");
-      writeSync(segment, "corrupt", 10);
-      closeSync(segment);
+      corruptWal(c);
       c.serve([...c.flags, `--listen-metrics-urls=http://${c.address}:${PROBE_PORT}`]);
       await c.untilLogged(/waiting for the other members to elect a leader/);
       const statusOf = async (path: string): Promise<number> =>

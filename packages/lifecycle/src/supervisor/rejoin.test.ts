@@ -43,3 +43,9 @@ test("one of two members gives up its files only while the other leads with the 
     ]);
   assert.deepEqual([beside(true, true), beside(true, false), beside(false, false)], ["now", "later", "later"]);
 });
+
+test("with a witness, one of two members waits for the other to start, unless the other lacks its writes", () => {
+  const own = { id: 1n, isLearner: false, hasLeader: false };
+  assert.equal(whenToRejoin(1n, [own, { ...own, id: 2n }], false, true), "later");
+  assert.equal(whenToRejoin(1n, [own, { ...own, id: 2n, witness: { isEngaged: false, lacksWritesOf: "1" } }]), "never");
+});

@@ -3,6 +3,7 @@
  * member can create its own join token now, it must wait until it can create one, or it needs an operator.
  */
 import type { WitnessReport } from "@quorate/health";
+import { idText } from "@quorate/membership";
 import { assert } from "@quorate/platform";
 
 export interface PeerView {
@@ -13,7 +14,7 @@ export interface PeerView {
   /** True if a peer reports that this member has not completed a rotation of the CA. Default: false. */
   readonly hasOldCaKey?: boolean;
   /** The peer's view of the witness. Absent if the peer has not responded, or the cluster has no witness. */
-  readonly witness?: Pick<WitnessReport, "isEngaged"> | undefined;
+  readonly witness?: Pick<WitnessReport, "isEngaged" | "lacksWritesOf"> | undefined;
 }
 
 /**
@@ -25,7 +26,9 @@ export interface PeerView {
  *   member has only an old CA's key, whose join tokens the cluster rejects.
  *
  * A witness counts as a voter, which reports a leader only while a peer leads with it. A peer's report of a leader is
- * not enough: that leader may have been this member, whose files then hold the only copy of its last writes.
+ * not enough: that leader may have been this member, whose files then hold the only copy of its last writes. If the
+ * witness rejects the only other voter for that reason, the result is "never". `hadWitness` is true if no peer has
+ * responded, and the cluster had a witness when this member last ran.
  *
  * `members` is the member list from a peer, or else the last list that this member knew. `isElsewhere` is true if this
  * member runs at a different URL than that list has for it. The result is then "never", because this machine may be a
@@ -35,6 +38,7 @@ export function whenToRejoin(
   memberId: bigint,
   members: readonly PeerView[],
   isElsewhere = false,
+  hadWitness = false,
 ): "now" | "later" | "never" {
   const own = members.find(({ id }) => id === memberId);
   if (own === undefined || isElsewhere) return "never";
@@ -42,7 +46,10 @@ export function whenToRejoin(
   assert(!own.hasLeader, "a member that rejoins takes no part in its cluster");
   const voters: Pick<PeerView, "hasLeader">[] = members.filter(({ isLearner }) => !isLearner);
   const views = members.flatMap(({ witness }) => witness ?? []);
-  if (views.length > 0) voters.push({ hasLeader: views.some(({ isEngaged }) => isEngaged) });
+  const isRejected = ({ isLearner, hasLeader, witness }: PeerView): boolean =>
+    !isLearner && !hasLeader && witness?.lacksWritesOf === idText(memberId);
+  if (voters.length === 2 && members.some(isRejected)) return "never";
+  if (hadWitness || views.length > 0) voters.push({ hasLeader: views.some(({ isEngaged }) => isEngaged) });
   const quorum = Math.floor(voters.length / 2) + 1;
   if (voters.filter((each) => each !== own).length < quorum) return "never";
   return voters.filter(({ hasLeader }) => hasLeader).length >= quorum ? "now" : "later";

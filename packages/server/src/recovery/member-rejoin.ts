@@ -90,9 +90,15 @@ export function rejoinAdvice(config: Config, cause: RejoinCause): string {
   if (cause === "cloned") return `to make this machine a new member, ${wayIn}; the copy is quarantined then`;
   if (cause !== "damaged") return `to let it rejoin, ${wayIn}; its files are quarantined then`;
   const salvage = `salvage what is intact, which names what is lost and asks first: ${rescueCommandFor(config)}`;
-  if (readCachedMemberList(dataDirectory)?.members.length === 1)
-    return `this member has no others to get its data from, so ${salvage}`;
+  const cached = readCachedMemberList(dataDirectory);
+  if (cached?.members.length === 1) return `this member has no others to get its data from, so ${salvage}`;
   const ifHealthy = ca === null ? wayIn : `start this one again, or ${wayIn}`;
+  if (cached?.witness !== undefined) {
+    return (
+      `if the other members have a leader, ${ifHealthy}: it quarantines the corrupt files and gets its data from them. If they run ` +
+      `and elect none, these files may be the only copy of writes that this member committed with the witness, so keep them, and ${salvage}`
+    );
+  }
   return (
     `if most of the other members are healthy, ${ifHealthy}: it quarantines the corrupt files and gets its data from them. If not, ` +
     `continue with "quorate cluster rescue" where the data is intact, or with "quorate cluster restore" and a backup, or ${salvage}`
@@ -149,7 +155,8 @@ async function issueOwnJoinToken(
     return { ...member, hasLeader, witness, hasOldCaKey: withOldCaKey.includes(member.name || idText(member.id)) };
   });
   const listed = memberStates.find(({ id }) => id === cached.memberId)?.peerUrls ?? [];
-  const when = whenToRejoin(cached.memberId, memberStates, !listed.includes(config.advertisePeerUrls[0]!));
+  const hadWitness = cached.witness !== undefined && ![...answers.values()].some(({ kind }) => kind === "reported");
+  const when = whenToRejoin(cached.memberId, memberStates, !listed.includes(config.advertisePeerUrls[0]!), hadWitness);
   if (when !== "now") return when;
   const healthyUrls = memberStates.filter(({ hasLeader }) => hasLeader).flatMap(({ peerUrls }) => peerUrls);
   ca.saveJoinToken(ca.invite(healthyUrls, platform.clock.wallMs() + JOIN_TOKEN_TTL_MS));

@@ -1,0 +1,21 @@
+/** Reverts and corrupts the data directory of a stopped member. */
+import { closeSync, cpSync, openSync, readdirSync, renameSync, rmSync, writeSync } from "node:fs";
+import { join } from "node:path";
+import type { Machine } from "./simulated-machines.ts";
+
+/** Copies the data directory of a stopped member. Returns a function that restores the copy. */
+export function snapshotOf(machine: Machine, name = "snapshot"): () => void {
+  const [directory, copy] = [machine.dataDirectory, join(machine.directory, name)];
+  cpSync(directory, copy, { recursive: true, filter: (path) => !/\/lock[^/]*$/.test(path) });
+  return () => {
+    rmSync(directory, { recursive: true });
+    renameSync(copy, directory);
+  };
+}
+
+export function corruptWal({ dataDirectory }: Machine): void {
+  const wal = join(dataDirectory, "member/wal");
+  const segment = openSync(join(wal, readdirSync(wal).find((name) => name.endsWith(".wal"))!), "r+");
+  writeSync(segment, "corrupt", 10);
+  closeSync(segment);
+}
