@@ -3,8 +3,10 @@ import assert from "node:assert/strict";
 import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
+import { withPage } from "./console/browser.ts";
 import { ClusterUpProcess, freshDirectory } from "./harness/cluster-up.ts";
 import { MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
+import { without } from "./harness/programs.ts";
 import { WITNESS } from "./monitoring/series.ts";
 
 const FLAGS = ["--members=2", "--base-port=0", "--", "--heartbeat-interval=50", "--election-timeout=500"];
@@ -41,6 +43,13 @@ test("two members and a witness are diagnosed, restarted, replaced and removed",
     const metrics = await (await fetch(`http://127.0.0.1:${up.firstPort}/metrics`)).text();
     assert.deepEqual(metrics.match(/^quorate_witness\S+/gm), Object.keys(WITNESS));
   });
+
+  await t.test("the console shows the witness", { skip: without("chromium") }, () =>
+    withPage(async (page) => {
+      await page.open(`http://127.0.0.1:${up.firstPort}/ui/`);
+      for (const text of [WELL, share, "m1: ok, m2: ok"]) await page.untilText(text);
+    }),
+  );
 
   await t.test("the advised command replaces a deleted record", async () => {
     rmSync(share, { recursive: true });
