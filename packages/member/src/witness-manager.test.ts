@@ -276,6 +276,16 @@ test("of four members, the leader is not removed while it has the witness engage
   assert.ok(cluster.leader.member.state.membership.isRemoved(a.id));
 });
 
+test("an engaged leader is not removed in the tick in which it has added a third voter", async () => {
+  const { cluster, a, b, cutOff, remove } = await withWitness(2, { strictReconfigCheck: false });
+  cutOff(b);
+  cluster.reconnect(b);
+  a.send("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, { peerURLs: [peerUrlOf("m3")] });
+  cluster.settle();
+  assert.equal(a.member.state.membership.voters().length, 3);
+  assert.throws(() => remove(a.id), /proposal dropped/);
+});
+
 test("an engaged witness cannot be removed while its storage is down", async () => {
   const { cluster, witness, a, b, cutOff, remove } = await withWitness();
   cutOff(b);

@@ -281,6 +281,7 @@ export class Consensus {
   /** Applies a committed configuration change to Raft. Called by `callbacks.apply`. Throws InvalidConfChange. */
   applyConfChange(change: ConfChange): ConfState {
     const confState = this.#raft.applyConfChange(change);
+    this.#witness?.configurationChanged();
     this.#isSoleVoter = isSoleVoter(this.#raft.id, confState);
     this.#appends.saveCommitIndex();
     return confState;

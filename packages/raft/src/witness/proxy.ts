@@ -121,6 +121,11 @@ export class WitnessProxy {
     if (index > raft.matchOf(this.id)) this.#respond(MessageType.AppResp, { term: raft.term, index });
   }
 
+  /** Call when a configuration change has been applied, because the next one may be proposed before the next tick. */
+  configurationChanged(): void {
+    this.#updateRemovalBlock();
+  }
+
   /** Ignores the storage's outstanding response, and begins no further operation. */
   stop(): void {
     this.#client.stop();
