@@ -1,4 +1,4 @@
-/** A witness store in memory, for tests and the simulator. */
+/** A witness store in memory, for tests. */
 import { MemoryWitness } from "@quorate/member/testing";
 import type { WitnessStore } from "../witness/store.ts";
 

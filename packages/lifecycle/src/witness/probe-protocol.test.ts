@@ -11,7 +11,10 @@ property("probes and results are read as written, and corrupt ones are rejected 
       [parseProbe, { kind: "status" }],
       [parseProbe, { kind: "read", ...record }],
       [parseProbe, { kind: "swap", ...record, expected: version, writers }],
-      [parseProbeResult, { kind: "status", memberId: "a1", usableWitnessId: "", oldObservers: ["edge"] }],
+      [
+        parseProbeResult,
+        { kind: "status", memberId: "a1", usableWitnessId: "", flushedIndex: 7, oldObservers: ["edge"] },
+      ],
       [parseProbeResult, { kind: "read", version: chance.pick([version, null]) }],
       [parseProbeResult, { kind: "swap", winners: writers, tookMs: 3 }],
       [parseProbeResult, { kind: "failed", message: "access denied" }],

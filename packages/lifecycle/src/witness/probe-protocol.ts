@@ -26,6 +26,8 @@ export type ProbeResult =
       readonly memberId: string;
       /** The witness in the member's applied state, if the member can use its record; otherwise "". */
       readonly usableWitnessId: string;
+      /** The Raft index up to which the member's applied state survives a crash. */
+      readonly flushedIndex: number;
       /** The names of the connected observers whose release does not support a witness. */
       readonly oldObservers: readonly string[];
     }
@@ -57,12 +59,14 @@ export function parseProbe(text: string): Probe | null {
 
 /** Returns null if the text is malformed. */
 export function parseProbeResult(text: string): ProbeResult | null {
-  const { kind, memberId, usableWitnessId, oldObservers, version, winners, tookMs, message } = fieldsIn(text);
+  const { kind, memberId, usableWitnessId, flushedIndex, oldObservers, version, winners, tookMs, message } =
+    fieldsIn(text);
   switch (kind) {
     case "status":
       if (typeof memberId !== "string" || typeof usableWitnessId !== "string") return null;
       if (!Array.isArray(oldObservers) || oldObservers.some((name) => typeof name !== "string")) return null;
-      return { kind, memberId, usableWitnessId, oldObservers };
+      if (typeof flushedIndex !== "number" || !Number.isSafeInteger(flushedIndex)) return null;
+      return { kind, memberId, usableWitnessId, flushedIndex, oldObservers };
     case "read":
       return version === null || isVersion(version) ? { kind, version } : null;
     case "swap":

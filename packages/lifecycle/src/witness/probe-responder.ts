@@ -20,6 +20,7 @@ export async function runProbe(member: ProbedMember, storeAt: WitnessStoreAt, pr
       kind: "status",
       memberId: idText(member.id),
       usableWitnessId: isUsable ? idText(witness.id) : "",
+      flushedIndex: member.state.backend.flushedIndex,
       oldObservers: observersWithoutWitnessSupport(member),
     };
   }

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { type ClusterMachine, MemoryWitness, SimulatedCluster } from "@quorate/member/testing";
 import { sleep } from "@quorate/platform";
-import { newWitnessRecord, type WitnessRecord } from "@quorate/raft";
+import { MessageType, newWitnessRecord, type WitnessRecord } from "@quorate/raft";
 import { memoryWitnessStore } from "../testing/memory-witness-store.ts";
 import { runProbe } from "./probe-responder.ts";
 import type { WitnessStore } from "./store.ts";
@@ -129,7 +129,13 @@ test("three voters, an older member and an older observer are rejected before an
   const { cluster, b, admin, faults, run } = await setUp();
   faults.outcome = { kind: "unsupported" };
   await assert.rejects(run(admin.set("/share")), /m. runs etcd or a release without witnesses/);
-  faults.outcome = { kind: "status", memberId: b.id.toString(16), usableWitnessId: "", oldObservers: ["edge"] };
+  faults.outcome = {
+    kind: "status",
+    memberId: b.id.toString(16),
+    usableWitnessId: "",
+    flushedIndex: 7,
+    oldObservers: ["edge"],
+  };
   await assert.rejects(run(admin.set("/share")), /the observer edge/);
   assert.equal(cluster.witnesses.size, 0);
 });
@@ -143,11 +149,42 @@ test("the witness is neither moved nor removed while a member is down", async ()
   await assert.rejects(run(admin.remove()), /needs its witness for a quorum/);
 });
 
-test("of concurrent additions, one succeeds and the others leave no record", async () => {
+test("a record is deleted only when every voter has flushed the removal", async () => {
+  const { a, b, adminOn, faults, store, run, records } = await setUp();
+  await run(adminOn(b).set("/share"));
+  const { appliedIndex } = a.member.state.backend;
+  faults.store.delete = (identity) => {
+    for (const { member } of [a, b]) assert.ok(member.state.backend.flushedIndex > appliedIndex);
+    return store.delete(identity);
+  };
+  assert.deepEqual([(await run(adminOn(b).remove())).warnings, records()], [[], []]);
+});
+
+test("the record stays, with a warning, for a voter that has missed the removal", async () => {
+  const { cluster, b, admin, run, records, witness } = await setUp(4);
+  await run(admin.set("/share"));
+  cluster.partition(b);
+  assert.match((await run(admin.remove())).warnings!.join(), /m. did not confirm the removal/);
+  assert.deepEqual([witness(), records().length], [null, 1]);
+});
+
+test("a move whose removal is lost with the leader keeps the old witness, and leaves no new record", async () => {
+  const { cluster, a, b, admin, adminOn, run, records, witness } = await setUp();
+  await run(admin.set("/share"));
+  const { id } = witness()!;
+  cluster.isLost = ({ type }) => {
+    if (type === MessageType.Prop) cluster.partition(a);
+    return type === MessageType.Prop;
+  };
+  await assert.rejects(run(adminOn(b).set("/other")), /not confirmed.*needs its witness for a quorum/);
+  assert.deepEqual([b.member.state.membership.witness?.id, records()], [id, [id]]);
+});
+
+test("of concurrent additions, one succeeds, and one whose proposal may still be committed keeps its record", async () => {
   const { b, admin, adminOn, run, records, witness } = await setUp();
   const outcomes = await run(Promise.allSettled([admin.set("/1"), admin.set("/2"), adminOn(b).set("/3")]));
   assert.equal(outcomes.filter(({ status }) => status === "fulfilled").length, 1);
-  assert.deepEqual(records(), [witness()!.id]);
+  assert.deepEqual([records().length, records().includes(witness()!.id)], [2, true]);
 });
 
 test("a probe does not write the record of the cluster's witness", async () => {

@@ -7,7 +7,8 @@
  * Invariants:
  * - a record is created once, under a new random ID, and before that ID is proposed. So an interruption at any step
  *   leaves at worst an unused record, or a cluster without a witness, and the operation can be repeated;
- * - a witness is removed only while the responding voters are a quorum without it.
+ * - a witness is removed only while the responding voters are a quorum without it;
+ * - a record is deleted only if no voter can depend on it: it can never be added, or its removal is durable on all.
  */
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { MemberView, WitnessChange, WitnessOperations } from "@quorate/member";
@@ -41,6 +42,7 @@ type Status = Extract<ProbeResult, { kind: "status" }>;
 const WRITE_LATENCY_MAX = 0.7;
 /** How long a step is retried, in request timeouts. */
 const RETRY_TIMEOUTS = 3;
+const CHANGED_MEANWHILE = "another command has changed the witness meanwhile";
 
 export class WitnessAdmin implements WitnessOperations {
   readonly #deps: WitnessAdminDeps;
@@ -106,8 +108,18 @@ export class WitnessAdmin implements WitnessOperations {
 
     const identity = this.#newIdentity();
     await this.#deps.storeAt(location).create(newWitnessRecord(identity));
-    if (old !== null) await this.#remove(old);
-    await this.#add({ id: identity.witnessId, location, voterCount: voters.length, sequence: 0 }, voters);
+    const witness = { id: identity.witnessId, location, voterCount: voters.length, sequence: 0 };
+    try {
+      if (old !== null) await this.#remove(old);
+    } catch (error) {
+      await this.#discard(witness);
+      throw error;
+    }
+    await this.#add(
+      witness,
+      old === null ? "adding the witness" : "the old witness was removed, but adding the new one",
+    );
+    await this.#awaitUse(witness, voters);
     const warnings: string[] = [];
     for (const each of new Set([location, old?.location ?? location])) {
       warnings.push(...(await this.#deleteRemovedRecords(each)));
@@ -153,45 +165,72 @@ export class WitnessAdmin implements WitnessOperations {
     return record.sequence >= sequenceMin && (await this.#notUsing(witnessId, voters)).length === 0;
   }
 
-  async #add(witness: Witness, voters: readonly Member[]): Promise<void> {
-    await this.#commit("adding the witness", { kind: "addWitness", witness }, () => this.#membership.witness !== null);
-    if (this.#membership.witness?.id !== witness.id) {
-      const identity = { clusterId: this.#membership.clusterId, witnessId: witness.id };
-      await this.#deps.storeAt(witness.location).delete(identity).catch(throwIfBroken);
-      throw new Error("another command has changed the witness meanwhile");
-    }
-    // A voter that has not applied the change cannot take over yet.
+  /** `what` describes the step in an error. */
+  async #add(witness: Witness, what: string): Promise<void> {
+    let mayBeAdded = false;
     await this.#retry(async () => {
-      const names = await this.#notUsing(witness.id, voters);
+      const error = await this.#propose({ kind: "addWitness", witness });
+      // A proposal without a result may still be committed, even after another witness has come and gone.
+      mayBeAdded ||= error !== "MemberExists";
+      if (error === null || this.#membership.witness !== null || this.#membership.isRemoved(witness.id)) return null;
+      return `${what} was not confirmed: ${ERRORS[error].message}`;
+    });
+    if (this.#membership.witness?.id === witness.id) return;
+    if (!mayBeAdded) await this.#discard(witness);
+    throw new Error(CHANGED_MEANWHILE);
+  }
+
+  /** Waits until every voter could take over with the witness, also after a restart. */
+  #awaitUse({ id }: Witness, voters: readonly Member[]): Promise<void> {
+    const { appliedIndex } = this.#deps.member.state.backend;
+    return this.#retry(async () => {
+      if (this.#membership.isRemoved(id)) throw new Error(CHANGED_MEANWHILE);
+      const names = await this.#notUsing(id, voters, appliedIndex);
       return names.length === 0 ? null : `the witness was added, but ${names.join(" and ")} cannot use it yet`;
     });
   }
 
-  async #remove({ id }: Witness): Promise<void> {
+  /** Checks the quorum before each proposal, because the failure of a member may be why the last one was lost. */
+  #remove({ id }: Witness): Promise<void> {
+    let unconfirmed: string | null = null;
+    return this.#retry(async () => {
+      const problem = await this.#problemWithoutWitness();
+      if (this.#membership.isRemoved(id)) return null;
+      if (problem !== null) throw new Error(unconfirmed === null ? problem : `${unconfirmed}; ${problem}`);
+      const error = await this.#propose({ kind: "remove", id });
+      if (error === null || this.#membership.isRemoved(id)) return null;
+      unconfirmed = `removing the witness was not confirmed: ${ERRORS[error].message}`;
+      return unconfirmed;
+    });
+  }
+
+  /** Resolves with null if the responding voters are a quorum. */
+  async #problemWithoutWitness(): Promise<string | null> {
     const { member } = this.#deps;
     const voters = this.#membership.voters();
     const statuses = await this.#statusesOf(voters);
     const down = voters.filter(
       (each, i) => each.id !== member.id && (statuses[i] === null || member.network.activeSinceMs(each.id) === null),
     );
-    if (2 * down.length >= voters.length) {
-      throw new Error(`the cluster needs its witness for a quorum while it lacks ${down.map(nameOf).join(" and ")}`);
-    }
-    await this.#commit("removing the witness", { kind: "remove", id }, () => this.#membership.isRemoved(id));
+    if (2 * down.length < voters.length) return null;
+    return `the cluster needs its witness for a quorum while it lacks ${down.map(nameOf).join(" and ")}`;
   }
 
-  /** Proposes a change until `isDone`. Raft drops a change during an election, and while another one is pending. */
-  #commit(what: string, change: MembershipChange, isDone: () => boolean): Promise<void> {
-    return this.#retry(async () => {
-      const error = await new Promise<ErrorKind | null>((resolve) =>
-        this.#deps.member.proposals.proposeChange(
-          change,
-          { applied: (_pending, result) => resolve(result.error), failed: (_pending, kind) => resolve(kind) },
-          null,
-        ),
-      );
-      return error === null || isDone() ? null : `${what} was not confirmed: ${ERRORS[error].message}`;
-    });
+  /** Resolves with null if the change was applied. Raft drops a change during an election, and while another is pending. */
+  #propose(change: MembershipChange): Promise<ErrorKind | null> {
+    return new Promise((resolve) =>
+      this.#deps.member.proposals.proposeChange(
+        change,
+        { applied: (_pending, result) => resolve(result.error), failed: (_pending, kind) => resolve(kind) },
+        null,
+      ),
+    );
+  }
+
+  /** Tries to delete the record of a witness that will never be added. */
+  async #discard({ id: witnessId, location }: Witness): Promise<void> {
+    const { clusterId } = this.#membership;
+    await this.#deps.storeAt(location).delete({ clusterId, witnessId }).catch(throwIfBroken);
   }
 
   /** Repeats `attempt` until it resolves with null. Rejects with its last problem when the time is up. */
@@ -209,21 +248,41 @@ export class WitnessAdmin implements WitnessOperations {
   async #deleteRemovedRecords(location: string): Promise<string[]> {
     const store = this.#deps.storeAt(location);
     try {
-      for (const identity of await store.list()) {
-        const isOwn = identity.clusterId === this.#membership.clusterId;
-        if (isOwn && this.#membership.isRemoved(identity.witnessId)) await store.delete(identity);
-      }
+      const removed = (await store.list()).filter(
+        ({ clusterId, witnessId }) => clusterId === this.#membership.clusterId && this.#membership.isRemoved(witnessId),
+      );
+      if (removed.length > 0) await this.#awaitDurableRemoval();
+      for (const identity of removed) await store.delete(identity);
       return [];
     } catch (error) {
       throwIfBroken(error);
-      return [`The old record at ${location} is unused, but could not be deleted: ${(error as Error).message}`];
+      return [`The old record at ${location} could not be deleted: ${(error as Error).message}`];
     }
   }
 
-  /** Returns the names of the voters that do not confirm that they can use this witness. */
-  async #notUsing(id: bigint, voters: readonly Member[]): Promise<string[]> {
-    const statuses = await this.#statusesOf(voters);
-    return voters.filter((_, i) => statuses[i]?.usableWitnessId !== idText(id)).map(nameOf);
+  /**
+   * Waits until every voter has flushed what this member has applied. A voter that has not learned of a removal, or
+   * forgets the commit in a crash, still counts the witness. A single voter could then never be elected without the record.
+   */
+  #awaitDurableRemoval(): Promise<void> {
+    const { appliedIndex } = this.#deps.member.state.backend;
+    return this.#retry(async () => {
+      const voters = this.#membership.voters();
+      const statuses = await this.#statusesOf(voters);
+      const behind = voters.filter((_, i) => (statuses[i]?.flushedIndex ?? 0) < appliedIndex);
+      if (behind.length === 0) return null;
+      const problem = `${behind.map(nameOf).join(" and ")} did not confirm the removal, and may still need the record`;
+      if (statuses.includes(null)) throw new Error(problem);
+      return problem;
+    });
+  }
+
+  /** Returns the names of the voters that do not confirm that they can use this witness and have flushed this index. */
+  async #notUsing(id: bigint, voters: readonly Member[], indexMin = 0): Promise<string[]> {
+    const uses = (await this.#statusesOf(voters)).map(
+      (status) => status?.usableWitnessId === idText(id) && status.flushedIndex >= indexMin,
+    );
+    return voters.filter((_, i) => !uses[i]).map(nameOf);
   }
 
   #statusesOf(members: readonly Member[]): Promise<(Status | null)[]> {
