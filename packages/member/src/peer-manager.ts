@@ -87,6 +87,8 @@ export class PeerManager {
   readonly #leaving: Set<NodeId> = new Set();
   /** True if this member was a learner before the change that is being applied. */
   #wasLearner = false;
+  /** The ID of the witness before the change that is being applied. */
+  #witnessId: NodeId | undefined;
   #isRemoved = false;
   #isExiting = false;
   #isStopped = false;
@@ -140,7 +142,7 @@ export class PeerManager {
     const { memberId, state } = this.#deps;
     for (const peer of state.membership.members()) this.#addPeer(peer);
     if (state.membership.isRemoved(memberId)) this.#removalApplied();
-    this.#noteRole();
+    this.#noteRoles();
   }
 
   /** Call when a membership change was applied. */
@@ -151,12 +153,12 @@ export class PeerManager {
         const { id, peerUrls, isLearner } = change.member;
         this.#logChange("added member", { "added-peer-id": idText(id), "added-peer-peer-urls": peerUrls, isLearner });
         this.#addPeer(change.member);
-        this.#noteRole();
+        this.#noteRoles();
         return;
       }
       case "promote":
         this.#logChange("promote member", { "promoted-member-id": idText(change.id) });
-        this.#noteRole();
+        this.#noteRoles();
         return;
       case "updatePeerUrls":
         this.#logChange("updated member", {
@@ -166,6 +168,8 @@ export class PeerManager {
         this.#addPeer(state.membership.member(change.id)!);
         return;
       case "remove":
+        if (change.id === this.#witnessId)
+          return this.#logChange("removed witness", { "witness-id": idText(change.id) });
         this.#logChange("removed member", { "removed-remote-peer-id": idText(change.id) });
         // This member was removed. If it was a learner, it exits right away, because its vote is never needed. That is
         // safe only for a removal read from the Raft log: a snapshot could hide that the learner was promoted before
@@ -176,6 +180,7 @@ export class PeerManager {
         return;
       case "addWitness":
         this.#logChange("added witness", { "witness-id": idText(change.witness.id) });
+        this.#noteRoles();
         return;
       case "updateWitness":
         return;
@@ -192,7 +197,7 @@ export class PeerManager {
     }
     for (const peer of state.membership.members()) this.#addPeer(peer);
     if (state.membership.isRemoved(memberId)) this.#removalApplied();
-    this.#noteRole();
+    this.#noteRoles();
   }
 
   stop(): void {
@@ -236,9 +241,10 @@ export class PeerManager {
     };
   }
 
-  #noteRole(): void {
+  #noteRoles(): void {
     const { memberId, state } = this.#deps;
     this.#wasLearner = state.membership.member(memberId)?.isLearner === true;
+    this.#witnessId = state.membership.witness?.id;
   }
 
   #addPeer({ id, peerUrls }: ClusterMember): void {

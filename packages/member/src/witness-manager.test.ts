@@ -9,7 +9,7 @@ import {
   RangeRequest,
   RangeResponse,
 } from "@quorate/api/messages";
-import { MessageType, newWitnessRecord, term, type WitnessRecord } from "@quorate/raft";
+import { MessageType, newWitnessRecord, RawNode, term, type WitnessRecord } from "@quorate/raft";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "./testing/simulated-cluster.ts";
 
 const RANGE = "/etcdserverpb.KV/Range";
@@ -320,4 +320,15 @@ test("an observer's linearizable reads continue without either member, and none 
     assert.ok(put(survivor, `k${i}`) && has(observer, `k${i}`));
     cluster.reconnect(victim);
   }
+});
+
+test("a former leader releases the witness only once the end of its log is durable", async (t) => {
+  const { cluster, witness, a, b, cutOff } = await withWitness(4);
+  for (const machine of cluster.followers.slice(1)) cutOff(machine);
+  const unstable = t.mock.getter(RawNode.prototype, "hasUnstableEntries", () => true);
+  cutOff(b);
+  assert.deepEqual([a.member.consensus.isLeader, witness.record!.lastIndex], [false, null]);
+  unstable.mock.restore();
+  cluster.advance(3000);
+  assert.equal(witness.record!.lastIndex, a.member.consensus.lastEntry.index);
 });

@@ -193,3 +193,9 @@ test("a probe does not write the record of the cluster's witness", async () => {
   const probe = { location: "/share", witnessId: witness()!.id.toString(16), expected: { sequence: 0, writer: 0 } };
   assert.equal((await run(runProbe(a.member, () => store, { kind: "swap", ...probe, writers: [1] }))).kind, "failed");
 });
+
+test("a witness is rejected during a downgrade", async () => {
+  const { a, admin, run } = await setUp();
+  a.member.state.membership.setDowngradeTarget("3.6.0");
+  await assert.rejects(run(admin.set("/share")), /a downgrade is in progress/);
+});

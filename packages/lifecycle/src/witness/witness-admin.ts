@@ -96,6 +96,7 @@ export class WitnessAdmin implements WitnessOperations {
     const members = this.#membership.members();
     const voters = this.#membership.voters();
     checkVoterCount(voters.length);
+    if (this.#membership.downgradeTarget !== null) throw new Error("a downgrade is in progress; cancel it first");
     await this.#checkReleases(members);
     const writeMs = await this.#checkLocation(location, voters);
     if (old?.location === location && old.voterCount === voters.length && (await this.#isIntact(old, voters))) {

@@ -39,7 +39,7 @@ export interface Candidate {
   readonly hasRemoved: (id: NodeId) => boolean;
 }
 
-/** Returns the record to store before a witness is added to the configuration. Members never create a record. */
+/** Returns the record to store before a witness is added to the configuration. A lost record is never recreated. */
 export function newWitnessRecord({ clusterId, witnessId }: WitnessIdentity): WitnessRecord {
   const term = 0 as Term;
   return {
