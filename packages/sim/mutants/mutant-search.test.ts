@@ -63,7 +63,7 @@ test("writing some results keeps the other rows, and counts neither an untested 
   const bugs = [MUTANT, { ...MUTANT, id: "second" }, { ...MUTANT, id: "third" }, { id: "fourth", outside: "Sockets." }];
   const found = { verdict: "found", spec: "7", oracle: "this | that", seconds: 2 } as const;
   let page = readFileSync(join(import.meta.dirname, "RESULTS.md"), "utf8");
-  for (const id of ["first", "second"]) page = pageWith(page, bugs, new Map([[id, found]]), "some machine");
-  assert.ok(page.includes("| first | It errs. | yes | found | 7 | 2.0 | this \\| that |"));
+  for (const id of ["first", "second"]) page = pageWith(page, bugs, new Map([[id, found]]), `${id} CPU`);
+  assert.ok(page.includes("| first | It errs. | yes | found | 7 | 2.0 | this \\| that | first CPU |"));
   assert.ok(page.includes("Found within 60 s: 2 of 3 (66 %); not third."));
 });

@@ -91,7 +91,7 @@ async function searchAll(bugs: readonly KnownBug[]): Promise<void> {
     if (verdict !== "found") process.exitCode = 1;
   }
   if (!values.write) return;
-  const machine = `${cpus()[0]?.model.trim() ?? "an unknown CPU"} with Node ${process.versions.node}`;
+  const machine = `${cpus()[0]?.model.trim() ?? "an unknown CPU"}, Node ${process.versions.node}`;
   writeFileSync(RESULTS, pageWith(readFileSync(RESULTS, "utf8"), KNOWN_BUGS, results, machine));
 }
 

@@ -1,4 +1,4 @@
-/** Mutants that each remove one rule of the witness protocol, in the order of the table in decision 0017. */
+/** Mutants that each remove one rule of the witness protocol (decision 0017), or of its administration. */
 import type { Edit, KnownBug, Mutant } from "./mutant.ts";
 
 function mutant(id: string, fault: string, ...edits: Edit[]): Mutant {
@@ -91,4 +91,20 @@ export const WITNESS_BUGS: readonly KnownBug[] = [
     "A leader commits its own removal with the witness's acknowledgement.",
     edit("proxy.ts", "!raft.hasOwnRemovalPending", "true"),
   ),
+  {
+    ...mutant(
+      "witness-engaged-leader-removed",
+      "A leader commits its own removal with the other members while it has the witness engaged, which then elects nobody.",
+      edit("proxy.ts", 'blockOwnRemoval(this.#engagement.state !== "released"', "blockOwnRemoval(false"),
+    ),
+    losesData: false,
+  },
+  {
+    ...mutant("witness-deleted-early", "A witness's record is deleted before its removal is durable on the voters.", {
+      file: "lifecycle/src/witness/witness-admin.ts",
+      find: "if (removed.length > 0) await this.#awaitDurableRemoval();",
+      put: "",
+    }),
+    losesData: false,
+  },
 ];

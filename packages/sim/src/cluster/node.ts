@@ -128,6 +128,7 @@ export class SimNode {
   constructor(listener: SimNodeListener, name: string, identity: Bootstrap) {
     const { config, prngs } = listener.sim;
     const { settings, raftLimits, segmentBytes, fileBytes, clockDrift } = config;
+    const leaderPriority = config.hasLeaderPriorities ? prngs.parameter(`priority of ${name}`, [0, 1, 2, 3]) : 0;
     this.#listener = listener;
     this.name = name;
     this.id = identity.memberId;
@@ -139,7 +140,7 @@ export class SimNode {
     this.process.end();
     this.machine = new SimulatedMachine({
       random: prngs.get(`machine of ${name}`),
-      settings: { ...settings, name },
+      settings: { ...settings, name, ...(leaderPriority > 0 && { leaderPriority }) },
       raftLimits,
       segmentBytes,
       fileBytes,

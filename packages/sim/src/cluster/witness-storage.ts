@@ -1,18 +1,20 @@
 /**
  * The storage that holds the records of a cluster's witnesses, and each member's link to it. An operation belongs to no
- * process once it is sent, so it may take effect after its sender has crashed. The record of a removed witness stays,
- * for members that have not learned of the removal.
+ * process once it is sent, so it may take effect after its sender has crashed.
  *
  *   request ──▶ faults of the link ──▶ the record is read or swapped ──▶ response
  */
 import { MemoryWitness, type WitnessLink } from "@quorate/member/testing";
-import { type NodeId, newWitnessRecord, type WitnessRecord, type WitnessStorage } from "@quorate/raft";
+import type { NodeId, WitnessRecord, WitnessStorage } from "@quorate/raft";
 import type { ClusterView } from "./hooks.ts";
 import type { SimNode } from "./node.ts";
 
 export interface SimWitness {
   readonly name: string;
+  readonly location: string;
+  /** The last version, which the oracles can still read after its deletion. */
   record: WitnessRecord;
+  isDeleted: boolean;
 }
 
 /** An operation that has reached the storage, and has not taken effect yet. */
@@ -37,6 +39,9 @@ export class SimWitnesses {
   readonly delayMsMax: number;
   /** Called after each successful compare-and-swap. */
   onWrite: (node: SimNode, before: WitnessRecord, after: WitnessRecord) => void = () => {};
+  onDelete: () => void = () => {};
+  /** The number of `cluster witness` commands in progress. */
+  commandCount = 0;
   readonly #cluster: ClusterView;
   readonly #witnesses = new Map<NodeId, SimWitness>();
   readonly #interceptors = new Set<WitnessInterceptor>();
@@ -47,13 +52,26 @@ export class SimWitnesses {
     this.delayMsMax = prngs.parameter("witness delay", [1, 10, config.heartbeatMs / 3]);
   }
 
-  /** Stores the first record of a new witness, and returns the witness's ID. */
-  create(clusterId: bigint): NodeId {
-    const number = this.#witnesses.size + 1;
-    // The high bits are random, because Raft visits its voters in the order of their IDs.
-    const witnessId = (BigInt(this.#cluster.sim.prngs.get("witness ids").below(256)) << 56n) | BigInt(number);
-    this.#witnesses.set(witnessId, { name: `witness${number}`, record: newWitnessRecord({ clusterId, witnessId }) });
-    return witnessId;
+  /** Stores the first record of a witness or of a storage test. */
+  create(node: SimNode, location: string, record: WitnessRecord): void {
+    const { trace, verdict } = this.#cluster.sim;
+    if (this.#witnesses.has(record.witnessId)) {
+      throw verdict.violate("election-safety", "a witness's record is created once", this.describe(record));
+    }
+    const name = `witness${this.#witnesses.size + 1}`;
+    this.#witnesses.set(record.witnessId, { name, location, record, isDeleted: false });
+    trace.line(node.name, () => `creates ${name} at ${location}`);
+    this.#cluster.trigger(node, "creates a witness record");
+  }
+
+  delete(node: SimNode, witness: SimWitness): void {
+    this.#cluster.sim.trace.line(node.name, () => `deletes ${witness.name}`);
+    witness.isDeleted = true;
+    this.onDelete();
+  }
+
+  storedAt(location: string): SimWitness[] {
+    return [...this.#witnesses.values()].filter((each) => each.location === location && !each.isDeleted);
   }
 
   get(id: NodeId): SimWitness | undefined {
@@ -79,7 +97,7 @@ export class SimWitnesses {
         if (!hasResponded) time.after(delayMs(), deliver, process).source = "witness";
         hasResponded = true;
       };
-      const execute = (found: WitnessRecord | null = witness.record): (() => void) => {
+      const execute = (found = witness.isDeleted ? null : witness.record): (() => void) => {
         register.record = found;
         const deliver = request.execute();
         if (register.record !== found) this.#written(node, witness, found!, register.record!);

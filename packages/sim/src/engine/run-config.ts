@@ -63,6 +63,8 @@ export interface RunConfig {
    */
   readonly isExtreme: boolean;
   readonly memberCount: number;
+  /** True if each member has a random --leader-priority. */
+  readonly hasLeaderPriorities: boolean;
   readonly heartbeatMs: number;
   readonly electionMs: number;
   readonly settings: Partial<MachineSettings>;
@@ -116,6 +118,7 @@ export function runConfigOf(prngs: PrngRegistry, given: ExtraProfile | null = nu
   const config: RunConfig = {
     profile,
     isExtreme: false,
+    hasLeaderPriorities: false,
     memberCount: parameter("members", isAboutRaft ? [3, 3, 3, 3, 4, 5] : [1, 2, 3, 3, 3, 3, 3, 5]),
     heartbeatMs,
     electionMs,
@@ -230,6 +233,7 @@ function witnessOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
   return {
     ...usual,
     memberCount: prngs.parameter("voters beside the witness", [2, 2, 2, 2, 4]),
+    hasLeaderPriorities: prngs.parameter("leader priorities", [true, false]),
     settings: { ...usual.settings, flushIntervalMs: prngs.parameter("flush interval", [100, 1000, 1000, 1000]) },
     // Each reordered message makes the leader resend its whole window. With one entry per message, a member that is far
     // behind would get tens of thousands of messages.
@@ -256,7 +260,7 @@ export function describeRunConfig(config: RunConfig): string {
   const { profile, memberCount, settings, raftLimits, applyBudget, network, machine, clockDrift, fileBytes } = config;
   const list = (values: object): string => JSON.stringify(values).replace(/["{}]/g, "").replace(/[:,]/g, "$& ");
   return [
-    `fault profile ${profile}, ${memberCount} members, clocks ±${clockDrift * 100} %`,
+    `fault profile ${profile}, ${memberCount} members${config.hasLeaderPriorities ? " with leader priorities" : ""}, clocks ±${clockDrift * 100} %`,
     `members   ${list({ ...settings, ...raftLimits, applyBudget, fileBytes })}`,
     `network   ${list(network)}`,
     `machines  ${list(machine)}`,

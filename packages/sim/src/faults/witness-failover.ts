@@ -147,7 +147,7 @@ function isHealthy(cluster: Cluster, voters: readonly SimNode[]): boolean {
   const { record } = witnesses.get(witness!.id)!;
   const leader = cluster.leader()?.raft;
   if (leader === undefined || leader.leadTransferee !== NO_NODE || leader.hasPendingConfChange) return false;
-  if (!operator.allowsChanges || operator.requests.waitingCount > 0) return false;
+  if (!operator.allowsChanges || operator.requests.waitingCount > 0 || witnesses.commandCount > 0) return false;
   const follows = (node: SimNode): boolean =>
     node.state === "up" &&
     node.machine.isReady &&

@@ -117,15 +117,49 @@ export const WITNESS_FAULTS: readonly Fault[] = [
   },
 ];
 
+/**
+ * For three voters and a witness. The leader engages the witness, cannot release it, and is asked to remove itself. If it
+ * commits that, its machine is decommissioned before the others learn of the commit, so they need the witness's vote.
+ */
+export const ENGAGED_LEADER_REMOVAL: Fault = {
+  name: "engagedRemoval",
+  profiles: [],
+  inject(context) {
+    const { cluster, rng, later, undoLater } = context;
+    const { sim, operator, network } = cluster;
+    const { electionMs } = sim.config;
+    const leader = cutInHalves(context, electionMs);
+    if (leader === null) return false;
+    const lastsMs = 3 * electionMs;
+    context.blockNewFaults(electionMs + lastsMs);
+    const applying = (): void => {
+      const { members } = operator.history.latest;
+      if (members.length < 2 || members.some(({ id }) => id === leader.id)) return;
+      // Stalls that never end also lose the messages in transit.
+      for (const { id } of members) network.stall(leader.id, id);
+      sim.time.after(0, () => operator.replace(leader));
+    };
+    later(electionMs, () => {
+      if (!rng.oneIn(4)) intercept({ ...context, lastsMs }, leader, "IS UNREACHABLE", failOrTimeOut);
+      undoLater(cluster.listen({ applying }), lastsMs);
+      for (const timeouts of [0.5, 1, 2]) later(timeouts * electionMs, () => removeItself(context, leader));
+    });
+    return true;
+  },
+};
+
 const LEADER_FAILURES: readonly ((context: FaultContext, leader: SimNode) => void)[] = [
   () => {},
   ({ cluster, lastsMs }, leader) => cluster.serviceManager.end(leader, "crash", lastsMs),
   (context, leader) => intercept(context, leader, "IS UNREACHABLE", failOrTimeOut),
   pause,
-  ({ cluster: { operator } }, leader) => {
-    if (operator.allowsChanges && leader.machine.isReady) operator.requests.remove(leader, leader.id);
-  },
+  removeItself,
 ];
+
+function removeItself({ cluster: { operator } }: FaultContext, leader: SimNode): void {
+  const isServing = leader.state === "up" && leader.machine.isReady;
+  if (operator.allowsChanges && isServing) operator.requests.remove(leader, leader.id);
+}
 
 function pause({ cluster, rng, undoLater }: FaultContext, { name, process }: SimNode): void {
   if (process.isSuspended) return;

@@ -31,6 +31,8 @@ export class WitnessRules implements Actor {
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
     cluster.witnesses.onWrite = (node, before, after) => this.#checkWrite(node, before, after);
+    cluster.witnesses.onDelete = () => this.#checkRecordExists();
+    cluster.operator.history.onChange.push(() => this.#checkRecordExists());
     cluster.invariants.isCoveredByWitness = (id, entry) => this.#isCovered(id, entry);
     cluster.listen(this);
   }
@@ -69,6 +71,13 @@ export class WitnessRules implements Actor {
     // A single voting member is no quorum without the witness.
     if (length === 1 || isReleased(cluster, record)) return null;
     return { oracle: "liveness", rule: "the witness is released after the faults heal", detail };
+  }
+
+  #checkRecordExists(): void {
+    const { operator, witnesses, sim } = this.#cluster;
+    const { witness } = operator.history.latest;
+    if (witness === null || witnesses.get(witness.id)?.isDeleted === false) return;
+    throw sim.verdict.violate("membership", "the cluster's witness has a record", this.#cluster.nameOf(witness.id));
   }
 
   #isCovered(id: NodeId, { index, term }: Entry): boolean {
