@@ -4,11 +4,25 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
+import { unless, without } from "./programs.ts";
 
 const CACHE = process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache");
+const DOWNLOAD_TIMEOUT_MS = 60_000;
+
+/**
+ * For the option `skip`: false if the program is compiled or can be, else why not. Downloads its modules. With
+ * QUORATE_REQUIRE_GO=1, it is always false, so that the tests fail instead.
+ */
+export function withoutGoProgram(name: string, sources: string): string | false {
+  if (process.env.QUORATE_REQUIRE_GO === "1" || existsSync(goCachePath(name, sources))) return false;
+  // This does not compile, because a compile error has to fail the tests.
+  const download = (): unknown =>
+    execFileSync("go", ["list", "-deps", "."], { cwd: sources, stdio: "pipe", timeout: DOWNLOAD_TIMEOUT_MS });
+  return without("go 1.26") || unless(download, `the Go modules of ${name} cannot be downloaded`);
+}
 
 /** Returns the cache path of the program whose Go module is the directory `sources`. */
-export function goCachePath(name: string, sources: string): string {
+function goCachePath(name: string, sources: string): string {
   const hash = createHash("sha256");
   for (const file of readdirSync(sources).sort()) hash.update(readFileSync(join(sources, file)));
   return join(CACHE, "quorate-ci", `${name}-${hash.digest("hex").slice(0, 12)}`);

@@ -1,10 +1,9 @@
 /** Runs third-party clients against a cluster: etcdctl, and programs in Python and Go. */
 
-import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { goCachePath, goProgram } from "./go-programs.ts";
+import { goProgram, withoutGoProgram } from "./go-programs.ts";
 import { type CommandResult, RunningCommand } from "./processes.ts";
-import { pathOf, without } from "./programs.ts";
+import { pathOf } from "./programs.ts";
 
 /** Raises etcdctl's default timeouts (5 s per command, 2 s for login). A later flag overrides these. */
 const TIMEOUT_FLAGS = ["--command-timeout=30s", "--dial-timeout=30s"];
@@ -73,7 +72,7 @@ const GO_SOURCES = join(import.meta.dirname, "../go");
 
 /** For the option `skip`: false if the program in Go is compiled or can be, else why not. */
 export function withoutGoClient(): string | false {
-  return existsSync(goCachePath("go-client", GO_SOURCES)) ? false : without("go 1.26");
+  return withoutGoProgram("go-client", GO_SOURCES);
 }
 
 /** The program of tests/go, which uses a cluster through etcd's own client. Building takes a minute, once for each version of it. */

@@ -1,6 +1,6 @@
 /**
  * Porcupine, with our model, accepts correct histories and rejects others. tests/faults gives it real histories.
- * These tests are skipped if harness/programs.ts finds no Go.
+ * These tests are skipped if harness/programs.ts finds no Go, or if Go cannot download Porcupine.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
