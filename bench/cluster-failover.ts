@@ -20,7 +20,6 @@ const PUTS_PER_SECOND = 200;
 /** After this time all connections are open and every member knows the leader. */
 const SETTLE_MS = 1500;
 const AFTERMATH_MS = 500;
-const PATIENCE_MS = 30_000;
 
 type Signal = "SIGKILL" | "SIGTERM";
 
@@ -61,7 +60,7 @@ async function failover(cluster: MeasuredCluster, signal: Signal): Promise<numbe
     const signalledMs = performance.now();
     const ended = leader.end(signal);
     const tookMs =
-      signal === "SIGKILL" ? await untilWritten(load, signalledMs) : await longestGap(load, signalledMs, ended);
+      signal === "SIGKILL" ? await load.untilWritten(signalledMs) : await longestGap(load, signalledMs, ended);
     await ended;
     cluster.begin(leader);
     await leader.untilReady();
@@ -71,21 +70,12 @@ async function failover(cluster: MeasuredCluster, signal: Signal): Promise<numbe
   }
 }
 
-async function untilWritten(load: OpenLoop, signalledMs: number): Promise<number> {
-  for (;;) {
-    const first = load.acknowledged.find(({ begunMs }) => begunMs > signalledMs);
-    if (first !== undefined) return first.atMs - signalledMs;
-    if (performance.now() - signalledMs > PATIENCE_MS) throw new Error("nothing was acknowledged any more");
-    await sleep(5);
-  }
-}
-
 async function longestGap(load: OpenLoop, signalledMs: number, ended: Promise<unknown>): Promise<number> {
   await ended;
   await sleep(AFTERMATH_MS);
   const endedMs = performance.now();
   // There may be no response at all until a new leader is elected.
-  await untilWritten(load, endedMs);
+  await load.untilWritten(endedMs);
   let lastMs = signalledMs;
   let longestMs = 0;
   for (const { atMs } of load.acknowledged) {

@@ -56,7 +56,7 @@ async function runNamed(): Promise<void> {
     if (!(await runBenchmark({ name, environment: {}, limitMs: null, onRow: (row) => rows.push(row) })))
       process.exitCode = 1;
   }
-  console.log(`\n${tableOf(rows, KINDS)}`);
+  if (rows.length > 0) console.log(`\n${tableOf(rows, KINDS)}`);
 }
 
 async function runAll(entries: readonly Entry[]): Promise<void> {

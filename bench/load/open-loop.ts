@@ -3,11 +3,13 @@
  * acknowledged. It keeps running while members die: a failed connection is reopened, and a failed put is counted but
  * not retried.
  */
+import { sleep } from "./closed-loop.ts";
 import { LoadConnection, type StreamSink, Verdicts } from "./connection.ts";
 import { type Call, randomPut } from "./requests.ts";
 
 const TICK_MS = 5;
 const RECONNECT_MS = 20;
+const WRITE_LIMIT_MS = 30_000;
 /** The limit on puts in flight per connection. That many pile up only while there is no leader. */
 const IN_FLIGHT_MOST = 20_000;
 
@@ -50,6 +52,16 @@ export class OpenLoop {
 
   forget(): void {
     this.acknowledged = [];
+  }
+
+  /** Resolves with the time from `sinceMs` to the first response to a put that was sent later. Rejects after 30 s. */
+  async untilWritten(sinceMs: number): Promise<number> {
+    for (;;) {
+      const first = this.acknowledged.find(({ begunMs }) => begunMs > sinceMs);
+      if (first !== undefined) return first.atMs - sinceMs;
+      if (performance.now() - sinceMs > WRITE_LIMIT_MS) throw new Error("nothing was acknowledged any more");
+      await sleep(TICK_MS);
+    }
   }
 
   stop(): void {

@@ -229,15 +229,15 @@ export class MeasuredCluster {
     this.#initialCluster = initialClusterOf(members.map(({ place }) => place));
   }
 
-  /** Runs `use` with a serving three-member cluster, then stops the members and deletes their data. */
+  /** Runs `use` with a serving cluster of `size` members (default: 3), then stops them and deletes their data. */
   static async with<T>(
     kind: ServerKind,
     use: (cluster: MeasuredCluster) => Promise<T>,
-    options: ServerOptions = {},
+    { size = MEMBERS, ...options }: ServerOptions & { readonly size?: number } = {},
   ): Promise<T> {
     const directory = newDirectory(kind);
     const members: MeasuredServer[] = [];
-    for (let i = 1; i <= MEMBERS; i++)
+    for (let i = 1; i <= size; i++)
       members.push(await MeasuredServer.make(kind, `m${i}`, join(directory, `m${i}`), directory, options));
     const cluster = new MeasuredCluster(kind, members, directory, options);
     try {
