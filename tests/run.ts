@@ -34,7 +34,7 @@ import { MAIN_FEATURE_FILES, testFiles, UNIT_TESTS } from "./selection.ts";
 const NEEDS_OWN_PROCESS = /"node:(child_process|worker_threads)"|\/harness\/|process\.(memoryUsage|cpuUsage)/;
 /** Test files that are small but slow, and so must start first. */
 const LONG =
-  "tests/{differential,etcdctl-parity,examples,kill,manual,stored-data,operations/*,faults/*,kubernetes/{rollout,scaling},upgrades/*}.test.ts";
+  "tests/{differential,etcdctl-parity,examples,kill,manual,stored-data,operations/*,faults/*,kubernetes/{rollout,scaling,witness},upgrades/*}.test.ts";
 
 /** The packages whose tests take long and depend on no real clock, and so run in the background. */
 const COMPUTING: readonly string[] = ["sim", "member", "mvcc", "wal", "raft"];

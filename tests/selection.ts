@@ -23,6 +23,7 @@ export const MAIN_FEATURES: Readonly<Record<string, readonly string[]>> = {
   "durability after kill -9": ["kill"],
   "snapshots and restores": ["large-revisions"],
   "a cluster of three, with TLS": ["join"],
+  "two members and a witness": ["witness-command"],
   observers: ["etcdctl-at-observer"],
   "the client": ["client/data"],
   locks: ["locks"],

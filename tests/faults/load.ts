@@ -52,6 +52,8 @@ const PAUSE_MS = 4;
 const PAUSE_AFTER_FAILURE_MS = 100;
 /** The interval between a watcher's progress requests. */
 const PROGRESS_MS = 50;
+/** The interval between the reads of `readsEverywhere` at one member. */
+const READ_INTERVAL_MS = 50;
 
 export interface LoadOptions {
   /** Default 6. */
@@ -60,6 +62,11 @@ export interface LoadOptions {
   readonly keyCount?: number;
   /** The least size of each value. Default: 0. */
   readonly valueBytes?: number;
+  /**
+   * True to send reads to every member at a fixed rate. The clients leave a member that fails, so they seldom ask a
+   * deposed leader. Default: false.
+   */
+  readonly readsEverywhere?: boolean;
 }
 
 export class Load {
@@ -74,12 +81,15 @@ export class Load {
   #isStopped = false;
 
   constructor(cluster: Cluster, options: LoadOptions = {}) {
-    const { clientCount = 6, keyCount = 4, valueBytes = 0 } = options;
+    const { clientCount = 6, keyCount = 4, valueBytes = 0, readsEverywhere = false } = options;
     this.watchers = cluster.members.map((_, i) => new Watcher(`watcher ${i + 1}`, cluster, this.space, i));
     for (let i = 0; i < clientCount; i++) {
       this.#running.push(this.#work(new LoadClient(i, cluster, this.space, keyCount, valueBytes)));
     }
     this.#running.push(this.#changePairs(new LoadClient(clientCount, cluster, this.space, keyCount, valueBytes)));
+    for (let i = 1; readsEverywhere && i <= cluster.members.length; i++) {
+      this.#running.push(this.#keepReading(new LoadClient(clientCount + i, cluster, this.space, keyCount, 0)));
+    }
     cluster.attach(this);
   }
 
@@ -126,6 +136,21 @@ export class Load {
         await sleep(PAUSE_AFTER_FAILURE_MS);
       }
     }
+    client.close();
+  }
+
+  /** Stays at the client's first member, and does not wait for responses. The reads do not count as progress. */
+  async #keepReading(client: LoadClient): Promise<void> {
+    const reads: Promise<unknown>[] = [];
+    while (!this.#isStopped) {
+      const input: KvInput = { kind: "get", key: client.nextInput().key };
+      const call = performance.now();
+      const record = (output: KvOutput): unknown =>
+        this.history.push({ client: client.number, call, return: performance.now(), input, output });
+      reads.push(client.carryOut(input).then(record, hadNoEffect));
+      await sleep(READ_INTERVAL_MS);
+    }
+    await Promise.all(reads);
     client.close();
   }
 

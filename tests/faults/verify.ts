@@ -49,10 +49,10 @@ export async function verify(cluster: Cluster, load: Load): Promise<WatchEvent[]
 }
 
 /** Asserts that Porcupine finds the history linearizable too, and prints what it checked or why it was skipped. */
-function confirmWithPorcupine({ history, acknowledged }: Load, events: readonly WatchEvent[]): void {
+function confirmWithPorcupine({ history }: Load, events: readonly WatchEvent[]): void {
   const skip = withoutPorcupine();
   if (!skip) assert.deepEqual(checkWithPorcupine(history, events), { result: "Ok" });
-  const counts = `${history.length} operations, ${history.length - acknowledged} of them without a response`;
+  const counts = `${history.length} operations, ${history.filter(({ output }) => output === null).length} of them without a response`;
   process.stdout.write(skip ? `﹣ Porcupine # ${skip}\n` : `Porcupine: linearizable (${counts})\n`);
 }
 

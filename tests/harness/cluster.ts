@@ -78,6 +78,8 @@ export interface ClusterOptions {
   readonly flags?: readonly string[];
   /** What the members run first. Default: {@link THIS_PROGRAM}. */
   readonly program?: Program;
+  /** The environment variables that every member gets besides this process's. */
+  readonly environment?: Readonly<Record<string, string>>;
 }
 
 /**
@@ -148,6 +150,7 @@ export class Cluster {
   readonly #root: string;
   readonly #flags: readonly string[];
   readonly #program: Program;
+  readonly #environment: Readonly<Record<string, string>>;
   /** All members and observers ever created, including removed ones. */
   readonly #all: ClusterMember[] = [];
   readonly #clients: { abandon(): void }[] = [];
@@ -156,7 +159,8 @@ export class Cluster {
     for (const member of this.#all) void member.end("SIGKILL");
   };
 
-  private constructor({ size, network, flags, program }: ClusterOptions) {
+  private constructor({ size, network, flags, program, environment = {} }: ClusterOptions) {
+    this.#environment = environment;
     this.#program = program ?? THIS_PROGRAM;
     this.size = size;
     this.network = network ?? new LoopbackNetwork();
@@ -182,6 +186,7 @@ export class Cluster {
     const flags = [...this.#flags, ...moreFlags];
     const member = new ClusterMember(name, await this.network.addHost(), join(this.#root, name), flags);
     member.program = this.#program;
+    member.environment = this.#environment;
     this.#all.push(member);
     return member;
   }
@@ -381,6 +386,8 @@ export class ClusterMember extends MemberProcess {
   readonly calls: Calls;
   /** The program to run from the next start on. */
   program: Program = THIS_PROGRAM;
+  /** The additional environment variables from the next start on. */
+  environment: Readonly<Record<string, string>> = {};
   readonly #flags: readonly string[];
   #initialCluster = "";
   #clusterState: "new" | "existing" = "new";
@@ -418,7 +425,7 @@ export class ClusterMember extends MemberProcess {
     const own = memberFlags(place, this.#initialCluster, this.#clusterState);
     const [given, ...before] = this.program;
     const [program, args] = host.command(given, [...before, ...own, ...this.#flags, ...flags]);
-    this.launch({ program, args });
+    this.launch({ program, args, environment: { ...process.env, ...this.environment } });
     if (this.pid === undefined) throw new Error((await this.ended()).reason);
   }
 

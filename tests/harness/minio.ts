@@ -1,7 +1,7 @@
-/** MinIO on loopback: a real server that speaks S3, with Object Lock, bucket names in the host name, and STS. */
+/** MinIO: a real server that speaks S3, with Object Lock, bucket names in the host name, and STS. */
 import { join } from "node:path";
 import { CreateBucketCommand, PutObjectLockConfigurationCommand, S3Client } from "@aws-sdk/client-s3";
-import { freePort } from "@quorate/local-cluster/free-ports";
+import { type Host, LoopbackNetwork } from "./network.ts";
 import { RunningCommand, until } from "./processes.ts";
 import { pathOf } from "./programs.ts";
 
@@ -17,14 +17,20 @@ export interface Minio {
 
 /**
  * Starts MinIO with its files in `folder`, and a bucket "vault" whose objects are locked for a day. The caller must
- * stop `process`.
+ * stop `process`. It listens on the client port of `host`, by default a free port of 127.0.0.1. The same arguments
+ * restart it.
  */
-export async function startMinio(folder: string, variables: Readonly<Record<string, string>> = {}): Promise<Minio> {
-  const port = await freePort();
-  const endpoint = `http://127.0.0.1:${port}`;
+export async function startMinio(
+  folder: string,
+  variables: Readonly<Record<string, string>> = {},
+  host?: Host,
+): Promise<Minio> {
+  host ??= await new LoopbackNetwork().addHost();
+  const port = host.ports.client;
+  const endpoint = `http://${host.address}:${port}`;
   const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = MINIO_KEYS;
-  const args = ["server", join(folder, "objects"), `--address=127.0.0.1:${port}`, `--certs-dir=${folder}/certs`];
-  const server = new RunningCommand(pathOf("minio"), args, {
+  const args = ["server", join(folder, "objects"), `--address=${host.address}:${port}`, `--certs-dir=${folder}/certs`];
+  const server = new RunningCommand(...host.command(pathOf("minio"), args), {
     env: {
       PATH: process.env.PATH,
       HOME: folder,
@@ -44,7 +50,9 @@ export async function startMinio(folder: string, variables: Readonly<Record<stri
   });
   try {
     const bucket = new CreateBucketCommand({ Bucket: "vault", ObjectLockEnabledForBucket: true });
-    await until("MinIO makes a bucket", () => client.send(bucket).catch(() => null));
+    await until("MinIO makes a bucket", () =>
+      client.send(bucket).catch(({ name }: Error) => name === "BucketAlreadyOwnedByYou"),
+    );
     const Rule = { DefaultRetention: { Mode: "COMPLIANCE", Days: 1 } } as const;
     const ObjectLockConfiguration = { ObjectLockEnabled: "Enabled", Rule } as const;
     await client.send(new PutObjectLockConfigurationCommand({ Bucket: "vault", ObjectLockConfiguration }));

@@ -1,6 +1,6 @@
 /**
  * Networks for test clusters. Members listen on ports of 127.0.0.1, optionally behind TCP relays, or each runs in its
- * own Linux network namespace, where packets can be dropped and delayed. The test can always reach every member.
+ * own Linux network namespace, where packets can be dropped and delayed. No partition keeps the test from a member.
  *
  *      the test                     10.x.y.254
  *         └───────────── bridge ───────┬────────────┬────────────┐
@@ -216,9 +216,23 @@ export class NamespacedNetwork implements Network {
     );
   }
 
+  /** Undoes one {@link cut}. */
+  reconnect(from: Host, to: Host): void {
+    ip("-n", namespaceOf(from), "neigh", "flush", "to", to.address, "dev", "eth0", "nud", "permanent");
+  }
+
   cutBothWays(a: Host, b: Host): void {
     this.cut(a, b);
     this.cut(b, a);
+  }
+
+  /** Silently drops all packets from and to the host, including the test's own, until {@link plugIn}. */
+  unplug(host: Host): void {
+    ip("link", "set", this.#vethOf(host), "nomaster");
+  }
+
+  plugIn(host: Host): void {
+    ip("link", "set", this.#vethOf(host), "master", this.#name);
   }
 
   /** Adds latency, jitter and packet loss to every host's outgoing traffic. */
@@ -248,6 +262,10 @@ export class NamespacedNetwork implements Network {
       attempt("ip", ["netns", "del", namespace]);
     });
     attempt("ip", ["link", "del", this.#name]);
+  }
+
+  #vethOf(host: Host): string {
+    return this.#vethName(this.#hosts.indexOf(host as NamespacedHost) + 1);
   }
 
   /** Returns the name of the bridge-side end of a host's veth pair. */
