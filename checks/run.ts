@@ -10,6 +10,7 @@ import { constants } from "./constants.ts";
 import { dependencies } from "./dependencies.ts";
 import { references } from "./failure-catalog-ids.ts";
 import { layers } from "./layers.ts";
+import { oldestNode } from "./oldest-node.ts";
 import { packageImports } from "./package-imports.ts";
 import { names } from "./path-references.ts";
 import { Repository, type Rule } from "./repository.ts";
@@ -20,6 +21,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   constants,
   packageImports,
   layers,
+  oldestNode,
   dependencies,
 };
 

@@ -9,10 +9,11 @@ export function witnessFindings(members: readonly ReportedMember[]): Finding[] {
   const witness = witnessStatusOf(members);
   if (witness === undefined) return [];
   const quorum = quorumOf(members);
-  const alike = Map.groupBy(witness.members, ({ access, error }) => `${access} ${error}`);
+  const keys = witness.members.map(({ access, error }) => `${access} ${error}`);
+  const groups = [...new Set(keys)].map((key) => witness.members.filter((_, i) => keys[i] === key));
   return [
     ...(quorum.reachable < quorum.needed ? members.flatMap((each) => rejectionFindings(each, members)) : []),
-    ...[...alike.values()].flatMap((group) => accessFindings(group, witness, quorum)),
+    ...groups.flatMap((group) => accessFindings(group, witness, quorum)),
     ...engagementFindings(witness, quorum),
     ...oddVoterFindings(quorum),
   ];
