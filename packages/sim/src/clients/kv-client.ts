@@ -164,14 +164,27 @@ export class KvClient {
       const detail = `${this.name} has waited ${limitMs + MARGIN_MS} ms for ${at.name} to ${describeOperation(operation)}`;
       throw this.#cluster.sim.verdict.violate("liveness", "a member completes each call in time", detail);
     };
-    const tick = (leftMs: number): void => {
+    let leftMs = MARGIN_MS;
+    let stopListening = (): void => {};
+    // The member may find an entry blocking at its own check, although that entry begins and ends between two ticks.
+    const afterEvent = (node: SimNode): void => {
+      if (node === at && member.consensus.isApplyBlocked) leftMs = MARGIN_MS;
+    };
+    const tick = (): void => {
       if (leftMs <= 0) overdue();
-      timer = process.after(TICK_MS, () => tick(member.consensus.isApplyBlocked ? MARGIN_MS : leftMs - TICK_MS));
+      leftMs -= TICK_MS;
+      timer = process.after(TICK_MS, tick);
     };
     let timer = process.after(0, () => {
-      timer = process.after(limitMs, () => tick(MARGIN_MS));
+      timer = process.after(limitMs, () => {
+        stopListening = this.#cluster.listen({ afterEvent });
+        tick();
+      });
     });
-    return () => timer.cancel();
+    return () => {
+      timer.cancel();
+      stopListening();
+    };
   }
 }
 
