@@ -103,3 +103,12 @@ test("a silent connection does not hold up the next read", async (t) => {
   await call.serve();
   await stalled;
 });
+
+test("reads soon fail while the bucket denies writes, and the check stores nothing", async (t) => {
+  const { s3, registers } = await bucket(t);
+  s3.faults.PutObject = (call) => call.refuse(403, "AccessDenied");
+  for (let count = 0; count < 11; count++) await registers.read(KEY);
+  for (let count = 0; count < 2; count++) await assert.rejects(registers.read(KEY), /s3:PutObject/);
+  s3.faults.PutObject = (call) => call.serve();
+  assert.deepEqual([await registers.read(KEY), [...s3.objects.keys()]], [FIRST, [KEY]]);
+});

@@ -29,6 +29,10 @@ const CONDITION_FAILURES = ["PreconditionFailed", "ConditionalRequestConflict", 
 /** The metadata key that marks an object whose server rejects If-Match for missing objects. */
 const STRICT = "strict-if-match";
 const UNMATCHED_ETAG = `"${"0".repeat(32)}"`;
+/** A write with a false condition to this key shows the permission to write, and changes no record. */
+const WRITE_CHECK_KEY = `${KEY_PREFIX}write-check`;
+/** Every so many reads include that write, which is once a minute on an idle member with the default timings. */
+const READS_PER_WRITE_CHECK = 12;
 
 type Condition = Pick<PutObjectCommandInput, "IfMatch" | "IfNoneMatch">;
 
@@ -36,6 +40,8 @@ interface Contents {
   readonly value: string;
   readonly isStrict: boolean;
 }
+
+const EMPTY: Contents = { value: "", isStrict: false };
 
 interface Version extends Contents {
   readonly etag: string;
@@ -56,6 +62,7 @@ class S3Registers implements Registers {
   readonly #bucket: Pick<S3Destination, "objects" | "remove">;
   /** The version that was last read or written, by key. It saves a swap the request for the ETag. */
   readonly #versions = new Map<string, Version>();
+  #readsUntilWriteCheck = 0;
 
   constructor(address: BucketAddress, client: BucketClient, timing: Timing) {
     this.#address = address;
@@ -80,8 +87,12 @@ class S3Registers implements Registers {
     throw new BucketError("the storage has no atomic compare-and-swap: the server ignores If-Match");
   }
 
+  /** Also rejects if the bucket accepts no writes, so that members report that before they need the witness. */
   async read(key: string): Promise<string | null> {
-    return (await this.#getConfirmed(key))?.value ?? null;
+    const check =
+      --this.#readsUntilWriteCheck > 0 ? null : this.#put(WRITE_CHECK_KEY, EMPTY, { IfMatch: UNMATCHED_ETAG });
+    const [version] = await Promise.all([this.#getConfirmed(key), check]);
+    return version?.value ?? null;
   }
 
   async compareAndSwap(key: string, expected: string, next: string): Promise<boolean> {
@@ -95,7 +106,7 @@ class S3Registers implements Registers {
     const version = await this.#getConfirmed(key);
     if (version === null) return false;
     if (version.isStrict) await this.#bucket.remove(key);
-    else await this.#put(key, { value: "", isStrict: false }, {});
+    else await this.#put(key, EMPTY, {});
     if ((await this.#get(key)) !== null) throw new BucketError("the witness's object still exists after its deletion");
     return true;
   }
@@ -138,11 +149,14 @@ class S3Registers implements Registers {
     try {
       const request = new PutObjectCommand({ ...object, ...condition, Metadata, Body: Buffer.from(contents.value) });
       this.#remember(key, contents, (await this.#client.s3.send(request)).ETag);
+      this.#readsUntilWriteCheck = READS_PER_WRITE_CHECK;
       return true;
     } catch (error) {
       const { Code = "", $metadata } = error as SdkError;
-      if (!CONDITION_FAILURES.includes(Code)) throw explained(error as SdkError, "s3:PutObject", this.#client.secrets);
-      if ($metadata?.attempts !== 1) throw new BucketError(OUTCOME_UNKNOWN);
+      const isRejected = CONDITION_FAILURES.includes(Code);
+      this.#readsUntilWriteCheck = isRejected ? READS_PER_WRITE_CHECK : 0;
+      if (!isRejected) throw explained(error as SdkError, "s3:PutObject", this.#client.secrets);
+      if ($metadata?.attempts !== 1 && key !== WRITE_CHECK_KEY) throw new BucketError(OUTCOME_UNKNOWN);
       return false;
     }
   }
