@@ -105,6 +105,8 @@ export interface PeerDeps {
   readonly upstream?: UpstreamLink | undefined;
   /** Opens the storage of a witness. By default, the member cannot reach one. */
   readonly openWitness?: OpenWitness | undefined;
+  /** Called on the leader that has removed a witness which the cluster had outgrown. Its record should be deleted. */
+  readonly witnessRetired?: ((witness: { readonly location: string }) => void) | undefined;
 }
 
 const SWEEP_MS = 500;
@@ -366,7 +368,15 @@ export class Member implements MemberView {
           );
     const openWitness = resources.isObserver ? undefined : peerDeps.openWitness;
     this.#witness = new WitnessManager(
-      { memberId, network: this.network, state, consensus, proposals, openWitness },
+      {
+        memberId,
+        network: this.network,
+        state,
+        consensus,
+        proposals,
+        openWitness,
+        witnessRetired: peerDeps.witnessRetired,
+      },
       options,
     );
     this.#publisher = new Publisher(

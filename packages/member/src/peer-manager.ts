@@ -19,9 +19,19 @@
 import { ERRORS, RaftOp } from "@quorate/api";
 import { ClusterMemberAttrSetRequest } from "@quorate/api/messages";
 import { type Member as ClusterMember, idText, type Membership, type MembershipChange } from "@quorate/membership";
-import { type HistoryDiverged, LogRollbackDetected, type Message, MessageType, type NodeId, Role } from "@quorate/raft";
+import {
+  type HistoryDiverged,
+  isVoteRequest,
+  LogRollbackDetected,
+  type Message,
+  MessageType,
+  type NodeId,
+  Role,
+  showsLostLog,
+} from "@quorate/raft";
 import type { Consensus } from "./consensus/consensus.ts";
 import type { PeerNetwork, PeerNetworkCallbacks } from "./consensus/peer-network.ts";
+import { isBarredVote } from "./consensus/witness-rollback-check.ts";
 import type { Connectivity } from "./leader/leadership-transfer.ts";
 import type { MemberOptions } from "./member-options.ts";
 import { checkForwarded } from "./proposals/forwarded-proposals.ts";
@@ -37,12 +47,14 @@ interface PeerManagerDeps {
     Consensus,
     | "role"
     | "divergenceIn"
+    | "lastEntry"
     | "sendHeartbeats"
     | "progress"
     | "step"
     | "reportUnreachable"
     | "reportSnapshot"
     | "trustLogOf"
+    | "witnessStatus"
   >;
   readonly outgoing: Pick<OutgoingSnapshots, "open" | "heldIndex">;
   readonly installation: Pick<SnapshotInstallation, "receive">;
@@ -91,6 +103,7 @@ export class PeerManager {
   #witnessId: NodeId | undefined;
   #isRemoved = false;
   #isExiting = false;
+  #hasWithheldVote = false;
   #isStopped = false;
 
   constructor(deps: PeerManagerDeps, options: PeerManagerOptions, callbacks: PeerManagerCallbacks) {
@@ -209,7 +222,9 @@ export class PeerManager {
     const { state, consensus, outgoing, installation } = this.#deps;
     return {
       step: (message) => {
-        if (state.membership.isRemoved(message.from)) return;
+        if (state.membership.isRemoved(message.from) || isBarredVote(message, consensus)) return;
+        if (isVoteRequest(message) && showsLostLog(message, consensus.lastEntry.term))
+          return this.#withholdVote(message.from);
         checkForwarded(message);
         const divergence = consensus.divergenceIn(message);
         if (divergence !== null) return this.#callbacks.logDiverged(divergence);
@@ -239,6 +254,16 @@ export class PeerManager {
       isRemoved: (id) => state.membership.isRemoved(id) && !this.#leaving.has(id),
       removedFromCluster: (by) => this.#removalReported(by),
     };
+  }
+
+  #withholdVote(candidate: NodeId): void {
+    if (this.#hasWithheldVote) return;
+    this.#hasWithheldVote = true;
+    this.#options.log.warn(
+      "this member does not vote, because it has started before and its data directory is new. In a cluster with a witness, " +
+        "the old directory may hold the only copy of acknowledged writes: check that the right volume is mounted",
+      { "remote-peer-id": idText(candidate) },
+    );
   }
 
   #noteRoles(): void {

@@ -45,7 +45,7 @@ async function withWitness(size = 2, settings = {}) {
 
 const statusOf = ({ member }: ClusterMachine) => member.consensus.witnessStatus!;
 
-test("while both members are up, the witness is never written, and its outage is only reported", async () => {
+test("while both members are up, no request uses the witness, and its outage is only reported", async () => {
   const { cluster, witness, a, b, put, has } = await withWitness();
   assert.ok(put(a));
   assert.deepEqual([statusOf(a).problem, statusOf(b).problem], [null, null]);
@@ -234,6 +234,7 @@ test("a third voter retires the witness, once all three are up", async () => {
   for (const { member } of cluster.machines) {
     assert.deepEqual([member.consensus.witnessStatus, member.state.confState.voters.length], [null, 3]);
   }
+  assert.deepEqual(cluster.retiredLocations, ["memory"]);
 });
 
 test("a member that returns after the log was compacted catches up from a snapshot, and can then lead", async () => {
@@ -331,4 +332,52 @@ test("a former leader releases the witness only once the end of its log is durab
   unstable.mock.restore();
   cluster.advance(3000);
   assert.equal(witness.record!.lastIndex, a.member.consensus.lastEntry.index);
+});
+
+test("a member that committed alone and lost its disk does not elect the member that lacks its writes", async () => {
+  const { cluster, a, b, put, cutOff } = await withWitness();
+  cutOff(b);
+  assert.ok(put(a));
+  const wiped = await cluster.wipe(a);
+  cluster.reconnect(b);
+  cluster.advance(30_000);
+  assert.deepEqual(
+    [wiped.id, wiped.member.leadership.lastElectedMs, b.member.leadership.lastElectedMs],
+    [a.id, null, null],
+  );
+});
+
+test("a member that the record shows to be an old copy neither votes nor is elected", async () => {
+  const cluster = await SimulatedCluster.serving(2);
+  const [a, b] = [cluster.leader, cluster.followers[0]!];
+  for (const machine of [a, b]) machine.witnessLink = () => {};
+  const witness = cluster.addWitness();
+  witness.record = {
+    ...witness.record!,
+    term: term(9),
+    vote: b.id,
+    leader: b.id,
+    leaderTerm: term(9),
+    lastIndex: null,
+  };
+  cluster.isLost = () => true;
+  cluster.advance(5000);
+  for (const machine of [a, b]) machine.witnessLink = null;
+  cluster.advance(5000);
+  cluster.isLost = () => false;
+  cluster.advance(30_000);
+  assert.throws(() => cluster.leader, /the cluster has a leader/);
+});
+
+test("a member that reads an exact copy of an idle record notices that within about five minutes", async () => {
+  const { cluster, witness, a, b } = await withWitness();
+  const copy = witness.record;
+  b.witnessLink = ({ execute }) => {
+    const real = witness.record;
+    witness.record = copy;
+    cluster.platform.nextTurn(execute());
+    witness.record = real;
+  };
+  cluster.advance(310_000);
+  assert.deepEqual([statusOf(a).problem, statusOf(b).problem, witness.record!.sequence], [null, "rolled back", 1]);
 });

@@ -26,6 +26,7 @@ interface WitnessManagerDeps {
   readonly proposals: Pick<Proposals, "proposeChange">;
   /** Undefined in a process that cannot use a witness, to which the witness is a voter that is down. */
   readonly openWitness: OpenWitness | undefined;
+  readonly witnessRetired: ((witness: Witness) => void) | undefined;
 }
 
 type WitnessManagerOptions = Pick<MemberOptions, "electionTicks" | "log">;
@@ -42,6 +43,8 @@ export class WitnessManager {
   #witnessId: bigint | undefined;
   #ticks = 0;
   #isProposing = false;
+  /** The witness whose retirement this member has proposed. */
+  #retiring: Witness | null = null;
   /** The number of consecutive checks at which the cluster did not need the witness. */
   #surplusCount = 0;
   #commitAtLastCheck = 0;
@@ -57,6 +60,8 @@ export class WitnessManager {
     const { witness, clusterId } = state.membership;
     if (witness?.id === this.#witnessId || openWitness === undefined) return;
     this.#witnessId = witness?.id;
+    if (this.#retiring !== null) this.#deps.witnessRetired?.(this.#retiring);
+    this.#retiring = null;
     if (witness === null) return consensus.setWitness(null);
     const commitsAlone = witness.voterCount === 2 && state.membership.voters().length <= 2;
     consensus.setWitness({
@@ -67,6 +72,7 @@ export class WitnessManager {
       log: this.#options.log,
       replicatedSequence: () => state.membership.witness?.sequence ?? 0,
       hasRemoved: (id) => state.membership.isRemoved(id),
+      hasStarted: (id) => Boolean(state.membership.member(id)?.name),
     });
   }
 
@@ -79,8 +85,10 @@ export class WitnessManager {
     this.#commitAtLastCheck = consensus.commitIndex;
     if (!consensus.isLeader || this.#isProposing) return;
     const sequence = consensus.witnessStatus?.sequence ?? 0;
-    if (this.#surplusCount >= RETIRE_AFTER_ELECTIONS) this.#propose({ kind: "remove", id: witness.id });
-    else if (sequence > witness.sequence) this.#propose({ kind: "updateWitness", witness: { ...witness, sequence } });
+    if (this.#surplusCount >= RETIRE_AFTER_ELECTIONS) {
+      this.#retiring = witness;
+      this.#propose({ kind: "remove", id: witness.id });
+    } else if (sequence > witness.sequence) this.#propose({ kind: "updateWitness", witness: { ...witness, sequence } });
   }
 
   /** True if this member leads more voters than the witness was added for, and all are connected and keep up. */

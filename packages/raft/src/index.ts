@@ -73,6 +73,7 @@ export {
   type Term,
   term,
 } from "./types.ts";
+export { isVoteRequest, showsLostLog } from "./witness/lost-disk-guard.ts";
 export { type WitnessOptions, WitnessProxy, type WitnessStatus } from "./witness/proxy.ts";
 export {
   hasAcknowledgedEntries,

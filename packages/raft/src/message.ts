@@ -4,7 +4,7 @@
  *
  *   MsgApp            term, index/logTerm = the entry just before `entries`, entries, commit
  *   MsgAppResp        term, index; on rejection: reject, index = that of the MsgApp, rejectHint, logTerm = term at the hint
- *   Msg(Pre)Vote      term, index/logTerm = the candidate's last entry, context ("CampaignTransfer" or empty)
+ *   Msg(Pre)Vote      term, index/logTerm = the candidate's last entry, context ("CampaignTransfer" or empty); with a witness, rejectHint
  *   MsgHeartbeat      term, commit, context;   MsgHeartbeatResp echoes the context byte for byte
  *   MsgSnap           term, snapshot
  *   MsgProp           entries, term 0;         MsgReadIndex: entries[0].data = request context, term 0

@@ -22,6 +22,7 @@ for (const [what, members, health, state, survives] of [
   ["four voters", [voter(1), voter(2), voter(3), voter(4)], "healthy", "standby", 2],
   ["an observer that never checks", [voter(1), voter(2), observer], "healthy", "standby", 1],
   ["a follower that has not read the release", [voter(1), voter(2, LACKING)], "healthy", "standby", 1],
+  ["a leader that lacks writes", [voter(1, { lacksWritesOf: "a2" }), voter(2)], "degraded", "partial", 0],
   ["one voter without access", [voter(1), voter(2, CUT)], "degraded", "partial", 0],
   ["a voter that has not checked", [voter(1), voter(2, { problem: "unchecked" })], "degraded", "partial", 0],
   [

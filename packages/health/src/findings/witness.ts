@@ -13,6 +13,7 @@ export function witnessFindings(members: readonly ReportedMember[]): Finding[] {
   const groups = [...new Set(keys)].map((key) => witness.members.filter((_, i) => keys[i] === key));
   return [
     ...(quorum.reachable < quorum.needed ? members.flatMap((each) => rejectionFindings(each, members)) : []),
+    ...(quorum.witness === "partial" ? laggingFindings(members) : []),
     ...groups.flatMap((group) => accessFindings(group, witness, quorum)),
     ...engagementFindings(witness, quorum),
     ...oddVoterFindings(quorum),
@@ -40,6 +41,16 @@ function rejectionFindings(member: ReportedMember, members: readonly ReportedMem
   // A member that runs, but denies access to its status, may still be leading.
   const severity = holder?.kind === "refusing" ? "unknown" : "down";
   return [finding(severity, "witness-rejects", title, { advice, memberId: member.id })];
+}
+
+function laggingFindings(members: readonly ReportedMember[]): Finding[] {
+  return members.flatMap((member) => {
+    const view = witnessViewOf(member, members);
+    if (member.isLearner || view?.problem !== null || view.lacksWritesOf === undefined) return [];
+    const title = `The witness would not vote for ${nameOf(member)}, which may lack writes that were committed with the witness.`;
+    const advice = "That is normal while a member catches up. Keep the other members running, and ask again.";
+    return [finding("degraded", "witness-engaged", title, { advice, memberId: member.id })];
+  });
 }
 
 const RECORD_PROBLEMS = {

@@ -63,7 +63,7 @@ export class WitnessAdmin implements WitnessOperations {
       const { witness } = this.#membership;
       if (witness === null) return { isChanged: false };
       await this.#remove(witness);
-      const warnings = await this.#deleteRemovedRecords(witness.location);
+      const warnings = await this.deleteRemovedRecords(witness.location);
       return { isChanged: true, previousLocation: witness.location, warnings };
     });
   }
@@ -123,7 +123,7 @@ export class WitnessAdmin implements WitnessOperations {
     await this.#awaitUse(witness, voters);
     const warnings: string[] = [];
     for (const each of new Set([location, old?.location ?? location])) {
-      warnings.push(...(await this.#deleteRemovedRecords(each)));
+      warnings.push(...(await this.deleteRemovedRecords(each)));
     }
     return { isChanged: true, previousLocation: old?.location ?? "", writeMs, warnings };
   }
@@ -245,8 +245,11 @@ export class WitnessAdmin implements WitnessOperations {
     }
   }
 
-  /** Resolves with a warning if that fails. Another record with this cluster ID may belong to a clone, and stays. */
-  async #deleteRemovedRecords(location: string): Promise<string[]> {
+  /**
+   * Deletes the records of removed witnesses, and resolves with a warning if that fails. Another record with this cluster
+   * ID may belong to a clone, and stays.
+   */
+  async deleteRemovedRecords(location: string): Promise<string[]> {
     const store = this.#deps.storeAt(location);
     try {
       const removed = (await store.list()).filter(

@@ -51,6 +51,7 @@ export class PeerOutbox {
   send(message: Message): void {
     const witness = this.#witness();
     if (witness !== null && message.to === witness.id) return witness.send(message);
+    witness?.annotate(message);
     if (this.#commitNotifier.holds(message) || this.#acknowledgesOnlyCommit(message)) return;
     if (message.type === MessageType.HeartbeatResp) this.#callbacks.guard().annotateHeartbeatResponse(message);
     this.#callbacks.send(message);

@@ -5,7 +5,15 @@
  * The record proves an old copy if it holds a vote or an index that this member made durable and no longer has. An
  * engaged record holds no index, so a copy from the term of the engagement is not detected.
  */
-import { NO_NODE, type NodeId, type WitnessRecord, type WitnessStorage } from "@quorate/raft";
+import {
+  isVoteRequest,
+  type Message,
+  MessageType,
+  NO_NODE,
+  type NodeId,
+  type WitnessRecord,
+  type WitnessStorage,
+} from "@quorate/raft";
 import type { Consensus } from "./consensus.ts";
 
 /** A member's state before this process first reads the record, and therefore before it can have written it. */
@@ -41,6 +49,18 @@ export function withRollbackCheck(
         done(isTrusted ? result : new Error(OLD_COPY));
       }),
   };
+}
+
+/**
+ * True if the message must be dropped, because this member would give or get a vote although it is an old copy, or has
+ * not tried to read the record yet. It could otherwise form a quorum with a member that lacks the same writes.
+ */
+export function isBarredVote(message: Message, consensus: Pick<Consensus, "witnessStatus">): boolean {
+  const { type, reject } = message;
+  const isGrant = (type === MessageType.PreVoteResp || type === MessageType.VoteResp) && !reject;
+  if (!isGrant && !isVoteRequest(message)) return false;
+  const status = consensus.witnessStatus;
+  return status?.problem === "unchecked" || status?.error?.message === OLD_COPY;
 }
 
 function provesOldCopy(record: WitnessRecord, { id, term, lastEntry, commitsAlone }: Start): boolean {

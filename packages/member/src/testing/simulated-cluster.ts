@@ -75,6 +75,8 @@ export class SimulatedCluster {
   isLost: (message: Message) => boolean = () => false;
   /** The storage of each witness, by its ID. */
   readonly witnesses: Map<bigint, MemoryWitness> = new Map();
+  /** The locations at which a member has asked for a retired witness's record to be deleted. */
+  readonly retiredLocations: string[] = [];
   readonly #latency = new SeededRandom(99);
   readonly #settings: Partial<MachineSettings>;
   readonly #memberOptions: Partial<MemberOptions>;
@@ -125,6 +127,14 @@ export class SimulatedCluster {
       token: "",
     };
     return this.#boot(name, identity, settings);
+  }
+
+  /** Replaces a machine with one that bootstraps the same member on an empty disk, as etcd's flags make it do. */
+  wipe(machine: ClusterMachine): Promise<ClusterMachine> {
+    const urls = Object.fromEntries(this.machines.map(({ settings: { name } }) => [name, peerUrlOf(name)]));
+    this.partition(machine);
+    this.machines.splice(this.machines.indexOf(machine), 1);
+    return this.#boot(machine.settings.name, identityOf(machine.settings.name, urls));
   }
 
   /** Starts an observer, which becomes ready after a little simulated time. */
@@ -279,6 +289,7 @@ export class SimulatedCluster {
         this.platform.nextTurn(() => done(members.map(({ id }) => this.#reached(machine, id)?.serverVersion ?? null)));
       },
       upstream: this.#upstreamOf(machine),
+      witnessRetired: ({ location }) => void this.retiredLocations.push(location),
       openWitness: ({ id }) =>
         this.witnesses.get(id)!.storageOver((operation) => {
           if (machine.witnessLink !== null) machine.witnessLink(operation);

@@ -19,6 +19,7 @@ import { Message, MessageType } from "../message.ts";
 import { Role } from "../raft.ts";
 import type { RawNode } from "../raw-node.ts";
 import type { Index, NodeId, Term } from "../types.ts";
+import { isVoteRequest, requireLog, VoteDeferral } from "./lost-disk-guard.ts";
 import { QuorumMonitor } from "./quorum-monitor.ts";
 import {
   type Candidate,
@@ -33,6 +34,8 @@ import { StorageClient, type StorageClientOptions, type WitnessProblem } from ".
 export interface WitnessOptions extends StorageClientOptions {
   /** Returns true if this member has applied the removal of the member `id`. */
   readonly hasRemoved: (id: NodeId) => boolean;
+  /** Returns true if the member `id` has taken part in the cluster before. */
+  readonly hasStarted: (id: NodeId) => boolean;
 }
 
 export interface WitnessStatus {
@@ -53,17 +56,25 @@ interface Engagement {
   state: "released" | "unknown" | "engaged";
 }
 
+/**
+ * A leader rewrites the record after this many election timeouts, with only a new sequence number. Otherwise a member
+ * could use a copy of an idle record, such as one on a second server, without ever noticing.
+ */
+const REFRESH_ELECTIONS = 300;
+
 export class WitnessProxy {
   readonly id: NodeId;
   readonly #raft: RawNode;
   readonly #options: WitnessOptions;
   readonly #client: StorageClient;
   readonly #monitor: QuorumMonitor;
+  readonly #deferral: VoteDeferral;
   #engagement: Engagement = { term: 0 as Term, state: "released" };
   /** The newest MsgPreVote or MsgVote that has no response yet. */
   #request: Message | null = null;
   /** The sequence number of the record for which a rejection was last logged. */
   #loggedSequence = -1;
+  #ticksSinceRefresh = 0;
 
   /** `wake` is called after a response of the storage, when `raft` may have a Ready. */
   constructor(raft: RawNode, options: WitnessOptions, wake: () => void) {
@@ -71,6 +82,7 @@ export class WitnessProxy {
     this.#raft = raft;
     this.#options = options;
     this.#monitor = new QuorumMonitor(raft, options.witnessId, options.electionTicks);
+    this.#deferral = new VoteDeferral(options.electionTicks);
     this.#client = new StorageClient(options, () => {
       this.#advance();
       wake();
@@ -88,19 +100,27 @@ export class WitnessProxy {
 
   /** Call before each tick of Raft. */
   tick(): void {
+    this.#ticksSinceRefresh++;
     this.#client.tick();
     this.#monitor.tick();
+    this.#deferral.tick(this.#raft.lead);
     this.#advance();
   }
 
   /** Call with each message from a peer. */
   received(message: Message): void {
     this.#monitor.received(message);
+    this.#deferral.received(message);
+  }
+
+  /** Call with each message to a peer, before it is sent. */
+  annotate(message: Message): void {
+    if (isVoteRequest(message) && this.#options.hasStarted(message.to)) requireLog(message);
   }
 
   /** Handles a message that Raft addressed to the witness. A MsgVote must wait until the candidate's term is durable. */
   send(message: Message): void {
-    if (message.type === MessageType.PreVote || message.type === MessageType.Vote) {
+    if (isVoteRequest(message)) {
       this.#request = message;
       // A granted vote is checked by its compare-and-swap. Any other response needs a current record.
       const { record } = this.#client;
@@ -172,7 +192,7 @@ export class WitnessProxy {
 
     const wanted = this.#monitor.needsWitness ? "engaged" : "released";
     if (this.#request === null && (this.#engagement.state === wanted || !this.#mayEngage)) {
-      if (client.isCheckDue) client.read();
+      if (client.isCheckDue) this.#check(record);
     } else if (record === null) client.read();
     else if (this.#request !== null) this.#vote(record, this.#request);
     else if (wanted === "engaged") this.#engage(record);
@@ -194,6 +214,14 @@ export class WitnessProxy {
     return released !== null;
   }
 
+  #check(record: WitnessRecord | null): void {
+    const isRefreshDue = this.#ticksSinceRefresh >= REFRESH_ELECTIONS * this.#options.electionTicks;
+    if (record === null || !isRefreshDue || !this.#mayEngage) return this.#client.read();
+    this.#client.write({ ...record, sequence: record.sequence + 1 }, () => {
+      this.#ticksSinceRefresh = 0;
+    });
+  }
+
   #candidateOf({ from, term, logTerm, index }: Message): Candidate {
     return { id: from, term, lastEntry: { term: logTerm, index }, hasRemoved: this.#options.hasRemoved };
   }
@@ -203,6 +231,7 @@ export class WitnessProxy {
     const candidate = this.#candidateOf(request);
     const respond = (fields: Partial<Message>): void => {
       if (this.#request === request) this.#request = null;
+      if (this.#deferral.isActive && fields.reject !== true) return;
       this.#respond(type === MessageType.Vote ? MessageType.VoteResp : MessageType.PreVoteResp, fields);
     };
     const voted = withVote(record, candidate);

@@ -281,6 +281,7 @@ export async function openServer(
       { ...memberOptionsOf(config, platform, { tokens, passwords }), traffic: metrics.traffic, observes, identity },
       {
         openWitness: (each) => witness.open(clusterId, each),
+        witnessRetired: ({ location }) => void witness.deleteRetired(location),
         fetchVersions: versionFetcherOf(client),
         upstream: upstreamLinkOf({ local, seeds, http: client.http, snapshotDirectory }),
         network: (networkOwner, view) => {

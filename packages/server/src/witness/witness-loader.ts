@@ -44,6 +44,13 @@ export class WitnessLoader {
     };
   }
 
+  /** Deletes a retired record, with which an old copy of a member could otherwise still lead. Logs a failure. */
+  async deleteRetired(location: string): Promise<void> {
+    for (const warning of (await this.#controller?.admin.deleteRemovedRecords(location)) ?? []) {
+      this.#log.warn("failed to delete the record of the retired witness", { error: warning });
+    }
+  }
+
   handleProbe(call: PeerCall): void {
     void this.#load().then(
       (controller) => controller.handleProbe(call),
