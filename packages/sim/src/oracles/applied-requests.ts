@@ -15,6 +15,8 @@ export interface AppliedRequest {
   readonly index: number;
   /** The member that applied it first. */
   readonly node: SimNode;
+  /** True if a leader proposed it for its own term, as it does a lease's expiry. */
+  readonly isFromLeader: boolean;
   decode<Request extends object>(type: MessageType<Request>): Request;
 }
 
@@ -24,6 +26,8 @@ export class AppliedRequests {
   readonly #rejectionListeners: ((request: AppliedRequest, error: ErrorKind) => void)[] = [];
   /** The entries that some member has received for applying but none has applied yet, by index. */
   readonly #entries = new Map<number, Entry>();
+  /** The IDs of the requests that leaders have proposed for their own terms. */
+  readonly #leaderRequests = new Set<string>();
   readonly #view = new RaftRequestView();
 
   constructor(cluster: Cluster) {
@@ -52,7 +56,13 @@ export class AppliedRequests {
   }
 
   started(node: SimNode): void {
-    const { proposals, state } = node.member;
+    const { consensus, ids, proposals, state } = node.member;
+    const propose = consensus.propose.bind(consensus);
+    consensus.propose = (proposal) => {
+      if (proposal.leaderTerm !== null && "idLow" in proposal)
+        this.#leaderRequests.add(`${ids.high} ${proposal.idLow}`);
+      propose(proposal);
+    };
     const entryApplied = proposals.entryApplied.bind(proposals);
     proposals.entryApplied = (idHigh, idLow, outcome) => {
       const entry = this.#entries.get(state.backend.appliedIndex);
@@ -69,6 +79,7 @@ export class AppliedRequests {
       op: view.op,
       index,
       node,
+      isFromLeader: this.#leaderRequests.has(`${view.idHigh} ${view.idLow}`),
       decode: (type) => type.decode(data, view.start, view.end),
     };
     if (error === null) for (const listener of this.#listeners) listener(request);

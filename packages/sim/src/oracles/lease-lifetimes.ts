@@ -183,17 +183,17 @@ export class LeaseLifetimes implements Actor {
     this.#lifetimes.set(id, [...(this.#lifetimes.get(id) ?? []), lifetime]);
   }
 
-  #revoked({ decode, index, node }: AppliedRequest): void {
+  #revoked({ decode, index, node, isFromLeader }: AppliedRequest): void {
     const { ID: id } = decode(LeaseRevokeRequest);
     const { sim } = this.#cluster;
     const lifetime = this.living.get(id);
     if (lifetime === undefined) throw this.#violation("only an existing lease is revoked", `lease ${id}`);
     const revokesSent = this.#revokesSent.get(id) ?? 0;
-    this.#revokesSent.set(id, Math.max(0, revokesSent - 1));
+    if (!isFromLeader) this.#revokesSent.set(id, Math.max(0, revokesSent - 1));
     this.living.delete(id);
     lifetime.endedMs = sim.time.nowMs;
     lifetime.endIndex = index;
-    lifetime.hasExpired = revokesSent === 0;
+    lifetime.hasExpired = isFromLeader || revokesSent === 0;
     sim.trace.line(node.name, () => `lease ${id} ${lifetime.hasExpired ? "expires" : "is revoked"}`);
     sim.count(lifetime.hasExpired ? "leasesExpired" : "leasesRevoked");
     if (lifetime.hasExpired)
