@@ -54,12 +54,13 @@ test("a witness is added, kept, moved and removed, whichever member the command 
     await witness(cluster, ["--remove"], 0, "The cluster has no witness.");
   }));
 
-test("a missing directory is rejected and not created, and a deleted record is replaced under a new ID", () =>
+test("a directory is created but not its parent, and a deleted record is replaced under a new ID", () =>
   shared.with(async (cluster) => {
-    const [directory, missing] = [newDirectory(), join(root, "missing")];
+    const [directory, missing] = [join(newDirectory(), "new"), join(root, "missing", "site")];
     await witness(cluster, [directory], 0);
     await witness(cluster, [missing], 1, `${missing} does not exist`);
     assert.ok(!existsSync(missing));
+    await witness(cluster, ["remove"], 2, "--remove");
     const [deleted] = readdirSync(directory);
     rmSync(join(directory, deleted!));
     await witness(cluster, [directory], 0, `Replaced the witness at ${directory}`, "survives 1 failure");

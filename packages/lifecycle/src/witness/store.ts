@@ -11,7 +11,7 @@ import type { WitnessIdentity, WitnessRecord } from "@quorate/raft";
 export interface WitnessStore {
   /** Returns the identities of all records at the location. */
   list(): Promise<WitnessIdentity[]>;
-  /** Stores the first record of a new identity. */
+  /** Stores the first record of a new identity. A missing directory is created, if its parent exists. */
   create(record: WitnessRecord): Promise<void>;
   /** Resolves with what is stored under the identity's name: null if nothing is, and "corrupt" if it is no record. */
   read(identity: WitnessIdentity): Promise<WitnessRecord | "corrupt" | null>;

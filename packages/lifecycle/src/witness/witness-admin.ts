@@ -14,7 +14,7 @@ import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { MemberView, WitnessChange, WitnessOperations } from "@quorate/member";
 import { idText, type Member, type MembershipChange, type Witness } from "@quorate/membership";
 import { sleep, throwIfBroken } from "@quorate/platform";
-import { newWitnessRecord, type WitnessIdentity } from "@quorate/raft";
+import { newWitnessRecord, type WitnessIdentity, type WitnessRecord } from "@quorate/raft";
 import type { RegistryService } from "../pki/registry-service.ts";
 import { isLocation, type Probe, type ProbeResult } from "./probe-protocol.ts";
 import { type ProbedMember, runProbe } from "./probe-responder.ts";
@@ -138,17 +138,26 @@ export class WitnessAdmin implements WitnessOperations {
   async #checkLocation(location: string, voters: readonly Member[]): Promise<number> {
     const { member, storeAt } = this.#deps;
     const store = storeAt(location);
-    const records = await store.list().catch((error: Error) => {
-      throwIfBroken(error);
-      throw unusableStorage(member.options.name, error.message);
+    const create = (record: WitnessRecord): Promise<void> =>
+      store.create(record).catch((error: Error) => {
+        throwIfBroken(error);
+        throw unusableStorage(member.options.name, error.message);
+      });
+    const probers = voters.map((each) => this.#proberOf(each));
+    const writeMs = await checkStorage({
+      location,
+      store: { ...store, create },
+      identity: this.#newIdentity(),
+      voters: probers,
     });
-    const foreign = records.find(({ clusterId }) => clusterId !== this.#membership.clusterId);
+    const foreign = (await store.list()).find(({ clusterId }) => clusterId !== this.#membership.clusterId);
     if (foreign !== undefined) {
       const owner = idText(foreign.clusterId);
-      throw new Error(`${location} holds the witness of another cluster, ${owner}; give each cluster its own location`);
+      throw new Error(
+        `${location} holds the witness of another cluster, ${owner}; give each cluster its own location, ` +
+          `or delete quorate-witness-${owner}-* there if that cluster no longer exists`,
+      );
     }
-    const probers = voters.map((each) => this.#proberOf(each));
-    const writeMs = await checkStorage({ location, store, identity: this.#newIdentity(), voters: probers });
     const electionMs = member.options.electionTicks * member.options.heartbeatMs;
     if (writeMs <= WRITE_LATENCY_MAX * electionMs) return writeMs;
     throw new Error(

@@ -38,7 +38,7 @@ function share(t: TestContext, type = NFS) {
 }
 
 test("a missing directory and a file are errors instead of missing records", async (t) => {
-  const absent = join(witnessDirectory(t), "absent");
+  const absent = join(witnessDirectory(t), "absent", "site");
   for (const [path, cause] of [
     [absent, /does not exist/],
     [import.meta.filename, /is not a directory/],

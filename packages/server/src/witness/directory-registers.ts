@@ -8,12 +8,12 @@
  * - During a rename, it may show neither name or both. So it is repeated unless it shows exactly one.
  * - It may show a rename that is not durable yet. So the reader fsyncs the directory too.
  *
- * Members never open the file, so they need permissions only on the directory. They never create the directory, because
- * its absence may mean that the share is not mounted.
+ * Members never open the file, so they need permissions only on the directory. Only `create` makes the directory,
+ * and not its parents. On a share that is not mounted, the storage test then fails, because the other members see nothing.
  */
 import { randomBytes } from "node:crypto";
-import { access, constants, readdir, rename, statfs, unlink, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { access, constants, mkdir, readdir, rename, statfs, unlink, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import { syncDirectory } from "../system/directory-sync.ts";
 import { areRivals } from "./record-codec.ts";
 import { KEY_PREFIX, OUTCOME_UNKNOWN, RECORD_EXISTS, type Registers } from "./registers.ts";
@@ -32,7 +32,7 @@ const ABANDONED_MS = 60_000;
 
 const CAUSES: Readonly<Record<string, string>> = {
   ENOENT: "does not exist; if it is on a share, check that the share is mounted",
-  ENOTDIR: "is not a directory",
+  ENOTDIR: "is not a directory; name the directory in which the members keep the witness's file",
   EROFS: "is on a read-only file system; a systemd service needs it in ReadWritePaths=",
   EACCES: "is not readable and writable for this user",
   EPERM: "does not let this user change its files; with the sticky bit, only a file's owner may rename it",
@@ -62,6 +62,7 @@ export class DirectoryRegisters implements Registers {
 
   create(key: string, value: string): Promise<void> {
     return this.#explained(async () => {
+      if (!(await wasFound(access(this.#path)))) await this.#makeDirectory();
       if ((await this.#namesOf(key)).length > 0) throw new Error(RECORD_EXISTS);
       await writeFile(join(this.#path, value), "", { flag: "wx", flush: true });
       await syncDirectory(this.#path);
@@ -109,6 +110,11 @@ export class DirectoryRegisters implements Registers {
       }
       throw new Error(KEEPS_CHANGING);
     });
+  }
+
+  async #makeDirectory(): Promise<void> {
+    await mkdir(this.#path);
+    await syncDirectory(dirname(this.#path));
   }
 
   async #unlinkAll(key: string, names: readonly string[]): Promise<void> {

@@ -1,4 +1,5 @@
 /** `quorate cluster witness`: asks the leader to add, move or remove the witness (lifecycle/src/witness/witness-admin.ts). */
+import { existsSync } from "node:fs";
 import { WitnessRemoveRequest, WitnessResponse, WitnessSetRequest } from "@quorate/api/messages";
 import { diagnose, leaderOf } from "@quorate/health";
 import { readDestination } from "@quorate/server/backups";
@@ -40,6 +41,11 @@ const CHANGE_TIMEOUT_MS = 300_000;
 /** Above this share of the election timeout for a write, a failover may take more than three election timeouts. */
 const SLOW_WRITE = 0.25;
 
+const ADVICE: readonly (readonly [RegExp, string])[] = [
+  [/^etcdserver: (permission denied|user name (is empty|not found))/, "this requires --user with the role root"],
+  [/cannot use the storage: .*AWS_/, "a member reads the AWS_* variables from its own environment, at its start"],
+];
+
 /** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandFailure}. */
 export async function witnessCommand(args: readonly string[]): Promise<number> {
   const { values, names } = readOptionsAndNames(args, WITNESS_OPTIONS);
@@ -58,18 +64,23 @@ export async function witnessCommand(args: readonly string[]): Promise<number> {
   const report = await executor.fetchStatus();
   await requireIntendedCluster(values, connection, report);
 
-  if (location !== null) printLine(`... test ${location} from every voting member`);
+  if (location !== null) printLine(`... test ${location} from every voting member; Ctrl-C does not cancel the change`);
   const response = await change(executor.leaderEndpoint(report, CHANGE_TIMEOUT_MS), location);
   if (location !== null) printLine(storageText(response, report));
   printLine(outcomeText(response, location));
   response.warnings.forEach(printLine);
   const after = await executor.fetchStatus().catch(() => null);
-  const leadership = after === null ? "" : diagnose(after, Date.now()).leadership;
+  // Without a member's report, for example for lack of a certificate, the summary would understate the protection.
+  const isComplete = after?.members.every(({ kind }) => kind === "reported") === true;
+  const leadership = isComplete ? diagnose(after, Date.now()).leadership : "";
   if (leadership !== "") printLine(leadership);
   return 0;
 }
 
 function locationOf(typed: string): string {
+  if (/^\w+$/.test(typed) && !existsSync(typed)) {
+    throw new UsageError(`there is no directory ${typed}: give an absolute path, s3://BUCKET/PREFIX or --remove`);
+  }
   try {
     return readDestination(typed, process.env);
   } catch (error) {
@@ -91,8 +102,8 @@ async function change(endpoint: Endpoint, location: string | null): Promise<Witn
         cause,
       });
     }
-    const isDenied = /^etcdserver: (permission denied|user name is empty)/.test(message);
-    throw new CommandFailure(isDenied ? `${message}; this requires --user with the role root` : message, { cause });
+    const advice = ADVICE.find(([pattern]) => pattern.test(message))?.[1];
+    throw new CommandFailure(advice === undefined ? message : `${message}; ${advice}`, { cause });
   } finally {
     endpoint.close();
   }

@@ -269,8 +269,10 @@ async function hasLeaderStill(
           `the cluster runs, but has no intact database: to salvage the one here, ${stop} and run this command again`,
         );
       }
+      const viewOf = (id: bigint) => running.find(({ member }) => member.id === id)?.report?.witness;
+      const reported = memberStates.map((each) => ({ ...each, witness: viewOf(each.id) }));
       printLine(
-        `There is nothing to rescue: ${quorumText(memberStates)}. "${ownCommand()} cluster replace" is for single members.`,
+        `There is nothing to rescue: ${quorumText(reported)}. "${ownCommand()} cluster replace" is for single members.`,
       );
       return true;
     }
