@@ -39,7 +39,7 @@ export interface Quorum {
 
 export function countVotes(members: readonly VoterState[]): Quorum {
   const voters = members.filter(({ isLearner }) => !isLearner);
-  const reachable = voters.filter((each) => each.isReachable).length;
+  const reachable = voters.filter((each) => each.isReachable && each.witness?.problem !== "old data").length;
   const witness = members.some((each) => each.witness !== undefined) ? witnessStateOf(voters) : undefined;
   const counted = { voters: voters.length, ...(witness && { witness }) };
   const { majority } = votesOf(counted);
@@ -83,7 +83,10 @@ export function witnessViewOf({ report }: Reporter, members: readonly Reporter[]
     .sort((a, b) => b.appliedIndex - a.appliedIndex);
   if (newest?.witness === undefined) return undefined;
   const { id, location } = newest.witness;
-  if (report?.witness?.id !== id) return { id, location, problem: "unchecked", isEngaged: false };
+  // A member that has bootstrapped again on an empty disk has only entries of term 1.
+  const isWiped = report?.leader === null && report.lastEntry?.term === 1;
+  if (report?.witness?.id !== id)
+    return { id, location, problem: isWiped ? "old data" : "unchecked", isEngaged: false };
   // A follower reads the record only every few seconds, so its leader knows better whether the witness is released.
   const { lacksWritesOf, ...released } = report.witness;
   const leader = reports.find((each) => each.id === report.leader && each.leader === each.id);

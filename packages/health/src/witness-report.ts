@@ -5,8 +5,11 @@ export interface WitnessReport {
   readonly id: string;
   /** An absolute path, or s3://BUCKET/PREFIX. */
   readonly location: string;
-  /** Why this member cannot use the witness; null if its last operation succeeded. An observer reports "unchecked". */
-  readonly problem: "unchecked" | "unreachable" | "missing" | "foreign" | "corrupt" | "rolled back" | null;
+  /**
+   * Why this member cannot use the witness; null if its last operation succeeded. An observer reports "unchecked". A member
+   * with "old data" has an old copy of its data directory, or an empty one, and takes part in no election.
+   */
+  readonly problem: "unchecked" | "unreachable" | "missing" | "foreign" | "corrupt" | "rolled back" | "old data" | null;
   /** The storage's error, if `problem` is "unreachable". */
   readonly error?: string;
   /** True if this member leads, and commits writes with the witness instead of a quorum of members. */

@@ -347,7 +347,7 @@ test("a member that committed alone and lost its disk does not elect the member 
   );
 });
 
-test("a member that the record shows to be an old copy neither votes nor is elected", async () => {
+test("a member that the record shows to be an old copy neither votes nor is elected, even if the storage then fails", async () => {
   const cluster = await SimulatedCluster.serving(2);
   const [a, b] = [cluster.leader, cluster.followers[0]!];
   for (const machine of [a, b]) machine.witnessLink = () => {};
@@ -364,6 +364,7 @@ test("a member that the record shows to be an old copy neither votes nor is elec
   cluster.advance(5000);
   for (const machine of [a, b]) machine.witnessLink = null;
   cluster.advance(5000);
+  for (const machine of [a, b]) machine.witnessLink = () => {};
   cluster.isLost = () => false;
   cluster.advance(30_000);
   assert.throws(() => cluster.leader, /the cluster has a leader/);

@@ -99,3 +99,12 @@ test("a plan counts the witness only if a remaining voter can use it", () => {
   assert.ok(!isAllowed([voter(1, ENGAGED), silent(2)], "a1"));
   assert.ok(!isAllowed([voter(1, ENGAGED)], "a1"));
 });
+
+test("a member with an empty or old data directory is named, and does not count toward the quorum", () => {
+  const wiped = member(1, { ...LEADERLESS, appliedIndex: 2, lastEntry: { term: 1, index: 2 } });
+  for (const holder of [wiped, voter(1, { problem: "old data" }, LEADERLESS)]) {
+    const { health, findings } = diagnoseMembers([holder, voter(2, LACKING, LEADERLESS)]);
+    assert.equal(health, "down");
+    assert.match(findings.map(({ title }) => title).join(), /refuses to lead.*empty or an old copy/);
+  }
+});

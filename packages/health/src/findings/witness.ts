@@ -72,6 +72,13 @@ function accessFindings(group: readonly WitnessAccess[], { location }: WitnessSt
     const advice = "That is normal for a moment after a start; ask again.";
     return found(`The witness at ${location} is not yet known to be reachable from ${names}.`, advice);
   }
+  if (access === "old data") {
+    const title = `${names} does not vote, because its data directory is empty or an old copy.`;
+    return found(
+      title,
+      "Put its newest data back, which may be the only copy of some writes. Check that the right volume is mounted.",
+    );
+  }
   const effect = effectOf(group, quorum);
   const isBucket = location.startsWith("s3://");
   if (access === "unreachable") {

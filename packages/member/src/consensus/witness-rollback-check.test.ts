@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { index, newWitnessRecord, term } from "@quorate/raft";
-import { withRollbackCheck } from "./witness-rollback-check.ts";
+import { index, Message, MessageType, newWitnessRecord, term } from "@quorate/raft";
+import { isBarredVote, withRollbackCheck } from "./witness-rollback-check.ts";
 
 /** Starts member 1 in term 5 with a log that ends at index 20. By default, it has released the witness at that index. */
 function started(fields: object) {
@@ -41,4 +41,20 @@ test("an old copy can use the witness again once it has an entry of the current 
   assert.ok(!canRead());
   consensus.lastEntry = { term: term(7), index: index(40) };
   assert.ok(canRead());
+});
+
+test("before its first read of the record, a member grants no vote, but rejects a shorter log", () => {
+  const witnessStatus = {
+    problem: "unchecked",
+    error: null,
+    isEngaged: false,
+    sequence: 0,
+    lacksEntriesOf: null,
+  } as const;
+  const isBarred = (at: number): boolean =>
+    isBarredVote(Object.assign(new Message(MessageType.PreVote, 1n, 2n), { logTerm: 5, index: at }), {
+      ...started({}).consensus,
+      witnessStatus,
+    });
+  assert.deepEqual([19, 20, 21].map(isBarred), [false, true, true]);
 });

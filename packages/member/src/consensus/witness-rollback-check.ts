@@ -25,9 +25,6 @@ interface Start {
   readonly commitsAlone: boolean;
 }
 
-const OLD_COPY =
-  "its record shows that this member's data directory is an old copy, as after a revert of its VM or disk: put the newest copy back";
-
 /**
  * Returns `storage` with reads that fail while the record proves that the member began from an old copy. The check ends
  * with the first record that passes, or when the member has an entry of a leader that the members have elected.
@@ -43,10 +40,10 @@ export function withRollbackCheck(
     compareAndSwap: (expected, next, done) => storage.compareAndSwap(expected, next, done),
     read: (done) =>
       storage.read((result) => {
-        if (result === null || result === "corrupt" || result instanceof Error) return done(result);
+        if (result === null || typeof result === "string" || result instanceof Error) return done(result);
         const isLed = consensus.leader !== NO_NODE && consensus.lastEntry.term === consensus.term;
         isTrusted ||= isLed || !provesOldCopy(result, start);
-        done(isTrusted ? result : new Error(OLD_COPY));
+        done(isTrusted ? result : "old data");
       }),
   };
 }
@@ -55,12 +52,15 @@ export function withRollbackCheck(
  * True if the message must be dropped, because this member would give or get a vote although it is an old copy, or has
  * not tried to read the record yet. It could otherwise form a quorum with a member that lacks the same writes.
  */
-export function isBarredVote(message: Message, consensus: Pick<Consensus, "witnessStatus">): boolean {
+export function isBarredVote(message: Message, consensus: Pick<Consensus, "lastEntry" | "witnessStatus">): boolean {
   const { type, reject } = message;
   const isGrant = (type === MessageType.PreVoteResp || type === MessageType.VoteResp) && !reject;
   if (!isGrant && !isVoteRequest(message)) return false;
+  // Raft rejects a candidate with a shorter log, and that candidate has to learn of the rejection.
+  const { term, index } = consensus.lastEntry;
+  if (!isGrant && (message.logTerm - term || message.index - index) < 0) return false;
   const status = consensus.witnessStatus;
-  return status?.problem === "unchecked" || status?.error?.message === OLD_COPY;
+  return status?.problem === "unchecked" || status?.problem === "old data";
 }
 
 function provesOldCopy(record: WitnessRecord, { id, term, lastEntry, commitsAlone }: Start): boolean {

@@ -13,8 +13,11 @@ import { isWellFormed, type WitnessIdentity, type WitnessRecord } from "./record
  * before it has returned. Neither throws.
  */
 export interface WitnessStorage {
-  /** Calls back with null if the storage responds that there is no record, and "corrupt" if it cannot be decoded. */
-  read(done: (result: WitnessRecord | "corrupt" | null | Error) => void): void;
+  /**
+   * Calls back with null if the storage responds that there is no record, with "corrupt" if it cannot be decoded, and
+   * with "old data" if it shows that this member's data is an old copy.
+   */
+  read(done: (result: WitnessRecord | "corrupt" | "old data" | null | Error) => void): void;
   /**
    * Atomically replaces the record if it equals `expected` in every field, and calls back with whether it did. Never
    * creates a record. After an error, the outcome is unknown.
@@ -23,7 +26,14 @@ export interface WitnessStorage {
 }
 
 /** Why a member cannot use the witness. "foreign" is the record of another cluster or another witness. */
-export type WitnessProblem = "unchecked" | "unreachable" | "missing" | "foreign" | "corrupt" | "rolled back";
+export type WitnessProblem =
+  | "unchecked"
+  | "unreachable"
+  | "missing"
+  | "foreign"
+  | "corrupt"
+  | "rolled back"
+  | "old data";
 
 export interface StorageClientOptions extends WitnessIdentity {
   readonly storage: WitnessStorage;
@@ -98,9 +108,9 @@ export class StorageClient {
     const sequenceMin = Math.max(this.highestSequence, this.#options.replicatedSequence());
     const { storage, clusterId, witnessId } = this.#options;
     storage.read(
-      this.#begin<WitnessRecord | "corrupt" | null>((record) => {
+      this.#begin<WitnessRecord | "corrupt" | "old data" | null>((record) => {
         if (record === null) this.#failed("missing");
-        else if (record === "corrupt") this.#failed("corrupt");
+        else if (typeof record === "string") this.#failed(record);
         else if (record.clusterId !== clusterId || record.witnessId !== witnessId) this.#failed("foreign");
         else if (!isWellFormed(record)) this.#failed("corrupt");
         else if (record.sequence < sequenceMin) this.#failed("rolled back");
@@ -119,7 +129,11 @@ export class StorageClient {
       expected,
       next,
       this.#begin<boolean>((isSwapped) => {
-        if (!isSwapped) return this.#backOff();
+        if (!isSwapped) {
+          // The record may be lost, so a check is due.
+          this.#elapsedTicks = Number.POSITIVE_INFINITY;
+          return this.#backOff();
+        }
         this.#accept(next);
         written();
       }),
@@ -149,6 +163,8 @@ export class StorageClient {
   }
 
   #failed(problem: WitnessProblem, error?: Error): void {
+    // Only a usable record clears that verdict, which also keeps the member from voting.
+    if (this.problem === "old data") return this.#backOff();
     if (problem !== this.problem)
       this.#options.log.warn("the witness is unavailable", { problem, ...(error && { error }) });
     this.problem = problem;

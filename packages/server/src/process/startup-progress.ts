@@ -99,6 +99,9 @@ function witnessObstacle(
   { problem, error, lacksEntriesOf }: WitnessStatus,
   voters: readonly ClusterMember[],
 ): string | null {
+  if (problem === "old data") {
+    return "the witness's record shows that this member's data directory is an old copy, as after a revert of its VM or disk: put the newest copy back";
+  }
   if (problem !== null) return `this member cannot use the witness (${error?.message ?? `its record is ${problem}`})`;
   if (lacksEntriesOf === null) return null;
   const holder = voters.find(({ id }) => id === lacksEntriesOf);

@@ -280,7 +280,10 @@ async function hasLeaderStill(
     if ((isLed || mayElect) && performance.now() < deadlineMs) continue;
     if (hasMajority(memberStates))
       throw new CommandFailure(
-        `${quorumText(memberStates)}: "${ownCommand()} cluster status" tells what else is wrong`,
+        `${quorumText(memberStates)}: "${ownCommand()} cluster status" tells what else is wrong` +
+          (cachedMembers.witness === undefined
+            ? ""
+            : ". If a member runs without its newest data, stop it before a rescue"),
       );
     const withOwn = memberStates.map((memberState) => ({
       ...memberState,
