@@ -368,6 +368,11 @@ test("a member that the record shows to be an old copy neither votes nor is elec
   cluster.isLost = () => false;
   cluster.advance(30_000);
   assert.throws(() => cluster.leader, /the cluster has a leader/);
+  assert.deepEqual(
+    [a.member.consensus.term, b.member.consensus.term],
+    [9, 2],
+    "the old copy keeps the term that exposes it",
+  );
 });
 
 test("a member that reads an exact copy of an idle record notices that within about five minutes", async () => {

@@ -3,7 +3,7 @@
  * tolerates.
  */
 import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "../report.ts";
-import { type Quorum, quorumOf, votesOf } from "../votes.ts";
+import { type Quorum, quorumOf, votesOf, witnessViewOf } from "../votes.ts";
 import { type Finding, type FindingKind, finding, isReachable, namedReportsOf, replaceCommand } from "./finding.ts";
 import { LONE_CLUSTER_THERE } from "./split-brain.ts";
 import { rejectedBecauseOf } from "./witness.ts";
@@ -110,6 +110,11 @@ export function quorumFindings(report: ClusterReport, quorum: Quorum): Finding[]
     const unsure = "so it is unknown whether the cluster accepts writes";
     const title = `Only ${reachable} of ${voters} voting members report their status, ${unsure}.`;
     return [finding("unknown", "not-admitted", title)];
+  }
+  if (members.some((each) => witnessViewOf(each, members)?.problem === "old data")) {
+    return [
+      finding("down", "no-quorum", `Only ${reachable} of ${voters} voting members can vote: nothing can be written.`),
+    ];
   }
   if (awaitsWitness(members, quorum)) {
     const title = `${reachable} of ${voters} voting members answer, which is no quorum without the witness's vote.`;

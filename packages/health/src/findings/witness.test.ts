@@ -106,5 +106,6 @@ test("a member with an empty or old data directory is named, and does not count 
     const { health, findings } = diagnoseMembers([holder, voter(2, LACKING, LEADERLESS)]);
     assert.equal(health, "down");
     assert.match(findings.map(({ title }) => title).join(), /refuses to lead.*empty or an old copy/);
+    assert.ok(findings.some(({ title }) => title.includes("1 of 2 voting members can vote")));
   }
 });

@@ -35,8 +35,9 @@ function rejectionFindings(member: ReportedMember, members: readonly ReportedMem
   const holder = members.find((each) => each.id === id);
   const [name, other] = [nameOf(member), nameOf(holder ?? { id, name: "" })];
   const title = `${name} refuses to lead: ${other} continued with the witness, and may have committed writes that ${name} lacks.`;
+  const hasOldData = holder !== undefined && witnessViewOf(holder, members)?.problem === "old data";
   const advice =
-    `Start ${other}, or reconnect it: nothing is lost then. A rescue from the data of ${name} would lose every write that ` +
+    `Start ${other}${hasOldData ? " with its newest data" : ", or reconnect it"}: nothing is lost then. A rescue from the data of ${name} would lose every write that ` +
     `${other} acknowledged without ${name}. The witness does not record whether there are any.`;
   // A member that runs, but denies access to its status, may still be leading.
   const severity = holder?.kind === "refusing" ? "unknown" : "down";

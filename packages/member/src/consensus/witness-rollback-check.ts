@@ -40,9 +40,9 @@ export function withRollbackCheck(
     compareAndSwap: (expected, next, done) => storage.compareAndSwap(expected, next, done),
     read: (done) =>
       storage.read((result) => {
+        isTrusted ||= consensus.leader !== NO_NODE && consensus.lastEntry.term === consensus.term;
         if (result === null || typeof result === "string" || result instanceof Error) return done(result);
-        const isLed = consensus.leader !== NO_NODE && consensus.lastEntry.term === consensus.term;
-        isTrusted ||= isLed || !provesOldCopy(result, start);
+        isTrusted ||= !provesOldCopy(result, start);
         done(isTrusted ? result : "old data");
       }),
   };
@@ -53,14 +53,15 @@ export function withRollbackCheck(
  * not tried to read the record yet. It could otherwise form a quorum with a member that lacks the same writes.
  */
 export function isBarredVote(message: Message, consensus: Pick<Consensus, "lastEntry" | "witnessStatus">): boolean {
-  const { type, reject } = message;
-  const isGrant = (type === MessageType.PreVoteResp || type === MessageType.VoteResp) && !reject;
-  if (!isGrant && !isVoteRequest(message)) return false;
+  const isResponse = message.type === MessageType.PreVoteResp || message.type === MessageType.VoteResp;
+  if (!isResponse && !isVoteRequest(message)) return false;
+  const problem = consensus.witnessStatus?.problem;
+  // Even a rejection could raise the stored term, and the record would then prove nothing after a restart.
+  if (problem !== "unchecked") return problem === "old data";
+  if (isResponse) return !message.reject;
   // Raft rejects a candidate with a shorter log, and that candidate has to learn of the rejection.
   const { term, index } = consensus.lastEntry;
-  if (!isGrant && (message.logTerm - term || message.index - index) < 0) return false;
-  const status = consensus.witnessStatus;
-  return status?.problem === "unchecked" || status?.problem === "old data";
+  return (message.logTerm - term || message.index - index) >= 0;
 }
 
 function provesOldCopy(record: WitnessRecord, { id, term, lastEntry, commitsAlone }: Start): boolean {

@@ -18,7 +18,7 @@ import { hex } from "../log-format.ts";
 import { Message, MessageType } from "../message.ts";
 import { Role } from "../raft.ts";
 import type { RawNode } from "../raw-node.ts";
-import type { Index, NodeId, Term } from "../types.ts";
+import { type Index, NO_NODE, type NodeId, type Term } from "../types.ts";
 import { isVoteRequest, requireLog, VoteDeferral } from "./lost-disk-guard.ts";
 import { QuorumMonitor } from "./quorum-monitor.ts";
 import {
@@ -101,6 +101,7 @@ export class WitnessProxy {
   /** Call before each tick of Raft. */
   tick(): void {
     this.#ticksSinceRefresh++;
+    if (this.#raft.lead !== NO_NODE && this.#raft.lastEntryId.term === this.#raft.term) this.#client.caughtUp();
     this.#client.tick();
     this.#monitor.tick();
     this.#deferral.tick(this.#raft.lead);

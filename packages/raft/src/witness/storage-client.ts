@@ -77,7 +77,7 @@ export class StorageClient {
    * raise the sequence number again.
    */
   get isReady(): boolean {
-    return this.#operation === null && !this.#isBackingOff && !this.#isStopped && this.problem !== "rolled back";
+    return this.#operation === null && !this.#isBackingOff && !this.#isStopped;
   }
 
   get highestSequence(): number {
@@ -101,6 +101,11 @@ export class StorageClient {
   stop(): void {
     this.#isStopped = true;
     this.#operation = null;
+  }
+
+  /** Call when the member has an entry of the current leader, and so all committed entries. */
+  caughtUp(): void {
+    if (this.problem === "old data") this.problem = this.#isStopped ? "rolled back" : "unchecked";
   }
 
   read(): void {
@@ -163,7 +168,8 @@ export class StorageClient {
   }
 
   #failed(problem: WitnessProblem, error?: Error): void {
-    // Only a usable record clears that verdict, which also keeps the member from voting.
+    if (problem === "rolled back") this.stop();
+    // A failure of the storage does not clear that verdict, which also keeps the member from voting.
     if (this.problem === "old data") return this.#backOff();
     if (problem !== this.problem)
       this.#options.log.warn("the witness is unavailable", { problem, ...(error && { error }) });

@@ -10,7 +10,7 @@
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { compareLogEnds, hasMajority, quorumText, type VoterState } from "@quorate/health";
+import { compareLogEnds, hasMajority, PRESUMED_WITNESS, quorumText, type VoterState } from "@quorate/health";
 import {
   hasWitnessedWrites,
   type WitnessReading,
@@ -180,7 +180,7 @@ async function rejectIfElectable(
   const seats = seatsOf(old, running).map((seat) => ({
     ...seat,
     isReachable: seat.isReachable || seat.id === member.id,
-    witness: WITNESS_USABLE,
+    witness: PRESUMED_WITNESS,
   }));
   const data = { removedIds: removedIdsOf(own), seenIds: [member.id], lastEntry: own.lastEntry };
   if (!hasMajority(seats) || !hasWitnessedWrites(reading, data)) return;
@@ -325,7 +325,6 @@ function rejectIfStartable(
   );
 }
 
-const WITNESS_USABLE: VoterState["witness"] = { problem: null, isEngaged: false };
 const WITNESS_UNCHECKED: VoterState["witness"] = { problem: "unchecked", isEngaged: false };
 
 /**
