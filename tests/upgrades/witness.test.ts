@@ -21,7 +21,7 @@ const EARLIER = "f942494b";
 const UNSUPPORTED = /the cluster has a witness, which etcd and earlier Quorate releases do not support/;
 const ADMITTED = /the data holds no witness any more/;
 const LATER_FORMAT = /has format .*quorate-storage 3.*this program reads/;
-/** The database is flushed only on demand, so that after kill -9 the witness is only in the WAL. */
+/** The database is flushed only on demand, so no step may depend on a periodic flush. */
 const FLAGS = ["--backend-batch-interval=1h", "--strict-reconfig-check=false", LONG_RAFT_LOG];
 const skip = withoutReleases(EARLIER) || without("etcd 3.7");
 

@@ -18,7 +18,7 @@ test("the remaining member confirms the other's removal only after it has flushe
   // The removal is applied before the request, or while the leader works on it.
   for (const isRemoved of [true, false]) {
     const waiting: (() => void)[] = [];
-    const membership = { members: () => [STAYING], isRemoved: () => isRemoved };
+    const membership = { members: () => [STAYING], isRemoved: () => isRemoved, witness: null };
     const state = { membership, whenFlushed: (done: () => void) => waiting.push(done) };
     const member = { id: STAYING.id, state, consensus: { isLeader: true, progress: [], commitIndex: 0 } };
     const answers: (string | null)[] = [];

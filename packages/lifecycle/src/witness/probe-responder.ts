@@ -15,6 +15,8 @@ export type ProbedMember = Pick<MemberView, "consensus" | "id" | "options" | "re
 export async function runProbe(member: ProbedMember, storeAt: WitnessStoreAt, probe: Probe): Promise<ProbeResult> {
   const { clusterId, witness } = member.state.membership;
   if (probe.kind === "status") {
+    // The sender polls for `flushedIndex`, and the next periodic flush may be far off (--backend-batch-interval).
+    if (member.state.flushingSinceMs === null) member.state.whenFlushed(() => {});
     const isUsable = witness !== null && member.consensus.witnessStatus?.problem === null;
     return {
       kind: "status",
