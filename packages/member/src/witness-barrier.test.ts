@@ -2,9 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DowngradeAction } from "@quorate/api";
 import { DowngradeRequest, MemberRemoveRequest, MemberRemoveResponse, ObserverHello } from "@quorate/api/messages";
+import { encodeChange } from "@quorate/membership";
+import { Entry, EntryType, encodeConfChange, index, term } from "@quorate/raft";
 import { observersWithoutWitnessSupport } from "./observer/health-reports.ts";
 import { FrameKind, frameOf } from "./observer/replication-stream.ts";
 import { SimulatedCluster } from "./testing/simulated-cluster.ts";
+import { WitnessBarrier } from "./witness-barrier.ts";
 
 test("each member requires witness support until it has applied the removal and truncated its Raft log", async () => {
   const cluster = await SimulatedCluster.serving(2);
@@ -52,4 +55,17 @@ test("a cluster with a witness rejects etcd's downgrade", async () => {
     cluster.settle();
     assert.match(call.status!.message, /cannot downgrade a cluster with a witness/);
   }
+});
+
+test("an entry that describes a witness enters the WAL only after the marker is written", () => {
+  const writes: (() => void)[] = [];
+  const barrier = new WitnessBarrier({ marker: { write: (done: () => void) => writes.push(done) } } as never);
+  const witness = { id: 9n, location: "/share", voterCount: 2, sequence: 0 };
+  const data = encodeConfChange({ id: 1n, ...encodeChange({ kind: "addWitness", witness }) });
+  const saved: EntryType[] = [];
+  for (const type of [EntryType.Normal, EntryType.ConfChange])
+    barrier.beforeSave([new Entry(type, term(2), index(5), data)], () => saved.push(type));
+  assert.deepEqual([...saved], [EntryType.Normal]);
+  writes[0]!();
+  assert.deepEqual(saved, [EntryType.Normal, EntryType.ConfChange]);
 });
