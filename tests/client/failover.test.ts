@@ -36,6 +36,8 @@ async function writesThrough(store: Store, happens: () => Promise<unknown>): Pro
   const writers = Array.from({ length: 10 }, async () => {
     while (!isOver) await write();
   });
+  // If a wait below fails, the client is closed. The writers' errors must not hide that failure and the members' logs.
+  void Promise.allSettled(writers);
   await until("writes are answered", () => answered > 0);
   await happens();
   const before = answered;
