@@ -205,7 +205,7 @@ export class Member implements MemberView {
       wal,
       resources.markerIndex,
       (error) => callbacks.failed(error),
-      (entries, save) => this.#witnessBarrier.beforeSave(entries, save),
+      (entries) => this.#witnessBarrier.beforeSave(entries),
     );
     this.walWriter = walWriter;
     const state = new StateMachine(

@@ -62,10 +62,11 @@ test("an entry that describes a witness enters the WAL only after the marker is 
   const barrier = new WitnessBarrier({ marker: { write: (done: () => void) => writes.push(done) } } as never);
   const witness = { id: 9n, location: "/share", voterCount: 2, sequence: 0 };
   const data = encodeConfChange({ id: 1n, ...encodeChange({ kind: "addWitness", witness }) });
-  const saved: EntryType[] = [];
-  for (const type of [EntryType.Normal, EntryType.ConfChange])
-    barrier.beforeSave([new Entry(type, term(2), index(5), data)], () => saved.push(type));
-  assert.deepEqual([...saved], [EntryType.Normal]);
+  const prepareFor = (type: EntryType) => barrier.beforeSave([new Entry(type, term(2), index(5), data)]);
+  assert.equal(prepareFor(EntryType.Normal), null);
+  let savedCount = 0;
+  prepareFor(EntryType.ConfChange)!(() => savedCount++);
+  assert.equal(savedCount, 0);
   writes[0]!();
-  assert.deepEqual(saved, [EntryType.Normal, EntryType.ConfChange]);
+  assert.equal(savedCount, 1);
 });

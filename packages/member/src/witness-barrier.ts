@@ -55,14 +55,14 @@ export class WitnessBarrier {
     if (this.#lastEntryIndex > 0 || state.membership.witness !== null) this.#raise();
   }
 
-  /** Calls `save` when these entries may be written to the WAL: synchronously, unless one describes a witness. */
-  beforeSave(entries: readonly Entry[], save: () => void): void {
+  /** Returns the step that must precede the WAL write of these entries; null unless one describes a witness. */
+  beforeSave(entries: readonly Entry[]): ((done: () => void) => void) | null {
     // The entries may overwrite an uncommitted one that describes a witness.
     if (entries.length > 0) this.#lastEntryIndex = Math.min(this.#lastEntryIndex, entries[0]!.index - 1);
     const last = entries.findLast(describesWitness);
-    if (last === undefined) return save();
+    if (last === undefined) return null;
     this.#lastEntryIndex = last.index;
-    this.#raise(save);
+    return (done) => this.#raise(done);
   }
 
   /** Call when a snapshot has replaced the applied state and the Raft log. */
