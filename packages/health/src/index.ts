@@ -82,6 +82,6 @@ export {
   type SpaceUsage,
   type VolumeReport,
 } from "./space-usage.ts";
-export { countVotes, PRESUMED_WITNESS, type VoterState, witnessViewOf } from "./votes.ts";
+export { countVotes, PRESUMED_WITNESS, UNCHECKED_WITNESS, type VoterState, witnessViewOf } from "./votes.ts";
 export type { WitnessReport } from "./witness-report.ts";
 export { witnessAccessText, witnessStatusOf } from "./witness-status.ts";

@@ -23,7 +23,7 @@
 import { caReportOf } from "./findings/ca-rotation.ts";
 import { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";
 import { type ClusterReport, entriesBehind, isObserverMember, leaderOf, nameOf } from "./report.ts";
-import { countVotes, type VoterState, votesOf, witnessViewOf } from "./votes.ts";
+import { countVotes, UNCHECKED_WITNESS, type VoterState, votesOf, witnessViewOf } from "./votes.ts";
 
 /** The state of a member that matters for planning. */
 export interface MemberState extends VoterState {
@@ -247,7 +247,7 @@ function membersAfter(members: readonly MemberState[], step: Step): readonly Mem
     const { peerUrl } = step;
     const unstarted = { name: "", isLearner: true, isLeader: false, isReachable: false, isCaughtUp: false };
     const hasWitness = members.some(({ witness }) => witness !== undefined);
-    const view = hasWitness && ({ witness: { problem: "unchecked", isEngaged: false } } as const);
+    const view = hasWitness && { witness: UNCHECKED_WITNESS };
     return [...members, { id: `at ${peerUrl}`, peerUrls: [peerUrl], ...unstarted, ...view }];
   }
   if (step.kind === "remove") return members.filter((member) => member !== step.member);

@@ -17,6 +17,9 @@ export interface VoterState {
 /** The view with which to ask whether members that cannot report would have a quorum if their witness works. */
 export const PRESUMED_WITNESS: VoterState["witness"] = { problem: null, isEngaged: false };
 
+/** The view of a member whose access to the witness is unknown. */
+export const UNCHECKED_WITNESS: VoterState["witness"] = { problem: "unchecked", isEngaged: false };
+
 /**
  * - "standby": every reachable voter can use the witness, so it makes up for whichever voter fails.
  * - "engaged": it votes only for the leader that commits with it, which needs no access to the storage for that.

@@ -13,8 +13,8 @@
  */
 import { mentionsWitness } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
-import { type Entry, EntryType, nextIndex } from "@quorate/raft";
-import type { RaftLogStorage } from "./consensus/raft-log-storage.ts";
+import { type Entry, EntryType } from "@quorate/raft";
+import { entriesOf, type RaftLogStorage } from "./consensus/raft-log-storage.ts";
 import type { WitnessMarker } from "./state-machine/databases.ts";
 import type { StateMachine } from "./state-machine/state-machine.ts";
 
@@ -49,9 +49,7 @@ export class WitnessBarrier {
   /** Call before the member applies or writes any entry. */
   start(): void {
     const { logStorage, state } = this.#deps;
-    const [first, last] = [logStorage.firstIndex(), logStorage.lastIndex()];
-    const entries = first > last ? [] : logStorage.entries(first, nextIndex(last), Number.POSITIVE_INFINITY)!;
-    this.#lastEntryIndex = entries.findLast(describesWitness)?.index ?? 0;
+    this.#lastEntryIndex = entriesOf(logStorage).findLast(describesWitness)?.index ?? 0;
     if (this.#lastEntryIndex > 0 || state.membership.witness !== null) this.#raise();
   }
 

@@ -9,6 +9,7 @@ import {
   type ConfState,
   EMPTY_HARD_STATE,
   EMPTY_SNAPSHOT,
+  type Entry,
   index,
   MemoryLogStorage,
   type Snapshot,
@@ -58,4 +59,10 @@ export class RaftLogStorage extends MemoryLogStorage {
     assert(appliedIndex <= replay.lastIndex, "every applied entry is in the WAL");
     this.setHardState({ ...saved, commit: index(Math.max(saved.commit, appliedIndex)) });
   }
+}
+
+/** Returns all entries that the log holds in memory. */
+export function entriesOf(log: Pick<RaftLogStorage, "entries" | "firstIndex" | "lastIndex">): Entry[] {
+  const [first, end] = [log.firstIndex(), index(log.lastIndex() + 1)];
+  return first < end ? log.entries(first, end, Number.MAX_SAFE_INTEGER)! : [];
 }

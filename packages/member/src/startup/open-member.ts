@@ -18,7 +18,7 @@ import { Backend, type Storage } from "@quorate/mvcc";
 import type { Clock, Disk, Log, Random, Timers } from "@quorate/platform";
 import { type Entry, type HardState, index, type RaftConfig, RawNode, type Term } from "@quorate/raft";
 import { type Replay, Wal, WalSnapshotMissingError } from "@quorate/wal";
-import { RaftLogStorage } from "../consensus/raft-log-storage.ts";
+import { entriesOf, RaftLogStorage } from "../consensus/raft-log-storage.ts";
 import { RequestIds } from "../consensus/request-ids.ts";
 import type { MemberSettings, RecordMemory } from "../member-options.ts";
 import { AppliedState } from "../state-machine/applied-state.ts";
@@ -362,11 +362,6 @@ export function membersAtLogEnd({ state, logStorage }: MemberResources, maxLearn
 /** Returns the {@link usableWitness} of a member that has not started. */
 export function usableWitnessOf({ state, logStorage }: MemberResources, maxLearners: number): Witness | null {
   return usableWitness(state, entriesOf(logStorage), logStorage.initialState().hardState?.commit ?? 0, maxLearners);
-}
-
-function entriesOf(logStorage: RaftLogStorage): Entry[] {
-  const [first, end] = [logStorage.firstIndex(), index(logStorage.lastIndex() + 1)];
-  return first < end ? logStorage.entries(first, end, Number.MAX_SAFE_INTEGER)! : [];
 }
 
 /** Throws {@link DataDirectoryError} if the WAL with this metadata does not belong to the database's `owner`. */

@@ -10,7 +10,14 @@
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { compareLogEnds, hasMajority, PRESUMED_WITNESS, quorumText, type VoterState } from "@quorate/health";
+import {
+  compareLogEnds,
+  hasMajority,
+  PRESUMED_WITNESS,
+  quorumText,
+  UNCHECKED_WITNESS,
+  type VoterState,
+} from "@quorate/health";
 import {
   hasWitnessedWrites,
   type WitnessReading,
@@ -120,7 +127,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   if (witness !== null && own !== null && !context.isRunning && canStart(running))
     await rejectIfElectable(witness, reading!, { old: old!, own, best }, running);
 
-  if (old !== null) printLine(`Now ${quorumText(seatsOf(old, running))}.`);
+  if (old !== null) printLine(`Now ${quorumText(voterStatesOf(old, running))}.`);
   printLine(`The copies, the best first:\n${order.map((copy) => `  ${copyText(copy)}`).join("\n")}`);
   const seenIds = [
     ...copies.flatMap(({ roster: cachedMembers }) => cachedMembers?.memberId ?? []),
@@ -146,7 +153,7 @@ export async function rescue(context: RecoveryContext, paths: readonly string[])
   await recreateCluster(context, recreation, witness, async () => {
     // Check the running members again, because the operator may have taken a long time to confirm.
     const now = old === null ? [] : await recoveryTarget.findRunningMembers(old);
-    if (old !== null && hasMajority(seatsOf(old, now)))
+    if (old !== null && hasMajority(voterStatesOf(old, now)))
       throw new CommandFailure("most members run again, so nothing was changed");
     await rejectIfRemoved(recoveryTarget, old);
     rejectIfNewerMemberRuns(now, best);
@@ -177,13 +184,13 @@ async function rejectIfElectable(
 ): Promise<void> {
   const member = old.members.find(({ id }) => id === old.memberId);
   if (member === undefined || member.isLearner || compareLogEnds(own.lastEntry, best.lastEntry) < 0) return;
-  const seats = seatsOf(old, running).map((seat) => ({
-    ...seat,
-    isReachable: seat.isReachable || seat.id === member.id,
+  const memberStates = voterStatesOf(old, running).map((each) => ({
+    ...each,
+    isReachable: each.isReachable || each.id === member.id,
     witness: PRESUMED_WITNESS,
   }));
   const data = { removedIds: removedIdsOf(own), seenIds: [member.id], lastEntry: own.lastEntry };
-  if (!hasMajority(seats) || !hasWitnessedWrites(reading, data)) return;
+  if (!hasMajority(memberStates) || !hasWitnessedWrites(reading, data)) return;
   // A copy must not be started, because it would compete with its original for the witness.
   if ((await witness.drillSign(member.peerUrls)) !== null)
     return printLine(
@@ -256,7 +263,7 @@ async function hasLeaderStill(
 ): Promise<boolean> {
   for (const deadlineMs = performance.now() + LEADERLESS_WITHIN_MS; ; await sleep(POLL_INTERVAL_MS)) {
     const running = await recoveryTarget.findRunningMembers(cachedMembers);
-    const memberStates = seatsOf(cachedMembers, running);
+    const memberStates = voterStatesOf(cachedMembers, running);
     const isLed = running.some(({ report }) => report !== null && report.leader !== null);
     if (
       isLed &&
@@ -308,7 +315,7 @@ function rejectIfStartable(
     const own = local.members.get(each.peerUrls[0]!)?.dataDirectory;
     return {
       ...each,
-      witness: witness && WITNESS_UNCHECKED,
+      witness: witness && UNCHECKED_WITNESS,
       isReachable: copies.some(
         ({ path, roster: cachedMembers }) => resolve(path) === own && cachedMembers?.memberId === each.id,
       ),
@@ -325,16 +332,17 @@ function rejectIfStartable(
   );
 }
 
-const WITNESS_UNCHECKED: VoterState["witness"] = { problem: "unchecked", isEngaged: false };
-
 /**
  * Returns the members as they count toward the quorum. The witness counts only while a leader has engaged it, because
  * storage that members can read may still reject their votes.
  */
-function seatsOf({ members, witness }: CachedMemberList, running: readonly RunningPeer[]): (Member & VoterState)[] {
+function voterStatesOf(
+  { members, witness }: CachedMemberList,
+  running: readonly RunningPeer[],
+): (Member & VoterState)[] {
   return members.map((each) => {
     const peer = running.find(({ member }) => member.id === each.id);
-    const view = peer?.report?.witness?.isEngaged ? peer.report.witness : witness && WITNESS_UNCHECKED;
+    const view = peer?.report?.witness?.isEngaged ? peer.report.witness : witness && UNCHECKED_WITNESS;
     return { ...each, isReachable: peer !== undefined, witness: view };
   });
 }

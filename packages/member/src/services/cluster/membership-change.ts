@@ -4,7 +4,14 @@
  * state for this: the requester polls until the change is done, and polls the new leader after an election.
  */
 import { ERRORS, type ErrorKind } from "@quorate/api";
-import { type Change, FAR_BEHIND_ENTRIES, type MemberState, nextStep, stepText } from "@quorate/health";
+import {
+  type Change,
+  FAR_BEHIND_ENTRIES,
+  type MemberState,
+  nextStep,
+  stepText,
+  UNCHECKED_WITNESS,
+} from "@quorate/health";
 import { idText } from "@quorate/membership";
 import type { MemberView } from "../../member-view.ts";
 import { witnessReportOf } from "../maintenance/health-report.ts";
@@ -90,7 +97,7 @@ function membersSeenByLeader({
     const isReachable = isLeader || network.activeSinceMs(id) !== null;
     const match = progress.find((each) => each.id === id)?.match ?? 0;
     const isCaughtUp = isReachable && clientUrls.length > 0 && commitIndex - match < FAR_BEHIND_ENTRIES;
-    const witness = isLeader ? ownView : ownView && ({ problem: "unchecked", isEngaged: false } as const);
+    const witness = isLeader ? ownView : ownView && UNCHECKED_WITNESS;
     return { id: idText(id), name, peerUrls, isLearner, isLeader, isReachable, isCaughtUp, witness };
   });
 }
