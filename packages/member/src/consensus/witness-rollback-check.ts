@@ -2,7 +2,7 @@
  * Keeps a member whose disk was restored from an old copy from using the witness. The witness always votes for the
  * leader that its record names, so such a member would be elected without the writes that it had committed alone.
  *
- * The record proves an old copy if it holds a vote or an index that this member made durable and no longer has. An
+ * The record proves an old copy if it holds a vote or an index of this member that the member's WAL lacks. An
  * engaged record holds no index, so a copy from the term of the engagement is not detected.
  */
 import {

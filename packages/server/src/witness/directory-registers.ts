@@ -118,7 +118,7 @@ export class DirectoryRegisters implements Registers {
   }
 
   async #unlinkAll(key: string, names: readonly string[]): Promise<void> {
-    // Of several files, the last to be deleted would be usable meanwhile. A file that is no record prevents that.
+    // A member would accept the last of several files as the record. The guard file keeps the key corrupt until all are gone.
     const guard = `${key}.deleting`;
     if (names.length > 1 && !names.includes(guard)) await writeFile(join(this.#path, guard), "", { flush: true });
     for (const name of names) if (name !== guard || names.length === 1) await wasFound(unlink(join(this.#path, name)));
