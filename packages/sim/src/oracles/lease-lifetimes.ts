@@ -196,7 +196,8 @@ export class LeaseLifetimes implements Actor {
     lifetime.hasExpired = isFromLeader || revokesSent === 0;
     sim.trace.line(node.name, () => `lease ${id} ${lifetime.hasExpired ? "expires" : "is revoked"}`);
     sim.count(lifetime.hasExpired ? "leasesExpired" : "leasesRevoked");
-    if (lifetime.hasExpired)
+    // The rate limit applies to the leader. The auth workload revokes leases without calling `revoking`.
+    if (isFromLeader)
       this.#expired.push({ lifetime, dueMs: this.#earliestDueMs(lifetime, node.member.state.appliedTerm) });
     if (lifetime.hasExpired) this.#cluster.trigger(node, "lease expires");
     this.#checkEnd(lifetime);
