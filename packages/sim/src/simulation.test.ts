@@ -30,7 +30,7 @@ const OBSERVED_SECONDS = 10;
 const RUNS_PER_INCIDENT = 2;
 const PKI_SEEDS = [160, 168, 173, 266];
 const PKI_SECONDS = 30;
-const WITNESS_SEEDS = [7, 9, 13, 17, 18];
+const WITNESS_SEEDS = [7, 9, 13, 17, 18, 21];
 const WITNESS_SECONDS = 15;
 
 const textOf = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
