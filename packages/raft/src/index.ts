@@ -77,8 +77,8 @@ export { isVoteRequest, showsLostLog } from "./witness/lost-disk-guard.ts";
 export { type WitnessOptions, WitnessProxy, type WitnessStatus } from "./witness/proxy.ts";
 export {
   hasAcknowledgedEntries,
-  isWellFormed,
   newWitnessRecord,
+  problemOf as witnessRecordProblem,
   type WitnessIdentity,
   type WitnessRecord,
 } from "./witness/record.ts";

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { index, newWitnessRecord, term, type WitnessRecord } from "@quorate/raft";
 import {
+  isElectableWithWitness,
   type RecoveredData,
   readOldWitness,
   type WitnessReading,
@@ -73,4 +74,17 @@ test("an engagement during the confirmation shows a working cluster, and a vote 
     later.map((after) => wasUsedBetween(before, after)),
     [true, true, false, false],
   );
+});
+
+test("a stopped voter needs no recovery if the witness would vote for it and completes its quorum", () => {
+  const isElectable = (reading: WitnessReading, members = VOTERS.slice(0, 2), runningIds: bigint[] = []) =>
+    isElectableWithWitness(reading, 1n, { members, removedIds: [], lastEntry: { term: 3, index: 50 } }, runningIds);
+  const released = record(2n, 3, 50);
+  assert.deepEqual(
+    [released, record(1n, 3, null), record(2n, 3, null), UNREAD].map((each) => isElectable(each)),
+    [true, true, false, false],
+  );
+  assert.equal(isElectable(released, VOTERS), false);
+  assert.equal(isElectable(released, VOTERS, [3n]), true);
+  assert.equal(isElectable(released, [{ ...VOTERS[0]!, isLearner: true }, VOTERS[1]!], [2n]), false);
 });

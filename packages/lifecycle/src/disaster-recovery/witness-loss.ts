@@ -5,16 +5,16 @@
  *
  * Invariant: a record that members would reject proves nothing.
  */
-import type { LogEnd } from "@quorate/health";
+import { hasMajority, type LogEnd, PRESUMED_WITNESS } from "@quorate/health";
 import type { Member, Witness } from "@quorate/membership";
 import {
   hasAcknowledgedEntries,
   index,
-  isWellFormed,
   NO_NODE,
   term,
   type WitnessIdentity,
   type WitnessRecord,
+  witnessRecordProblem,
 } from "@quorate/raft";
 import type { WitnessStore } from "../witness/store.ts";
 
@@ -24,16 +24,21 @@ export interface OldWitness extends WitnessIdentity, Pick<Witness, "location" | 
 /** The witness's record, or a clause that says why there is no usable one. */
 export type WitnessReading = WitnessRecord | { readonly problem: string };
 
+const PROBLEM_TEXTS = {
+  corrupt: "its record is corrupt",
+  foreign: "its record belongs to another cluster or witness",
+  "rolled back": "its record was rolled back",
+} as const;
+
 /** Reads the record, and checks it as a member does. Never rejects. */
 export async function readOldWitness(store: Pick<WitnessStore, "read">, witness: OldWitness): Promise<WitnessReading> {
   const { clusterId, witnessId, sequence } = witness;
   const record = await store.read({ clusterId, witnessId }).catch((error: Error) => error);
   if (record instanceof Error) return { problem: `its record cannot be read: ${record.message}` };
   if (record === null) return { problem: "its record is missing" };
-  if (record === "corrupt" || !isWellFormed(record)) return { problem: "its record is corrupt" };
-  if (record.clusterId !== clusterId || record.witnessId !== witnessId)
-    return { problem: "its record belongs to another cluster or witness" };
-  return record.sequence < sequence ? { problem: "its record was rolled back" } : record;
+  if (record === "corrupt") return { problem: PROBLEM_TEXTS.corrupt };
+  const problem = witnessRecordProblem(record, witness, sequence);
+  return problem === null ? record : { problem: PROBLEM_TEXTS[problem] };
 }
 
 /** What a recovery has read of the old cluster. */
@@ -47,7 +52,7 @@ export interface RecoveredData {
 }
 
 /** True if the record proves that the data has every entry that was committed with the witness. */
-export function hasWitnessedWrites(reading: WitnessReading, data: Omit<RecoveredData, "members">): boolean {
+function hasWitnessedWrites(reading: WitnessReading, data: Omit<RecoveredData, "members">): boolean {
   if ("problem" in reading) return false;
   const lastEntry = { term: term(data.lastEntry.term), index: index(data.lastEntry.index) };
   // The witness trusts the recorded leader's log. A recovery does so only if the record does not show it to be an old copy.
@@ -55,6 +60,26 @@ export function hasWitnessedWrites(reading: WitnessReading, data: Omit<Recovered
     data.seenIds.includes(reading.leader) && reading.lastIndex === null && lastEntry.term === reading.leaderTerm;
   const hasRemoved = (id: bigint): boolean => data.removedIds.includes(id);
   return isLeadersLog || hasAcknowledgedEntries(reading, { id: NO_NODE, term: reading.term, lastEntry, hasRemoved });
+}
+
+/**
+ * True if the stopped member `id` needs no recovery: the witness would vote for it, and completes a quorum with it and the
+ * running members. `data` is that member's own.
+ */
+export function isElectableWithWitness(
+  reading: WitnessReading,
+  id: bigint,
+  data: Omit<RecoveredData, "seenIds">,
+  runningIds: readonly bigint[],
+): boolean {
+  const voters = data.members.filter(({ isLearner }) => !isLearner);
+  if (!voters.some((each) => each.id === id)) return false;
+  const states = voters.map((each) => ({
+    isLearner: false,
+    isReachable: each.id === id || runningIds.includes(each.id),
+    witness: PRESUMED_WITNESS,
+  }));
+  return hasMajority(states) && hasWitnessedWrites(reading, { ...data, seenIds: [id] });
 }
 
 export type WitnessLoss =

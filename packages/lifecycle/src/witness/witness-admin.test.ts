@@ -113,6 +113,12 @@ for (const [what, message, faultsOf] of BAD_STORAGE) {
   });
 }
 
+test("the error names the member that cannot list the storage", async () => {
+  const { b, adminOn, faults, run } = await setUp();
+  faults.store = { list: () => Promise.reject(new Error("EACCES")) };
+  await assert.rejects(run(adminOn(b).set("/share")), /m. cannot use the storage: EACCES/);
+});
+
 test("a relative path, slow storage and another cluster's location are rejected", async () => {
   const { cluster, admin, faults, run, records } = await setUp();
   await assert.rejects(run(admin.set("share")), /absolute path/);

@@ -14,7 +14,7 @@ import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { MemberView, WitnessChange, WitnessOperations } from "@quorate/member";
 import { idText, type Member, type MembershipChange, type Witness } from "@quorate/membership";
 import { sleep, throwIfBroken } from "@quorate/platform";
-import { newWitnessRecord, type WitnessIdentity, type WitnessRecord } from "@quorate/raft";
+import { newWitnessRecord, type WitnessIdentity, type WitnessRecord, witnessRecordProblem } from "@quorate/raft";
 import type { RegistryService } from "../pki/registry-service.ts";
 import { isLocation, type Probe, type ProbeResult } from "./probe-protocol.ts";
 import { type ProbedMember, runProbe } from "./probe-responder.ts";
@@ -138,11 +138,11 @@ export class WitnessAdmin implements WitnessOperations {
   async #checkLocation(location: string, voters: readonly Member[]): Promise<number> {
     const { member, storeAt } = this.#deps;
     const store = storeAt(location);
-    const create = (record: WitnessRecord): Promise<void> =>
-      store.create(record).catch((error: Error) => {
-        throwIfBroken(error);
-        throw unusableStorage(member.options.name, error.message);
-      });
+    const failed = (error: Error): never => {
+      throwIfBroken(error);
+      throw unusableStorage(member.options.name, error.message);
+    };
+    const create = (record: WitnessRecord): Promise<void> => store.create(record).catch(failed);
     const probers = voters.map((each) => this.#proberOf(each));
     const writeMs = await checkStorage({
       location,
@@ -150,7 +150,9 @@ export class WitnessAdmin implements WitnessOperations {
       identity: this.#newIdentity(),
       voters: probers,
     });
-    const foreign = (await store.list()).find(({ clusterId }) => clusterId !== this.#membership.clusterId);
+    const foreign = (await store.list().catch(failed)).find(
+      ({ clusterId }) => clusterId !== this.#membership.clusterId,
+    );
     if (foreign !== undefined) {
       const owner = idText(foreign.clusterId);
       throw new Error(
@@ -170,9 +172,11 @@ export class WitnessAdmin implements WitnessOperations {
   async #isIntact({ id: witnessId, location, sequence }: Witness, voters: readonly Member[]): Promise<boolean> {
     const { member, storeAt } = this.#deps;
     const sequenceMin = Math.max(sequence, member.consensus.witnessStatus?.sequence ?? 0);
-    const record = await storeAt(location).read({ clusterId: this.#membership.clusterId, witnessId });
-    if (record === null || record === "corrupt" || record.witnessId !== witnessId) return false;
-    return record.sequence >= sequenceMin && (await this.#notUsing(witnessId, voters)).length === 0;
+    const identity = { clusterId: this.#membership.clusterId, witnessId };
+    const record = await storeAt(location).read(identity);
+    if (record === null || record === "corrupt") return false;
+    if (witnessRecordProblem(record, identity, sequenceMin) !== null) return false;
+    return (await this.#notUsing(witnessId, voters)).length === 0;
   }
 
   /** `what` describes the step in an error. */

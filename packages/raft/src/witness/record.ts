@@ -54,6 +54,20 @@ export function newWitnessRecord({ clusterId, witnessId }: WitnessIdentity): Wit
   };
 }
 
+/**
+ * Returns why a stored record must not be used as the record of this witness, or null if it may. `sequenceMin` is the
+ * highest sequence number that was known before the read began.
+ */
+export function problemOf(
+  record: WitnessRecord,
+  { clusterId, witnessId }: WitnessIdentity,
+  sequenceMin: number,
+): "foreign" | "corrupt" | "rolled back" | null {
+  if (record.clusterId !== clusterId || record.witnessId !== witnessId) return "foreign";
+  if (!isWellFormed(record)) return "corrupt";
+  return record.sequence < sequenceMin ? "rolled back" : null;
+}
+
 /** False for a record that no sequence of the writes below produces. */
 export function isWellFormed({ sequence, term, leader, leaderTerm, lastIndex }: WitnessRecord): boolean {
   const areCounts = [sequence, term, leaderTerm, lastIndex ?? 0].every(

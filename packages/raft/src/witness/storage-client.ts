@@ -6,7 +6,7 @@
  * longer do so once another write has succeeded.
  */
 import { assert, type Log } from "@quorate/platform";
-import { isWellFormed, type WitnessIdentity, type WitnessRecord } from "./record.ts";
+import { problemOf, type WitnessIdentity, type WitnessRecord } from "./record.ts";
 
 /**
  * A durable, linearizable register that holds the witness's record. Each method calls back at most once, and never
@@ -111,15 +111,13 @@ export class StorageClient {
   read(): void {
     // The minimum is taken now, because the Raft log may report a later write while the read is in flight.
     const sequenceMin = Math.max(this.highestSequence, this.#options.replicatedSequence());
-    const { storage, clusterId, witnessId } = this.#options;
-    storage.read(
+    this.#options.storage.read(
       this.#begin<WitnessRecord | "corrupt" | "old data" | null>((record) => {
-        if (record === null) this.#failed("missing");
-        else if (typeof record === "string") this.#failed(record);
-        else if (record.clusterId !== clusterId || record.witnessId !== witnessId) this.#failed("foreign");
-        else if (!isWellFormed(record)) this.#failed("corrupt");
-        else if (record.sequence < sequenceMin) this.#failed("rolled back");
-        else this.#accept(record);
+        if (record === null) return this.#failed("missing");
+        if (typeof record === "string") return this.#failed(record);
+        const problem = problemOf(record, this.#options, sequenceMin);
+        if (problem === null) this.#accept(record);
+        else this.#failed(problem);
       }),
     );
   }

@@ -10,16 +10,9 @@
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
+import { compareLogEnds, hasMajority, quorumText, UNCHECKED_WITNESS, type VoterState } from "@quorate/health";
 import {
-  compareLogEnds,
-  hasMajority,
-  PRESUMED_WITNESS,
-  quorumText,
-  UNCHECKED_WITNESS,
-  type VoterState,
-} from "@quorate/health";
-import {
-  hasWitnessedWrites,
+  isElectableWithWitness,
   type WitnessReading,
   wasUsedBetween,
   witnessLossOf,
@@ -183,14 +176,10 @@ async function rejectIfElectable(
   running: readonly RunningPeer[],
 ): Promise<void> {
   const member = old.members.find(({ id }) => id === old.memberId);
-  if (member === undefined || member.isLearner || compareLogEnds(own.lastEntry, best.lastEntry) < 0) return;
-  const memberStates = voterStatesOf(old, running).map((each) => ({
-    ...each,
-    isReachable: each.isReachable || each.id === member.id,
-    witness: PRESUMED_WITNESS,
-  }));
-  const data = { removedIds: removedIdsOf(own), seenIds: [member.id], lastEntry: own.lastEntry };
-  if (!hasMajority(memberStates) || !hasWitnessedWrites(reading, data)) return;
+  if (member === undefined || compareLogEnds(own.lastEntry, best.lastEntry) < 0) return;
+  const data = { members: old.members, removedIds: removedIdsOf(own), lastEntry: own.lastEntry };
+  const runningIds = running.map((peer) => peer.member.id);
+  if (!isElectableWithWitness(reading, member.id, data, runningIds)) return;
   // A copy must not be started, because it would compete with its original for the witness.
   if ((await witness.drillSign(member.peerUrls)) !== null)
     return printLine(
