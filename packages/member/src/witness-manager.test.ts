@@ -387,3 +387,56 @@ test("a member that reads an exact copy of an idle record notices that within ab
   cluster.advance(310_000);
   assert.deepEqual([statusOf(a).problem, statusOf(b).problem, witness.record!.sequence], [null, "rolled back", 1]);
 });
+
+test("only the leader refreshes the record, once in five minutes, and changes only its sequence number", async () => {
+  const { cluster, witness, b, cutOff } = await withWitness();
+  cutOff(b);
+  b.witnessLink = ({ execute }) => cluster.platform.nextTurn(() => execute()());
+  const before = witness.record!;
+  cluster.advance(280_000);
+  assert.deepEqual(witness.record, before);
+  cluster.advance(60_000);
+  assert.deepEqual(witness.record, { ...before, sequence: before.sequence + 1 });
+});
+
+test("a refresh that fails is repeated after a read", async () => {
+  const { cluster, witness, a } = await withWitness();
+  a.witnessLink = ({ execute, fail, isWrite }) => cluster.platform.nextTurn(isWrite ? fail : () => execute()());
+  cluster.advance(310_000);
+  assert.equal(witness.record!.sequence, 0);
+  a.witnessLink = null;
+  cluster.advance(10_000);
+  assert.equal(witness.record!.sequence, 1);
+});
+
+test("two members that have never read the record elect a leader while the storage hangs", async () => {
+  const cluster = await SimulatedCluster.serving(2);
+  for (const machine of cluster.machines) machine.witnessLink = () => {};
+  cluster.addWitness();
+  cluster.isLost = () => true;
+  cluster.advance(3000);
+  assert.throws(() => cluster.leader, /the cluster has a leader/);
+  cluster.isLost = () => false;
+  cluster.advance(3000);
+  assert.equal(statusOf(cluster.leader).problem, "unreachable");
+});
+
+test("an old copy stays barred until it has an entry of the new leader, even if its storage hangs", async () => {
+  const cluster = await SimulatedCluster.serving(2);
+  const [a, b] = [cluster.leader, cluster.followers[0]!];
+  for (const machine of [a, b]) machine.witnessLink = () => {};
+  const witness = cluster.addWitness();
+  witness.record = { ...witness.record!, term: term(9), vote: b.id };
+  cluster.isLost = () => true;
+  cluster.advance(5000);
+  b.witnessLink = null;
+  cluster.advance(5000);
+  b.witnessLink = () => {};
+  a.witnessLink = null;
+  cluster.isLost = ({ type }) => type === MessageType.App;
+  cluster.advance(10_000);
+  assert.deepEqual([b.member.consensus.leader, statusOf(b).problem], [a.id, "old data"]);
+  cluster.isLost = () => false;
+  cluster.advance(5000);
+  assert.equal(statusOf(b).problem, "unreachable");
+});

@@ -4,13 +4,13 @@ import { index, Message, MessageType, newWitnessRecord, term } from "@quorate/ra
 import { isBarredVote, withRollbackCheck } from "./witness-rollback-check.ts";
 
 /** Starts member 1 in term 5 with a log that ends at index 20. By default, it has released the witness at that index. */
-function started(fields: object) {
+function started(fields: object, commitsAlone = true) {
   const released = { term: term(5), vote: 1n, leader: 1n, leaderTerm: term(5), lastIndex: index(20) };
   const record = { ...newWitnessRecord({ clusterId: 7n, witnessId: 9n }), ...released, ...fields };
   const consensus = { leader: 0n, term: term(5), lastEntry: { term: term(5), index: index(20) } };
   const storage = withRollbackCheck(
     { read: (done) => done(record), compareAndSwap: () => {} },
-    { id: 1n, commitsAlone: true },
+    { id: 1n, commitsAlone },
     consensus,
   );
   const canRead = (): boolean => {
@@ -57,4 +57,52 @@ test("before its first read of the record, a member grants no vote, but rejects 
       witnessStatus,
     });
   assert.deepEqual([19, 20, 21].map(isBarred), [false, true, true]);
+});
+
+test("a recorded index proves nothing if a later leader may have replaced the entries", () => {
+  assert.ok(started({ lastIndex: 21 }, false).canRead());
+  assert.ok(started({ leaderTerm: 4, lastIndex: 21 }).canRead());
+});
+
+test("a member that has caught up stays trusted when it loses its leader", () => {
+  const { consensus, canRead } = started({ term: 6 });
+  Object.assign(consensus, { term: 7, leader: 2n, lastEntry: { term: 7, index: 40 } });
+  assert.ok(canRead());
+  consensus.leader = 0n;
+  assert.ok(canRead());
+});
+
+test("a read without a record is passed on, and does not end the check", () => {
+  for (const failure of [null, "corrupt", new Error("EIO")] as const) {
+    const { record, consensus } = started({ term: 6 });
+    const stored = [failure, record];
+    const storage = withRollbackCheck(
+      { read: (done) => done(stored.shift()!), compareAndSwap: () => {} },
+      { id: 1n, commitsAlone: true },
+      consensus,
+    );
+    const results: unknown[] = [];
+    while (stored.length > 0) storage.read((result) => results.push(result));
+    assert.deepEqual(results, [failure, "old data"]);
+  }
+});
+
+test("an old copy drops all election messages, an unchecked member those that elect, and any other member none", () => {
+  const { App, PreVote, PreVoteResp, Vote, VoteResp } = MessageType;
+  const barringProblems = (type: MessageType, fields: object) =>
+    (["old data", "unchecked", "unreachable", "missing", "rolled back", null] as const).filter((problem) =>
+      isBarredVote(Object.assign(new Message(type, 1n, 2n), fields), {
+        ...started({}).consensus,
+        witnessStatus: { problem, error: null, isEngaged: false, sequence: 0, lacksEntriesOf: null },
+      }),
+    );
+  assert.deepEqual(barringProblems(App, { logTerm: 5, index: 20 }), []);
+  for (const type of [PreVote, Vote]) {
+    assert.deepEqual(barringProblems(type, { logTerm: 6, index: 19 }), ["old data", "unchecked"]);
+    assert.deepEqual(barringProblems(type, { logTerm: 4, index: 21 }), ["old data"]);
+  }
+  for (const type of [PreVoteResp, VoteResp]) {
+    assert.deepEqual(barringProblems(type, { reject: false }), ["old data", "unchecked"]);
+    assert.deepEqual(barringProblems(type, { reject: true }), ["old data"]);
+  }
 });
