@@ -62,8 +62,12 @@ describe("two members with the built-in CA and a witness", { skip: withoutNamesp
     async () => {
       const restore = snapshotOf(b, "newest");
       revertB();
-      await b.serve().untilLogged(/waiting for one more member.* is an old copy/);
-      await b.kill();
+      // Without pre-vote, the copy's campaigns raise its stored term, which must not hide it at the next start.
+      for (const flags of [[...b.flags, "--pre-vote=false"], b.flags]) {
+        await b.serve(flags).untilLogged(/waiting for one more member.* is an old copy/);
+        await b.untilLogged(/became (pre-)?candidate/);
+        await b.kill();
+      }
       restore();
       await a.serve().untilLogged(/waiting for one more member.* may have acknowledged writes that this member lacks/);
     },

@@ -31,7 +31,6 @@ import {
 } from "@quorate/raft";
 import type { Consensus } from "./consensus/consensus.ts";
 import type { PeerNetwork, PeerNetworkCallbacks } from "./consensus/peer-network.ts";
-import { isBarredVote } from "./consensus/witness-rollback-check.ts";
 import type { Connectivity } from "./leader/leadership-transfer.ts";
 import type { MemberOptions } from "./member-options.ts";
 import { checkForwarded } from "./proposals/forwarded-proposals.ts";
@@ -54,7 +53,6 @@ interface PeerManagerDeps {
     | "reportUnreachable"
     | "reportSnapshot"
     | "trustLogOf"
-    | "witnessStatus"
   >;
   readonly outgoing: Pick<OutgoingSnapshots, "open" | "heldIndex">;
   readonly installation: Pick<SnapshotInstallation, "receive">;
@@ -222,7 +220,7 @@ export class PeerManager {
     const { state, consensus, outgoing, installation } = this.#deps;
     return {
       step: (message) => {
-        if (state.membership.isRemoved(message.from) || isBarredVote(message, consensus)) return;
+        if (state.membership.isRemoved(message.from)) return;
         if (isVoteRequest(message) && showsLostLog(message, consensus.lastEntry.term))
           return this.#withholdVote(message.from);
         checkForwarded(message);

@@ -440,3 +440,30 @@ test("an old copy stays barred until it has an entry of the new leader, even if 
   cluster.advance(5000);
   assert.equal(statusOf(b).problem, "unreachable");
 });
+
+test("another cluster's record does not make an intact member an old copy", async () => {
+  const cluster = await SimulatedCluster.serving(2);
+  for (const machine of cluster.machines) machine.witnessLink = () => {};
+  const witness = cluster.addWitness();
+  witness.record = { ...witness.record!, clusterId: 5n, term: term(9), vote: cluster.leader.id };
+  for (const machine of cluster.machines) machine.witnessLink = null;
+  cluster.advance(5000);
+  assert.deepEqual(
+    cluster.machines.map((each) => statusOf(each).problem),
+    ["foreign", "foreign"],
+  );
+});
+
+test("a new leader engages the witness only when an entry of its term is durable", async (t) => {
+  const { cluster, witness, a, b, put } = await withWitness();
+  const heldDisk = t.mock.getter(b.disk, "pendingCount", function (this: object) {
+    return b.member.consensus.leadsInRaft ? 0 : Reflect.get(Object.getPrototypeOf(this), "pendingCount", this);
+  });
+  cluster.partition(a);
+  for (let i = 0; i < 30 && !b.member.consensus.leadsInRaft; i++) cluster.advance(100);
+  cluster.advance(400);
+  assert.deepEqual([witness.record!.vote, witness.record!.leader], [b.id, 0n]);
+  heldDisk.mock.restore();
+  cluster.advance(200);
+  assert.ok(put(b));
+});

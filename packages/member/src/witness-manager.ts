@@ -7,7 +7,6 @@ import type { MembershipChange, Witness } from "@quorate/membership";
 import type { WitnessStorage } from "@quorate/raft";
 import type { Consensus } from "./consensus/consensus.ts";
 import type { PeerNetwork } from "./consensus/peer-network.ts";
-import { withRollbackCheck } from "./consensus/witness-rollback-check.ts";
 import type { MemberOptions } from "./member-options.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { StateMachine } from "./state-machine/state-machine.ts";
@@ -19,10 +18,7 @@ interface WitnessManagerDeps {
   readonly memberId: bigint;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
   readonly state: Pick<StateMachine, "membership">;
-  readonly consensus: Pick<
-    Consensus,
-    "commitIndex" | "isLeader" | "lastEntry" | "leader" | "progress" | "setWitness" | "term" | "witnessStatus"
-  >;
+  readonly consensus: Pick<Consensus, "commitIndex" | "isLeader" | "progress" | "setWitness" | "witnessStatus">;
   readonly proposals: Pick<Proposals, "proposeChange">;
   /** Undefined in a process that cannot use a witness, to which the witness is a voter that is down. */
   readonly openWitness: OpenWitness | undefined;
@@ -56,18 +52,18 @@ export class WitnessManager {
 
   /** Call at the start, and whenever the applied membership has changed. */
   membershipChanged(): void {
-    const { memberId, state, consensus, openWitness } = this.#deps;
+    const { state, consensus, openWitness } = this.#deps;
     const { witness, clusterId } = state.membership;
     if (witness?.id === this.#witnessId || openWitness === undefined) return;
     this.#witnessId = witness?.id;
     if (this.#retiring !== null) this.#deps.witnessRetired?.(this.#retiring);
     this.#retiring = null;
     if (witness === null) return consensus.setWitness(null);
-    const commitsAlone = witness.voterCount === 2 && state.membership.voters().length <= 2;
     consensus.setWitness({
       clusterId,
       witnessId: witness.id,
-      storage: withRollbackCheck(openWitness(witness), { id: memberId, commitsAlone }, consensus),
+      storage: openWitness(witness),
+      commitsAlone: witness.voterCount === 2 && state.membership.voters().length <= 2,
       electionTicks: this.#options.electionTicks,
       log: this.#options.log,
       replicatedSequence: () => state.membership.witness?.sequence ?? 0,

@@ -248,6 +248,11 @@ export class RawNode {
     return this.#raft.raftLog.hasUnstableEntries();
   }
 
+  /** On a leader, true once an entry of its term is durable on this node. */
+  get hasDurableEntryOfTerm(): boolean {
+    return this.#raft.raftLog.term(this.matchOf(this.id)) === this.term;
+  }
+
   /** The voters, sorted by ID. In a joint configuration, these are the incoming voters. */
   get voters(): readonly NodeId[] {
     return this.#raft.tracker.config.voters;

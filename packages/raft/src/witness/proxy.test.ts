@@ -15,13 +15,22 @@ function campaigning() {
   const responses: Message[] = [];
   const reads: (() => void)[] = [];
   const step = (message: Message) => responses.push(message);
-  const raft = { id: 1n, term: 5, role: Role.PreCandidate, voters: [1n, 2n, 9n], blockOwnRemoval: () => {}, step };
+  const raft = {
+    id: 1n,
+    term: 5,
+    lead: 0n,
+    role: Role.PreCandidate,
+    voters: [1n, 2n, 9n],
+    blockOwnRemoval: () => {},
+    step,
+  };
   const proxy = new WitnessProxy(
     raft as never,
     {
       ...IDENTITY,
       storage: { read: (done) => reads.push(() => done(newWitnessRecord(IDENTITY))), compareAndSwap: () => {} },
       electionTicks: 10,
+      commitsAlone: true,
       log: silentLog,
       replicatedSequence: () => 0,
       hasRemoved: () => false,

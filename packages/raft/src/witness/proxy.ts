@@ -12,14 +12,16 @@
  * - the leader gets responses only after the storage has confirmed an engagement in the leader's term, and only until a
  *   release begins. Reading "engaged" is not enough, because the write of an earlier release may still be in flight;
  * - only entries that are durable on the leader are acknowledged;
+ * - a leader engages the witness only when an entry of its term is durable, so the record exposes any older copy of its disk;
  * - a leader whose log holds its own removal neither gets responses nor writes the record.
  */
 import { hex } from "../log-format.ts";
 import { Message, MessageType } from "../message.ts";
 import { Role } from "../raft.ts";
 import type { RawNode } from "../raw-node.ts";
-import { type Index, NO_NODE, type NodeId, type Term } from "../types.ts";
+import type { Index, NodeId, Term } from "../types.ts";
 import { isVoteRequest, requireLog, VoteDeferral } from "./lost-disk-guard.ts";
+import { OldCopyCheck } from "./old-copy-check.ts";
 import { QuorumMonitor } from "./quorum-monitor.ts";
 import {
   type Candidate,
@@ -32,6 +34,8 @@ import {
 import { StorageClient, type StorageClientOptions, type WitnessProblem } from "./storage-client.ts";
 
 export interface WitnessOptions extends StorageClientOptions {
+  /** True if this member and the witness are a quorum. */
+  readonly commitsAlone: boolean;
   /** Returns true if this member has applied the removal of the member `id`. */
   readonly hasRemoved: (id: NodeId) => boolean;
   /** Returns true if the member `id` has taken part in the cluster before. */
@@ -61,6 +65,7 @@ interface Engagement {
  * could use a copy of an idle record, such as one on a second server, without ever noticing.
  */
 const REFRESH_ELECTIONS = 300;
+const OLD_DATA = { problem: "old data", error: null } as const;
 
 export class WitnessProxy {
   readonly id: NodeId;
@@ -69,6 +74,7 @@ export class WitnessProxy {
   readonly #client: StorageClient;
   readonly #monitor: QuorumMonitor;
   readonly #deferral: VoteDeferral;
+  readonly #copyCheck: OldCopyCheck;
   #engagement: Engagement = { term: 0 as Term, state: "released" };
   /** The newest MsgPreVote or MsgVote that has no response yet. */
   #request: Message | null = null;
@@ -83,6 +89,7 @@ export class WitnessProxy {
     this.#options = options;
     this.#monitor = new QuorumMonitor(raft, options.witnessId, options.electionTicks);
     this.#deferral = new VoteDeferral(options.electionTicks);
+    this.#copyCheck = new OldCopyCheck(raft, options.commitsAlone);
     this.#client = new StorageClient(options, () => {
       this.#advance();
       wake();
@@ -90,7 +97,8 @@ export class WitnessProxy {
   }
 
   get status(): WitnessStatus {
-    const { problem, error, newestRecord, highestSequence: sequence } = this.#client;
+    const { newestRecord, highestSequence: sequence } = this.#client;
+    const { problem, error } = this.#copyCheck.isOldCopy ? OLD_DATA : this.#client;
     const { id, term, lastEntryId: lastEntry } = this.#raft;
     const self = { id, term, lastEntry, hasRemoved: this.#options.hasRemoved };
     const isBehind = newestRecord !== null && !hasAcknowledgedEntries(newestRecord, self);
@@ -101,14 +109,18 @@ export class WitnessProxy {
   /** Call before each tick of Raft. */
   tick(): void {
     this.#ticksSinceRefresh++;
-    if (this.#raft.lead !== NO_NODE && this.#raft.lastEntryId.term === this.#raft.term) this.#client.caughtUp();
     this.#client.tick();
     this.#monitor.tick();
     this.#deferral.tick(this.#raft.lead);
     this.#advance();
   }
 
-  /** Call with each message from a peer. */
+  /** True if a peer's message must not reach Raft, because this member is or may be an old copy. */
+  mustDrop(message: Message): boolean {
+    return this.#copyCheck.mustDrop(message, this.#client.problem === "unchecked");
+  }
+
+  /** Call with each other message from a peer. */
   received(message: Message): void {
     this.#monitor.received(message);
     this.#deferral.received(message);
@@ -189,6 +201,8 @@ export class WitnessProxy {
       this.#respond(MessageType.AppResp, { term: record.term });
     }
     if (raft.role === Role.Leader || raft.role === Role.Follower) this.#request = null;
+    this.#checkForOldCopy();
+    if (this.#copyCheck.isOldCopy) return;
     if (!client.isReady || (record !== null && this.#releaseAfterLeadership(record))) return;
 
     const wanted = this.#monitor.needsWitness ? "engaged" : "released";
@@ -196,8 +210,15 @@ export class WitnessProxy {
       if (client.isCheckDue) this.#check(record);
     } else if (record === null) client.read();
     else if (this.#request !== null) this.#vote(record, this.#request);
-    else if (wanted === "engaged") this.#engage(record);
-    else this.#release(record);
+    else if (wanted === "released") this.#release(record);
+    else if (raft.hasDurableEntryOfTerm) this.#engage(record);
+  }
+
+  #checkForOldCopy(): void {
+    const { isOldCopy: wasOldCopy } = this.#copyCheck;
+    this.#copyCheck.update(this.#client.record);
+    if (wasOldCopy || !this.#copyCheck.isOldCopy) return;
+    this.#options.log.warn("the witness is unavailable", { problem: OLD_DATA.problem });
   }
 
   /**

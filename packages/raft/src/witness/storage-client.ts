@@ -13,11 +13,8 @@ import { problemOf, type WitnessIdentity, type WitnessRecord } from "./record.ts
  * before it has returned. Neither throws.
  */
 export interface WitnessStorage {
-  /**
-   * Calls back with null if the storage responds that there is no record, with "corrupt" if it cannot be decoded, and
-   * with "old data" if it shows that this member's data is an old copy.
-   */
-  read(done: (result: WitnessRecord | "corrupt" | "old data" | null | Error) => void): void;
+  /** Calls back with null if the storage responds that there is no record, and with "corrupt" if it cannot be decoded. */
+  read(done: (result: WitnessRecord | "corrupt" | null | Error) => void): void;
   /**
    * Atomically replaces the record if it equals `expected` in every field, and calls back with whether it did. Never
    * creates a record. After an error, the outcome is unknown.
@@ -25,7 +22,10 @@ export interface WitnessStorage {
   compareAndSwap(expected: WitnessRecord, next: WitnessRecord, done: (result: boolean | Error) => void): void;
 }
 
-/** Why a member cannot use the witness. "foreign" is the record of another cluster or another witness. */
+/**
+ * Why a member cannot use the witness. "foreign" is the record of another cluster or another witness. "old data" means
+ * that the member has started from an old copy of its disk (old-copy-check.ts).
+ */
 export type WitnessProblem =
   | "unchecked"
   | "unreachable"
@@ -103,18 +103,13 @@ export class StorageClient {
     this.#operation = null;
   }
 
-  /** Call when the member has an entry of the current leader, and so all committed entries. */
-  caughtUp(): void {
-    if (this.problem === "old data") this.problem = this.#isStopped ? "rolled back" : "unchecked";
-  }
-
   read(): void {
     // The minimum is taken now, because the Raft log may report a later write while the read is in flight.
     const sequenceMin = Math.max(this.highestSequence, this.#options.replicatedSequence());
     this.#options.storage.read(
-      this.#begin<WitnessRecord | "corrupt" | "old data" | null>((record) => {
+      this.#begin<WitnessRecord | "corrupt" | null>((record) => {
         if (record === null) return this.#failed("missing");
-        if (typeof record === "string") return this.#failed(record);
+        if (record === "corrupt") return this.#failed(record);
         const problem = problemOf(record, this.#options, sequenceMin);
         if (problem === null) this.#accept(record);
         else this.#failed(problem);
@@ -167,8 +162,6 @@ export class StorageClient {
 
   #failed(problem: WitnessProblem, error?: Error): void {
     if (problem === "rolled back") this.stop();
-    // A failure of the storage does not clear that verdict, which also keeps the member from voting.
-    if (this.problem === "old data") return this.#backOff();
     if (problem !== this.problem)
       this.#options.log.warn("the witness is unavailable", { problem, ...(error && { error }) });
     this.problem = problem;

@@ -1,0 +1,75 @@
+/**
+ * Detects that a member has started from an old copy of its disk. The witness always votes for the leader that its record
+ * names, so such a member would be elected without the writes that it had committed alone.
+ *
+ * The first record that the process reads proves an old copy if it shows a term or an entry of this member that the
+ * member lacks. A missing entry is proof at every start. A missing term may be proof only once, because a campaign can
+ * raise the stored term. An engaged record holds no index, so a copy from the term of the engagement is not detected.
+ */
+import { type Message, MessageType } from "../message.ts";
+import type { RawNode } from "../raw-node.ts";
+import { type EntryId, NO_NODE, type Term } from "../types.ts";
+import { isVoteRequest } from "./lost-disk-guard.ts";
+import type { WitnessRecord } from "./record.ts";
+
+type Node = Pick<RawNode, "id" | "lastEntryId" | "lead" | "term">;
+
+export class OldCopyCheck {
+  readonly #raft: Node;
+  readonly #commitsAlone: boolean;
+  /** The member's state before this process can have written the record. Null once a record has been checked. */
+  #start: { readonly term: Term; readonly lastEntry: EntryId } | null;
+  /** The last term that the record shows this member to have reached, if the member is an old copy; otherwise 0. */
+  #lostTerm = 0;
+  /** The last term in which this member had an entry of the current leader, and so all that earlier leaders committed. */
+  #caughtUpTerm = 0;
+
+  /** `commitsAlone` is true if the member and the witness are a quorum. */
+  constructor(raft: Node, commitsAlone: boolean) {
+    this.#raft = raft;
+    this.#commitsAlone = commitsAlone;
+    this.#start = { term: raft.term, lastEntry: raft.lastEntryId };
+  }
+
+  /** True from the proof until the member has caught up with a leader of the lost term or a later one. */
+  get isOldCopy(): boolean {
+    return this.#lostTerm > this.#caughtUpTerm;
+  }
+
+  /** Call on each tick and after each response of the storage. `record` is null unless a valid record is known. */
+  update(record: WitnessRecord | null): void {
+    const { id, lead, term, lastEntryId } = this.#raft;
+    if (lead !== NO_NODE && lastEntryId.term === term) this.#caughtUpTerm = term;
+    const start = this.#start;
+    if (record === null || start === null) return;
+    this.#start = null;
+    // A member's term is durable before the member asks for a vote in that term.
+    const ownTerm = Math.max(record.vote === id ? record.term : 0, record.leader === id ? record.leaderTerm : 0);
+    if (ownTerm > start.term || this.#showsLostEntry(record, start.lastEntry)) this.#lostTerm = ownTerm;
+  }
+
+  /**
+   * True if a peer's message must be dropped. Otherwise an old copy could form a quorum with a member that lacks the same
+   * writes. `isUnchecked` is true until the first read of the record has succeeded or failed.
+   */
+  mustDrop(message: Message, isUnchecked: boolean): boolean {
+    const isResponse = message.type === MessageType.PreVoteResp || message.type === MessageType.VoteResp;
+    // With its real disk, the member would not follow the leader of an earlier term either.
+    if (this.isOldCopy) return isResponse || isVoteRequest(message) || message.term < this.#lostTerm;
+    if (!isUnchecked) return false;
+    if (isResponse) return !message.reject;
+    if (!isVoteRequest(message)) return false;
+    // Raft rejects a candidate with a shorter log, and that candidate has to learn of the rejection.
+    const { term, index } = this.#raft.lastEntryId;
+    return (message.logTerm - term || message.index - index) >= 0;
+  }
+
+  /**
+   * A leader has a durable entry of its term before it engages the witness. If the two are a quorum, no later leader
+   * replaces that entry, or the entries up to a recorded index.
+   */
+  #showsLostEntry({ leader, leaderTerm, lastIndex }: WitnessRecord, lastEntry: EntryId): boolean {
+    if (!this.#commitsAlone || leader !== this.#raft.id) return false;
+    return lastEntry.term < leaderTerm || (lastEntry.term === leaderTerm && lastEntry.index < (lastIndex ?? 0));
+  }
+}
