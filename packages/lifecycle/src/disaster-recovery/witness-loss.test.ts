@@ -40,7 +40,8 @@ test("one of two voters lacks writes if the record covers entries beyond its log
 });
 
 test("an old copy of the recorded leader's data proves nothing", () => {
-  for (const each of [record(1n, 4, null), record(1n, 3, 51)]) assert.equal(lossOf(each), "unknown");
+  for (const each of [record(1n, 4, null), record(1n, 3, 51)])
+    assert.deepEqual([lossOf(each), lossOf(each, { seenIds: [1n, 2n] })], ["unknown", "unknown"]);
 });
 
 test("without the record, the loss is unknown exactly if the unread voters and the witness are a quorum", () => {

@@ -95,7 +95,9 @@ export type WitnessLoss =
 export function witnessLossOf(reading: WitnessReading, data: RecoveredData): WitnessLoss | null {
   if (hasWitnessedWrites(reading, data)) return null;
   const voters = data.members.filter(({ isLearner }) => !isLearner);
-  const unseen = voters.filter(({ id }) => !data.seenIds.includes(id));
+  // The data lacks entries of the recorded leader, so any log of that leader that was read is an old copy.
+  const leaderId = "problem" in reading ? null : reading.leader;
+  const unseen = voters.filter(({ id }) => id === leaderId || !data.seenIds.includes(id));
   if (2 * (unseen.length + 1) <= voters.length + 1) return null;
   if ("problem" in reading) return { kind: "unknown", problem: reading.problem, unseen };
   if (!data.seenIds.includes(reading.leader)) return { kind: "behind", leaderId: reading.leader };

@@ -279,7 +279,7 @@ async function hasLeaderStill(
         `${quorumText(memberStates)}: "${ownCommand()} cluster status" tells what else is wrong` +
           (cachedMembers.witness === undefined
             ? ""
-            : ". If a member runs without its newest data, stop it before a rescue"),
+            : ". If a member runs without its newest data, stop it before a rescue on another machine, and name a copy of its data directory there"),
       );
     const withOwn = memberStates.map((memberState) => ({
       ...memberState,

@@ -19,7 +19,7 @@ export function witnessLossText(loss: WitnessLoss, members: readonly Member[], r
     const names = loss.unseen.map(memberName).join(" and ");
     return printable(
       `The loss is unknown: ${names} may have acknowledged writes with the witness after revision ${revision}, and the witness ` +
-        `cannot rule that out (${loss.problem}). Starting ${names} instead loses nothing.`,
+        `cannot rule that out (${loss.problem}). Starting ${names} instead loses nothing, if the newest data is there.`,
     );
   }
   const name = memberName(members.find(({ id }) => id === loss.leaderId) ?? { id: loss.leaderId, name: "" });
