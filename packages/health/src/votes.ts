@@ -11,7 +11,7 @@ export interface VoterState {
   readonly isLearner: boolean;
   readonly isReachable: boolean;
   /** The member's view of the witness. The cluster has a witness if any member has one. */
-  readonly witness?: Pick<WitnessReport, "problem" | "isEngaged" | "lacksWritesOf"> | undefined;
+  readonly witness?: Pick<WitnessReport, "problem" | "isSlow" | "isEngaged" | "lacksWritesOf"> | undefined;
 }
 
 /** The view with which to ask whether members that cannot report would have a quorum if their witness works. */
@@ -23,7 +23,7 @@ export const UNCHECKED_WITNESS: VoterState["witness"] = { problem: "unchecked", 
 /**
  * - "standby": every reachable voter can use the witness, so it makes up for whichever voter fails.
  * - "engaged": it votes only for the leader that commits with it, which needs no access to the storage for that.
- * - "partial": only some of the reachable voters can use it.
+ * - "partial": only some of the reachable voters can use it, or its storage is slow.
  * - "unavailable": no reachable voter is known to be able to use it.
  */
 export type WitnessState = "standby" | "engaged" | "partial" | "unavailable";
@@ -69,7 +69,7 @@ function witnessStateOf(voters: readonly VoterState[]): WitnessState {
   const running = voters.filter((each) => each.isReachable);
   const able = running.filter(({ witness }) => witness?.problem === null && witness.lacksWritesOf === undefined);
   if (able.length === 0) return "unavailable";
-  return able.length === running.length ? "standby" : "partial";
+  return able.length === running.length && !able.some(({ witness }) => witness?.isSlow) ? "standby" : "partial";
 }
 
 type Reporter = Pick<ReportedMember, "report">;

@@ -12,6 +12,8 @@ export interface WitnessReport {
   readonly problem: "unchecked" | "unreachable" | "missing" | "foreign" | "corrupt" | "rolled back" | "old data" | null;
   /** The storage's error, if `problem` is "unreachable". */
   readonly error?: string;
+  /** Present if the storage responds, but too slowly for a reliable failover. */
+  readonly isSlow?: true;
   /** True if this member leads, and commits writes with the witness instead of a quorum of members. */
   readonly isEngaged: boolean;
   /**

@@ -10,7 +10,7 @@ export interface WitnessStatus extends Pick<WitnessReport, "id" | "location"> {
   readonly members: readonly WitnessAccess[];
 }
 
-export interface WitnessAccess extends Pick<WitnessReport, "error" | "isEngaged" | "lacksWritesOf"> {
+export interface WitnessAccess extends Pick<WitnessReport, "error" | "isSlow" | "isEngaged" | "lacksWritesOf"> {
   /** The member's ID. */
   readonly id: string;
   readonly name: string;
@@ -37,5 +37,7 @@ export function witnessStatusOf(members: readonly ReportedMember[]): WitnessStat
 
 /** Returns a summary like "m1: ok, m2: unreachable". */
 export function witnessAccessText({ members }: WitnessStatus): string {
-  return members.map(({ name, access }) => `${name}: ${access}`).join(", ");
+  return members
+    .map(({ name, access, isSlow }) => `${name}: ${access === "ok" && isSlow ? "slow" : access}`)
+    .join(", ");
 }

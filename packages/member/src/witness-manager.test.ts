@@ -467,3 +467,70 @@ test("a new leader engages the witness only when an entry of its term is durable
   cluster.advance(200);
   assert.ok(put(b));
 });
+
+for (const victim of ["leader", "follower"]) {
+  test(`storage that has become slow is reported, and writes still resume when the ${victim} fails`, async () => {
+    const { cluster, a, b, put } = await withWitness();
+    for (const machine of [a, b]) {
+      machine.witnessLink = ({ execute, isWrite }) =>
+        void cluster.platform.after(isWrite ? 1300 : 900, () => execute()());
+    }
+    cluster.advance(5000);
+    assert.equal(statusOf(b).isSlow, false);
+    cluster.advance(7000);
+    assert.deepEqual([statusOf(a).isSlow, statusOf(b).isSlow], [true, true]);
+    const [failing, survivor] = victim === "leader" ? [a, b] : [b, a];
+    failing.witnessLink = null;
+    cluster.partition(failing);
+    cluster.advance(20_000);
+    assert.ok(put(survivor));
+    survivor.witnessLink = null;
+    cluster.advance(6000);
+    assert.equal(statusOf(survivor).isSlow, false);
+  });
+}
+
+test("a member with a slow disk takes over", async (t) => {
+  const { cluster, a, b } = await withWitness();
+  const { wal } = b.resources;
+  const save = wal.save.bind(wal);
+  t.mock.method(wal, "save", (...args: Parameters<typeof save>) => cluster.platform.after(810, () => save(...args)));
+  b.witnessLink = ({ execute }) => void cluster.platform.after(120, () => execute()());
+  const { consensus } = b.member;
+  const before = consensus.lastEntry.index;
+  cluster.partition(a);
+  cluster.advance(5000);
+  assert.ok(consensus.commitIndex > before);
+});
+
+test("a leader that has the witness's vote and cannot engage it steps down", async () => {
+  const { cluster, witness, a, b } = await withWitness();
+  b.witnessLink = ({ execute }) => {
+    if (witness.record!.vote !== b.id) cluster.platform.nextTurn(() => execute()());
+  };
+  cluster.partition(a);
+  cluster.advance(2500);
+  assert.ok(b.member.consensus.leadsInRaft);
+  cluster.advance(3000);
+  assert.ok(!b.member.consensus.leadsInRaft);
+});
+
+test("an old copy does not confirm a deposed leader's reads to an observer", async () => {
+  const cluster = await SimulatedCluster.serving(2);
+  const [a, b] = [cluster.leader, cluster.followers[0]!];
+  const observer = await cluster.observe("o");
+  cluster.advance(5000);
+  const reads = (): boolean => {
+    const call = observer.send(RANGE, RangeRequest, { key: Buffer.from("k") });
+    cluster.advance(50);
+    return call.status?.code === 0;
+  };
+  const held: (() => () => void)[] = [];
+  a.witnessLink = () => {};
+  b.witnessLink = ({ execute }) => void held.push(execute);
+  const witness = cluster.addWitness();
+  for (let i = 0; i < 20; i++) assert.ok(reads());
+  witness.record = { ...witness.record!, term: term(9), vote: b.id };
+  held[0]!()();
+  assert.deepEqual([statusOf(b).problem, reads()], ["old data", false]);
+});

@@ -83,3 +83,4 @@ export {
   type WitnessRecord,
 } from "./witness/record.ts";
 export type { WitnessStorage } from "./witness/storage-client.ts";
+export { WITNESS_LATENCY_MAX } from "./witness/storage-client.ts";

@@ -263,6 +263,12 @@ export class RawNode {
     return this.#raft.tracker.ackedIndex(id) ?? (0 as Index);
   }
 
+  /** Counts node `id` as active in this leader's next quorum check. That acknowledges no entry and confirms no read. */
+  reportActive(id: NodeId): void {
+    const progress = this.#raft.tracker.progress(id);
+    if (this.role === Role.Leader && progress !== undefined) progress.recentActive = true;
+  }
+
   /** Advances the logical clock by one tick. All timeouts are configured in ticks. */
   tick(): void {
     this.#raft.tick();

@@ -153,6 +153,7 @@ export function unreachableFindings(report: ClusterReport, { needed, reachable, 
     if (member === leader) {
       return "The others follow it as their leader. If they cannot reach it either, writes wait until they have elected another.";
     }
+    if (leader === undefined) return "";
     if (survives === 0) return "The cluster works without it, but survives no further failure.";
     return `The cluster works without it and survives ${survives} more ${survives === 1 ? "failure" : "failures"}.`;
   };

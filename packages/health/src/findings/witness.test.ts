@@ -23,6 +23,7 @@ for (const [what, members, health, state, survives] of [
   ["an observer that never checks", [voter(1), voter(2), observer], "healthy", "standby", 1],
   ["a follower that has not read the release", [voter(1), voter(2, LACKING)], "healthy", "standby", 1],
   ["a leader that lacks writes", [voter(1, { lacksWritesOf: "a2" }), voter(2)], "degraded", "partial", 0],
+  ["slow storage", [voter(1, { isSlow: true }), voter(2, { isSlow: true })], "degraded", "partial", 0],
   ["one voter without access", [voter(1), voter(2, CUT)], "degraded", "partial", 0],
   ["a voter that has not checked", [voter(1), voter(2, { problem: "unchecked" })], "degraded", "partial", 0],
   [
@@ -108,4 +109,8 @@ test("a member with an empty or old data directory is named, and does not count 
     assert.match(findings.map(({ title }) => title).join(), /refuses to lead.*empty or an old copy/);
     assert.ok(findings.some(({ title }) => title.includes("1 of 2 voting members can vote")));
   }
+});
+
+test("a survivor that has no leader is not said to work without the other member", () => {
+  assert.doesNotMatch(JSON.stringify(diagnoseMembers([voter(1, {}, LEADERLESS), silent(2)])), /works without it/);
 });

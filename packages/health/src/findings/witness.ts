@@ -15,6 +15,7 @@ export function witnessFindings(members: readonly ReportedMember[]): Finding[] {
     ...(quorum.reachable < quorum.needed ? members.flatMap((each) => rejectionFindings(each, members)) : []),
     ...(quorum.witness === "partial" ? laggingFindings(members) : []),
     ...groups.flatMap((group) => accessFindings(group, witness, quorum)),
+    ...latencyFindings(witness),
     ...engagementFindings(witness, quorum),
     ...oddVoterFindings(quorum),
   ];
@@ -105,6 +106,15 @@ function effectOf(group: readonly WitnessAccess[], { reachable, needed }: Quorum
   return leader === undefined
     ? "Writes continue, but the witness may not make up for a member that fails. "
     : `Writes continue while ${leader.name} leads, but it can neither release the witness nor get its vote after a restart. `;
+}
+
+function latencyFindings({ members, location }: WitnessStatus): Finding[] {
+  const names = members.filter(({ access, isSlow }) => access === "ok" && isSlow).map(({ name }) => name);
+  if (names.length === 0) return [];
+  const title = `The witness at ${location} responds slowly to ${names.join(", ")}, so a failover would be slow or would fail.`;
+  const advice =
+    "Check the storage and the network. If the latency stays, move the witness or raise --election-timeout.";
+  return [finding("degraded", "witness-unavailable", title, { advice })];
 }
 
 function engagementFindings({ members }: WitnessStatus, { voters, needed }: Quorum): Finding[] {

@@ -2,7 +2,7 @@
  * Tests storage from every voter before it becomes a witness. The test uses a temporary record, and requires that:
  *
  * 1. every voter reads each write as soon as it is confirmed;
- * 2. every voter can write, and the others' writes of the replaced version then fail;
+ * 2. every voter can write fast enough, and the others' writes of the replaced version then fail;
  * 3. of concurrent writes of one version, at most one succeeds;
  * 4. a write does not recreate a deleted record.
  *
@@ -10,7 +10,7 @@
  */
 import { idText } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
-import { newWitnessRecord, type WitnessIdentity } from "@quorate/raft";
+import { newWitnessRecord, WITNESS_LATENCY_MAX, type WitnessIdentity } from "@quorate/raft";
 import type { Probe, ProbeResult, TestRecord, TestVersion } from "./probe-protocol.ts";
 import type { WitnessStore } from "./store.ts";
 
@@ -28,6 +28,9 @@ export interface StorageCheckOptions {
   /** An unused identity, for the temporary record. */
   readonly identity: WitnessIdentity;
   readonly voters: readonly Prober[];
+  /** The name of the member that runs the test. */
+  readonly ownName: string;
+  readonly electionMs: number;
 }
 
 const RACES = 20;
@@ -69,10 +72,20 @@ class StorageCheck {
       const timesMs: number[] = [];
       for (let i = 0; i < TIMED_WRITES; i++) timesMs.push(await this.#writeFrom(voter));
       slowestMs = Math.max(slowestMs, timesMs.sort((a, b) => a - b)[TIMED_WRITES >> 1]!);
+      this.#checkLatency(slowestMs);
     }
     for (let i = 0; i < RACES; i++) await this.#race();
     await this.#writeAfterDeletion();
     return slowestMs;
+  }
+
+  #checkLatency(writeMs: number): void {
+    const { electionMs } = this.#options;
+    if (writeMs <= WITNESS_LATENCY_MAX * electionMs) return;
+    throw new Error(
+      `a write to the storage takes ${writeMs} ms, which is too slow for an election timeout of ${electionMs} ms; ` +
+        "use closer storage, or raise --election-timeout",
+    );
   }
 
   async #readEverywhere(): Promise<void> {
@@ -80,7 +93,10 @@ class StorageCheck {
     const check = async (voter: Prober): Promise<void> => {
       const { version } = await voter.probe({ kind: "read", ...this.#record });
       if (version === null) {
-        throw new Error(`${voter.name} does not see the test record, so the members do not share this storage`);
+        throw new Error(
+          `${voter.name} does not see the test record that ${this.#options.ownName} has created, so the members do not share this storage; ` +
+            "check the mount or the S3 endpoint on both",
+        );
       }
       if (version.sequence !== sequence || version.writer !== writer) {
         throw new Error(

@@ -124,6 +124,7 @@ test("a relative path, slow storage and another cluster's location are rejected"
   await assert.rejects(run(admin.set("share")), /absolute path/);
   faults.delayMs = 800;
   await assert.rejects(run(admin.set("/share")), /too slow for an election timeout of 1000 ms/);
+  faults.delayMs = 1;
   cluster.witnesses.set(7n, new MemoryWitness(newWitnessRecord({ clusterId: 0xabn, witnessId: 7n })));
   await assert.rejects(run(admin.set("/share")), /witness of another cluster, ab/);
   assert.deepEqual(records(), [7n]);

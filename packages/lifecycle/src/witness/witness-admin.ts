@@ -38,8 +38,6 @@ export interface WitnessAdminDeps {
 
 type Status = Extract<ProbeResult, { kind: "status" }>;
 
-/** A candidate must get the witness's vote before its next campaign. The unit is the election timeout. */
-const WRITE_LATENCY_MAX = 0.7;
 /** How long a step is retried, in request timeouts. */
 const RETRY_TIMEOUTS = 3;
 const CHANGED_MEANWHILE = "another command has changed the witness meanwhile";
@@ -149,6 +147,8 @@ export class WitnessAdmin implements WitnessOperations {
       store: { ...store, create },
       identity: this.#newIdentity(),
       voters: probers,
+      ownName: member.options.name,
+      electionMs: member.options.electionTicks * member.options.heartbeatMs,
     });
     const foreign = (await store.list().catch(failed)).find(
       ({ clusterId }) => clusterId !== this.#membership.clusterId,
@@ -160,12 +160,7 @@ export class WitnessAdmin implements WitnessOperations {
           `or delete quorate-witness-${owner}-* there if that cluster no longer exists`,
       );
     }
-    const electionMs = member.options.electionTicks * member.options.heartbeatMs;
-    if (writeMs <= WRITE_LATENCY_MAX * electionMs) return writeMs;
-    throw new Error(
-      `a write to the storage takes ${writeMs} ms, which is too slow for an election timeout of ${electionMs} ms; ` +
-        "use closer storage, or raise --election-timeout",
-    );
+    return writeMs;
   }
 
   /** Reads the record too, because the voters' last checks may be some seconds old. */

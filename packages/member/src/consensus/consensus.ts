@@ -265,9 +265,12 @@ export class Consensus {
     return this.#raft.readQuorum;
   }
 
-  /** False once this member has stopped, and while it suspects that its log has diverged. It then confirms no leader. */
+  /**
+   * False once this member has stopped, and while it suspects that its log has diverged or is an old copy. It then confirms
+   * no leader.
+   */
   get isParticipating(): boolean {
-    return !this.#isStopped && !this.#divergence.isPaused;
+    return !this.#isStopped && !this.#divergence.isPaused && this.#witness?.isTermSuspect !== true;
   }
 
   /**

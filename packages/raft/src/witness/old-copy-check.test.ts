@@ -57,7 +57,7 @@ test("a member that has caught up before its first read is no old copy", () => {
   assert.deepEqual([follow(2n, 7, 7), follow(0n, 8, 7), read({ term: 6 })], [false, false, false]);
 });
 
-test("an old copy drops election messages and deposed leaders, and an unchecked member the messages that elect", () => {
+test("an old copy drops election messages and deposed leaders, and a starting member all but rejected votes", () => {
   const { App, PreVote, PreVoteResp, Vote, VoteResp } = MessageType;
   const droppedBy = (type: MessageType, fields: object) =>
     ["old", "unchecked", "intact"].filter((state) => {
@@ -65,8 +65,8 @@ test("an old copy drops election messages and deposed leaders, and an unchecked 
       if (state === "old") read({ term: 6 });
       return check.mustDrop(Object.assign(new Message(type, 1n, 2n), { term: 6 }, fields), state === "unchecked");
     });
-  assert.deepEqual(droppedBy(App, { logTerm: 5, index: 20 }), []);
-  assert.deepEqual(droppedBy(App, { term: 5 }), ["old"]);
+  assert.deepEqual(droppedBy(App, { logTerm: 5, index: 20 }), ["unchecked"]);
+  assert.deepEqual(droppedBy(App, { term: 5 }), ["old", "unchecked"]);
   for (const type of [PreVote, Vote]) {
     assert.deepEqual(droppedBy(type, { logTerm: 6, index: 19 }), ["old", "unchecked"]);
     assert.deepEqual(droppedBy(type, { logTerm: 5, index: 20 }), ["old", "unchecked"]);
@@ -77,4 +77,10 @@ test("an old copy drops election messages and deposed leaders, and an unchecked 
     assert.deepEqual(droppedBy(type, { reject: false }), ["old", "unchecked"]);
     assert.deepEqual(droppedBy(type, { reject: true }), ["old"]);
   }
+});
+
+test("a member that has just got a witness keeps following its leader", () => {
+  const { check, follow } = started();
+  follow(2n, 5, 5);
+  assert.ok(!check.mustDrop(new Message(MessageType.App, 1n, 2n), true));
 });

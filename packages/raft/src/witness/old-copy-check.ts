@@ -49,8 +49,16 @@ export class OldCopyCheck {
   }
 
   /**
+   * True for an old copy, and for a starting member that may turn out to be one. A member that has a leader while it is
+   * unchecked has just got a new witness. `isUnchecked` is true until the first read of the record has succeeded or failed.
+   */
+  isTermSuspect(isUnchecked: boolean): boolean {
+    return this.isOldCopy || (isUnchecked && this.#raft.lead === NO_NODE);
+  }
+
+  /**
    * True if a peer's message must be dropped. Otherwise an old copy could form a quorum with a member that lacks the same
-   * writes. `isUnchecked` is true until the first read of the record has succeeded or failed.
+   * writes.
    */
   mustDrop(message: Message, isUnchecked: boolean): boolean {
     const isResponse = message.type === MessageType.PreVoteResp || message.type === MessageType.VoteResp;
@@ -58,7 +66,7 @@ export class OldCopyCheck {
     if (this.isOldCopy) return isResponse || isVoteRequest(message) || message.term < this.#lostTerm;
     if (!isUnchecked) return false;
     if (isResponse) return !message.reject;
-    if (!isVoteRequest(message)) return false;
+    if (!isVoteRequest(message)) return this.isTermSuspect(isUnchecked);
     // Raft rejects a candidate with a shorter log, and that candidate has to learn of the rejection.
     const { term, index } = this.#raft.lastEntryId;
     return (message.logTerm - term || message.index - index) >= 0;

@@ -22,6 +22,7 @@ function campaigning() {
     role: Role.PreCandidate,
     voters: [1n, 2n, 9n],
     blockOwnRemoval: () => {},
+
     step,
   };
   const proxy = new WitnessProxy(

@@ -46,6 +46,8 @@ export interface WitnessStatus {
   readonly problem: WitnessProblem | null;
   /** The cause, if `problem` is "unreachable". */
   readonly error: Error | null;
+  /** True if the storage responds, but too slowly for a reliable failover. */
+  readonly isSlow: boolean;
   /** True if this member leads, and commits entries with the witness's acknowledgement. */
   readonly isEngaged: boolean;
   /** The highest sequence number of the record that this process has seen. */
@@ -65,6 +67,11 @@ interface Engagement {
  * could use a copy of an idle record, such as one on a second server, without ever noticing.
  */
 const REFRESH_ELECTIONS = 300;
+/**
+ * After its vote, the witness counts as active for this many election timeouts. With a slow disk or slow storage, the
+ * quorum check would otherwise depose every new leader before it has engaged the witness.
+ */
+const GRACE_ELECTIONS = 2;
 const OLD_DATA = { problem: "old data", error: null } as const;
 
 export class WitnessProxy {
@@ -80,6 +87,7 @@ export class WitnessProxy {
   #request: Message | null = null;
   /** The sequence number of the record for which a rejection was last logged. */
   #loggedSequence = -1;
+  #graceTicks = 0;
   #ticksSinceRefresh = 0;
 
   /** `wake` is called after a response of the storage, when `raft` may have a Ready. */
@@ -97,22 +105,31 @@ export class WitnessProxy {
   }
 
   get status(): WitnessStatus {
-    const { newestRecord, highestSequence: sequence } = this.#client;
+    const { isSlow, newestRecord, highestSequence: sequence } = this.#client;
     const { problem, error } = this.#copyCheck.isOldCopy ? OLD_DATA : this.#client;
     const { id, term, lastEntryId: lastEntry } = this.#raft;
     const self = { id, term, lastEntry, hasRemoved: this.#options.hasRemoved };
     const isBehind = newestRecord !== null && !hasAcknowledgedEntries(newestRecord, self);
     const lacksEntriesOf = isBehind ? newestRecord.leader : null;
-    return { problem, error, isEngaged: this.#isEngaged, sequence, lacksEntriesOf };
+    return { problem, error, isSlow, isEngaged: this.#isEngaged, sequence, lacksEntriesOf };
   }
 
   /** Call before each tick of Raft. */
   tick(): void {
     this.#ticksSinceRefresh++;
+    if (this.#graceTicks > 0) {
+      this.#graceTicks--;
+      this.#raft.reportActive(this.id);
+    }
     this.#client.tick();
     this.#monitor.tick();
     this.#deferral.tick(this.#raft.lead);
     this.#advance();
+  }
+
+  /** True if this member's term may be that of an old copy, and so confirms no leader. */
+  get isTermSuspect(): boolean {
+    return this.#copyCheck.isTermSuspect(this.#client.problem === "unchecked");
   }
 
   /** True if a peer's message must not reach Raft, because this member is or may be an old copy. */
@@ -255,6 +272,8 @@ export class WitnessProxy {
       if (this.#request === request) this.#request = null;
       if (this.#deferral.isActive && fields.reject !== true) return;
       this.#respond(type === MessageType.Vote ? MessageType.VoteResp : MessageType.PreVoteResp, fields);
+      if (type === MessageType.Vote && fields.reject !== true)
+        this.#graceTicks = GRACE_ELECTIONS * this.#options.electionTicks;
     };
     const voted = withVote(record, candidate);
     if (voted === null) {

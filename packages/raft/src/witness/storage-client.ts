@@ -43,6 +43,8 @@ export interface StorageClientOptions extends WitnessIdentity {
   readonly replicatedSequence: () => number;
 }
 
+/** A candidate must get the witness's vote before its next campaign. The unit is the election timeout. */
+export const WITNESS_LATENCY_MAX = 0.7;
 const TIMEOUT_ELECTIONS = 2;
 /** The interval at which the record is read while nothing else needs it, in election timeouts. */
 const CHECK_ELECTIONS = 5;
@@ -62,6 +64,8 @@ export class StorageClient {
   #operation: object | null = null;
   /** The ticks since the last operation began. */
   #elapsedTicks: number = Number.POSITIVE_INFINITY;
+  /** The number of consecutive responses that took longer than {@link WITNESS_LATENCY_MAX}. */
+  #slowCount = 0;
   /** True from a failed operation until the next tick. */
   #isBackingOff = false;
   #isStopped = false;
@@ -78,6 +82,11 @@ export class StorageClient {
    */
   get isReady(): boolean {
     return this.#operation === null && !this.#isBackingOff && !this.#isStopped;
+  }
+
+  /** True if the storage responds, but too slowly for a reliable failover. A single slow response does not count. */
+  get isSlow(): boolean {
+    return this.problem === null && this.#slowCount > 1;
   }
 
   get highestSequence(): number {
@@ -146,6 +155,8 @@ export class StorageClient {
     return (result) => {
       if (this.#operation !== operation) return;
       this.#operation = null;
+      const isSlow = this.#elapsedTicks > WITNESS_LATENCY_MAX * this.#options.electionTicks;
+      this.#slowCount = isSlow ? this.#slowCount + 1 : 0;
       if (result instanceof Error) this.#failed("unreachable", result);
       else handle(result);
       this.#completed();

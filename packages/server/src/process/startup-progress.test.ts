@@ -56,6 +56,7 @@ test("a member counts a witness that would vote for it, and otherwise says why t
       error: null,
       isEngaged: false,
       sequence: 0,
+      isSlow: false,
       lacksEntriesOf: null,
       ...status,
     };

@@ -83,11 +83,12 @@ export function witnessReportOf({ consensus, state }: Pick<MemberView, "consensu
   const named = { id: idText(witness.id), location: witness.location };
   const status = consensus.witnessStatus;
   if (status === null) return { ...named, problem: "unchecked", isEngaged: false };
-  const { problem, error, isEngaged, lacksEntriesOf } = status;
+  const { problem, error, isSlow, isEngaged, lacksEntriesOf } = status;
   return {
     ...named,
     problem,
     ...(error === null ? {} : { error: error.message }),
+    ...(isSlow && { isSlow }),
     isEngaged,
     ...(lacksEntriesOf === null ? {} : { lacksWritesOf: idText(lacksEntriesOf) }),
   };
