@@ -107,4 +107,82 @@ export const WITNESS_BUGS: readonly KnownBug[] = [
     }),
     losesData: false,
   },
+  mutant(
+    "witness-missing-ignored",
+    "A leader keeps committing alone after it has found the record missing.",
+    edit("proxy.ts", 'isLost && this.#engagement.state === "engaged"', "false"),
+  ),
+  mutant(
+    "witness-other-cluster-used",
+    "A member uses the record of another cluster.",
+    edit("record.ts", "record.clusterId !== clusterId", "false"),
+  ),
+  mutant(
+    "witness-other-id-used",
+    "A member uses the record of another witness of its cluster.",
+    edit("record.ts", "record.witnessId !== witnessId", "false"),
+  ),
+  mutant(
+    "witness-seen-sequence-ignored",
+    "A member uses a record that is older than one that it has read or written.",
+    edit("storage-client.ts", "Math.max(this.highestSequence, ", "Math.max(0, "),
+  ),
+  mutant(
+    "witness-log-sequence-ignored",
+    "A member uses a record that is older than the sequence number in the Raft log.",
+    { file: "member/src/witness-manager.ts", find: "state.membership.witness?.sequence ?? 0", put: "0" },
+  ),
+  mutant(
+    "witness-sequence-unreplicated",
+    "The leader does not replicate the record's sequence number, so a restart hides a rollback.",
+    { file: "member/src/witness-manager.ts", find: "sequence > witness.sequence", put: "false" },
+  ),
+  mutant(
+    "witness-empty-disk-votes",
+    "A member that has lost its disk votes for the member that the witness rejects.",
+    edit("lost-disk-guard.ts", "lastTerm < request.rejectHint", "false"),
+  ),
+  mutant(
+    "witness-vote-not-deferred",
+    "A member on an old copy of its disk takes the witness's vote, although the other member has rejected it.",
+    edit("proxy.ts", "this.#deferral.isActive && fields.reject !== true", "false"),
+  ),
+  mutant(
+    "witness-old-copy-term-ignored",
+    "Only its stored term exposes a copy of a disk from before an election, so the copy passes at its second start.",
+    edit("old-copy-check.ts", "lastEntry.term < leaderTerm", "false"),
+  ),
+  mutant(
+    "witness-old-copy-index-ignored",
+    "A copy of a disk from before the member's last release is not detected.",
+    edit("old-copy-check.ts", "lastEntry.index < (lastIndex ?? 0)", "false"),
+  ),
+  mutant(
+    "witness-old-copy-elected",
+    "A member uses the witness after the record has exposed its disk as an old copy.",
+    edit("proxy.ts", "if (this.#copyCheck.isOldCopy) return;", ""),
+  ),
+  mutant(
+    "witness-old-copy-votes",
+    "A member gives and gets votes after the record has exposed its disk as an old copy.",
+    edit("old-copy-check.ts", "isResponse || isVoteRequest(message) || ", ""),
+  ),
+  mutant(
+    "witness-votes-before-reading",
+    "A member gives and gets votes before it has tried to read the record.",
+    edit("old-copy-check.ts", "if (!isUnchecked) return false;", "return false;"),
+  ),
+  mutant(
+    "witness-never-refreshed",
+    "The leader does not rewrite an idle record, so a member never notices that it uses a copy.",
+    edit("proxy.ts", "!isRefreshDue", "true"),
+  ),
+  {
+    ...mutant(
+      "witness-kept-after-leadership",
+      "A former leader leaves the witness engaged, which then rejects a follower with a longer log.",
+      edit("proxy.ts", "record !== null && this.#releaseAfterLeadership(record)", "false"),
+    ),
+    losesData: false,
+  },
 ];

@@ -154,7 +154,7 @@ export class SimNetwork implements MessageCarrier {
 
   /** Transmits a Raft message from an endpoint. */
   carry(from: SimEndpoint, message: Message): void {
-    for (const listener of this.#cluster.on.sent) listener(from.node, message);
+    if (!from.node.isImpostor) for (const listener of this.#cluster.on.sent) listener(from.node, message);
     const to = from.machineOf(message.to);
     const { conditions } = this;
     const link = this.#link(from.id, to);

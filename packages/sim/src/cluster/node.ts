@@ -100,6 +100,8 @@ export class SimNode {
   /** Handles other members' requests to the running member. Null until the member is up for the first time. */
   requests: PeerRequests | null = null;
   process: SimProcess;
+  /** True if the oracles do not see this node's messages, because it runs under a member's ID without that member's disk. */
+  isImpostor = false;
   /** The server version that the next start runs. */
   serverVersion: string = VERSIONS.etcd;
   /**

@@ -14,6 +14,8 @@ export interface SimWitness {
   readonly location: string;
   /** The last version, which the oracles can still read after its deletion. */
   record: WitnessRecord;
+  /** The versions that members have replaced, by sequence number. */
+  readonly oldRecords: WitnessRecord[];
   isDeleted: boolean;
 }
 
@@ -59,7 +61,7 @@ export class SimWitnesses {
       throw verdict.violate("election-safety", "a witness's record is created once", this.describe(record));
     }
     const name = `witness${this.#witnesses.size + 1}`;
-    this.#witnesses.set(record.witnessId, { name, location, record, isDeleted: false });
+    this.#witnesses.set(record.witnessId, { name, location, record, oldRecords: [], isDeleted: false });
     trace.line(node.name, () => `creates ${name} at ${location}`);
     this.#cluster.trigger(node, "creates a witness record");
   }
@@ -123,8 +125,13 @@ export class SimWitnesses {
     const { trace, verdict } = this.#cluster.sim;
     trace.line(node.name, () => `stores ${this.describe(after)}`);
     if (before !== witness.record) {
-      throw verdict.violate("one-cluster", "members do not change a foreign witness record", this.describe(after));
+      throw verdict.violate(
+        "one-cluster",
+        "members do not change a foreign or rolled-back witness record",
+        this.describe(after),
+      );
     }
+    witness.oldRecords.push(before);
     witness.record = after;
     this.onWrite(node, before, after);
   }

@@ -2,7 +2,7 @@
  * Faults of a witness's storage, and partitions that make the members depend on it. A healthy cluster seldom calls the
  * storage, so half of the storage faults come with such a partition.
  */
-import { newWitnessRecord } from "@quorate/raft";
+import { NO_NODE, newWitnessRecord } from "@quorate/raft";
 import { probe, probeRead } from "../clients/liveness-probe.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { WitnessOperation } from "../cluster/witness-storage.ts";
@@ -35,6 +35,26 @@ export const WITNESS_FAULTS: readonly Fault[] = [
     const foreign = newWitnessRecord({ ...record, [rng.pick(["clusterId", "witnessId"])]: 0xf0n });
     operation.execute({ ...foreign, sequence: record.sequence })();
   }),
+  {
+    // One process finds the version before the newest that it has seen. It then shuns the witness until it is restarted.
+    name: "witnessRolledBack",
+    profiles: ["witness"],
+    inject(context) {
+      const { cluster, victim, undoLater } = context;
+      if (victim.state !== "up") return false;
+      const { process, member } = victim;
+      const witness = cluster.witnesses.get(member.state.membership.witness?.id ?? NO_NODE);
+      const old = witness?.oldRecords[(member.consensus.witnessStatus?.sequence ?? 0) - 1];
+      if (old === undefined) return false;
+      const lastsMs = context.lastsMs + cluster.sim.config.electionMs;
+      intercept({ ...context, lastsMs }, victim, "IS ROLLED BACK", (_context, operation) =>
+        operation.execute(operation.witness === witness && !process.isEnded ? old : undefined)(),
+      );
+      cutInHalves(context, lastsMs);
+      undoLater(() => process.isEnded || cluster.serviceManager.end(victim, "kill", 0), lastsMs);
+      return true;
+    },
+  },
   {
     // Partitions the cluster into halves, and then fails the leader, before or after it has engaged the witness.
     name: "halves",

@@ -2,14 +2,16 @@
  * The simulated operator of a cluster with a witness. It moves or removes the witness, removes the leader or any member,
  * replaces members, and transfers leadership. In between, it restores the cluster's size and adds a new witness. In some
  * runs it grows the cluster by one voter, until the witness has retired or to remove a leader that has engaged the
- * witness. At the end of the faults, it tests a failover.
+ * witness. At the end of the faults, it tests a failover, and then runs one other scenario.
  */
 import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { Nemesis } from "../faults/nemesis.ts";
-import { FAILOVER_CHECK } from "../faults/witness-failover.ts";
+import { FAILOVER_CHECK, FOLLOWER_AHEAD } from "../faults/witness-failover.ts";
 import { ENGAGED_LEADER_REMOVAL } from "../faults/witness-faults.ts";
+import { RECORD_SCENARIOS } from "../faults/witness-record-scenarios.ts";
+import { WRONG_DISK_SCENARIOS } from "../faults/witness-wrong-disk.ts";
 import { votersOf } from "../oracles/member-history.ts";
 import { WitnessCommands } from "./witness-commands.ts";
 
@@ -29,7 +31,7 @@ export class WitnessChanges implements Actor {
   #growsFor: "retirement" | "leader removal" | null = null;
   /** True from the decision to shrink to one voter until the witness is removed too. */
   #isShrinking = false;
-  #hasTestedFailover = false;
+  readonly #finalSteps: ("failover" | "scenario")[] = ["failover", "scenario"];
 
   constructor(cluster: Cluster, nemesis: Nemesis) {
     const { sim, operator, witnesses } = cluster;
@@ -54,13 +56,16 @@ export class WitnessChanges implements Actor {
     this.#restoreLater();
   }
 
-  /** The simulation first calls this when the planned time for faults is over. */
+  /** The simulation calls this when the planned time for faults is over, and no scenario is running. */
   delaysHealing(): boolean {
-    const rng = this.#hasTestedFailover ? null : this.#cluster.sim.step("failover");
-    this.#hasTestedFailover = true;
-    if (rng === null) return false;
+    const { sim } = this.#cluster;
+    const step = this.#finalSteps.shift();
+    if (step === undefined) return false;
+    const rng = sim.step(step);
+    if (rng === null) return true;
+    const scenarios = sim.config.memberCount === 2 ? [...RECORD_SCENARIOS, ...WRONG_DISK_SCENARIOS] : [FOLLOWER_AHEAD];
     this.#nemesis.blockNewFaults(0);
-    this.#nemesis.injectNow(FAILOVER_CHECK, rng);
+    this.#nemesis.injectNow(step === "failover" ? FAILOVER_CHECK : rng.pick(scenarios), rng);
     return true;
   }
 
@@ -132,8 +137,10 @@ export class WitnessChanges implements Actor {
     const { members, witness } = history.latest;
     const at = rng.pickIfAny(requests.reachable());
     if (at === null || !operator.allowsChanges || requests.waitingCount > 0 || this.#cluster.leader() === null) return;
+    // A scenario, which delays the healing, needs settled members and a settled witness.
+    const isComplete = members.length === witness?.voterCount && !members.some(({ isLearner }) => isLearner);
+    if (isComplete && this.#nemesis.delaysHealing()) return;
     const size = sim.config.memberCount + (this.#isShrinking ? -1 : Number(this.#growsFor !== null));
-    // A failover check, which delays the healing, needs a settled witness.
     const mayMove = this.#growsFor === null && !this.#nemesis.delaysHealing();
     const movesOneIn = mayMove ? sim.prngs.parameter("witness moves one in", [0, 0, 20, 5]) : 0;
     // Beside an odd number of voters, a member that has not learned of the removal depends on the record.

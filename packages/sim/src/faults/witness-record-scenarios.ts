@@ -1,0 +1,73 @@
+/**
+ * Scenarios in which two voters find a missing, rolled-back or copied record. A member that has detected a rollback does
+ * not use the witness again, so that member is restarted when the real record returns.
+ */
+import type { WitnessRecord } from "@quorate/raft";
+import type { SimNode } from "../cluster/node.ts";
+import type { Fault } from "./fault.ts";
+import { type Scenario, type Script, scenarioFault } from "./witness-scenario.ts";
+
+/** The intervals of docs/guides/witness.md, in election timeouts, with a margin for slow clocks and latency. */
+const READ_TIMEOUTS = 7;
+const REFRESH_TIMEOUTS = 350;
+/** An idle leader replicates a new sequence number within this many election timeouts. */
+const REPLICATION_TIMEOUTS = 3;
+
+export const RECORD_SCENARIOS: readonly Fault[] = [
+  scenarioFault("recordDeleted", recordDeleted),
+  scenarioFault("recordRestored", recordRestored),
+  scenarioFault("recordCopied", recordCopied),
+];
+
+/** The record is deleted while the leader commits alone, as `cluster rescue` on the other member does. */
+function* recordDeleted(scenario: Scenario): Script {
+  const { cluster, leader, follower } = scenario;
+  const { config, verdict } = cluster.sim;
+  scenario.crash(follower);
+  yield* scenario.write(leader);
+  substitute(scenario, leader, null);
+  yield* scenario.wait(READ_TIMEOUTS);
+  if (yield* scenario.acceptsWrite([leader], config.electionMs)) {
+    throw verdict.violate("one-cluster", "a member alone accepts no write without the record", cluster.describe());
+  }
+}
+
+/** A member restarts alone and finds an old record, which only the sequence number in its database exposes. */
+function* recordRestored(scenario: Scenario): Script {
+  const { rng, witness, voters } = scenario;
+  const old = witness.oldRecords.at(-1);
+  if (old === undefined) return yield "abandon";
+  const node = rng.pick(voters);
+  yield* scenario.wait(REPLICATION_TIMEOUTS);
+  const { appliedIndex } = node.member.state.backend;
+  yield* scenario.until(() => node.member.state.backend.flushedIndex >= appliedIndex);
+  scenario.crash(...voters);
+  substitute(scenario, node, old);
+  scenario.start(node);
+  yield* scenario.wait(3);
+}
+
+/** The follower of an idle cluster uses a copy of the current record, such as one on a second server. */
+function* recordCopied(scenario: Scenario): Script {
+  const { cluster, witness, leader, follower } = scenario;
+  substitute(scenario, follower, witness.record);
+  for (let left = REFRESH_TIMEOUTS; left > 0; left--) {
+    yield* scenario.wait(1);
+    if (cluster.leader() !== leader) yield "abandon";
+    if (follower.member.consensus.witnessStatus?.problem === "rolled back") return;
+  }
+  throw cluster.sim.verdict.violate("one-cluster", "a member reports that it uses a copy of the record", follower.name);
+}
+
+/** Makes the member find this record until the scenario ends. The storage reports a write to it as a violation. */
+function substitute(scenario: Scenario, node: SimNode, record: WitnessRecord | null): void {
+  const { sim, witnesses, serviceManager } = scenario.cluster;
+  sim.trace.line(node.name, () => `FINDS ${record === null ? "NO RECORD" : witnesses.describe(record)}`);
+  const stop = witnesses.intercept((operation) => {
+    if (operation.node !== node || operation.witness !== scenario.witness) return false;
+    operation.execute(record)();
+    return true;
+  });
+  scenario.atEnd(stop);
+  if (record !== null) scenario.atEnd(() => serviceManager.end(node, "kill", 0));
+}
