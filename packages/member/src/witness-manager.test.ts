@@ -503,15 +503,15 @@ test("a member with a slow disk takes over", async (t) => {
   assert.ok(consensus.commitIndex > before);
 });
 
-test("a leader that has the witness's vote and cannot engage it steps down", async () => {
+test("a leader that has the witness's vote and cannot engage it steps down within two election timeouts", async () => {
   const { cluster, witness, a, b } = await withWitness();
   b.witnessLink = ({ execute }) => {
     if (witness.record!.vote !== b.id) cluster.platform.nextTurn(() => execute()());
   };
   cluster.partition(a);
-  cluster.advance(2500);
+  for (let i = 0; i < 30 && !b.member.consensus.leadsInRaft; i++) cluster.advance(100);
   assert.ok(b.member.consensus.leadsInRaft);
-  cluster.advance(3000);
+  cluster.advance(2000);
   assert.ok(!b.member.consensus.leadsInRaft);
 });
 

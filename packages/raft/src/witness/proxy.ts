@@ -67,11 +67,6 @@ interface Engagement {
  * could use a copy of an idle record, such as one on a second server, without ever noticing.
  */
 const REFRESH_ELECTIONS = 300;
-/**
- * After its vote, the witness counts as active for this many election timeouts. With a slow disk or slow storage, the
- * quorum check would otherwise depose every new leader before it has engaged the witness.
- */
-const GRACE_ELECTIONS = 2;
 const OLD_DATA = { problem: "old data", error: null } as const;
 
 export class WitnessProxy {
@@ -87,7 +82,6 @@ export class WitnessProxy {
   #request: Message | null = null;
   /** The sequence number of the record for which a rejection was last logged. */
   #loggedSequence = -1;
-  #graceTicks = 0;
   #ticksSinceRefresh = 0;
 
   /** `wake` is called after a response of the storage, when `raft` may have a Ready. */
@@ -117,10 +111,6 @@ export class WitnessProxy {
   /** Call before each tick of Raft. */
   tick(): void {
     this.#ticksSinceRefresh++;
-    if (this.#graceTicks > 0) {
-      this.#graceTicks--;
-      this.#raft.reportActive(this.id);
-    }
     this.#client.tick();
     this.#monitor.tick();
     this.#deferral.tick(this.#raft.lead);
@@ -271,9 +261,11 @@ export class WitnessProxy {
     const respond = (fields: Partial<Message>): void => {
       if (this.#request === request) this.#request = null;
       if (this.#deferral.isActive && fields.reject !== true) return;
+      const wasCandidate = this.#raft.role === Role.Candidate;
       this.#respond(type === MessageType.Vote ? MessageType.VoteResp : MessageType.PreVoteResp, fields);
-      if (type === MessageType.Vote && fields.reject !== true)
-        this.#graceTicks = GRACE_ELECTIONS * this.#options.electionTicks;
+      // With a slow disk or slow storage, the first quorum check would depose every new leader before it has engaged the
+      // witness. A leader without a quorum still steps down within two election timeouts.
+      if (wasCandidate) this.#raft.reportActive(this.id);
     };
     const voted = withVote(record, candidate);
     if (voted === null) {

@@ -250,6 +250,10 @@ async function hasLeaderStill(
   cachedMembers: CachedMemberList,
   canStart: (running: readonly RunningPeer[]) => boolean = () => false,
 ): Promise<boolean> {
+  const oldDataAdvice =
+    cachedMembers.witness === undefined
+      ? ""
+      : ". If a member runs without its newest data, stop it before a rescue on another machine, and name a copy of its data directory there";
   for (const deadlineMs = performance.now() + LEADERLESS_WITHIN_MS; ; await sleep(POLL_INTERVAL_MS)) {
     const running = await recoveryTarget.findRunningMembers(cachedMembers);
     const memberStates = voterStatesOf(cachedMembers, running);
@@ -276,17 +280,14 @@ async function hasLeaderStill(
     if ((isLed || mayElect) && performance.now() < deadlineMs) continue;
     if (hasMajority(memberStates))
       throw new CommandFailure(
-        `${quorumText(memberStates)}: "${ownCommand()} cluster status" tells what else is wrong` +
-          (cachedMembers.witness === undefined
-            ? ""
-            : ". If a member runs without its newest data, stop it before a rescue on another machine, and name a copy of its data directory there"),
+        `${quorumText(memberStates)}: "${ownCommand()} cluster status" tells what else is wrong${oldDataAdvice}`,
       );
     const withOwn = memberStates.map((memberState) => ({
       ...memberState,
       isReachable: memberState.isReachable || memberState.id === cachedMembers.memberId,
     }));
     if (canStart(running) && hasMajority(withOwn))
-      throw new CommandFailure(`start the member here instead: with it ${quorumText(withOwn)}`);
+      throw new CommandFailure(`start the member here instead: with it ${quorumText(withOwn)}${oldDataAdvice}`);
     return false;
   }
 }
