@@ -857,6 +857,7 @@ export class Raft {
     if (this.removalBlockedTerm === this.term && proposed.some((entry) => this.isOwnRemoval(entry))) {
       return "this leader must stay";
     }
+    const pendingConfIndex = this.#pendingConfIndex;
     let entries = proposed;
     for (let i = 0; i < proposed.length; i++) {
       if (proposed[i]!.type === EntryType.Normal) continue;
@@ -867,7 +868,11 @@ export class Raft {
       entries = copy;
     }
     const dropped = this.#appendOwn(entries);
-    if (dropped !== null) return dropped;
+    if (dropped !== null) {
+      // A dropped configuration change is not pending. In an idle cluster, it would block every later change.
+      this.#pendingConfIndex = pendingConfIndex;
+      return dropped;
+    }
     this.#replication.sendToAll();
     return null;
   }

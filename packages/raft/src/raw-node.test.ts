@@ -292,6 +292,15 @@ test("uncommitted bytes are limited, and applying entries frees the quota", () =
   node.propose(new Uint8Array(10));
 });
 
+test("a configuration change that exceeds the limit of uncommitted bytes does not block the next one", () => {
+  const { node, storage } = leader({ maxUncommittedSizeBytes: 10 });
+  const change = { id: 0n, type: ConfChangeType.AddLearnerNode, nodeId: 5n, context: NO_BYTES };
+  node.propose(new Uint8Array(100));
+  assert.throws(() => node.proposeConfChange(change), { reason: "too many uncommitted bytes" });
+  settle(node, storage);
+  assert.equal(node.hasPendingConfChange, false);
+});
+
 test("a proposal delivered twice within one process is two entries", () => {
   const { node, storage } = leader();
   const entry = new Entry(EntryType.Normal, 0 as Term, 0 as Index, text("x"));
