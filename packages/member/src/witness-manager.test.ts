@@ -490,18 +490,24 @@ for (const victim of ["leader", "follower"]) {
   });
 }
 
-test("a member with a slow disk takes over", async (t) => {
-  const { cluster, a, b } = await withWitness();
-  const { wal } = b.resources;
-  const save = wal.save.bind(wal);
-  t.mock.method(wal, "save", (...args: Parameters<typeof save>) => cluster.platform.after(810, () => save(...args)));
-  b.witnessLink = ({ execute }) => void cluster.platform.after(120, () => execute()());
-  const { consensus } = b.member;
-  const before = consensus.lastEntry.index;
-  cluster.partition(a);
-  cluster.advance(5000);
-  assert.ok(consensus.commitIndex > before);
-});
+for (const size of [2, 4]) {
+  test(`half of ${size} voters take over although their disks are slow`, async (t) => {
+    const { cluster, a } = await withWitness(size);
+    const survivors = cluster.followers.slice(0, size / 2);
+    for (const machine of survivors) {
+      const { wal } = machine.resources;
+      const save = wal.save.bind(wal);
+      t.mock.method(wal, "save", (...args: Parameters<typeof save>) =>
+        cluster.platform.after(810, () => save(...args)),
+      );
+      machine.witnessLink = ({ execute }) => void cluster.platform.after(120, () => execute()());
+    }
+    const before = a.member.consensus.lastEntry.index;
+    for (const machine of cluster.machines) if (!survivors.includes(machine)) cluster.partition(machine);
+    cluster.advance(30_000);
+    assert.ok(survivors.every(({ member }) => member.consensus.commitIndex > before));
+  });
+}
 
 test("a leader that has the witness's vote and cannot engage it steps down within two election timeouts", async () => {
   const { cluster, witness, a, b } = await withWitness();

@@ -869,7 +869,7 @@ export class Raft {
     }
     const dropped = this.#appendOwn(entries);
     if (dropped !== null) {
-      // A dropped configuration change is not pending. In an idle cluster, it would block every later change.
+      // etcd-io/raft keeps a dropped configuration change pending, which blocks further changes until the next entry.
       this.#pendingConfIndex = pendingConfIndex;
       return dropped;
     }

@@ -292,7 +292,7 @@ test("uncommitted bytes are limited, and applying entries frees the quota", () =
   node.propose(new Uint8Array(10));
 });
 
-test("a configuration change that exceeds the limit of uncommitted bytes does not block the next one", () => {
+test("a configuration change that exceeds the limit of uncommitted bytes does not stay pending", () => {
   const { node, storage } = leader({ maxUncommittedSizeBytes: 10 });
   const change = { id: 0n, type: ConfChangeType.AddLearnerNode, nodeId: 5n, context: NO_BYTES };
   node.propose(new Uint8Array(100));

@@ -185,4 +185,12 @@ export const WITNESS_BUGS: readonly KnownBug[] = [
     ),
     losesData: false,
   },
+  {
+    ...mutant(
+      "dropped-change-pending",
+      "A configuration change that Raft has dropped counts as pending, so an idle cluster never retires its witness.",
+      { file: "raft/src/raft.ts", find: "this.#pendingConfIndex = pendingConfIndex;", put: "" },
+    ),
+    losesData: false,
+  },
 ];

@@ -113,7 +113,7 @@ test(`no guarantee is violated in ${WITNESS_SEEDS.length} runs with a witness`, 
       happened.add(name);
   }
   const wanted = `witnessVotes witnessEngagements witnessReleases witnessWritesUnconfirmed witnessWritesLate witnessesRemoved
-    witnessRecordsDeleted failoversServed witnessRolledBack recordRestoredCompleted emptyDiskCompleted copyRejectedCompleted`;
+    witnessRecordsDeleted failoverCompleted witnessRolledBack recordRestoredCompleted emptyDiskCompleted copyRejectedCompleted`;
   assert.deepEqual(
     wanted.split(/\s+/).filter((name) => !happened.has(name)),
     [],

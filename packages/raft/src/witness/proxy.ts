@@ -12,7 +12,8 @@
  * - the leader gets responses only after the storage has confirmed an engagement in the leader's term, and only until a
  *   release begins. Reading "engaged" is not enough, because the write of an earlier release may still be in flight;
  * - only entries that are durable on the leader are acknowledged;
- * - a leader engages the witness only when an entry of its term is durable, so the record exposes any older copy of its disk;
+ * - a leader engages the witness only when an entry of its term is durable, so the record exposes any copy of its disk
+ *   from before that entry;
  * - a leader whose log holds its own removal neither gets responses nor writes the record.
  */
 import { hex } from "../log-format.ts";
@@ -82,6 +83,8 @@ export class WitnessProxy {
   #request: Message | null = null;
   /** The sequence number of the record for which a rejection was last logged. */
   #loggedSequence = -1;
+  /** The term in which the witness has voted for this candidate, until its first tick as leader. */
+  #votedTerm: Term | null = null;
   #ticksSinceRefresh = 0;
 
   /** `wake` is called after a response of the storage, when `raft` may have a Ready. */
@@ -111,6 +114,12 @@ export class WitnessProxy {
   /** Call before each tick of Raft. */
   tick(): void {
     this.#ticksSinceRefresh++;
+    // With a slow disk or slow storage, the first quorum check would depose every new leader before it has engaged the
+    // witness. So the witness's vote counts in that check. A leader without a quorum still steps down at the second.
+    if (this.#raft.role === Role.Leader && this.#votedTerm === this.#raft.term) {
+      this.#votedTerm = null;
+      this.#raft.reportActive(this.id);
+    }
     this.#client.tick();
     this.#monitor.tick();
     this.#deferral.tick(this.#raft.lead);
@@ -263,9 +272,7 @@ export class WitnessProxy {
       if (this.#deferral.isActive && fields.reject !== true) return;
       const wasCandidate = this.#raft.role === Role.Candidate;
       this.#respond(type === MessageType.Vote ? MessageType.VoteResp : MessageType.PreVoteResp, fields);
-      // With a slow disk or slow storage, the first quorum check would depose every new leader before it has engaged the
-      // witness. A leader without a quorum still steps down within two election timeouts.
-      if (wasCandidate) this.#raft.reportActive(this.id);
+      if (wasCandidate && type === MessageType.Vote && fields.reject !== true) this.#votedTerm = term;
     };
     const voted = withVote(record, candidate);
     if (voted === null) {
