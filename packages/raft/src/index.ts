@@ -78,9 +78,8 @@ export { type WitnessOptions, WitnessProxy, type WitnessStatus } from "./witness
 export {
   hasAcknowledgedEntries,
   newWitnessRecord,
-  problemOf as witnessRecordProblem,
   type WitnessIdentity,
   type WitnessRecord,
+  witnessRecordProblem,
 } from "./witness/record.ts";
-export type { WitnessStorage } from "./witness/storage-client.ts";
-export { WITNESS_LATENCY_MAX } from "./witness/storage-client.ts";
+export { WITNESS_LATENCY_MAX, type WitnessStorage } from "./witness/storage-client.ts";

@@ -58,7 +58,7 @@ export function newWitnessRecord({ clusterId, witnessId }: WitnessIdentity): Wit
  * Returns why a stored record must not be used as the record of this witness, or null if it may. `sequenceMin` is the
  * highest sequence number that was known before the read began.
  */
-export function problemOf(
+export function witnessRecordProblem(
   record: WitnessRecord,
   { clusterId, witnessId }: WitnessIdentity,
   sequenceMin: number,

@@ -6,7 +6,7 @@
  * longer do so once another write has succeeded.
  */
 import { assert, type Log } from "@quorate/platform";
-import { problemOf, type WitnessIdentity, type WitnessRecord } from "./record.ts";
+import { type WitnessIdentity, type WitnessRecord, witnessRecordProblem } from "./record.ts";
 
 /**
  * A durable, linearizable register that holds the witness's record. Each method calls back at most once, and never
@@ -119,7 +119,7 @@ export class StorageClient {
       this.#begin<WitnessRecord | "corrupt" | null>((record) => {
         if (record === null) return this.#failed("missing");
         if (record === "corrupt") return this.#failed(record);
-        const problem = problemOf(record, this.#options, sequenceMin);
+        const problem = witnessRecordProblem(record, this.#options, sequenceMin);
         if (problem === null) this.#accept(record);
         else this.#failed(problem);
       }),
