@@ -869,7 +869,7 @@ export class Raft {
     }
     const dropped = this.#appendOwn(entries);
     if (dropped !== null) {
-      // etcd-io/raft keeps a dropped configuration change pending, which blocks further changes until the next entry.
+      // Unlike in etcd-io/raft, a dropped configuration change is not pending. It would block changes until the next entry.
       this.#pendingConfIndex = pendingConfIndex;
       return dropped;
     }

@@ -12,8 +12,8 @@
  * - the leader gets responses only after the storage has confirmed an engagement in the leader's term, and only until a
  *   release begins. Reading "engaged" is not enough, because the write of an earlier release may still be in flight;
  * - only entries that are durable on the leader are acknowledged;
- * - a leader engages the witness only when an entry of its term is durable, so the record exposes any copy of its disk
- *   from before that entry;
+ * - a leader engages the witness only when an entry of its term is durable. With two members, the record then exposes
+ *   a copy of that leader's disk from before the entry;
  * - a leader whose log holds its own removal neither gets responses nor writes the record.
  */
 import { hex } from "../log-format.ts";
@@ -136,7 +136,7 @@ export class WitnessProxy {
     return this.#copyCheck.mustDrop(message, this.#client.problem === "unchecked");
   }
 
-  /** Call with each other message from a peer. */
+  /** Call with each message from a peer that is not dropped. */
   received(message: Message): void {
     this.#monitor.received(message);
     this.#deferral.received(message);
