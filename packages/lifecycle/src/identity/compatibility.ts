@@ -43,8 +43,9 @@ export const SUPERSEDED_HEADER = "x-quorate-superseded";
 export const SUPERSEDED_TEXT = "another cluster has taken the place of yours";
 
 /**
- * The header that lists, separated by commas, the features which a cluster may require of its peers. Every peer request
- * has it, and so has the response that opens a Raft stream. etcd and earlier releases neither send nor read it.
+ * The header that lists features, separated by commas. In a request and in the response that opens a Raft stream, they
+ * are those that the sender supports. In any other response, they are those that it requires. etcd and earlier releases
+ * neither send nor read the header.
  */
 export const FEATURES_HEADER = "x-quorate-features";
 /** This release's value of {@link FEATURES_HEADER}. */

@@ -3,6 +3,7 @@
  * trusts only the CA named in the join token.
  */
 import { CaPool, readCertificate, verifyPeer } from "@quorate/certificates";
+import { FEATURES, FEATURES_HEADER } from "@quorate/lifecycle/identity/compatibility";
 import { JoinClient, type JoinClientDeps, type PostJoin } from "@quorate/lifecycle/join/join-client";
 import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
 import { fingerprintOf, type JoinToken } from "@quorate/lifecycle/join/join-token";
@@ -33,7 +34,8 @@ export function joinClientOf(
     const { status, body } = await new HttpClient(new Dialer(check, RESPONSE_TIMEOUT_MS, timers)).exchange(url, {
       method: "POST",
       path: ROUTES.join.path,
-      headers: { "content-type": "application/json" },
+      // A machine outside the cluster cannot know whether the cluster has a witness, and a refusal is final.
+      headers: { "content-type": "application/json", [FEATURES_HEADER]: FEATURES },
       body: Buffer.from(JSON.stringify(request)),
       timeoutMs: RESPONSE_TIMEOUT_MS,
     });

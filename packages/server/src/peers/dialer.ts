@@ -14,6 +14,7 @@ import type { Timer, Timers } from "@quorate/platform";
 import { KEEP_ALIVE_MS, keepAlive } from "../system/sockets.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { dialAnonymously, dialMember, type ServerCheck } from "../tls/dial.ts";
+import { FeatureNegotiation } from "./feature-negotiation.ts";
 import { DIAL_EXTRA_MS, IDLE_CONNECTION_MS, SMALL_BODY_BYTES, TLS_HANDSHAKE_MS } from "./limits.ts";
 import type { RequestTracker } from "./request-hooks.ts";
 import { ResponseSocket } from "./response-socket.ts";
@@ -26,6 +27,17 @@ interface DialRequest {
   readonly agent?: Agent;
 }
 
+export interface DialerOptions {
+  /** The tracker that is notified of every request. Default: requests are not tracked. */
+  readonly followed?: RequestTracker;
+  /** The source address of the connections. Default: null, which lets the operating system choose. */
+  readonly localAddress?: string | null;
+  /** If true, the connections carry {@link OBSERVER_MARK}, as those of an observer (a read replica). Default: false. */
+  readonly isObserver?: boolean;
+  /** The negotiation that a member's dialers share. Default: a separate one. */
+  readonly features?: FeatureNegotiation;
+}
+
 export class Dialer {
   readonly timers: Timers;
   readonly #tls: Credentials | ServerCheck;
@@ -34,21 +46,12 @@ export class Dialer {
   /** The source address of outgoing connections. If it is absent, the operating system chooses one. */
   readonly #from: { readonly localAddress?: string };
   readonly #isObserver: boolean;
+  readonly #features: FeatureNegotiation;
 
-  /**
-   * - If `tls` is a {@link ServerCheck}, connections present no client certificate.
-   * - `followed` is notified of every request.
-   * - `localAddress` is the source address of the connections. With null, the operating system chooses it.
-   * - `isObserver` marks the connections as coming from an observer (a read replica), with {@link OBSERVER_MARK}.
-   */
-  constructor(
-    tls: Credentials | ServerCheck,
-    electionTimeoutMs: number,
-    timers: Timers,
-    followed: RequestTracker | null = null,
-    localAddress: string | null = null,
-    isObserver = false,
-  ) {
+  /** If `tls` is a {@link ServerCheck}, connections present no client certificate. */
+  constructor(tls: Credentials | ServerCheck, electionTimeoutMs: number, timers: Timers, options: DialerOptions = {}) {
+    const { followed = null, localAddress = null, isObserver = false, features = new FeatureNegotiation() } = options;
+    this.#features = features;
     this.#isObserver = isObserver;
     this.#tracker = followed;
     this.#from = localAddress === null ? {} : { localAddress };
@@ -80,10 +83,12 @@ export class Dialer {
     const request = http.request({
       method,
       path,
-      headers: { ...(this.#isObserver && { "User-Agent": OBSERVER_MARK }), ...headers, [FEATURES_HEADER]: FEATURES },
+      headers: { ...(this.#isObserver && { "User-Agent": OBSERVER_MARK }), ...headers },
       ...(url.path === "" ? { host: hostOf(url), port: url.port } : { host: "localhost" }),
       ...way,
     });
+    if (this.#features.declaresSupport()) request.setHeader(FEATURES_HEADER, FEATURES);
+    else request.once("response", this.#features.received);
     this.#tracker?.outgoing(request, url.text);
     return request;
   }

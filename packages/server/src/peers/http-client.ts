@@ -10,6 +10,7 @@ import type { Unreachable } from "@quorate/member";
 import { parseUrls, type ServiceUrl } from "@quorate/membership";
 import { type Timers, throwIfBroken } from "@quorate/platform";
 import { type Dialer, readSmallBody } from "./dialer.ts";
+import { lackedFeatures } from "./feature-negotiation.ts";
 import { RENEWAL_CONNECTIONS } from "./lease-renewals.ts";
 
 export interface RequestSpec {
@@ -133,6 +134,10 @@ export class HttpClient {
       });
       request.on("response", (response) => {
         hasResponse = true;
+        if (lackedFeatures(request, response)) {
+          request.destroy();
+          return resolve(this.#send(url, spec, isLong, read));
+        }
         if (isLong) timer.cancel();
         read(response).then(resolve, reject);
       });

@@ -16,6 +16,7 @@ import { type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/
 import type { PeerRequests, ReplicationStream, ReplicationStreamListener, UpstreamLink } from "@quorate/member";
 import { fetchCheckpoint, fetchDatabase } from "./database-fetcher.ts";
 import { readSmallBody, urlsOf } from "./dialer.ts";
+import { LACKED_FEATURES, lackedFeatures } from "./feature-negotiation.ts";
 import type { HttpClient } from "./http-client.ts";
 import { MESSAGE_BYTES } from "./limits.ts";
 import { FrameTooLarge, ReceiveBuffer } from "./receive-buffer.ts";
@@ -82,7 +83,9 @@ export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: Upstre
       request.on("response", (response) => {
         if (response.statusCode === 200) return stream.read(response);
         readSmallBody(response, { idleTimeoutMs: REJECTION_TIMEOUT_MS }, (body) =>
-          stream.end(rejectionReasonOf(response.statusCode, body)),
+          stream.end(
+            lackedFeatures(request, response) ? LACKED_FEATURES : rejectionReasonOf(response.statusCode, body),
+          ),
         );
       });
       return stream;

@@ -31,9 +31,8 @@ import type { Timers } from "@quorate/platform";
 import type { Credentials } from "../tls/credentials.ts";
 import { databaseHeaders } from "./database-fetcher.ts";
 import { STATUS_LAGGING } from "./database-transfer.ts";
-import { Dialer, urlsOf } from "./dialer.ts";
+import { Dialer, type DialerOptions, urlsOf } from "./dialer.ts";
 import { HttpClient, type RequestSpec, textOf } from "./http-client.ts";
-import type { RequestTracker } from "./request-hooks.ts";
 import { ROUTES } from "./routes.ts";
 
 /**
@@ -74,22 +73,10 @@ export type ReportOutcome =
   | { readonly kind: "foreign"; readonly etcdVersion: string }
   | Unreachable;
 
-export interface PeerClientOptions {
+export interface PeerClientOptions extends DialerOptions {
   readonly tls: Credentials;
   readonly electionTimeoutMs: number;
   readonly timers: Timers;
-  /** The tracker that is notified of every peer request. Default: requests are not tracked. */
-  readonly followed?: RequestTracker;
-  /**
-   * The source address of outgoing connections; see {@link Dialer}. Default: null, which lets the operating system
-   * choose.
-   */
-  readonly localAddress?: string | null;
-  /**
-   * If true, outgoing connections are marked as coming from an observer (a read replica); see {@link Dialer}. Default:
-   * false.
-   */
-  readonly isObserver?: boolean;
 }
 
 const OFFER_MS = 2_000;
@@ -99,8 +86,8 @@ const REPORT_BYTES = 64 * 1024;
 export class PeerClient {
   readonly http: HttpClient;
 
-  constructor({ tls, electionTimeoutMs, timers, followed, localAddress, isObserver }: PeerClientOptions) {
-    this.http = new HttpClient(new Dialer(tls, electionTimeoutMs, timers, followed, localAddress, isObserver));
+  constructor({ tls, electionTimeoutMs, timers, ...options }: PeerClientOptions) {
+    this.http = new HttpClient(new Dialer(tls, electionTimeoutMs, timers, options));
   }
 
   /** Fetches the member list. Uses the first URL that responds with a cluster ID and at least one member. */

@@ -12,7 +12,7 @@ import {
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
 import { forPeerPort } from "@quorate/health";
-import { FEATURES, FEATURES_HEADER, headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
+import { FEATURES, FEATURES_HEADER, headerOf, idOf, supportsWitness } from "@quorate/lifecycle/identity/compatibility";
 import { DUPLICATE_HEADER, IDENTITY_HEADER } from "@quorate/lifecycle/identity/identity-header";
 import { type HashKv, OBSERVERS_MAX, PEER_TEXTS, type PeerRequests, renewInOrder } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
@@ -182,7 +182,8 @@ export class PeerHandler {
     }
     const rejection = this.#rejectionOf(request, from);
     if (rejection !== null) return respond(rejection);
-    response.writeHead(200, { [FEATURES_HEADER]: FEATURES }).flushHeaders();
+    if (supportsWitness(request.headers)) response.setHeader(FEATURES_HEADER, FEATURES);
+    response.writeHead(200).flushHeaders();
     request.resume();
     this.#streams.attach(from, kind, response);
   }

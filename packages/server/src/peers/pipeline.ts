@@ -11,6 +11,7 @@ import { idText } from "@quorate/membership";
 import { encodeMessage, type Message, type NodeId } from "@quorate/raft";
 import type { PeerSeries } from "../metrics/peer-metrics.ts";
 import { readSmallBody } from "./dialer.ts";
+import { LACKED_FEATURES, lackedFeatures } from "./feature-negotiation.ts";
 import { PIPELINE_CONNECTIONS, PIPELINE_QUEUE_MESSAGES, PIPELINE_RESPONSE_TIMEOUT_MS } from "./limits.ts";
 import { ROUTES } from "./routes.ts";
 import type { PeerStatus, TransportDeps, UrlPicker } from "./transport-deps.ts";
@@ -75,7 +76,8 @@ export class Pipeline {
     request.on("response", (response) => {
       readSmallBody(response, { idleTimeoutMs: timeouts.readMs }, (answer) => {
         const clusterId = headerOf(response.headers, "x-etcd-cluster-id");
-        finish(this.problemOf(response.statusCode ?? 0, answer?.toString("utf8").trimEnd() ?? "", clusterId));
+        if (lackedFeatures(request, response)) finish(LACKED_FEATURES);
+        else finish(this.problemOf(response.statusCode ?? 0, answer?.toString("utf8").trimEnd() ?? "", clusterId));
         if (answer === null) response.destroy();
       });
     });

@@ -100,6 +100,7 @@ export function peerRouter(port: PeerPort): RequestListener {
     const name = routeNameOf(request.method ?? "", call.path);
     const handler = name === null ? undefined : port.handlers[name];
     if (name === null || handler === undefined) return call.respond(NOT_FOUND);
+    port.witnessGate?.announce(response);
     const rejection = rejectionOf(name, call, port) ?? port.witnessGate?.rejectionOf(name, request) ?? null;
     if (rejection === null) return handler(call);
     port.rejected(name);

@@ -116,6 +116,11 @@ export function routeNameOf(method: string, path: string): RouteName | null {
   return found;
 }
 
+/** True for /version and for the routes that carry Raft messages or the database, which witness-gate.ts guards. */
+export function needsWitnessSupport(name: RouteName): boolean {
+  return name === "version" || ROUTES[name].match === RAFT;
+}
+
 export function allows({ methods }: Route, method: string): boolean {
   return methods.length === 0 || methods.includes(method);
 }

@@ -18,6 +18,7 @@ import { idText } from "@quorate/membership";
 import type { Timer } from "@quorate/platform";
 import { MalformedMessage, type NodeId } from "@quorate/raft";
 import { readSmallBody } from "./dialer.ts";
+import { LACKED_FEATURES, lackedFeatures } from "./feature-negotiation.ts";
 import { DIAL_INTERVAL_MS, REMOVED_INTERVAL_MS } from "./limits.ts";
 import { AppendDecoder, type FrameDecoder, isLinkHeartbeat, MalformedFrame, MessageDecoder } from "./message-frames.ts";
 import { FrameTooLarge } from "./receive-buffer.ts";
@@ -131,7 +132,10 @@ export class StreamReader {
       this.#lastActivityMs = clock.monotonicMs();
       if (this.#request !== request) return;
       const claim = headerOf(response.headers, IDENTITY_HEADER);
-      if (response.statusCode !== 200 || !servesStreams(response.headers) || !isChunked(response)) {
+      if (lackedFeatures(request, response)) {
+        this.#failed(request, url, LACKED_FEATURES);
+        request.destroy();
+      } else if (response.statusCode !== 200 || !servesStreams(response.headers) || !isChunked(response)) {
         gate?.dialRejected(url.text, claim, urlIn(headerOf(response.headers, DUPLICATE_HEADER)) ?? "");
         answer.leaveBody();
         this.#rejected(request, url, response);

@@ -38,6 +38,7 @@ import {
 import { type PeerMetrics, UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { Dialer, urlsOf } from "./dialer.ts";
+import type { FeatureNegotiation } from "./feature-negotiation.ts";
 import { type LinkTimeouts, linkHeartbeatMs, REMOTES } from "./limits.ts";
 import { EncodedEntries } from "./message-frames.ts";
 import { Peer, Remote } from "./peer.ts";
@@ -80,6 +81,8 @@ export interface PeerTransportOptions extends LocalIdentity {
   readonly gate?: TransportDeps["gate"];
   /** Returns true while etcd and earlier releases must be rejected; see {@link WitnessGate}. Default: never. */
   readonly requiresWitnessSupport?: () => boolean;
+  /** Decides whether requests declare witness support. It must follow `requiresWitnessSupport`, if that is given. */
+  readonly features?: FeatureNegotiation;
   /** Returns how far this member's data has advanced, which is sent to peers; see {@link TransportDeps.position}. */
   readonly position?: () => string;
   /**
@@ -142,7 +145,7 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
       clock,
       log,
       local: options,
-      dialer: new Dialer(tls, electionTimeoutMs, timers, options.followed, options.localAddress),
+      dialer: new Dialer(tls, electionTimeoutMs, timers, options),
       timeouts,
       metrics,
       events: this,

@@ -5,9 +5,13 @@ import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
 import { encodeMessage, Message, MessageType } from "@quorate/raft";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
+import { MachineTimers } from "../system/clock.ts";
+import { noCredentials } from "../testing/certificates.ts";
 import { CLUSTER_ID, PeerNode } from "../testing/peer-node.ts";
 import { encodeFrame } from "./message-frames.ts";
+import { PeerClient } from "./peer-client.ts";
 import { ROUTES } from "./routes.ts";
+import { LOGGED_REJECTION } from "./witness-gate.ts";
 
 const VOTE = new Message(MessageType.VoteResp, 1n, 2n);
 const ETCD_HEADERS = {
@@ -23,6 +27,17 @@ async function withWitness(t: TestContext, id = 1n): Promise<PeerNode> {
   return node;
 }
 
+async function withoutWitness(t: TestContext, id: bigint): Promise<PeerNode> {
+  const node = await PeerNode.start({ id, port: await freePort() });
+  t.after(() => node.dispose());
+  return node;
+}
+
+const newClient = () =>
+  new PeerClient({ tls: noCredentials(), electionTimeoutMs: 60_000, timers: new MachineTimers() });
+const versionsFor = ({ http }: PeerClient, { url }: PeerNode) =>
+  http.request([url], { method: "GET", path: "/version", timeoutMs: 60_000 }, ({ body }) => body.toString());
+
 const rejectionCountOf = ({ lines }: PeerNode): number =>
   lines.filter(({ message }) => message === "rejected a peer without witness support").length;
 
@@ -34,9 +49,45 @@ test("peers with witness support connect", async (t) => {
   assert.equal(rejectionCountOf(a), 0);
 });
 
+test("a member that has not learned of the witness yet connects, and nobody logs a rejection", async (t) => {
+  const [a, b] = [await withWitness(t), await withoutWitness(t, 2n)];
+  a.meet(b);
+  b.meet(a);
+  await a.connected(b);
+  assert.deepEqual(
+    [...a.lines, ...b.lines].filter(({ message }) => /witness|incompatib/.test(message)),
+    [],
+  );
+});
+
+test("a client declares witness support after any response of a member that requires it", async (t) => {
+  const [node, client] = [await withWitness(t), newClient()];
+  await client.feedsObservers([node.url], 60_000);
+  assert.deepEqual([await versionsFor(client, node), rejectionCountOf(node)], ["the versions", 0]);
+});
+
+test("a client repeats a first request that was rejected for not declaring witness support", async (t) => {
+  assert.equal(await versionsFor(newClient(), await withWitness(t)), "the versions");
+});
+
+test("without a witness, neither a Raft stream's request nor its response has the features header", async (t) => {
+  const node = await withoutWitness(t, 1n);
+  const peer = createServer();
+  t.after(() => peer.close().closeAllConnections());
+  await once(peer.listen(0, "127.0.0.1"), "listening");
+  node.transport.addPeer(2n, [`http://127.0.0.1:${(peer.address() as AddressInfo).port}`]);
+  const [request] = await once(peer, "request");
+  assert.equal(request.headers["x-quorate-features"], undefined);
+  const response = await fetch(`${node.url}/raft/stream/message/2`, { headers: { ...ETCD_HEADERS, "x-raft-to": "1" } });
+  await response.body!.cancel();
+  assert.deepEqual([response.status, response.headers.has("x-quorate-features")], [200, false]);
+});
+
 test("a peer without witness support gets neither Raft routes nor data, and is logged once", async (t) => {
   const node = await withWitness(t);
-  for (const name of ["message", "stream", "snapshot", "filesSnapshot", "database", "observe"] as const) {
+  const names = ["message", "stream", "snapshot", "filesSnapshot", "database", "observe"] as const;
+  for (let count = 0; count <= 2 * LOGGED_REJECTION; count++) {
+    const name = names[count % names.length]!;
     const method = ROUTES[name].methods[0]!;
     const body = method === "POST" ? Buffer.from(encodeMessage(VOTE)) : null;
     const response = await fetch(node.url + ROUTES[name].path, { method, headers: ETCD_HEADERS, body });
@@ -52,12 +103,8 @@ test("a vote on the stream that such a peer serves does not reach Raft", async (
   t.after(() => peer.close().closeAllConnections());
   await once(peer.listen(0, "127.0.0.1"), "listening");
   node.transport.addPeer(2n, [`http://127.0.0.1:${(peer.address() as AddressInfo).port}`]);
-  // A second dial shows that the node has finished with the first response.
-  for (let dialCount = 0; dialCount < 2; ) {
-    const [request] = await once(peer, "request");
-    if (request.url.startsWith("/raft/stream/message/")) dialCount++;
-  }
-  assert.deepEqual([node.stepped, rejectionCountOf(node)], [[], 1]);
+  await node.until("the peer is logged", () => rejectionCountOf(node) > 0);
+  assert.deepEqual(node.stepped, []);
 });
 
 test("/version gives etcd the reason, and other callers the versions", async (t) => {

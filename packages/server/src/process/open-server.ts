@@ -55,6 +55,7 @@ import type { JoinController } from "../join/join-controller.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
 import type { ObserverController } from "../observer/observer-controller.ts";
+import { FeatureNegotiation } from "../peers/feature-negotiation.ts";
 import { identityRoute } from "../peers/identity-route.ts";
 import { upstreamLinkOf } from "../peers/observer-streams.ts";
 import { hashFetcherOf, PeerClient, versionFetcherOf } from "../peers/peer-client.ts";
@@ -170,6 +171,10 @@ export async function openServer(
   const tls = openTls(wanted, platform, log.for("tls"), registry?.gate);
   const listeners = new Listeners(wanted, tls, limiters, { ...platform, audit }, log.for("http/listener"));
   const followed = new RequestTracker(clock, log.for("rafthttp"), hooks.peers ?? null);
+  // The client sends its first requests before the member exists.
+  let openedMember: Member | null = null;
+  const requiresWitnessSupport = (): boolean => openedMember?.requiresWitnessSupport === true;
+  const features = new FeatureNegotiation(requiresWitnessSupport);
   const client = new PeerClient({
     tls: tls.peer,
     electionTimeoutMs: electionMsOf(wanted),
@@ -177,6 +182,7 @@ export async function openServer(
     followed,
     localAddress: wanted.peerLocalAddress,
     isObserver: observes,
+    features,
   });
   let locks: readonly DirectoryLock[] = [];
   try {
@@ -299,7 +305,8 @@ export async function openServer(
             snapshotDirectory,
             checkpointPath,
             gate: identityMonitor.gate,
-            requiresWitnessSupport: () => member.requiresWitnessSupport,
+            requiresWitnessSupport,
+            features,
             position: () => positionText(view),
             followerAhead: (id) => diverged.add(id),
             streamRejected: listener.streamRejected,
@@ -322,6 +329,7 @@ export async function openServer(
         idle: hooks.resting ?? (() => {}),
       },
     );
+    openedMember = member;
 
     const rotation: ProcessRotation | null =
       registry &&

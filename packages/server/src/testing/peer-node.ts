@@ -15,6 +15,7 @@ import { parseUrls } from "../../../membership/src/urls.ts";
 import { Listener } from "../http/listener.ts";
 import { MetricsRegistry } from "../metrics/exposition.ts";
 import { PeerMetrics } from "../metrics/peer-metrics.ts";
+import { FeatureNegotiation } from "../peers/feature-negotiation.ts";
 import { peerRouter } from "../peers/router.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
@@ -117,6 +118,7 @@ export class PeerNode {
         },
       },
       requiresWitnessSupport: () => options.requiresWitnessSupport === true,
+      features: new FeatureNegotiation(() => options.requiresWitnessSupport === true),
       requests: { ...NO_REQUESTS, ...options.requests },
       ...accelerated(options.speed ?? 1),
       log,
