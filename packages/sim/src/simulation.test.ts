@@ -30,8 +30,8 @@ const OBSERVED_SECONDS = 10;
 const RUNS_PER_INCIDENT = 2;
 const PKI_SEEDS = [160, 168, 173, 266];
 const PKI_SECONDS = 30;
-const WITNESS_SEEDS = [7, 12, 13, 18, 38, 70];
-const WITNESS_SECONDS = 15;
+const WITNESS_SEEDS = [1, 7, 23, 62, 89, 99];
+const WITNESS_SECONDS = 8;
 
 const textOf = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
 
@@ -113,7 +113,8 @@ test(`no guarantee is violated in ${WITNESS_SEEDS.length} runs with a witness`, 
       happened.add(name);
   }
   const wanted = `witnessVotes witnessEngagements witnessReleases witnessWritesUnconfirmed witnessWritesLate witnessesRemoved
-    witnessRecordsDeleted failoverCompleted witnessRolledBack recordRestoredCompleted emptyDiskCompleted copyRejectedCompleted`;
+    witnessRecordsDeleted failoverCompleted witnessRolledBack recordRestoredCompleted emptyDiskCompleted copyRejectedCompleted
+    copyCatchesUpCompleted copyMeetsDeposedCompleted leaderLeavesCompleted readOvertakenCompleted`;
   assert.deepEqual(
     wanted.split(/\s+/).filter((name) => !happened.has(name)),
     [],

@@ -1,9 +1,9 @@
 /** Scenarios that inject a failure which a cluster with a witness must survive, and check that writes resume in time. */
 import { probe } from "../clients/liveness-probe.ts";
-import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
+import { isReleased } from "../oracles/witness-rules.ts";
 import type { Fault } from "./fault.ts";
-import { type Scenario, type Script, scenarioFault } from "./witness-scenario.ts";
+import { failOperation, type Scenario, type Script, scenarioFault } from "./witness-scenario.ts";
 
 const RESUMES_WITHIN_TIMEOUTS = 3;
 /** With four voters, the two that remain can split their votes any number of times. */
@@ -24,7 +24,7 @@ export const FAILOVER_CHECK: Fault = scenarioFault("failover", function* (scenar
     atEnd(witnesses.intercept(() => true));
     // The members need a while to notice the outage, and must accept writes afterwards too.
     yield rng.between(0, 8 * sim.config.electionMs);
-    return yield* expectWrite(scenario, voters, what);
+    return yield* scenario.expectWrite(voters, what, limitMsOf(scenario));
   }
   if (failure === "crash") scenario.crash(...half);
   else if (failure === "pause") {
@@ -36,38 +36,120 @@ export const FAILOVER_CHECK: Fault = scenarioFault("failover", function* (scenar
     scenario.partition(half, others);
     if (failure === "isolation") atEnd(witnesses.intercept(({ node }) => half.includes(node)));
   }
-  yield* expectWrite(scenario, failure === "partition" ? voters : others, what);
+  yield* scenario.expectWrite(failure === "partition" ? voters : others, what, limitMsOf(scenario));
 });
+
+export const FAILOVER_SCENARIOS: readonly Fault[] = [
+  scenarioFault("slowFailover", slowFailover),
+  scenarioFault("survivorRestarts", survivorRestarts),
+  scenarioFault("failoverAfterRelease", failoverAfterRelease),
+  scenarioFault("readOvertaken", readOvertaken),
+  scenarioFault("restartInOutage", restartInOutage),
+];
 
 /** Two of four voters fail. The leader engages the witness, and restarts without an entry that its follower has. */
 export const FOLLOWER_AHEAD: Fault = scenarioFault("followerAhead", function* (scenario) {
-  const { cluster, voters, leader, follower } = scenario;
+  const { cluster, rng, voters, leader, follower } = scenario;
   const lastIndexOf = ({ id }: SimNode): number => cluster.durability.logOf(id)!.lastIndex;
   scenario.crash(...voters.filter((node) => node !== leader && node !== follower));
   yield* scenario.write(leader);
-  const restoreDisk = (): void => {
-    leader.timing.diskMs = cluster.sim.config.machine.diskMs;
-  };
-  scenario.atEnd(restoreDisk);
-  leader.timing.diskMs = cluster.sim.config.electionMs;
+  // The leader may first step down with a last entry that is on no disk. A leader whose disk has hung for long stops its
+  // ticks, so it has to lose its quorum earlier.
+  const stepsDown = !rng.oneIn(4);
+  yield* scenario.wait(1.5);
+  const restoreResponses = scenario.undoOnce(cluster.network.blackHole(follower.id, leader.id, "dropsAll"));
+  if (stepsDown) yield* scenario.wait(0.8);
+  scenario.atEnd(leader.process.hangDisk());
   probe(cluster, leader, () => {});
   yield* scenario.until(() => lastIndexOf(follower) > lastIndexOf(leader));
+  const heal = scenario.partition([leader], [follower]);
+  if (stepsDown) {
+    probe(cluster, leader, () => {});
+    yield* scenario.wait(2);
+  }
   scenario.crash(leader);
-  restoreDisk();
+  heal();
+  restoreResponses();
   scenario.start(leader);
-  yield* expectWrite(scenario, [follower], `restart of ${leader.name}`);
+  yield* scenario.expectWrite([follower], `restart of ${leader.name}`, limitMsOf(scenario));
 });
 
-function* expectWrite(scenario: Scenario, nodes: readonly SimNode[], what: string): Script {
-  const { cluster, voters } = scenario;
-  const limitMs = limitMsOf(cluster, voters.length);
-  if (yield* scenario.acceptsWrite(nodes, limitMs)) return cluster.sim.count("failoversServed");
-  const rule = "writes resume in time when half of the voters or the witness fails";
-  throw cluster.sim.verdict.violate(
-    "liveness",
-    rule,
-    `${limitMs.toFixed(0)} ms after the ${what}: ${cluster.describe()}`,
-  );
+/** The leader fails while each write to the witness takes an election timeout. */
+function* slowFailover(scenario: Scenario): Script {
+  const { cluster, leader, follower } = scenario;
+  const { time, config } = cluster.sim;
+  scenario.intercept(follower, ({ isWrite, execute }) => {
+    if (isWrite) time.after(config.electionMs / follower.clock.rate, execute());
+    return isWrite;
+  });
+  scenario.crash(leader);
+  yield* scenario.expectWrite([follower], `crash of ${leader.name}, with slow storage`);
+}
+
+/** The survivor crashes before its first entry as leader is durable. Once it commits alone, the storage fails too. */
+function* survivorRestarts(scenario: Scenario): Script {
+  const { cluster, leader, follower, atEnd } = scenario;
+  const { process } = follower;
+  atEnd(cluster.listen({ trigger: (_node, name) => name === "elected" && atEnd(process.hangDisk()) }));
+  scenario.crash(leader);
+  yield* scenario.until(() => cluster.leader() === follower);
+  yield* scenario.wait(1);
+  scenario.crash(follower);
+  scenario.start(follower);
+  yield* scenario.expectWrite([follower], `restart of ${follower.name}`);
+  scenario.intercept(follower, failOperation);
+  yield* scenario.until(() => follower.member.consensus.witnessStatus?.problem === "unreachable");
+  yield* scenario.expectWrite([follower], "outage of an engaged witness");
+}
+
+/** The follower gets no entries for a while. It last reads an engaged record, and the leader fails after the release. */
+function* failoverAfterRelease(scenario: Scenario): Script {
+  const { cluster, witness, voters, leader, follower } = scenario;
+  const { term } = leader.raft;
+  const heal = scenario.dropEntries(leader, follower);
+  yield* scenario.expectWrite(voters, `loss of the entries for ${follower.name}`);
+  yield* scenario.until(() => follower.member.consensus.witnessStatus?.sequence === witness.record.sequence);
+  heal();
+  yield* scenario.write(follower);
+  yield* scenario.until(() => isReleased(cluster, witness.record));
+  const isCaughtUp = follower.member.consensus.appliedIndex === leader.raft.lastIndex;
+  if (follower.raft.term !== term || !isCaughtUp) yield "abandon";
+  scenario.intercept(leader, failOperation);
+  scenario.crash(leader);
+  yield* scenario.expectWrite([follower], `crash of ${leader.name}`, limitMsOf(scenario));
+}
+
+/** The Raft log tells the follower of a newer record while its read is in flight. Later, the leader fails. */
+function* readOvertaken(scenario: Scenario): Script {
+  const { cluster, witness, leader, follower } = scenario;
+  const responses: (() => void)[] = [];
+  const stop = scenario.intercept(follower, ({ execute }) => {
+    responses.push(execute());
+    return true;
+  });
+  yield* scenario.until(() => responses.length > 0);
+  stop();
+  const { sequence } = witness.record;
+  const heal = scenario.partition([leader], [follower]);
+  yield* scenario.until(() => witness.record.sequence > sequence);
+  heal();
+  yield* scenario.until(() => follower.member.state.membership.witness!.sequence > sequence);
+  for (const respond of responses) respond();
+  yield* scenario.until(() => isReleased(cluster, witness.record));
+  scenario.intercept(leader, failOperation);
+  scenario.crash(leader);
+  yield* scenario.expectWrite([follower], `crash of ${leader.name}`);
+}
+
+/** Both voters restart while the storage does not respond. */
+function* restartInOutage(scenario: Scenario): Script {
+  const { voters } = scenario;
+  scenario.crash(...voters);
+  for (const node of voters) {
+    scenario.intercept(node, () => true);
+    scenario.start(node);
+  }
+  yield* scenario.expectWrite(voters, "restart without the witness");
 }
 
 /**
@@ -75,9 +157,9 @@ function* expectWrite(scenario: Scenario, nodes: readonly SimNode[], what: strin
  * failover also takes the leader's last message, three operations on the witness (read, vote, engage), and three WAL
  * writes (term, first entry, the client's entry), each of up to three times the disk's typical latency.
  */
-function limitMsOf({ sim, witnesses }: Cluster, voterCount: number): number {
+function limitMsOf({ cluster: { sim, witnesses }, voters }: Scenario): number {
   const { electionMs, clockDrift, network, machine } = sim.config;
-  const timeouts = voterCount === 2 ? RESUMES_WITHIN_TIMEOUTS : SPLIT_VOTES_TIMEOUTS;
+  const timeouts = voters.length === 2 ? RESUMES_WITHIN_TIMEOUTS : SPLIT_VOTES_TIMEOUTS;
   const latencyMs = (1 + network.jitter) * network.delayMs + 3 * 2 * witnesses.delayMsMax + 3 * 3 * machine.diskMs;
   return (timeouts * electionMs) / (1 - clockDrift) + latencyMs;
 }

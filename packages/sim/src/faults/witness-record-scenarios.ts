@@ -1,11 +1,11 @@
 /**
- * Scenarios in which two voters find a missing, rolled-back or copied record. A member that has detected a rollback does
- * not use the witness again, so that member is restarted when the real record returns.
+ * Scenarios in which two voters find a missing, corrupt, outdated or copied record. A member that has detected a rollback
+ * does not use the witness again, so that member is restarted when the real record returns.
  */
-import type { WitnessRecord } from "@quorate/raft";
+import type { Index, WitnessRecord } from "@quorate/raft";
 import type { SimNode } from "../cluster/node.ts";
 import type { Fault } from "./fault.ts";
-import { type Scenario, type Script, scenarioFault } from "./witness-scenario.ts";
+import { failOperation, type Scenario, type Script, scenarioFault } from "./witness-scenario.ts";
 
 /** The intervals of docs/guides/witness.md, in election timeouts, with a margin for slow clocks and latency. */
 const READ_TIMEOUTS = 7;
@@ -17,6 +17,9 @@ export const RECORD_SCENARIOS: readonly Fault[] = [
   scenarioFault("recordDeleted", recordDeleted),
   scenarioFault("recordRestored", recordRestored),
   scenarioFault("recordCopied", recordCopied),
+  scenarioFault("recordCorrupted", recordCorrupted),
+  scenarioFault("recordCached", recordCached),
+  scenarioFault("lateConfirmation", lateConfirmation),
 ];
 
 /** The record is deleted while the leader commits alone, as `cluster rescue` on the other member does. */
@@ -42,9 +45,63 @@ function* recordRestored(scenario: Scenario): Script {
   const { appliedIndex } = node.member.state.backend;
   yield* scenario.until(() => node.member.state.backend.flushedIndex >= appliedIndex);
   scenario.crash(...voters);
-  substitute(scenario, node, old);
+  const stop = substitute(scenario, node, old);
   scenario.start(node);
   yield* scenario.wait(3);
+  if (node.state !== "up" || node.member.consensus.witnessStatus?.problem !== "rolled back") yield "abandon";
+  // A member that has not noticed the rollback would raise the sequence number like this.
+  stop();
+  substitute(scenario, node, { ...old, sequence: witness.record.sequence + 1 });
+  yield* scenario.wait(3);
+}
+
+/** The leader fails, and the follower finds a record whose index would admit any candidate. */
+function* recordCorrupted(scenario: Scenario): Script {
+  const { witness, leader, follower } = scenario;
+  substitute(scenario, follower, { ...witness.record, lastIndex: -1 as Index });
+  scenario.crash(leader);
+  yield* scenario.wait(3);
+}
+
+/** The follower reads an old record, learns of a newer one from the Raft log, and campaigns before its next read. */
+function* recordCached(scenario: Scenario): Script {
+  const { cluster, witness, leader, follower } = scenario;
+  const { term } = leader.raft;
+  const old = witness.record;
+  const knowsNewer = ({ state, member }: SimNode): boolean =>
+    state === "up" && (member.state.membership.witness?.sequence ?? 0) > old.sequence;
+  scenario.crash(follower);
+  yield* scenario.until(() => knowsNewer(leader));
+  // The follower cannot detect the rollback until it has caught up.
+  const allowWrites = scenario.intercept(follower, (operation) => operation.isWrite && failOperation(operation));
+  substitute(scenario, follower, old);
+  scenario.start(follower);
+  yield* scenario.until(() => knowsNewer(follower));
+  if (follower.raft.term !== term) yield "abandon";
+  allowWrites();
+  cluster.operator.requests.moveLeader(leader, follower.id);
+  yield* scenario.wait(1);
+}
+
+/** The confirmation of an engagement arrives after the release, when the leader needs the witness again. */
+function* lateConfirmation(scenario: Scenario): Script {
+  const { cluster, witness, leader, follower } = scenario;
+  let confirm: (() => void) | null = null;
+  scenario.intercept(leader, ({ isWrite, execute }) => {
+    if (!isWrite || confirm !== null) return false;
+    confirm = execute();
+    return true;
+  });
+  const heal = scenario.partition([leader], [follower]);
+  yield* scenario.until(() => confirm !== null);
+  heal();
+  yield* scenario.until(() => witness.record.lastIndex !== null);
+  scenario.intercept(leader, ({ isWrite }) => {
+    if (isWrite) confirm?.();
+    return isWrite;
+  });
+  scenario.crash(follower);
+  yield* scenario.acceptsWrite([leader], 2 * cluster.sim.config.electionMs);
 }
 
 /** The follower of an idle cluster uses a copy of the current record, such as one on a second server. */
@@ -59,15 +116,14 @@ function* recordCopied(scenario: Scenario): Script {
   throw cluster.sim.verdict.violate("one-cluster", "a member reports that it uses a copy of the record", follower.name);
 }
 
-/** Makes the member find this record until the scenario ends. The storage reports a write to it as a violation. */
-function substitute(scenario: Scenario, node: SimNode, record: WitnessRecord | null): void {
+/** Makes the member find this record, and returns the undo. The storage reports a write to it as a violation. */
+function substitute(scenario: Scenario, node: SimNode, record: WitnessRecord | null): () => void {
   const { sim, witnesses, serviceManager } = scenario.cluster;
   sim.trace.line(node.name, () => `FINDS ${record === null ? "NO RECORD" : witnesses.describe(record)}`);
-  const stop = witnesses.intercept((operation) => {
-    if (operation.node !== node || operation.witness !== scenario.witness) return false;
+  const stop = scenario.intercept(node, (operation) => {
     operation.execute(record)();
     return true;
   });
-  scenario.atEnd(stop);
   if (record !== null) scenario.atEnd(() => serviceManager.end(node, "kill", 0));
+  return stop;
 }

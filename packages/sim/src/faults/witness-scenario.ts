@@ -10,7 +10,7 @@ import { probe } from "../clients/liveness-probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import { LONGEST_WRITE_MS } from "../cluster/process.ts";
-import type { SimWitness } from "../cluster/witness-storage.ts";
+import type { SimWitness, WitnessInterceptor, WitnessOperation } from "../cluster/witness-storage.ts";
 import type { Prng } from "../engine/prng.ts";
 import { votersOf } from "../oracles/member-history.ts";
 import { isReleased } from "../oracles/witness-rules.ts";
@@ -20,6 +20,8 @@ import { cut } from "./network-faults.ts";
 const HEALTHY_WITHIN_TIMEOUTS = 12;
 /** A scenario is abandoned if one of its preparations takes this many election timeouts. */
 const PREPARES_WITHIN_TIMEOUTS = 10;
+/** Without a promised time, writes must resume within this many election timeouts. Elections can fail repeatedly. */
+const RESUMES_EVENTUALLY_TIMEOUTS = 100;
 
 /** A generator that yields each time to wait, in milliseconds, or "abandon" to end the scenario. */
 export type Script<Result = void> = Generator<number | "abandon", Result, void>;
@@ -41,6 +43,12 @@ export function scenarioFault(name: string, script: (scenario: Scenario) => Scri
       return true;
     },
   };
+}
+
+/** An interceptor that fails the operation without applying it. */
+export function failOperation({ fail }: WitnessOperation): true {
+  fail();
+  return true;
 }
 
 export class Scenario {
@@ -78,8 +86,40 @@ export class Scenario {
     this.cluster.serviceManager.startLater(node, 0);
   }
 
-  partition(some: readonly SimNode[], others: readonly SimNode[]): void {
-    cut({ ...this.#context, undoLater: this.atEnd }, some, others, "both ways");
+  /** Like the next two faults, a partition lasts until the returned function is called or the scenario ends. */
+  partition(some: readonly SimNode[], others: readonly SimNode[]): () => void {
+    let heal = (): void => {};
+    const undoLater = (undo: () => void): void => {
+      heal = this.undoOnce(undo);
+    };
+    cut({ ...this.#context, undoLater }, some, others, "both ways");
+    return heal;
+  }
+
+  /** Drops the messages that carry entries. Heartbeats and votes still arrive. */
+  dropEntries(from: SimNode, to: SimNode): () => void {
+    this.cluster.sim.trace.line(from.name, () => `ITS ENTRIES DO NOT REACH ${to.name}`);
+    return this.undoOnce(this.cluster.network.blackHole(from.id, to.id, "dropsEntries"));
+  }
+
+  /** Offers this member's operations on the witness to `interceptor`. Earlier interceptors come first. */
+  intercept(node: SimNode, interceptor: WitnessInterceptor): () => void {
+    return this.undoOnce(
+      this.cluster.witnesses.intercept(
+        (operation) => operation.node === node && operation.witness === this.witness && interceptor(operation),
+      ),
+    );
+  }
+
+  /** Calls `undo` when the returned function is called or the scenario ends, whichever is first. */
+  undoOnce(undo: () => void): () => void {
+    let isUndone = false;
+    const once = (): void => {
+      if (!isUndone) undo();
+      isUndone = true;
+    };
+    this.atEnd(once);
+    return once;
   }
 
   /** Waits for this many election timeouts. Abandons the scenario if the members or the witness have changed. */
@@ -105,16 +145,31 @@ export class Scenario {
     if (!(yield* this.acceptsWrite([node], limitMs))) yield "abandon";
   }
 
-  /** Sends these members a write in each heartbeat interval, and returns whether one is accepted within the limit. */
+  /** Reports a violation unless one of these members accepts a write in time. `what` names the failure. */
+  *expectWrite(
+    nodes: readonly SimNode[],
+    what: string,
+    limitMs: number = RESUMES_EVENTUALLY_TIMEOUTS * this.cluster.sim.config.electionMs,
+  ): Script {
+    if (yield* this.acceptsWrite(nodes, limitMs)) return;
+    const rule = "writes resume in time after a failure that the cluster tolerates";
+    const detail = `${limitMs.toFixed(0)} ms after the ${what}: ${this.cluster.describe()}`;
+    throw this.cluster.sim.verdict.violate("liveness", rule, detail);
+  }
+
+  /** Sends these members writes repeatedly, and returns whether one is accepted within the limit. */
   *acceptsWrite(nodes: readonly SimNode[], limitMs: number): Script<boolean> {
-    const { heartbeatMs } = this.cluster.sim.config;
+    const { heartbeatMs, electionMs } = this.cluster.sim.config;
     let hasServed = false;
     const responded = (isAccepted: boolean): void => {
       hasServed ||= isAccepted;
     };
-    for (let leftMs = limitMs; leftMs > 0 && !hasServed; leftMs -= heartbeatMs) {
+    for (let leftMs = limitMs; leftMs > 0 && !hasServed; ) {
       for (const node of nodes) probe(this.cluster, node, responded);
-      yield Math.min(heartbeatMs, leftMs);
+      // Frequent writes can overload a cluster with tiny limits, so a long wait lets their backlog drain.
+      const intervalMs = limitMs - leftMs < PREPARES_WITHIN_TIMEOUTS * electionMs ? heartbeatMs : 2 * electionMs;
+      yield Math.min(intervalMs, leftMs);
+      leftMs -= intervalMs;
     }
     return hasServed;
   }

@@ -4,14 +4,16 @@
  *
  *   the disk is copied ──▶ writes are committed ──▶ both voters crash ──▶ the impostor runs ──▶ the real member returns
  *
- * The impostor lacks an acknowledged write, so its election violates leader completeness.
+ * The impostor lacks an acknowledged write, so its election violates leader completeness. Only `copyCatchesUp` reverts
+ * the real disk, because its member continues on the copy.
  */
 import { isVoteRequest, MessageType, Role } from "@quorate/raft";
 import { createDetachedNode, initialMembersOf } from "../cluster/cluster.ts";
 import { type DiskImage, imageOf, restoreImage } from "../cluster/disk-image.ts";
 import type { SimNode } from "../cluster/node.ts";
+import { isReleased } from "../oracles/witness-rules.ts";
 import type { Fault } from "./fault.ts";
-import { type Scenario, type Script, scenarioFault } from "./witness-scenario.ts";
+import { failOperation, type Scenario, type Script, scenarioFault } from "./witness-scenario.ts";
 
 /** An impostor runs for this many election timeouts, which is less than a rejected member defers the witness's vote. */
 const IMPOSTOR_TIMEOUTS = 3;
@@ -21,6 +23,8 @@ export const WRONG_DISK_SCENARIOS: readonly Fault[] = [
   scenarioFault("copyBeforeElection", copyBeforeElection),
   scenarioFault("copyBeforeRelease", copyBeforeRelease),
   scenarioFault("copyRejected", copyRejected),
+  scenarioFault("copyMeetsDeposed", copyMeetsDeposed),
+  scenarioFault("copyCatchesUp", copyCatchesUp),
 ];
 
 /** An initial member commits alone, and bootstraps again while the other voter is down and cannot object. */
@@ -42,13 +46,13 @@ function* copyBeforeElection(scenario: Scenario): Script {
   const { cluster, rng, leader, follower, atEnd } = scenario;
   const { time, config } = cluster.sim;
   const image = imageOf(follower.disk);
-  if (!rng.oneIn(8)) yield* scenario.write(follower);
+  if (rng.oneIn(2)) yield* scenario.write(follower);
   scenario.crash(leader);
   yield* scenario.write(follower);
   yield* crashVoters(scenario);
   const impostor = startImpostor(scenario, follower, image);
   // The read must not time out, because a member that cannot read the record votes.
-  const delayMs = rng.oneIn(8) ? 0 : 1.4 * config.electionMs;
+  const delayMs = rng.oneIn(8) ? 0 : (1.8 * config.electionMs) / impostor.clock.rate;
   atEnd(
     cluster.witnesses.intercept((operation) => {
       if (operation.node === impostor) time.after(delayMs, operation.execute());
@@ -67,14 +71,14 @@ function* copyBeforeElection(scenario: Scenario): Script {
 /** The record's index exposes the copy. The other voter stays down. */
 function* copyBeforeRelease(scenario: Scenario): Script {
   const { witness, leader, follower } = scenario;
-  const isReleased = (): boolean => witness.record.leader === leader.id && witness.record.lastIndex !== null;
+  const hasReleased = (): boolean => witness.record.leader === leader.id && witness.record.lastIndex !== null;
   const image = imageOf(leader.disk);
   scenario.crash(follower);
   yield* scenario.write(leader);
   scenario.start(follower);
-  yield* scenario.until(isReleased);
+  yield* scenario.until(hasReleased);
   yield* crashVoters(scenario);
-  if (!isReleased()) yield "abandon";
+  if (!hasReleased()) yield "abandon";
   startImpostor(scenario, leader, image);
   yield* scenario.wait(IMPOSTOR_TIMEOUTS);
 }
@@ -106,6 +110,84 @@ function* copyRejected(scenario: Scenario): Script {
   );
   scenario.start(follower);
   yield* scenario.wait(IMPOSTOR_TIMEOUTS);
+}
+
+/** The leader is paused while the follower commits alone. It resumes without the storage, and finds the follower's copy. */
+function* copyMeetsDeposed(scenario: Scenario): Script {
+  const { cluster, rng, leader, follower } = scenario;
+  const { time, config, verdict } = cluster.sim;
+  yield* scenario.write(follower);
+  const { process } = leader;
+  const { term } = leader.raft;
+  const heal = scenario.partition([leader], [follower]);
+  scenario.intercept(leader, failOperation);
+  process.suspend(false);
+  const resume = scenario.undoOnce(() => process.resume());
+  const image = imageOf(follower.disk);
+  if (cluster.leader() !== leader || follower.raft.term !== term) yield "abandon";
+  yield* scenario.until(() => cluster.leader() === follower);
+  yield* scenario.write(follower);
+  scenario.crash(follower);
+  yield* scenario.wait(0.5);
+  const impostor = startImpostor(scenario, follower, image);
+  let isReading = false;
+  scenario.intercept(impostor, ({ execute }) => {
+    isReading = true;
+    time.after(rng.pick([0, 0.6]) * config.electionMs, execute());
+    return true;
+  });
+  yield* scenario.until(() => isReading);
+  heal();
+  resume();
+  for (let left = 4; left > 0; left--) {
+    // An observer serves a linearizable read from this leader's commit index if the copy responds with the same term.
+    if (impostor.member.consensus.isParticipating && impostor.raft.term === term) {
+      throw verdict.violate("strict-serializability", "no quorum confirms a deposed leader", cluster.describe());
+    }
+    if (yield* scenario.acceptsWrite([leader], config.electionMs / 2)) {
+      throw verdict.violate("one-cluster", "a deposed leader accepts no write", cluster.describe());
+    }
+  }
+}
+
+/** Only the recorded vote exposes the copy. The other voter has all writes, so the copy catches up and can take over. */
+function* copyCatchesUp(scenario: Scenario): Script {
+  const { cluster, rng, witness, leader, follower } = scenario;
+  const { sim, operator, durability, invariants } = cluster;
+  yield* scenario.write(follower);
+  const image = imageOf(follower.disk);
+  const { term } = follower.raft;
+  const hasVote = (): boolean => witness.record.vote === follower.id && witness.record.term > term;
+  operator.requests.moveLeader(leader, follower.id);
+  yield* scenario.until(hasVote);
+  yield* scenario.write(follower);
+  yield* crashVoters(scenario);
+  if (!hasVote() || witness.record.leaderTerm > term) yield "abandon";
+  sim.trace.line(follower.name, () => "GETS THE OLD COPY OF ITS DISK");
+  restoreImage(follower.disk, image);
+  durability.forget(follower.id);
+  invariants.forgetVotesOf(follower.id);
+  scenario.start(follower);
+  yield* scenario.wait(IMPOSTOR_TIMEOUTS);
+  if (!rng.oneIn(3)) {
+    // The other voter is elected, and fails before it has sent an entry or engaged the witness.
+    const heal = scenario.dropEntries(leader, follower);
+    const stop = scenario.intercept(leader, () => leader.raft.role === Role.Leader);
+    scenario.start(leader);
+    yield* scenario.until(() => follower.raft.lead === leader.id);
+    yield sim.config.heartbeatMs;
+    scenario.crash(leader);
+    yield* scenario.wait(IMPOSTOR_TIMEOUTS);
+    heal();
+    stop();
+  }
+  scenario.start(leader);
+  yield* scenario.expectWrite([follower], `restart of ${leader.name}`);
+  yield* scenario.wait(1);
+  yield* scenario.until(() => isReleased(cluster, witness.record));
+  scenario.intercept(leader, failOperation);
+  scenario.crash(leader);
+  yield* scenario.expectWrite([follower], `crash of ${leader.name}`);
 }
 
 /** Crashes both voters, and waits until their last messages and writes have arrived. */

@@ -2,14 +2,16 @@
  * The simulated operator of a cluster with a witness. It moves or removes the witness, removes the leader or any member,
  * replaces members, and transfers leadership. In between, it restores the cluster's size and adds a new witness. In some
  * runs it grows the cluster by one voter, until the witness has retired or to remove a leader that has engaged the
- * witness. At the end of the faults, it tests a failover, and then runs one other scenario.
+ * witness. At the end of the faults, it tests a failover, and then runs other scenarios.
  */
 import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Prng } from "../engine/prng.ts";
+import type { Fault } from "../faults/fault.ts";
 import type { Nemesis } from "../faults/nemesis.ts";
-import { FAILOVER_CHECK, FOLLOWER_AHEAD } from "../faults/witness-failover.ts";
+import { FAILOVER_CHECK, FAILOVER_SCENARIOS, FOLLOWER_AHEAD } from "../faults/witness-failover.ts";
 import { ENGAGED_LEADER_REMOVAL } from "../faults/witness-faults.ts";
+import { CHANGE_DROPPED, RESIZE_SCENARIOS } from "../faults/witness-membership-scenarios.ts";
 import { RECORD_SCENARIOS } from "../faults/witness-record-scenarios.ts";
 import { WRONG_DISK_SCENARIOS } from "../faults/witness-wrong-disk.ts";
 import { votersOf } from "../oracles/member-history.ts";
@@ -31,7 +33,7 @@ export class WitnessChanges implements Actor {
   #growsFor: "retirement" | "leader removal" | null = null;
   /** True from the decision to shrink to one voter until the witness is removed too. */
   #isShrinking = false;
-  readonly #finalSteps: ("failover" | "scenario")[] = ["failover", "scenario"];
+  readonly #finalSteps: ("failover" | "scenario")[] = ["failover", "scenario", "scenario"];
 
   constructor(cluster: Cluster, nemesis: Nemesis) {
     const { sim, operator, witnesses } = cluster;
@@ -63,15 +65,22 @@ export class WitnessChanges implements Actor {
     if (step === undefined) return false;
     const rng = sim.step(step);
     if (rng === null) return true;
-    const scenarios = sim.config.memberCount === 2 ? [...RECORD_SCENARIOS, ...WRONG_DISK_SCENARIOS] : [FOLLOWER_AHEAD];
     this.#nemesis.blockNewFaults(0);
-    this.#nemesis.injectNow(step === "failover" ? FAILOVER_CHECK : rng.pick(scenarios), rng);
+    this.#nemesis.injectNow(step === "failover" ? FAILOVER_CHECK : rng.pick(this.#scenarios()), rng);
     return true;
   }
 
   pendingForService(): PendingCondition | null {
     if (this.#cluster.witnesses.commandCount === 0) return null;
     return { oracle: "liveness", rule: "a change of the witness ends", detail: this.#cluster.describe() };
+  }
+
+  #scenarios(): Fault[] {
+    const { memberCount, raftLimits } = this.#cluster.sim.config;
+    if (memberCount > 2) return [FOLLOWER_AHEAD];
+    const scenarios = [...FAILOVER_SCENARIOS, ...RECORD_SCENARIOS, ...WRONG_DISK_SCENARIOS, ...RESIZE_SCENARIOS];
+    if (raftLimits.maxUncommittedSizeBytes !== undefined) scenarios.push(CHANGE_DROPPED);
+    return scenarios;
   }
 
   /** Some runs of two voters first change their size, which seldom succeeds under faults. */
@@ -138,7 +147,8 @@ export class WitnessChanges implements Actor {
     const at = rng.pickIfAny(requests.reachable());
     if (at === null || !operator.allowsChanges || requests.waitingCount > 0 || this.#cluster.leader() === null) return;
     // A scenario, which delays the healing, needs settled members and a settled witness.
-    const isComplete = members.length === witness?.voterCount && !members.some(({ isLearner }) => isLearner);
+    const isComplete =
+      witness !== null && members.length >= witness.voterCount && !members.some(({ isLearner }) => isLearner);
     if (isComplete && this.#nemesis.delaysHealing()) return;
     const size = sim.config.memberCount + (this.#isShrinking ? -1 : Number(this.#growsFor !== null));
     const mayMove = this.#growsFor === null && !this.#nemesis.delaysHealing();

@@ -35,7 +35,8 @@ const NEW_RUN_TIMEOUTS = [12, 12, 15, 15, 20, 30, 60];
 const LIFECYCLE_SECONDS = 1;
 /** The duration of a PKI run, which leaves time for a membership change and a few rotations. */
 const PKI_SECONDS = 20;
-const WITNESS_SECONDS = 25;
+/** The durations of a witness run. A short run spends most of its work on the scenarios that follow the random faults. */
+const WITNESS_SECONDS = [2, 2, 2, 25];
 const BRANCH_TIMEOUTS = [4, 8, 12];
 /**
  * The search branches new runs only from situations (coverage points) that were reached within this many election
@@ -112,7 +113,7 @@ class ProfileSearch {
     let seed = this.#rng.below(1e6);
     if (this.#profile === "lifecycle") return lifecycleRunSpecOf(seed, LIFECYCLE_SECONDS);
     if (this.#profile === "pki") return pkiRunSpecOf(seed, PKI_SECONDS);
-    if (this.#profile === "witness") return witnessRunSpecOf(seed, WITNESS_SECONDS);
+    if (this.#profile === "witness") return witnessRunSpecOf(seed, this.#rng.pick(WITNESS_SECONDS));
     while (runConfigOf(new PrngRegistry(seed)).profile !== this.#profile) seed++;
     return runSpecOf(
       seed,
