@@ -5,6 +5,10 @@ function mutant(id: string, fault: string, ...edits: Edit[]): Mutant {
   return { id, fault, losesData: true, needsWitness: true, edits };
 }
 
+function livenessMutant(id: string, fault: string, ...edits: Edit[]): Mutant {
+  return { ...mutant(id, fault, ...edits), losesData: false };
+}
+
 function edit(file: string, find: string, put: string): Edit {
   return { file: `raft/src/witness/${file}`, find, put };
 }
@@ -91,22 +95,20 @@ export const WITNESS_BUGS: readonly KnownBug[] = [
     "A leader commits its own removal with the witness's acknowledgement.",
     edit("proxy.ts", "!raft.hasOwnRemovalPending", "true"),
   ),
-  {
-    ...mutant(
-      "witness-engaged-leader-removed",
-      "A leader commits its own removal with the other members while it has the witness engaged, which then elects nobody.",
-      edit("proxy.ts", 'blockOwnRemoval(this.#engagement.state !== "released"', "blockOwnRemoval(false"),
-    ),
-    losesData: false,
-  },
-  {
-    ...mutant("witness-deleted-early", "A witness's record is deleted before its removal is durable on the voters.", {
+  livenessMutant(
+    "witness-engaged-leader-removed",
+    "A leader commits its own removal with the other members while it has the witness engaged, which then elects nobody.",
+    edit("proxy.ts", 'blockOwnRemoval(this.#engagement.state !== "released"', "blockOwnRemoval(false"),
+  ),
+  livenessMutant(
+    "witness-deleted-early",
+    "A witness's record is deleted before its removal is durable on the voters.",
+    {
       file: "lifecycle/src/witness/witness-admin.ts",
       find: "if (removed.length > 0) await this.#awaitDurableRemoval();",
       put: "",
-    }),
-    losesData: false,
-  },
+    },
+  ),
   mutant(
     "witness-missing-ignored",
     "A leader keeps committing alone after it has found the record missing.",
@@ -177,20 +179,218 @@ export const WITNESS_BUGS: readonly KnownBug[] = [
     "The leader does not rewrite an idle record, so a member never notices that it uses a copy.",
     edit("proxy.ts", "!isRefreshDue", "true"),
   ),
-  {
-    ...mutant(
-      "witness-kept-after-leadership",
-      "A former leader leaves the witness engaged, which then rejects a follower with a longer log.",
-      edit("proxy.ts", "record !== null && this.#releaseAfterLeadership(record)", "false"),
+  livenessMutant(
+    "witness-kept-after-leadership",
+    "A former leader leaves the witness engaged, which then rejects a follower with a longer log.",
+    edit("proxy.ts", "record !== null && this.#releaseAfterLeadership(record)", "false"),
+  ),
+  livenessMutant(
+    "dropped-change-pending",
+    "A configuration change that Raft has dropped counts as pending, so an idle cluster never retires its witness.",
+    { file: "raft/src/raft.ts", find: "this.#pendingConfIndex = pendingConfIndex;", put: "" },
+  ),
+  mutant(
+    "witness-earlier-log-elected",
+    "The witness votes for a candidate whose log ends before the recorded leader's term.",
+    edit("record.ts", "return lastEntry.term > record.leaderTerm;", "return true;"),
+  ),
+  mutant(
+    "witness-conflict-ignored",
+    "A compare-and-swap that found another record counts as a write.",
+    edit("storage-client.ts", "if (!isSwapped) {", "if (false) {"),
+  ),
+  mutant(
+    "witness-late-response-used",
+    "A member acts on a response of the storage after its timeout.",
+    edit("storage-client.ts", "if (this.#operation !== operation) return;", ""),
+  ),
+  mutant(
+    "witness-released-too-low",
+    "A former leader releases the witness with an index before the end of its log.",
+    edit("record.ts", "lastIndex: lastEntry.index }", "lastIndex: 0 }"),
+  ),
+  mutant(
+    "witness-released-by-other",
+    "A member releases another member's engagement, with the end of its own log.",
+    edit("record.ts", "record.leader !== id || ", ""),
+  ),
+  mutant(
+    "witness-corrupt-used",
+    "A member uses a record that no sequence of writes produces.",
+    edit("record.ts", "!isWellFormed(record)", "false"),
+  ),
+  mutant(
+    "witness-rollback-forgotten",
+    "A member uses a rolled-back record once its sequence number has risen again.",
+    edit("storage-client.ts", 'if (problem === "rolled back") this.stop();', ""),
+  ),
+  mutant(
+    "witness-outdated-cache-swapped",
+    "A member replaces the record that it has cached, although the Raft log shows a newer one.",
+    edit("storage-client.ts", "expected.sequence < this.#options.replicatedSequence()", "false"),
+  ),
+  mutant(
+    "witness-old-copy-vote-ignored",
+    "A copy of a disk from before the member got the witness's vote is not detected.",
+    edit("old-copy-check.ts", "ownTerm > start.term", "false"),
+  ),
+  mutant(
+    "witness-old-copy-follows-deposed",
+    "An old copy of a disk follows a leader that the member has deposed.",
+    edit("old-copy-check.ts", "message.term < this.#lostTerm", "false"),
+  ),
+  mutant(
+    "witness-follows-before-reading",
+    "A member follows a leader before it has tried to read the record.",
+    edit("old-copy-check.ts", "return this.isTermSuspect(isUnchecked);", "return false;"),
+  ),
+  mutant(
+    "witness-old-copy-confirms-leader",
+    "An old copy of a disk confirms a deposed leader to an observer.",
+    edit("proxy.ts", 'return this.#copyCheck.isTermSuspect(this.#client.problem === "unchecked");', "return false;"),
+  ),
+  mutant(
+    "witness-old-copy-cleared-early",
+    "An old copy counts as caught up when it knows a leader, before it has that leader's entries.",
+    edit("old-copy-check.ts", " && lastEntryId.term === term", ""),
+  ),
+  livenessMutant(
+    "witness-never-engaged",
+    "A leader without a quorum of members does not engage the witness.",
+    edit("quorum-monitor.ts", "this.needsWitness = true;", "this.needsWitness = false;"),
+  ),
+  livenessMutant(
+    "witness-never-released",
+    "A leader keeps the witness engaged after the members have caught up.",
+    edit("quorum-monitor.ts", "!this.#hasQuorumAt(this.#targetIndex)", "true"),
+  ),
+  livenessMutant(
+    "witness-silence-ignored",
+    "A member that sends nothing counts as responsive until it lacks entries.",
+    edit("quorum-monitor.ts", "silentTicks <= this.#electionTicks / 2 && ", ""),
+  ),
+  livenessMutant(
+    "witness-stall-ignored",
+    "A member that responds but stores nothing blocks all writes.",
+    edit("quorum-monitor.ts", " && stalledTicks <= this.#electionTicks", ""),
+  ),
+  livenessMutant(
+    "witness-own-leader-rejected",
+    "An engaged witness rejects the leader that engaged it.",
+    edit("record.ts", "if (id === record.leader) return true;", ""),
+  ),
+  livenessMutant(
+    "witness-removed-leader-awaited",
+    "The engagement of a leader that was removed still rejects the remaining member.",
+    edit("record.ts", "if (hasRemoved(record.leader)) return true;", ""),
+  ),
+  livenessMutant(
+    "witness-later-log-rejected",
+    "The witness rejects a candidate whose log ends after the recorded leader's term.",
+    edit("record.ts", "return lastEntry.term > record.leaderTerm;", "return false;"),
+  ),
+  livenessMutant(
+    "witness-no-timeout",
+    "A member waits forever for a response of the storage.",
+    edit("storage-client.ts", "const TIMEOUT_ELECTIONS = 2;", "const TIMEOUT_ELECTIONS = Infinity;"),
+  ),
+  livenessMutant(
+    "witness-outage-ends-engagement",
+    "A leader stops committing alone when the storage is unreachable.",
+    edit("proxy.ts", ' && problem !== "unreachable"', ""),
+  ),
+  livenessMutant(
+    "witness-rejects-from-cache",
+    "The witness rejects a candidate because of a cached record.",
+    edit("proxy.ts", "if (message.type === MessageType.PreVote || !isGranted) this.#client.record = null;", ""),
+  ),
+  livenessMutant(
+    "witness-last-removal-blocks",
+    "A request to remove the only member stops that member from using the witness.",
+    edit("proxy.ts", "raft.voters.length === 2 || ", ""),
+  ),
+  livenessMutant(
+    "witness-vote-deferred-forever",
+    "A member that was rejected after its start never takes the witness's vote.",
+    edit("lost-disk-guard.ts", " && this.#remainingTicks > 0", ""),
+  ),
+  livenessMutant(
+    "witness-new-member-needs-log",
+    "A voter that has never started may not vote.",
+    edit("proxy.ts", " && this.#options.hasStarted(message.to)", ""),
+  ),
+  livenessMutant(
+    "witness-released-before-disk",
+    "A former leader releases the witness with an index that a crash removes from its log.",
+    edit("proxy.ts", "if (raft.hasUnstableEntries) return false;", ""),
+  ),
+  livenessMutant(
+    "witness-engaged-before-disk",
+    "A leader engages the witness without a durable entry of its term, and looks like an old copy after a crash.",
+    edit("proxy.ts", "if (raft.hasDurableEntryOfTerm) ", ""),
+  ),
+  livenessMutant(
+    "witness-vote-not-active",
+    "With a slow disk, the first quorum check deposes every leader that the witness has elected.",
+    edit("proxy.ts", "this.#raft.reportActive(this.id);", ""),
+  ),
+  livenessMutant(
+    "witness-old-copy-forever",
+    "A member stays an old copy after it has caught up.",
+    edit("old-copy-check.ts", "this.#lostTerm > this.#caughtUpTerm", "this.#lostTerm > 0"),
+  ),
+  livenessMutant(
+    "witness-own-writes-suspected",
+    "A member takes the records that it has written since its start for proof of an old copy.",
+    edit("old-copy-check.ts", "this.#start = null;", ""),
+  ),
+  mutant(
+    "witness-release-without-index",
+    "A leader releases the witness without the index that it has acknowledged.",
+    edit("proxy.ts", "(record, this.#raft.matchOf(this.id),", "(record, 0,"),
+  ),
+  mutant(
+    "witness-confirms-unengaged",
+    "The witness confirms a leader's reads without an engagement.",
+    edit("proxy.ts", "MessageType.Heartbeat && this.#isEngaged", "MessageType.Heartbeat"),
+  ),
+  mutant(
+    "witness-released-while-leading",
+    "A leader of four voters ends its engagement as a former leader would, and keeps using it.",
+    edit("proxy.ts", "raft.role === Role.Leader || raft.voters.length <= 3", "raft.voters.length <= 3"),
+  ),
+  mutant(
+    "witness-never-checked",
+    "A member reads the record again only when it needs the witness.",
+    edit("storage-client.ts", "const CHECK_ELECTIONS = 5;", "const CHECK_ELECTIONS = Infinity;"),
+  ),
+  mutant(
+    "witness-elected-before-reading",
+    "A member counts another member's vote before it has tried to read the record.",
+    edit("old-copy-check.ts", "if (isResponse) return !message.reject;", "if (isResponse) return false;"),
+  ),
+  livenessMutant(
+    "witness-replaced-entry-suspected",
+    "One of four voters counts as an old copy because a later leader has replaced its entries.",
+    edit("old-copy-check.ts", "!this.#commitsAlone || ", ""),
+  ),
+  livenessMutant(
+    "witness-slow-read-suspected",
+    "A read that a later write has overtaken counts as a rollback.",
+    edit(
+      "storage-client.ts",
+      "this.#options, sequenceMin)",
+      "this.#options, Math.max(sequenceMin, this.#options.replicatedSequence()))",
     ),
-    losesData: false,
-  },
-  {
-    ...mutant(
-      "dropped-change-pending",
-      "A configuration change that Raft has dropped counts as pending, so an idle cluster never retires its witness.",
-      { file: "raft/src/raft.ts", find: "this.#pendingConfIndex = pendingConfIndex;", put: "" },
-    ),
-    losesData: false,
-  },
+  ),
+  livenessMutant(
+    "witness-unreadable-blocks-votes",
+    "A member that cannot read the record at its start ignores its peers.",
+    edit("proxy.ts", 'message, this.#client.problem === "unchecked"', "message, this.#client.newestRecord === null"),
+  ),
+  livenessMutant(
+    "witness-used-after-removal",
+    "A leader uses the witness after it has applied its own removal.",
+    edit("proxy.ts", " || !raft.voters.includes(raft.id)", ""),
+  ),
 ];
