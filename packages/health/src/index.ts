@@ -27,6 +27,7 @@ export { CLIENT_PORT_CLOSED, inconclusiveAdvice, isQuorumKnownLost, withClosedCl
 export { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";
 export { canRejoin, clusterAt, splitText, withDisplaced } from "./findings/split-brain.ts";
 export { witnessFindings } from "./findings/witness.ts";
+export { zoneOf } from "./findings/zones.ts";
 export { type SecurityCheck, securityChecksOf } from "./insecure-settings.ts";
 export {
   type Change,

@@ -10,12 +10,10 @@ import { type Finding, finding } from "./finding.ts";
 export function zoneFindings(members: readonly ReportedMember[], quorum: Quorum): Finding[] {
   if (quorum.voters < 2) return [];
   const { total, majority } = votesOf(quorum);
-  const zoneOf = ({ id, report }: ReportedMember): string | undefined =>
-    report === null ? members.flatMap((each) => each.report?.peerZones?.[id] ?? [])[0] : report.zone;
   const voting = members.filter(({ isLearner }) => !isLearner);
-  const zones = new Set(voting.flatMap((each) => zoneOf(each) ?? []));
+  const zones = new Set(voting.flatMap((each) => zoneOf(each, members) ?? []));
   const critical = [...zones].sort().flatMap((zone) => {
-    const names = voting.filter((each) => zoneOf(each) === zone).map(nameOf);
+    const names = voting.filter((each) => zoneOf(each, members) === zone).map(nameOf);
     return total - names.length < majority ? `zone ${zone} (${names.join(", ")})` : [];
   });
   if (critical.length === 0) return [];
@@ -25,4 +23,9 @@ export function zoneFindings(members: readonly ReportedMember[], quorum: Quorum)
       ? "Put at most half of the voting members in each zone, and the witness in none of those zones."
       : "Spread the voting members over three or more zones, with fewer than half of them in each.";
   return [finding("note", "zone-quorum", title, { advice })];
+}
+
+/** Returns the member's zone, or undefined. For an unreachable member, it is the zone that another member remembers. */
+export function zoneOf({ id, report }: ReportedMember, members: readonly ReportedMember[]): string | undefined {
+  return report === null ? members.flatMap((each) => each.report?.peerZones?.[id] ?? [])[0] : report.zone;
 }

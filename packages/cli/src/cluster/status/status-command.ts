@@ -13,6 +13,7 @@ import {
   securityChecksOf,
   sentencesOf,
   witnessStatusOf,
+  zoneOf,
 } from "@quorate/health";
 import { divergedDirectory } from "@quorate/server/local-ca";
 import { escapeForTerminal } from "../../ctl/terminal.ts";
@@ -229,6 +230,7 @@ function jsonOf(
     isLearner: member.isLearner,
     isReachable: member.report !== null || member.kind === "foreign",
     problem: member.problem,
+    zone: zoneOf(member, report.members),
     lag: member.report === null ? null : entriesBehind(member, report),
     ...(member.report === null
       ? {}
@@ -242,7 +244,6 @@ function jsonOf(
           dbSizeInUseBytes: member.report.databaseBytesInUse,
           dbSizeQuotaBytes: member.report.quotaBytes,
           errors: member.errors,
-          zone: member.report.zone,
           leaderPriority: member.report.leaderPriority,
           backups: member.report.backups,
           logWriteMs: medianOf(member.report.writes?.log.lastMs ?? []) ?? null,

@@ -42,8 +42,9 @@ test("with many observers, only unhealthy ones have rows, and a summary line cou
 });
 
 /** Returns the cells, by column name, of a member whose report has these fields. */
-function cellsFor(fields: Partial<SelfReport> | null): Record<string, string> {
-  const report = fields && { id: "a", leader: "a", databaseBytes: 0, databaseBytesInUse: 0, followers: [], ...fields };
+function cellsFor(fields: Partial<SelfReport> | null, peer?: Partial<SelfReport>): Record<string, string> {
+  const base = { id: "a", leader: "a", databaseBytes: 0, databaseBytesInUse: 0, followers: [] };
+  const report = fields && { ...base, ...fields };
   const member = {
     id: "a",
     name: "m1",
@@ -53,7 +54,8 @@ function cellsFor(fields: Partial<SelfReport> | null): Record<string, string> {
     errors: [],
     report,
   } as unknown as MemberStatus;
-  const cluster = { clusterId: "c", askedId: "a", revision: 1, members: [member], alarms: [] };
+  const peers = peer ? [{ ...member, id: "b", report: { ...base, ...peer } } as MemberStatus] : [];
+  const cluster = { clusterId: "c", askedId: "a", revision: 1, members: [member, ...peers], alarms: [] };
   const [, head, , row] = tablesOf({ ...cluster, later: cluster })[0]!.split("\n");
   const [columns, cells] = [head!, row!].map((line) => line.split("|").map((cell) => cell.trim()));
   assert.equal(cells!.length, columns!.length);
@@ -65,6 +67,11 @@ test("ZONE and PRIORITY are shown only when they are set", () => {
   assert.deepEqual(shown({}), [undefined, undefined]);
   assert.deepEqual(shown({ zone: "east" }), ["east", undefined]);
   assert.deepEqual(shown({ zone: "east", leaderPriority: 7 }), ["east", "7"]);
+});
+
+test("an unreachable member has the zone that a peer remembers, and no priority", () => {
+  const { ZONE, PRIORITY } = cellsFor(null, { id: "b", leaderPriority: 1, peerZones: { a: "east" } });
+  assert.deepEqual([ZONE, PRIORITY], ["east", ""]);
 });
 
 test("QUOTA USED is the share of the limit at which the member rejects writes", () => {

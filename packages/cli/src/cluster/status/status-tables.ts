@@ -16,6 +16,7 @@ import {
   unlistedCount,
   witnessAccessText,
   witnessStatusOf,
+  zoneOf,
 } from "@quorate/health";
 import { sizeText } from "../../command-line/result-printer.ts";
 import { escapeForTerminal } from "../../ctl/terminal.ts";
@@ -36,10 +37,10 @@ const COLUMNS = [
   "QUOTA USED",
   "ERRORS",
 ] as const;
-/** The columns that follow ROLE, each only if some member sets its field. */
+/** The columns that follow ROLE, each only if some member has a value. */
 const PLACEMENT_COLUMNS = [
-  { title: "ZONE", field: "zone", unset: "" },
-  { title: "PRIORITY", field: "leaderPriority", unset: "0" },
+  { title: "ZONE", of: zoneOf, unset: "" },
+  { title: "PRIORITY", of: ({ report }: MemberStatus) => report?.leaderPriority, unset: "0" },
 ] as const;
 const WITNESS_COLUMNS = ["WITNESS", "ID", "STATE", "ACCESS"] as const;
 const OBSERVER_COLUMNS = ["OBSERVER", "ID", "ENDPOINT", "VERSION", "FOLLOWS", "APPLIED", "LAG", "STATE"] as const;
@@ -51,12 +52,14 @@ const OBSERVER_ROWS_MAX = 10;
 
 /** Returns the lines of the tables, followed by an empty line. */
 export function tablesOf(report: StatusReport): string[] {
-  const shown = PLACEMENT_COLUMNS.filter(({ field }) =>
-    report.members.some((each) => each.report?.[field] !== undefined),
+  const shown = PLACEMENT_COLUMNS.filter(({ of }) =>
+    report.members.some((each) => of(each, report.members) !== undefined),
   );
   const titles = shown.map(({ title }) => title);
-  const cellsOf = ({ report: own }: MemberStatus): string[] =>
-    shown.map(({ field, unset }) => (own === null ? "" : printable(shortened(String(own[field] ?? unset)))));
+  const cellsOf = (member: MemberStatus): string[] =>
+    shown
+      .map(({ of, unset }) => of(member, report.members) ?? (member.report === null ? "" : unset))
+      .map((value) => printable(shortened(String(value))));
   const at = COLUMNS.indexOf("ROLE") + 1;
   const members = tableText(
     [...COLUMNS.slice(0, at), ...titles, ...COLUMNS.slice(at)],
