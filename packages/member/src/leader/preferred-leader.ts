@@ -170,6 +170,7 @@ export class PreferredLeader {
     const { memberId, state, consensus, network, volumes } = this.#deps;
     const nowMs = this.#options.clock.monotonicMs();
     this.#applying.update({ reached: consensus.appliedIndex, latest: consensus.commitIndex }, nowMs);
+    // A witness does not count: while the leader needs it, it is engaged, and votes for no transferee.
     const voters = state.membership.voters();
     const connected = voters.filter(({ id }) => id === memberId || network.activeSinceMs(id) !== null);
     return (
