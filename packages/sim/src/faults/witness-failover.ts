@@ -86,7 +86,7 @@ function* slowFailover(scenario: Scenario): Script {
   yield* scenario.expectWrite([follower], `crash of ${leader.name}, with slow storage`);
 }
 
-/** The survivor crashes before its first entry as leader is durable. Once it commits alone, the storage fails too. */
+/** The survivor crashes before its first entry as leader is durable, and again after it. Then the storage fails too. */
 function* survivorRestarts(scenario: Scenario): Script {
   const { cluster, leader, follower, atEnd } = scenario;
   const { process } = follower;
@@ -94,9 +94,11 @@ function* survivorRestarts(scenario: Scenario): Script {
   scenario.crash(leader);
   yield* scenario.until(() => cluster.leader() === follower);
   yield* scenario.wait(1);
-  scenario.crash(follower);
-  scenario.start(follower);
-  yield* scenario.expectWrite([follower], `restart of ${follower.name}`);
+  for (const which of ["first", "second"]) {
+    scenario.crash(follower);
+    scenario.start(follower);
+    yield* scenario.expectWrite([follower], `${which} restart of ${follower.name}`);
+  }
   scenario.intercept(follower, failOperation);
   yield* scenario.until(() => follower.member.consensus.witnessStatus?.problem === "unreachable");
   yield* scenario.expectWrite([follower], "outage of an engaged witness");
