@@ -392,5 +392,7 @@ export const WITNESS_BUGS: readonly KnownBug[] = [
     "witness-used-after-removal",
     "A leader uses the witness after it has applied its own removal.",
     edit("proxy.ts", " || !raft.voters.includes(raft.id)", ""),
+    // Raft tracks no progress for a removed leader, so this condition would prevent its engagement too.
+    edit("proxy.ts", "(raft.hasDurableEntryOfTerm)", "(raft.hasDurableEntryOfTerm || !raft.voters.includes(raft.id))"),
   ),
 ];

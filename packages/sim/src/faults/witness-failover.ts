@@ -1,4 +1,5 @@
 /** Scenarios that inject a failure which a cluster with a witness must survive, and check that writes resume in time. */
+import { MessageType } from "@quorate/raft";
 import { probe } from "../clients/liveness-probe.ts";
 import type { SimNode } from "../cluster/node.ts";
 import { isReleased } from "../oracles/witness-rules.ts";
@@ -47,8 +48,13 @@ export const FAILOVER_SCENARIOS: readonly Fault[] = [
   scenarioFault("restartInOutage", restartInOutage),
 ];
 
+export const FOUR_VOTER_SCENARIOS: readonly Fault[] = [
+  scenarioFault("followerAhead", followerAhead),
+  scenarioFault("entryReplaced", entryReplaced),
+];
+
 /** Two of four voters fail. The leader engages the witness, and restarts without an entry that its follower has. */
-export const FOLLOWER_AHEAD: Fault = scenarioFault("followerAhead", function* (scenario) {
+function* followerAhead(scenario: Scenario): Script {
   const { cluster, rng, voters, leader, follower } = scenario;
   const lastIndexOf = ({ id }: SimNode): number => cluster.durability.logOf(id)!.lastIndex;
   scenario.crash(...voters.filter((node) => node !== leader && node !== follower));
@@ -72,7 +78,64 @@ export const FOLLOWER_AHEAD: Fault = scenarioFault("followerAhead", function* (s
   restoreResponses();
   scenario.start(leader);
   yield* scenario.expectWrite([follower], `restart of ${leader.name}`, limitMsOf(scenario));
-});
+}
+
+/**
+ * A second leader engages the witness, and replicates nothing. The first one returns, and replaces that leader's entry
+ * with an older one. The member then lacks an entry that the record shows, but its disk is no old copy.
+ */
+function* entryReplaced(scenario: Scenario): Script {
+  const { cluster, witness, voters, leader } = scenario;
+  const { term } = leader.raft;
+  const others = voters.filter((node) => node !== leader);
+  const heals = others.flatMap((from) => others.flatMap((to) => (to === from ? [] : scenario.dropEntries(from, to))));
+  heals.push(scenario.partition([leader], others));
+  scenario.intercept(leader, failOperation);
+  probe(cluster, leader, () => {});
+  yield* scenario.until(() => witness.record.leaderTerm > term);
+  const second = others.find(({ id }) => id === witness.record.leader)!;
+  const [survivor, other] = others.filter((node) => node !== second) as [SimNode, SimNode];
+  scenario.crash(second);
+  yield* scenario.wait(0.5);
+  for (const heal of heals) heal();
+  yield* scenario.write(survivor);
+  const stopTrimming = trimAppends(scenario, second, term);
+  scenario.start(second);
+  yield* scenario.until(() => {
+    const log = cluster.durability.logOf(second.id)!;
+    return log.termAt(log.lastIndex) === term;
+  });
+  scenario.crash(leader, other, second);
+  stopTrimming();
+  yield* scenario.wait(0.5);
+  if (witness.record.leader !== second.id) yield "abandon";
+  scenario.start(second);
+  yield* scenario.expectWrite([survivor], `restart of ${second.name}`);
+}
+
+/**
+ * From its next start, the member's log stops growing once it ends with an entry of `term`, as if the later entries had
+ * been in messages that were lost. Returns the undo.
+ */
+function trimAppends(scenario: Scenario, node: SimNode, term: number): () => void {
+  let isActive = true;
+  const started = (each: SimNode): void => {
+    if (each !== node) return;
+    const { raft } = node;
+    const step = raft.step.bind(raft);
+    raft.step = (message) => {
+      if (isActive && message.type === MessageType.App) {
+        if (raft.lastEntryId.term === term) return;
+        if (message.entries[0]?.term === term) message.entries = message.entries.filter((entry) => entry.term === term);
+      }
+      step(message);
+    };
+  };
+  scenario.atEnd(scenario.cluster.listen({ started }));
+  return scenario.undoOnce(() => {
+    isActive = false;
+  });
+}
 
 /** The leader fails while each write to the witness takes an election timeout. */
 function* slowFailover(scenario: Scenario): Script {

@@ -1,6 +1,7 @@
 /** Scenarios in which two voters with a witness are asked for a membership change at a bad time. */
 import { probe } from "../clients/liveness-probe.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
+import { votersOf } from "../oracles/member-history.ts";
 import type { Fault } from "./fault.ts";
 import { type Scenario, type Script, scenarioFault } from "./witness-scenario.ts";
 
@@ -13,12 +14,13 @@ const CHANGE_ATTEMPTS = 10;
 
 export const RESIZE_SCENARIOS: readonly Fault[] = [
   scenarioFault("leaderLeaves", leaderLeaves),
+  scenarioFault("leaderLeavesUnheard", leaderLeavesUnheard),
   scenarioFault("newVoterDecides", newVoterDecides),
 ];
 /** Only for runs that limit the size of uncommitted entries. */
 export const CHANGE_DROPPED: Fault = scenarioFault("changeDropped", changeDropped);
 
-/** The leader is removed before it can release the witness. The last member is then asked to remove itself too. */
+/** The leader is removed before it can release the witness. */
 function* leaderLeaves(scenario: Scenario): Script {
   const { cluster, leader, follower } = scenario;
   const { operator, sim } = cluster;
@@ -30,8 +32,40 @@ function* leaderLeaves(scenario: Scenario): Script {
   operator.requests.remove(leader, leader.id);
   yield sim.config.electionMs;
   if (!follower.member.state.membership.isRemoved(leader.id)) yield "abandon";
+  yield* continueAlone(scenario);
+}
+
+/** The leader applies its own removal, and is partitioned before the follower learns of the commit. */
+function* leaderLeavesUnheard(scenario: Scenario): Script {
+  const { cluster, witness, leader, follower, atEnd } = scenario;
+  const { operator, network, sim } = cluster;
+  // A removed leader steps down at its next quorum check. A check has just happened if no peer counts as active.
+  const isPeerActive = (): boolean =>
+    leader.state === "up" &&
+    leader.member.consensus.progress.some(({ id, recentActive }) => id === follower.id && recentActive);
+  const pollMs = Math.max(1, sim.config.network.delayMs);
+  for (let leftMs = sim.config.electionMs; leftMs > 0 && isPeerActive(); leftMs -= pollMs) yield pollMs;
+  if (cluster.leader() !== leader) yield "abandon";
+  const { record } = witness;
+  let isCut = false;
+  const applying = (): void => {
+    if (isCut || operator.history.latest.members.length > 1 || witness.record !== record) return;
+    isCut = true;
+    atEnd(network.stall(leader.id, follower.id));
+  };
+  atEnd(cluster.listen({ applying }));
+  operator.requests.remove(leader, leader.id);
+  yield sim.config.electionMs / 2;
+  if (!isCut) yield "abandon";
+  yield* continueAlone(scenario);
+}
+
+/** The follower must serve without the removed leader. It is then asked to remove itself too, which must fail. */
+function* continueAlone(scenario: Scenario): Script {
+  const { cluster, leader, follower } = scenario;
+  const { history, requests } = cluster.operator;
   yield* scenario.expectWrite([follower], `removal of ${leader.name}`);
-  if (operator.history.latest.members.length === 1) operator.requests.remove(follower, follower.id);
+  if (votersOf(history.latest).length === 1) requests.remove(follower, follower.id);
 }
 
 /** A third voter joins. Before it has an entry, the follower fails and the leader restarts, and so needs its vote. */

@@ -9,7 +9,7 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { Fault } from "../faults/fault.ts";
 import type { Nemesis } from "../faults/nemesis.ts";
-import { FAILOVER_CHECK, FAILOVER_SCENARIOS, FOLLOWER_AHEAD } from "../faults/witness-failover.ts";
+import { FAILOVER_CHECK, FAILOVER_SCENARIOS, FOUR_VOTER_SCENARIOS } from "../faults/witness-failover.ts";
 import { ENGAGED_LEADER_REMOVAL } from "../faults/witness-faults.ts";
 import { CHANGE_DROPPED, RESIZE_SCENARIOS } from "../faults/witness-membership-scenarios.ts";
 import { RECORD_SCENARIOS } from "../faults/witness-record-scenarios.ts";
@@ -75,9 +75,9 @@ export class WitnessChanges implements Actor {
     return { oracle: "liveness", rule: "a change of the witness ends", detail: this.#cluster.describe() };
   }
 
-  #scenarios(): Fault[] {
+  #scenarios(): readonly Fault[] {
     const { memberCount, raftLimits } = this.#cluster.sim.config;
-    if (memberCount > 2) return [FOLLOWER_AHEAD];
+    if (memberCount > 2) return FOUR_VOTER_SCENARIOS;
     const scenarios = [...FAILOVER_SCENARIOS, ...RECORD_SCENARIOS, ...WRONG_DISK_SCENARIOS, ...RESIZE_SCENARIOS];
     if (raftLimits.maxUncommittedSizeBytes !== undefined) scenarios.push(CHANGE_DROPPED);
     return scenarios;
