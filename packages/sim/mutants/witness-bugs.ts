@@ -171,8 +171,8 @@ export const WITNESS_BUGS: readonly KnownBug[] = [
   ),
   mutant(
     "witness-votes-before-reading",
-    "A member gives and gets votes before it has tried to read the record.",
-    edit("old-copy-check.ts", "if (!isUnchecked) return false;", "return false;"),
+    "A member gives its vote before it has tried to read the record.",
+    edit("old-copy-check.ts", "(message.logTerm - term || message.index - index) >= 0", "false"),
   ),
   mutant(
     "witness-never-refreshed",

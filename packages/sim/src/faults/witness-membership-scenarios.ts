@@ -60,7 +60,10 @@ function* leaderLeavesUnheard(scenario: Scenario): Script {
   yield* continueAlone(scenario);
 }
 
-/** The follower must serve without the removed leader. It is then asked to remove itself too, which must fail. */
+/**
+ * The follower must serve without the removed leader. If it is the last voter, it is then asked to remove itself,
+ * after which the liveness oracle still expects service.
+ */
 function* continueAlone(scenario: Scenario): Script {
   const { cluster, leader, follower } = scenario;
   const { history, requests } = cluster.operator;

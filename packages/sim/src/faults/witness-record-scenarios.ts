@@ -101,6 +101,7 @@ function* lateConfirmation(scenario: Scenario): Script {
     return isWrite;
   });
   scenario.crash(follower);
+  // The oracle in witness-rules.ts reports an acknowledgement that rests on the late confirmation.
   yield* scenario.acceptsWrite([leader], 2 * cluster.sim.config.electionMs);
 }
 
