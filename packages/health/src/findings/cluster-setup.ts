@@ -1,4 +1,4 @@
-/** Notes about a cluster's setup: learners, an even number of voters, unsafe flags and version skew. */
+/** Notes about a cluster's setup: learners, an even number of voters, unsafe or unequal flags, and version skew. */
 import { isObserverMember, nameOf, type ReportedMember } from "../report.ts";
 import type { Quorum } from "../votes.ts";
 import { type Finding, failures, finding, isReachable, namedReportsOf, ROLL } from "./finding.ts";
@@ -51,5 +51,17 @@ export function clusterSetupFindings(members: readonly ReportedMember[], { voter
       finding("note", "version-skew", `Members run different versions (${views}).`, { advice, clusterCommand: ROLL }),
     );
   }
-  return findings;
+  return [...findings, ...electionTimeoutFindings(members)];
+}
+
+/** A note, so that the rolling restart which changes the timeout can finish. Only voters can lead and expire leases. */
+function electionTimeoutFindings(members: readonly ReportedMember[]): Finding[] {
+  const reports = namedReportsOf(members.filter(({ isLearner }) => !isLearner)).filter(
+    ({ electionTimeoutMs }) => electionTimeoutMs !== undefined,
+  );
+  if (new Set(reports.map(({ electionTimeoutMs }) => electionTimeoutMs)).size <= 1) return [];
+  const views = reports.map(({ name, electionTimeoutMs }) => `${name} ${electionTimeoutMs} ms`).join(", ");
+  const title = `Members have different election timeouts (${views}), so leases and locks may expire early.`;
+  const advice = "Give all members the same --election-timeout.";
+  return [finding("note", "election-timeout-skew", title, { advice, clusterCommand: ROLL })];
 }

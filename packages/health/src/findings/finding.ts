@@ -63,6 +63,7 @@ export type FindingKind =
   | "unreachable"
   | "unsynced"
   | "version-skew"
+  | "election-timeout-skew"
   | "volume-nearly-full"
   | "witness-engaged"
   | "witness-rejects"

@@ -1,0 +1,18 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { ReportedMember } from "../report.ts";
+import { member } from "../testing/reports.ts";
+import { quorumOf } from "../votes.ts";
+import { clusterSetupFindings } from "./cluster-setup.ts";
+
+const timeoutNotesOf = (...members: ReportedMember[]): string[] =>
+  clusterSetupFindings(members, quorumOf(members)).flatMap(({ kind, title }) =>
+    kind === "election-timeout-skew" ? title : [],
+  );
+
+test("different election timeouts are noted, unless only a learner's differs or one is unknown", () => {
+  const [first, slow] = [member(1, { electionTimeoutMs: 1000 }), member(2, { electionTimeoutMs: 5000 })];
+  assert.match(timeoutNotesOf(first, slow)[0]!, /m1 1000 ms, m2 5000 ms.* may expire early/);
+  assert.deepEqual(timeoutNotesOf(first, member(2, { electionTimeoutMs: 1000 }), member(3)), []);
+  assert.deepEqual(timeoutNotesOf(first, { ...slow, isLearner: true }), []);
+});
