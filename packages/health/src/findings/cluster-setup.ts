@@ -54,9 +54,9 @@ export function clusterSetupFindings(members: readonly ReportedMember[], { voter
   return [...findings, ...electionTimeoutFindings(members)];
 }
 
-/** A note, so that the rolling restart which changes the timeout can finish. Only voters can lead and expire leases. */
+/** A note, so that the rolling restart which changes the timeout can finish. */
 function electionTimeoutFindings(members: readonly ReportedMember[]): Finding[] {
-  const reports = namedReportsOf(members.filter(({ isLearner }) => !isLearner)).filter(
+  const reports = namedReportsOf(members.filter((member) => !isObserverMember(member))).filter(
     ({ electionTimeoutMs }) => electionTimeoutMs !== undefined,
   );
   if (new Set(reports.map(({ electionTimeoutMs }) => electionTimeoutMs)).size <= 1) return [];

@@ -36,7 +36,7 @@ test("round trips are compared with the election timeout, and the advice has sui
   assert.deepEqual(titles(far(280)), [
     "A round trip between m2 and m3 takes 280 ms, too long for the election timeout of 1.0 s.",
   ]);
-  assert.match(far(280).findings[0]!.advice!, /--heartbeat-interval=300 --election-timeout=3000\./);
+  assert.match(far(280).findings[0]!.advice!, /--heartbeat-interval=300 --election-timeout=3000\. At most double/);
   assert.deepEqual(
     kinds(diagnoseMembers(linked(3, (from) => ({ roundTripMs: from === 1 ? 900 : 1 })))),
     [],

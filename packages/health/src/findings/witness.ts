@@ -113,7 +113,7 @@ function latencyFindings({ members, location }: WitnessStatus): Finding[] {
   if (names.length === 0) return [];
   const title = `The witness at ${location} responds slowly to ${names.join(", ")}, so a failover would be slow or would fail.`;
   const advice =
-    "Check the storage and the network. If the latency stays, move the witness or raise --election-timeout on all members.";
+    "Check the storage and the network. If the latency stays, move the witness or double --election-timeout on all members.";
   return [finding("degraded", "witness-unavailable", title, { advice })];
 }
 

@@ -84,7 +84,7 @@ class StorageCheck {
     if (writeMs <= WITNESS_LATENCY_MAX * electionMs) return;
     throw new Error(
       `a write to the storage takes ${writeMs} ms, which is too slow for an election timeout of ${electionMs} ms; ` +
-        "use closer storage, or raise --election-timeout on all members",
+        "use closer storage, or double --election-timeout on all members",
     );
   }
 
