@@ -47,7 +47,10 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
       await load.untilAnswered(200);
       // The last removal leaves two voters, of which one is away.
       for (const member of replaced) await cluster.remove(member);
-      await until("they have ended", () => replaced.every(({ hasExited: hasEnded }) => hasEnded));
+      // A member that misses the commit of its removal exits only when most other voters report it, and one of two is away.
+      // So wait until the remaining member has applied both removals, and stop the removed members.
+      await until("both removals are applied", () => joined.log.match(/"msg":"removed member"/g)?.length === 2);
+      await Promise.all(replaced.filter(({ hasExited }) => !hasExited).map((member) => member.end("SIGKILL")));
       await away.start([FLAG]);
       await until("the start is refused", () => away.hasExited);
       assert.match(away.exitReason, new RegExp(`are still running: \\w+ at ${joined.peerUrl}`));
