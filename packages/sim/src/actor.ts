@@ -12,6 +12,8 @@ export interface PendingCondition {
   /** A constant sentence that states the condition, such as "watchers catch up after the faults heal". */
   readonly rule: string;
   readonly detail: string;
+  /** While this condition is pending, the time limit of all conditions is extended, by at most this much. Default 0. */
+  readonly extensionMs?: number;
 }
 
 /**

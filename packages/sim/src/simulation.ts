@@ -110,11 +110,14 @@ class Simulation implements ActiveCluster {
   async #waitFor(limitMs: number, ask: (actor: Actor) => PendingCondition | null | undefined): Promise<void> {
     const { time, verdict } = this.sim;
     const untilMs = time.nowMs + limitMs;
+    let extendedMs = 0;
     for (;;) {
       // Poll every actor, because polling can have side effects, such as sending a probe.
-      const [pending] = this.actors.flatMap((actor) => ask(actor) ?? []);
+      const conditions = this.actors.flatMap((actor) => ask(actor) ?? []);
+      const [pending] = conditions;
       if (pending === undefined) return;
-      if (time.nowMs > untilMs) throw verdict.violate(pending.oracle, pending.rule, pending.detail);
+      if (conditions.some(({ extensionMs = 0 }) => extendedMs < extensionMs)) extendedMs += POLL_EVERY_MS;
+      if (time.nowMs > untilMs + extendedMs) throw verdict.violate(pending.oracle, pending.rule, pending.detail);
       await this.#advance(POLL_EVERY_MS);
     }
   }

@@ -14,6 +14,11 @@ import type { SimNode } from "../cluster/node.ts";
  * can cause a few repetitions, but never this many.
  */
 const SAME_REJECTIONS_MAX = 40;
+/**
+ * A compaction reads a fixed fraction of a database file per storage operation. With the tiny files of a simulation that
+ * is one record, so compacting a bulk write on slow storage takes minutes.
+ */
+const COMPACTS_WITHIN_MS = 600_000;
 
 export class Liveness implements Actor {
   readonly #cluster: Cluster;
@@ -69,14 +74,14 @@ export class Liveness implements Actor {
     const nodes = [...this.#cluster.live(), ...this.#cluster.liveObservers()];
     const isConverged = nodes.every((node) => {
       if (node.state !== "up") return false;
-      const { consensus, state } = node.member;
+      const { consensus } = node.member;
       const index = nodes[0]!.member.consensus.appliedIndex;
-      // Also wait for compactions, which change the state that is compared once the cluster is quiescent.
-      return (
-        consensus.appliedIndex === index && consensus.commitIndex === index && state.store.pendingCompactions === 0
-      );
+      return consensus.appliedIndex === index && consensus.commitIndex === index;
     });
-    return isConverged ? null : this.#pending("members catch up after the faults heal");
+    if (!isConverged) return this.#pending("members catch up after the faults heal");
+    // Compactions change the state that is compared once the cluster is quiescent.
+    if (nodes.every(({ member }) => member.state.store.pendingCompactions === 0)) return null;
+    return { ...this.#pending("compactions finish after the faults heal"), extensionMs: COMPACTS_WITHIN_MS };
   }
 
   #probe(node: SimNode): void {
