@@ -14,17 +14,17 @@ import { needsWitnessSupport, routeNameOf } from "./routes.ts";
 export const LACKED_FEATURES = "the peer asks for a declaration of witness support; retrying with it";
 
 export class FeatureNegotiation {
-  readonly #isRequiredLocally: () => boolean;
+  /** Returns true while this member rejects peers without witness support. Default: never. */
+  readonly isRequiredLocally: () => boolean;
   #isDeclared = false;
 
-  /** `isRequiredLocally` returns true while this member rejects peers without witness support. Default: never. */
   constructor(isRequiredLocally: () => boolean = () => false) {
-    this.#isRequiredLocally = isRequiredLocally;
+    this.isRequiredLocally = isRequiredLocally;
   }
 
   /** Returns true if a request that starts now carries the features header. */
   declaresSupport(): boolean {
-    this.#isDeclared ||= this.#isRequiredLocally();
+    this.#isDeclared ||= this.isRequiredLocally();
     return this.#isDeclared;
   }
 

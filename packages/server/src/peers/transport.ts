@@ -79,9 +79,7 @@ export interface PeerTransportOptions extends LocalIdentity {
   readonly streamRejected?: PeerEvents["streamRejected"];
   /** Verifies the identity of the process behind each peer request and stream; see {@link TransportDeps.gate}. */
   readonly gate?: TransportDeps["gate"];
-  /** Returns true while etcd and earlier releases must be rejected; see {@link WitnessGate}. Default: never. */
-  readonly requiresWitnessSupport?: () => boolean;
-  /** Decides whether requests declare witness support. It must follow `requiresWitnessSupport`, if that is given. */
+  /** Decides whether witness support is declared to peers, and required of them ({@link WitnessGate}). */
   readonly features?: FeatureNegotiation;
   /** Returns how far this member's data has advanced, which is sent to peers; see {@link TransportDeps.position}. */
   readonly position?: () => string;
@@ -139,7 +137,7 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     this.#owner = owner;
     this.#streamRejected = options.streamRejected;
     this.#followerAhead = options.followerAhead;
-    const witnessGate = new WitnessGate(options.requiresWitnessSupport ?? (() => false), clock, log);
+    const witnessGate = new WitnessGate(options.features?.isRequiredLocally ?? (() => false), clock, log);
     this.#deps = {
       timers,
       clock,

@@ -173,8 +173,7 @@ export async function openServer(
   const followed = new RequestTracker(clock, log.for("rafthttp"), hooks.peers ?? null);
   // The client sends its first requests before the member exists.
   let openedMember: Member | null = null;
-  const requiresWitnessSupport = (): boolean => openedMember?.requiresWitnessSupport === true;
-  const features = new FeatureNegotiation(requiresWitnessSupport);
+  const features = new FeatureNegotiation(() => openedMember?.requiresWitnessSupport === true);
   const client = new PeerClient({
     tls: tls.peer,
     electionTimeoutMs: electionMsOf(wanted),
@@ -305,7 +304,6 @@ export async function openServer(
             snapshotDirectory,
             checkpointPath,
             gate: identityMonitor.gate,
-            requiresWitnessSupport,
             features,
             position: () => positionText(view),
             followerAhead: (id) => diverged.add(id),

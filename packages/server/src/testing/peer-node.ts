@@ -117,7 +117,6 @@ export class PeerNode {
           this.#wake();
         },
       },
-      requiresWitnessSupport: () => options.requiresWitnessSupport === true,
       features: new FeatureNegotiation(() => options.requiresWitnessSupport === true),
       requests: { ...NO_REQUESTS, ...options.requests },
       ...accelerated(options.speed ?? 1),
