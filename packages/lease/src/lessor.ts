@@ -156,9 +156,14 @@ export class Lessor {
     this.#leases.clear();
     scan((key, value) => {
       const record = decodeLeaseRecord(key, value);
-      const ttlSeconds = Math.max(record.ttlSeconds, this.#minTtlSeconds);
+      const ttlSeconds = this.effectiveTtlSeconds(record.ttlSeconds);
       this.#leases.set(record.id, new Lease(record.id, ttlSeconds, record.remainingTtlSeconds));
     });
+  }
+
+  /** Returns a requested TTL, raised to this member's minimum TTL. */
+  effectiveTtlSeconds(ttlSeconds: number): number {
+    return Math.max(ttlSeconds, this.#minTtlSeconds);
   }
 
   /**
@@ -169,7 +174,7 @@ export class Lessor {
     if (id === 0n) throw new LeaseNotFoundError("grant", id);
     if (ttlSeconds > TTL_SECONDS_MAX) throw new LeaseTtlTooLargeError(id, ttlSeconds, TTL_SECONDS_MAX);
     if (this.#leases.has(id)) throw new LeaseExistsError(id);
-    const lease = new Lease(id, Math.max(ttlSeconds, this.#minTtlSeconds), 0);
+    const lease = new Lease(id, this.effectiveTtlSeconds(ttlSeconds), 0);
     this.#leases.set(id, lease);
     this.#persist(lease);
     if (this.#isPrimary) {

@@ -38,6 +38,17 @@ function timeToLive(cluster: SimulatedCluster, machine: ClusterMachine, id: numb
   return cluster.call(machine, TIME_TO_LIVE, LeaseTimeToLiveRequest, request, LeaseTimeToLiveResponse);
 }
 
+test("a lease lasts as long as its grant said, although the leader has a smaller minimum TTL", async () => {
+  const cluster = await SimulatedCluster.serving([{}, {}, { electionTicks: 100 }]);
+  const slow = cluster.machines[2]!;
+  assert.ok(cluster.leader !== slow);
+  assert.equal(cluster.call(slow, GRANT, LeaseGrantRequest, { ID: 7n, TTL: 1 }, LeaseGrantResponse).TTL, 15);
+  cluster.advance(14_000);
+  assert.equal(timeToLive(cluster, slow, 7).grantedTTL, 15);
+  cluster.advance(2000);
+  assert.equal(timeToLive(cluster, slow, 7).TTL, -1);
+});
+
 // covers: LE-04 (etcd#13932)
 test("a follower's keep-alives are forwarded to the leader and answered in order", async () => {
   const cluster = await SimulatedCluster.serving(3);

@@ -53,7 +53,9 @@ export function leaseMethods(member: LeaseServiceMember, leaderLink: LeaderLink)
     unary("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, (call, request) => {
       if (!member.spaceQuota.admitsWrite(call, LEASE_OVERHEAD_BYTES)) return;
       const ID = request.ID === 0n ? member.ids.nextLeaseId() : request.ID;
-      proposeFor(member, call, RaftOp.LeaseGrant, LeaseGrantRequest, { ID, TTL: request.TTL }, (outcome) => {
+      // The entry holds the TTL that the client will be told, because a leader may have a smaller minimum TTL.
+      const TTL = member.state.lessor.effectiveTtlSeconds(request.TTL);
+      proposeFor(member, call, RaftOp.LeaseGrant, LeaseGrantRequest, { ID, TTL }, (outcome) => {
         respond(call, LeaseGrantResponse, {
           header: headerOf(member),
           ID: outcome.leaseId,
