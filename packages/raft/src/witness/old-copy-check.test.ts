@@ -33,6 +33,12 @@ test("an engagement proves an old copy even if the copy's stored term has risen 
   assert.ok(started({ storedTerm: 8 }).read({ term: 6, leaderTerm: 6, lastIndex: null }));
 });
 
+test("the entries that a recorded vote required prove an old copy, even if its stored term has risen since", () => {
+  const vote = { term: 6, vote: 1n, leader: 2n };
+  assert.ok(started({ storedTerm: 8 }).read({ ...vote, lastIndex: 21 }));
+  assert.ok(!started({ storedTerm: 8 }).read({ ...vote, lastIndex: 20 }));
+});
+
 test("neither lagging behind another leader nor this process's own writes count as an old copy", () => {
   for (const fields of [{}, { lastIndex: null }, { term: 6, vote: 2n, leader: 2n, leaderTerm: 6, lastIndex: 30 }]) {
     const { read } = started();

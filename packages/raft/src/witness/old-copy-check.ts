@@ -45,6 +45,7 @@ export class OldCopyCheck {
     this.#start = null;
     // A member's term is durable before the member asks for a vote in that term.
     const ownTerm = Math.max(record.vote === id ? record.term : 0, record.leader === id ? record.leaderTerm : 0);
+    // `ownTerm` is 0 for a member that the record does not name, which may merely lag behind.
     if (ownTerm > start.term || this.#showsLostEntry(record, start.lastEntry)) this.#lostTerm = ownTerm;
   }
 
@@ -74,10 +75,10 @@ export class OldCopyCheck {
 
   /**
    * A leader has a durable entry of its term before it engages the witness. If the two are a quorum, no later leader
-   * replaces that entry, or the entries up to a recorded index.
+   * replaces that entry, or the entries up to a recorded index. The member with the recorded vote had them too.
    */
-  #showsLostEntry({ leader, leaderTerm, lastIndex }: WitnessRecord, lastEntry: EntryId): boolean {
-    if (!this.#commitsAlone || leader !== this.#raft.id) return false;
+  #showsLostEntry({ leaderTerm, lastIndex }: WitnessRecord, lastEntry: EntryId): boolean {
+    if (!this.#commitsAlone) return false;
     return lastEntry.term < leaderTerm || (lastEntry.term === leaderTerm && lastEntry.index < (lastIndex ?? 0));
   }
 }

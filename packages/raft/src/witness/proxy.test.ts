@@ -18,11 +18,11 @@ function campaigning() {
   const raft = {
     id: 1n,
     term: 5,
+    lastEntryId: { term: 5, index: 0 },
     lead: 0n,
     role: Role.PreCandidate,
     voters: [1n, 2n, 9n],
     blockOwnRemoval: () => {},
-
     step,
   };
   const proxy = new WitnessProxy(

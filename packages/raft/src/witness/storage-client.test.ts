@@ -16,3 +16,13 @@ test("a member does not write over a record that the Raft log shows to be rolled
   client.tick();
   assert.deepEqual([client.problem, client.isReady], ["rolled back", false]);
 });
+
+test("after a failure, the next operation waits for a tick", () => {
+  const storage: WitnessStorage = { read: (done) => done(new Error("refused")), compareAndSwap: () => {} };
+  const options = { clusterId: 1n, witnessId: 2n, storage, electionTicks: 10, log: silentLog };
+  const client = new StorageClient({ ...options, replicatedSequence: () => 0 }, () => {});
+  client.read();
+  assert.equal(client.isReady, false);
+  client.tick();
+  assert.equal(client.isReady, true);
+});
