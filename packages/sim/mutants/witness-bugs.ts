@@ -275,6 +275,16 @@ export const WITNESS_BUGS: readonly KnownBug[] = [
     edit("quorum-monitor.ts", " && stalledTicks <= this.#electionTicks", ""),
   ),
   livenessMutant(
+    "witness-lag-ignored",
+    "A leader releases the witness while the other member is far behind, so writes wait until that member has caught up.",
+    edit("quorum-monitor.ts", " && match >= index", ""),
+  ),
+  livenessMutant(
+    "witness-campaigns-count",
+    "A member that receives nothing counts as responsive because it campaigns, so the leader steps down.",
+    edit("quorum-monitor.ts", " && SIGNS_OF_LIFE.includes(type)", ""),
+  ),
+  livenessMutant(
     "witness-own-leader-rejected",
     "An engaged witness rejects the leader that engaged it.",
     edit("record.ts", "if (id === record.leader) return true;", ""),
@@ -372,7 +382,7 @@ export const WITNESS_BUGS: readonly KnownBug[] = [
   livenessMutant(
     "witness-replaced-entry-suspected",
     "One of four voters counts as an old copy because a later leader has replaced its entries.",
-    edit("old-copy-check.ts", "!this.#commitsAlone || ", ""),
+    edit("old-copy-check.ts", "!this.#commitsAlone", "false"),
   ),
   livenessMutant(
     "witness-slow-read-suspected",

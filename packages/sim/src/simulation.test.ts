@@ -30,7 +30,7 @@ const OBSERVED_SECONDS = 10;
 const RUNS_PER_INCIDENT = 2;
 const PKI_SEEDS = [160, 168, 173, 266];
 const PKI_SECONDS = 30;
-const WITNESS_SEEDS = [30, 43, 44, 56, 62, 110];
+const WITNESS_SEEDS = [7, 9, 11, 17, 30, 43, 62];
 const WITNESS_SECONDS = 8;
 
 const textOf = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");

@@ -1,5 +1,5 @@
 /** Scenarios that inject a failure which a cluster with a witness must survive, and check that writes resume in time. */
-import { MessageType } from "@quorate/raft";
+import { MessageType, NO_NODE } from "@quorate/raft";
 import { probe } from "../clients/liveness-probe.ts";
 import type { SimNode } from "../cluster/node.ts";
 import { isReleased } from "../oracles/witness-rules.ts";
@@ -9,6 +9,9 @@ import { failOperation, type Scenario, type Script, scenarioFault } from "./witn
 const RESUMES_WITHIN_TIMEOUTS = 3;
 /** With four voters, the two that remain can split their votes any number of times. */
 const SPLIT_VOTES_TIMEOUTS = 40;
+/** A follower that stores this many entries per election timeout needs longer for the backlog than a write may take. */
+const CATCH_UP_RATE = 3;
+const BACKLOG_ENTRIES = 24;
 const FAILURES = ["crash", "pause", "isolation", "partition", "witness outage"] as const;
 
 /** One failure hits the witness, half of the voters, or the link between the halves. */
@@ -46,6 +49,8 @@ export const FAILOVER_SCENARIOS: readonly Fault[] = [
   scenarioFault("failoverAfterRelease", failoverAfterRelease),
   scenarioFault("readOvertaken", readOvertaken),
   scenarioFault("restartInOutage", restartInOutage),
+  scenarioFault("slowCatchUp", slowCatchUp),
+  scenarioFault("followerCampaigns", followerCampaigns),
 ];
 
 export const FOUR_VOTER_SCENARIOS: readonly Fault[] = [
@@ -215,6 +220,55 @@ function* restartInOutage(scenario: Scenario): Script {
     scenario.start(node);
   }
   yield* scenario.expectWrite(voters, "restart without the witness");
+}
+
+/** The follower falls far behind, and catches up slowly. Writes must not wait for it. */
+function* slowCatchUp(scenario: Scenario): Script {
+  const { cluster, voters, leader, follower, atEnd } = scenario;
+  const { time, config } = cluster.sim;
+  const { raft } = follower;
+  const heal = scenario.dropEntries(leader, follower);
+  for (let left = BACKLOG_ENTRIES; left > 0; left--) yield* scenario.write(leader);
+  const [startMs, startIndex, endIndex] = [time.nowMs, raft.lastIndex, leader.raft.lastIndex];
+  const step = raft.step.bind(raft);
+  raft.step = (message) => {
+    if (message.type === MessageType.App && raft.lastIndex < endIndex) {
+      const indexMax = startIndex + (CATCH_UP_RATE * (time.nowMs - startMs)) / config.electionMs;
+      if (raft.lastIndex + 1 > indexMax) return;
+      message.entries = message.entries.filter(({ index }) => index <= indexMax);
+    }
+    step(message);
+  };
+  atEnd(() => {
+    raft.step = step;
+  });
+  heal();
+  yield* scenario.wait(2.5);
+  yield* scenario.expectWrite(voters, `slow return of ${follower.name}`, limitMsOf(scenario));
+}
+
+/** The follower receives nothing, and campaigns as often as a member with a much shorter election timeout would. */
+function* followerCampaigns(scenario: Scenario): Script {
+  const { cluster, leader, follower, atEnd } = scenario;
+  const { time, config, verdict } = cluster.sim;
+  const { term } = leader.raft;
+  const stillLeads = (): boolean => cluster.leader() === leader && leader.raft.term === term;
+  // Without pre-vote, any campaign deposes the leader. With slow storage, the leader may step down before it engages.
+  if (!config.settings.preVote) yield "abandon";
+  scenario.intercept(follower, failOperation);
+  scenario.intercept(leader, ({ execute }) => {
+    time.after(0, execute());
+    return true;
+  });
+  yield* scenario.wait(2);
+  if (!stillLeads() || leader.raft.leadTransferee !== NO_NODE) yield "abandon";
+  atEnd(cluster.network.blackHole(leader.id, follower.id, "dropsAll"));
+  for (let timeouts = 0; timeouts < RESUMES_WITHIN_TIMEOUTS; timeouts += 0.2) {
+    yield* scenario.wait(0.2);
+    follower.process.deliver(() => follower.member.consensus.campaign());
+  }
+  if (stillLeads()) return;
+  throw verdict.violate("liveness", "a leader with a fast witness outlasts its follower", cluster.describe());
 }
 
 /**
