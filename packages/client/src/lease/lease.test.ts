@@ -223,14 +223,17 @@ test("a response delayed by a process pause does not revive a lease", async () =
   assert.equal(lease.signal.aborted, true);
 });
 
-test("a lease has the granted TTL, not the requested one", async () => {
+test("a lease has the granted TTL, which a renewal can shorten but not lengthen", async () => {
   const client = new Fixture();
   client.answer = (_path, { ID }) => ({ ID, TTL: 3 });
   const lease = await client.lease("1s");
   assert.equal(lease.ttlMs, 3_000);
   client.platform.pass(1_000);
   client.streams[0]!.answer(lease.id, 6);
-  assert.equal(lease.ttlMs, 6_000);
+  assert.deepEqual([lease.ttlMs, lease.remainingMs], [3_000, 3_000]);
+  client.platform.pass(1_000);
+  client.streams[0]!.answer(lease.id, 2);
+  assert.equal(lease.ttlMs, 2_000);
 });
 
 test("a grant whose response was lost is found by the retry", async () => {

@@ -153,7 +153,8 @@ export class Lease implements RenewableLease {
       this.#lose("it has expired or was revoked");
       return;
     }
-    this.#ttlMs = this.#trusted(ttlSeconds);
+    // A longer TTL than the grant's is the minimum TTL of this leader alone, which the next leader may not honor.
+    this.#ttlMs = Math.min(this.#ttlMs, this.#trusted(ttlSeconds));
     this.#expiresMs = requestedMs + this.#ttlMs;
     this.#renewMs = requestedMs + this.#ttlMs / 3;
     this.#plan();
@@ -258,8 +259,8 @@ async function grantOnce(core: ClientCore, requestedMs: number, ttlMs: number, o
   try {
     granted = (await core.cluster.call(REPEATABLE_GRANT, { ID: id, TTL: ttlSeconds }, limitsOf(options))).TTL;
   } catch (error) {
-    // "Lease already exists" means that an earlier attempt, whose response was lost, created the lease. The first
-    // renewal then reports the granted TTL.
+    // "Lease already exists" means that an earlier attempt, whose response was lost, created the lease. It has at
+    // least the requested TTL.
     if (!(error instanceof StoreError && error.code === "FAILED_PRECONDITION")) throw atCaller(error, [options.signal]);
   }
   return new Lease(core, id, granted, requestedMs, options);
