@@ -62,6 +62,6 @@ function electionTimeoutFindings(members: readonly ReportedMember[]): Finding[] 
   if (new Set(reports.map(({ electionTimeoutMs }) => electionTimeoutMs)).size <= 1) return [];
   const views = reports.map(({ name, electionTimeoutMs }) => `${name} ${electionTimeoutMs} ms`).join(", ");
   const title = `Members have different election timeouts (${views}), so leases and locks may expire early.`;
-  const advice = "Give all members the same --election-timeout.";
+  const advice = "Give all members the same --election-timeout. At most double or halve it in each rolling restart.";
   return [finding("note", "election-timeout-skew", title, { advice, clusterCommand: ROLL })];
 }

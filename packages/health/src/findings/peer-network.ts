@@ -58,7 +58,7 @@ export function roundTripFindings(members: readonly ReportedMember[]): Finding[]
     "Leaders may change for no reason. Unless the network or a CPU is overloaded, restart all members with " +
     `--heartbeat-interval=${advisedMs / 10} --election-timeout=${advisedMs}.` +
     (advisedMs > 2 * electionMs
-      ? " At most double the timeout in each rolling restart, or leases may expire early."
+      ? " At most double both values in each rolling restart, or leases may expire early."
       : "");
   const severity = ROUND_TRIPS_LEAST * ms > electionMs ? "degraded" : "note";
   return [finding(severity, "round-trip", title, { advice, clusterCommand: ROLL })];
