@@ -9,8 +9,9 @@ import {
   RangeRequest,
   RangeResponse,
 } from "@quorate/api/messages";
-import { MessageType, newWitnessRecord, RawNode, term, type WitnessRecord } from "@quorate/raft";
+import { index, MessageType, newWitnessRecord, RawNode, term, type WitnessRecord } from "@quorate/raft";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "./testing/simulated-cluster.ts";
+import { WitnessManager } from "./witness-manager.ts";
 
 const RANGE = "/etcdserverpb.KV/Range";
 const REMOVE = "/etcdserverpb.Cluster/MemberRemove";
@@ -439,6 +440,21 @@ test("an old copy stays barred until it has an entry of the new leader, even if 
   cluster.isLost = () => false;
   cluster.advance(5000);
   assert.equal(statusOf(b).problem, "unreachable");
+});
+
+test("a recorded index exposes an old copy after four voters have shrunk to two", async () => {
+  const { cluster, witness, a, remove } = await withWitness(4);
+  for (const { id } of cluster.followers.slice(1)) remove(id);
+  cluster.partition(a);
+  cluster.advance(3000);
+  const leaderTerm = a.member.consensus.term;
+  const record = { ...witness.record!, leader: a.id, leaderTerm, lastIndex: index(999) };
+  const storage = { read: (done: (record: WitnessRecord) => void) => cluster.platform.nextTurn(() => done(record)) };
+  // As at a start, the member sets up its witness while it knows no leader.
+  const { state, consensus, options } = a.member;
+  new WitnessManager({ state, consensus, openWitness: () => storage } as never, options).membershipChanged();
+  cluster.advance(1000);
+  assert.equal(statusOf(a).problem, "old data");
 });
 
 test("another cluster's record does not make an intact member an old copy", async () => {

@@ -63,7 +63,6 @@ export class WitnessManager {
       clusterId,
       witnessId: witness.id,
       storage: openWitness(witness),
-      commitsAlone: witness.voterCount === 2 && state.membership.voters().length <= 2,
       electionTicks: this.#options.electionTicks,
       log: this.#options.log,
       replicatedSequence: () => state.membership.witness?.sequence ?? 0,

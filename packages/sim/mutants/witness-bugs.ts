@@ -382,7 +382,7 @@ export const WITNESS_BUGS: readonly KnownBug[] = [
   livenessMutant(
     "witness-replaced-entry-suspected",
     "One of four voters counts as an old copy because a later leader has replaced its entries.",
-    edit("old-copy-check.ts", "!this.#commitsAlone", "false"),
+    edit("old-copy-check.ts", "voters.length <= 3", "true"),
   ),
   livenessMutant(
     "witness-slow-read-suspected",

@@ -8,9 +8,9 @@ import { newWitnessRecord, withLeader } from "./record.ts";
 const RELEASED = withLeader(newWitnessRecord({ clusterId: 7n, witnessId: 9n }), 1n, term(5), index(20));
 
 /** Starts member 1 with a log that ends at index 20 of term 5. `read` gives it a variant of its own release at that index. */
-function started({ storedTerm = 5, commitsAlone = true } = {}) {
-  const raft = { id: 1n, lead: 0n, term: term(storedTerm), lastEntryId: { term: term(5), index: index(20) } };
-  const check = new OldCopyCheck(raft, commitsAlone);
+function started({ storedTerm = 5, voters = [1n, 2n, 9n] } = {}) {
+  const raft = { id: 1n, voters, lead: 0n, term: term(storedTerm), lastEntryId: { term: term(5), index: index(20) } };
+  const check = new OldCopyCheck(raft);
   const read = (fields: object): boolean => {
     check.update({ ...RELEASED, ...fields });
     return check.isOldCopy;
@@ -25,7 +25,7 @@ function started({ storedTerm = 5, commitsAlone = true } = {}) {
 
 test("a recorded vote, term or index that the member lacks proves an old copy", () => {
   assert.ok(started().read({ term: 6 }));
-  assert.ok(started({ commitsAlone: false }).read({ term: 7, vote: 2n, leaderTerm: 6 }));
+  assert.ok(started({ voters: [1n, 2n, 3n, 4n, 9n] }).read({ term: 7, vote: 2n, leaderTerm: 6 }));
   assert.ok(started().read({ lastIndex: 21 }));
 });
 
@@ -47,8 +47,16 @@ test("neither lagging behind another leader nor this process's own writes count 
 });
 
 test("a recorded index proves nothing if a later leader may have replaced the entries", () => {
-  assert.ok(!started({ commitsAlone: false }).read({ lastIndex: 21 }));
+  assert.ok(!started({ voters: [1n, 2n, 3n, 4n, 9n] }).read({ lastIndex: 21 }));
   assert.ok(!started().read({ leaderTerm: 4, lastIndex: 21 }));
+});
+
+test("a recorded index proves an old copy once the WAL's replay has left two members", () => {
+  const voters = [1n, 2n, 9n, 3n];
+  const { read } = started({ voters });
+  assert.ok(!read({ lastIndex: 21 }));
+  voters.pop();
+  assert.ok(read({}));
 });
 
 test("a member stays an old copy until it has an entry of a current leader that it has not deposed", () => {

@@ -12,22 +12,21 @@ import { type EntryId, NO_NODE, type Term } from "../types.ts";
 import { isVoteRequest } from "./lost-disk-guard.ts";
 import type { WitnessRecord } from "./record.ts";
 
-type Node = Pick<RawNode, "id" | "lastEntryId" | "lead" | "term">;
+type Node = Pick<RawNode, "id" | "lastEntryId" | "lead" | "term" | "voters">;
 
 export class OldCopyCheck {
   readonly #raft: Node;
-  readonly #commitsAlone: boolean;
   /** The member's state before this process can have written the record. Null once a record has been checked. */
   #start: { readonly term: Term; readonly lastEntry: EntryId } | null;
   /** The last term that the record shows this member to have reached, if the member is an old copy; otherwise 0. */
   #lostTerm = 0;
+  /** Like `#lostTerm`, if the member lacks a recorded entry. That is proof only if the member and the witness are a quorum. */
+  #missingEntryTerm = 0;
   /** The last term in which this member had an entry of the current leader, and so all that earlier leaders committed. */
   #caughtUpTerm = 0;
 
-  /** `commitsAlone` is true if the member and the witness are a quorum. */
-  constructor(raft: Node, commitsAlone: boolean) {
+  constructor(raft: Node) {
     this.#raft = raft;
-    this.#commitsAlone = commitsAlone;
     this.#start = { term: raft.term, lastEntry: raft.lastEntryId };
   }
 
@@ -38,15 +37,11 @@ export class OldCopyCheck {
 
   /** Call on each tick and after each response of the storage. `record` is null unless a valid record is known. */
   update(record: WitnessRecord | null): void {
-    const { id, lead, term, lastEntryId } = this.#raft;
+    const { lead, term, lastEntryId, voters } = this.#raft;
     if (lead !== NO_NODE && lastEntryId.term === term) this.#caughtUpTerm = term;
-    const start = this.#start;
-    if (record === null || start === null) return;
-    this.#start = null;
-    // A member's term is durable before the member asks for a vote in that term.
-    const ownTerm = Math.max(record.vote === id ? record.term : 0, record.leader === id ? record.leaderTerm : 0);
-    // `ownTerm` is 0 for a member that the record does not name, which may merely lag behind.
-    if (ownTerm > start.term || this.#showsLostEntry(record, start.lastEntry)) this.#lostTerm = ownTerm;
+    if (record !== null) this.#checkFirstRecord(record);
+    // The voters include the witness. They are counted each time, because replaying the WAL may still remove some.
+    if (voters.length <= 3) this.#lostTerm ||= this.#missingEntryTerm;
   }
 
   /**
@@ -73,12 +68,23 @@ export class OldCopyCheck {
     return (message.logTerm - term || message.index - index) >= 0;
   }
 
-  /**
-   * A leader has a durable entry of its term before it engages the witness. If the two are a quorum, no later leader
-   * replaces that entry, or the entries up to a recorded index. The member with the recorded vote had them too.
-   */
-  #showsLostEntry({ leaderTerm, lastIndex }: WitnessRecord, lastEntry: EntryId): boolean {
-    if (!this.#commitsAlone) return false;
-    return lastEntry.term < leaderTerm || (lastEntry.term === leaderTerm && lastEntry.index < (lastIndex ?? 0));
+  #checkFirstRecord(record: WitnessRecord): void {
+    const { id } = this.#raft;
+    const start = this.#start;
+    if (start === null) return;
+    this.#start = null;
+    // This is 0 for a member that the record does not name, which may merely lag behind.
+    const ownTerm = Math.max(record.vote === id ? record.term : 0, record.leader === id ? record.leaderTerm : 0);
+    // A member's term is durable before the member asks for a vote in that term.
+    if (ownTerm > start.term) this.#lostTerm = ownTerm;
+    if (lacksRecordedEntry(record, start.lastEntry)) this.#missingEntryTerm = ownTerm;
   }
+}
+
+/**
+ * A leader has a durable entry of its term before it engages the witness. If the two are a quorum, no later leader
+ * replaces that entry, or the entries up to a recorded index. The member with the recorded vote had them too.
+ */
+function lacksRecordedEntry({ leaderTerm, lastIndex }: WitnessRecord, lastEntry: EntryId): boolean {
+  return lastEntry.term < leaderTerm || (lastEntry.term === leaderTerm && lastEntry.index < (lastIndex ?? 0));
 }

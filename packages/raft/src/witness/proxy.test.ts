@@ -31,7 +31,6 @@ function campaigning() {
       ...IDENTITY,
       storage: { read: (done) => reads.push(() => done(newWitnessRecord(IDENTITY))), compareAndSwap: () => {} },
       electionTicks: 10,
-      commitsAlone: true,
       log: silentLog,
       replicatedSequence: () => 0,
       hasRemoved: () => false,

@@ -35,8 +35,6 @@ import {
 import { StorageClient, type StorageClientOptions, type WitnessProblem } from "./storage-client.ts";
 
 export interface WitnessOptions extends StorageClientOptions {
-  /** True if this member and the witness are a quorum. */
-  readonly commitsAlone: boolean;
   /** Returns true if this member has applied the removal of the member `id`. */
   readonly hasRemoved: (id: NodeId) => boolean;
   /** Returns true if the member `id` has taken part in the cluster before. */
@@ -94,7 +92,7 @@ export class WitnessProxy {
     this.#options = options;
     this.#monitor = new QuorumMonitor(raft, options.witnessId, options.electionTicks);
     this.#deferral = new VoteDeferral(options.electionTicks);
-    this.#copyCheck = new OldCopyCheck(raft, options.commitsAlone);
+    this.#copyCheck = new OldCopyCheck(raft);
     this.#client = new StorageClient(options, () => {
       this.#advance();
       wake();
