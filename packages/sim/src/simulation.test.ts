@@ -30,7 +30,7 @@ const OBSERVED_SECONDS = 10;
 const RUNS_PER_INCIDENT = 2;
 const PKI_SEEDS = [160, 168, 173, 266];
 const PKI_SECONDS = 30;
-const WITNESS_SEEDS = [7, 9, 11, 17, 30, 43, 62];
+const WITNESS_SEEDS = [7, 17, 43, 54, 62, 121, 154];
 const WITNESS_SECONDS = 8;
 
 const textOf = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
@@ -114,7 +114,8 @@ test(`no guarantee is violated in ${WITNESS_SEEDS.length} runs with a witness`, 
   }
   const wanted = `witnessVotes witnessEngagements witnessReleases witnessWritesUnconfirmed witnessWritesLate witnessesRemoved
     witnessRecordsDeleted failoverCompleted witnessRolledBack recordRestoredCompleted emptyDiskCompleted copyRejectedCompleted
-    copyCatchesUpCompleted copyMeetsDeposedCompleted leaderLeavesCompleted readOvertakenCompleted`;
+    copyCatchesUpCompleted copyMeetsDeposedCompleted leaderLeavesCompleted readOvertakenCompleted
+    slowCatchUpCompleted followerCampaignsCompleted`;
   assert.deepEqual(
     wanted.split(/\s+/).filter((name) => !happened.has(name)),
     [],

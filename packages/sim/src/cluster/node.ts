@@ -102,6 +102,8 @@ export class SimNode {
   process: SimProcess;
   /** True if the oracles do not see this node's messages, because it runs under a member's ID without that member's disk. */
   isImpostor = false;
+  /** True once a witness scenario has replaced this node's disk with an old copy. */
+  wasReverted = false;
   /** The server version that the next start runs. */
   serverVersion: string = VERSIONS.etcd;
   /**

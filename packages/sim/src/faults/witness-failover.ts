@@ -267,7 +267,7 @@ function* followerCampaigns(scenario: Scenario): Script {
     yield* scenario.wait(0.2);
     follower.process.deliver(() => follower.member.consensus.campaign());
   }
-  if (stillLeads()) return;
+  if (stillLeads()) return yield* scenario.expectWrite([leader], `campaigns of ${follower.name}`, limitMsOf(scenario));
   throw verdict.violate("liveness", "a leader with a fast witness outlasts its follower", cluster.describe());
 }
 

@@ -165,6 +165,7 @@ function* copyCatchesUp(scenario: Scenario): Script {
   if (!hasVote() || witness.record.leaderTerm > term) yield "abandon";
   sim.trace.line(follower.name, () => "GETS THE OLD COPY OF ITS DISK");
   restoreImage(follower.disk, image);
+  follower.wasReverted = true;
   durability.forget(follower.id);
   invariants.forgetVotesOf(follower.id);
   scenario.start(follower);

@@ -47,6 +47,12 @@ export class WitnessRules implements Actor {
     };
   }
 
+  /** A false suspicion ends as soon as another member leads, so it would seldom show as an outage. */
+  sent(node: SimNode): void {
+    if (node.wasReverted || node.state !== "up" || node.member.consensus.witnessStatus?.problem !== "old data") return;
+    throw this.#cluster.sim.verdict.violate("liveness", "an intact disk is not taken for an old copy", node.name);
+  }
+
   /** Checks that a removal is on the disk of a remaining voter, because the removed member's disk may go away. */
   applying(node: SimNode, entry: Entry, isFirst: boolean): void {
     const { operator, durability, sim } = this.#cluster;
