@@ -447,7 +447,7 @@ test("a recorded index exposes an old copy after four voters have shrunk to two"
   for (const { id } of cluster.followers.slice(1)) remove(id);
   cluster.partition(a);
   cluster.advance(3000);
-  const leaderTerm = a.member.consensus.term;
+  const leaderTerm = term(a.member.consensus.term);
   const record = { ...witness.record!, leader: a.id, leaderTerm, lastIndex: index(999) };
   const storage = { read: (done: (record: WitnessRecord) => void) => cluster.platform.nextTurn(() => done(record)) };
   // As at a start, the member sets up its witness while it knows no leader.
