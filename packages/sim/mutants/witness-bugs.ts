@@ -147,7 +147,12 @@ export const WITNESS_BUGS: readonly KnownBug[] = [
   mutant(
     "witness-vote-not-deferred",
     "A member on an old copy of its disk takes the witness's vote, although the other member has rejected it.",
-    edit("proxy.ts", "this.#deferral.isActive && fields.reject !== true", "false"),
+    edit("lost-disk-guard.ts", "return this.#wasRejected", "return false"),
+  ),
+  livenessMutant(
+    "witness-deferred-vote-stored",
+    "The witness records the vote that it withholds from an old copy, so the member's real disk looks like an old copy.",
+    edit("proxy.ts", "else if (this.#deferral.isActive)", "else if (false)"),
   ),
   mutant(
     "witness-old-copy-term-ignored",
@@ -377,7 +382,7 @@ export const WITNESS_BUGS: readonly KnownBug[] = [
   mutant(
     "witness-elected-before-reading",
     "A member counts another member's vote before it has tried to read the record.",
-    edit("old-copy-check.ts", "if (isResponse) return !message.reject;", "if (isResponse) return false;"),
+    edit("old-copy-check.ts", "if (isResponse) return true;", "if (isResponse) return false;"),
   ),
   livenessMutant(
     "witness-replaced-entry-suspected",

@@ -362,7 +362,8 @@ export class Consensus {
    * Handles a message from a peer. Messages that Raft rejects, such as a response from an unknown member, are dropped.
    */
   step(message: Message): void {
-    if (this.#isStopped || this.#witness?.mustDrop(message) || this.#divergence.rejects(message)) return;
+    if (this.#witness?.mustDrop(message)) return this.#witness.dropped(message);
+    if (this.#isStopped || this.#divergence.rejects(message)) return;
     this.#outbox.commitNotifier.received(message);
     this.#witness?.received(message);
     if (message.type === MessageType.Heartbeat) checkLogRollback(this.#raft, this.#storage, message);

@@ -71,7 +71,7 @@ test("a member that has caught up before its first read is no old copy", () => {
   assert.deepEqual([follow(2n, 7, 7), follow(0n, 8, 7), read({ term: 6 })], [false, false, false]);
 });
 
-test("an old copy drops election messages and deposed leaders, and a starting member all but rejected votes", () => {
+test("an old copy drops election messages and deposed leaders, and a starting member all but the requests that it rejects", () => {
   const { App, PreVote, PreVoteResp, Vote, VoteResp } = MessageType;
   const droppedBy = (type: MessageType, fields: object) =>
     ["old", "unchecked", "intact"].filter((state) => {
@@ -89,7 +89,7 @@ test("an old copy drops election messages and deposed leaders, and a starting me
   }
   for (const type of [PreVoteResp, VoteResp]) {
     assert.deepEqual(droppedBy(type, { reject: false }), ["old", "unchecked"]);
-    assert.deepEqual(droppedBy(type, { reject: true }), ["old"]);
+    assert.deepEqual(droppedBy(type, { reject: true }), ["old", "unchecked"]);
   }
 });
 

@@ -3,8 +3,9 @@
  * names, so such a member would be elected without the writes that it had committed alone.
  *
  * The first record that the process reads proves an old copy if it shows a term or an entry of this member that the
- * member lacks. A missing entry is proof at every start. A missing term may be proof only once, because a campaign can
- * raise the stored term. An engaged record holds no index, so a copy from the term of the engagement is not detected.
+ * member lacks. A missing entry is proof at every start, but only if the copy lists at most two voting members. A missing
+ * term may be proof only once, because an election can raise the stored term. An engaged record holds no index, so a copy
+ * from the term of the engagement is not detected.
  */
 import { type Message, MessageType } from "../message.ts";
 import type { RawNode } from "../raw-node.ts";
@@ -61,7 +62,8 @@ export class OldCopyCheck {
     // With its real disk, the member would not follow the leader of an earlier term either.
     if (this.isOldCopy) return isResponse || isVoteRequest(message) || message.term < this.#lostTerm;
     if (!isUnchecked) return false;
-    if (isResponse) return !message.reject;
+    // Even a rejection could raise the stored term, and so hide an old copy at its next start.
+    if (isResponse) return true;
     if (!isVoteRequest(message)) return this.isTermSuspect(isUnchecked);
     // Raft rejects a candidate with a shorter log, and that candidate has to learn of the rejection.
     const { term, index } = this.#raft.lastEntryId;

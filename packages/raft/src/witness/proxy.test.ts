@@ -29,7 +29,10 @@ function campaigning() {
     raft as never,
     {
       ...IDENTITY,
-      storage: { read: (done) => reads.push(() => done(newWitnessRecord(IDENTITY))), compareAndSwap: () => {} },
+      storage: {
+        read: (done) => reads.push(() => done(newWitnessRecord(IDENTITY))),
+        compareAndSwap: () => assert.fail("the record is written"),
+      },
       electionTicks: 10,
       log: silentLog,
       replicatedSequence: () => 0,
@@ -49,6 +52,16 @@ test("the witness withholds its vote from a starting member that another member 
     reads[0]!();
     assert.equal(responses.length, reject ? 0 : 1);
   }
+});
+
+test("a rejection before the first read does not reach Raft, but keeps the witness from recording a vote", () => {
+  const { proxy, reads, responses } = campaigning();
+  const rejection = Object.assign(new Message(MessageType.VoteResp, 1n, 2n), { term: 8, reject: true });
+  proxy.send(Object.assign(new Message(MessageType.Vote, 9n, 1n), { term: 5, logTerm: 5 }));
+  assert.ok(proxy.mustDrop(rejection));
+  proxy.dropped(rejection);
+  reads[0]!();
+  assert.deepEqual(responses, []);
 });
 
 test("a candidate requires a log only of a voter that has started before", () => {

@@ -134,6 +134,11 @@ export class WitnessProxy {
     return this.#copyCheck.mustDrop(message, this.#client.problem === "unchecked");
   }
 
+  /** Call with each message for which {@link mustDrop} is true. */
+  dropped(message: Message): void {
+    this.#deferral.received(message);
+  }
+
   /** Call with each message from a peer that is not dropped. */
   received(message: Message): void {
     this.#monitor.received(message);
@@ -278,6 +283,8 @@ export class WitnessProxy {
       const candidateTerm = type === MessageType.Vote ? term : term - 1;
       respond({ term: Math.max(record.term, candidateTerm, 1) as Term, reject: true });
     } else if (type === MessageType.PreVote) respond({ term });
+    // If this member is an old copy, a recorded vote would make its real disk look like one.
+    else if (this.#deferral.isActive) this.#request = null;
     else this.#client.write(voted, () => respond({ term }));
   }
 
