@@ -63,6 +63,11 @@ test("a witness beside an odd number of voters is a note, until any member has a
   assert.deepEqual(kinds(diagnoseMembers([ahead, voter(2), voter(3)])), []);
 });
 
+test("removing the witness is not advised without a quorum", () => {
+  const found = kinds(diagnoseMembers([voter(1, { problem: "missing" }, LEADERLESS)]));
+  assert.ok(found.includes("witness-unavailable") && !found.includes("witness-surplus"));
+});
+
 test("a new witness is advised only for a lost record, and only while all voters are up", () => {
   assert.deepEqual(titles(diagnoseMembers([voter(1, CUT), voter(2, CUT)])), [
     "m1, m2 cannot reach the witness at /mnt/a b: EIO.",

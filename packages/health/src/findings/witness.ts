@@ -129,14 +129,15 @@ function engagementFindings({ members }: WitnessStatus, { voters, needed }: Quor
 }
 
 function oddVoterFindings(quorum: Quorum): Finding[] {
-  const { voters } = quorum;
-  if (voters % 2 === 0) return [];
+  const { voters, reachable, needed } = quorum;
+  // Removing the witness needs a quorum.
+  if (voters % 2 === 0 || reachable < needed) return [];
   const { total, majority } = votesOf(quorum);
   const title =
     voters === 1
       ? "The only voting member depends on the witness, which adds no fault tolerance: both votes are needed."
       : `The witness adds no fault tolerance to ${voters} voting members: ${majority} of ${total} votes are needed.`;
-  const retirement = voters === 1 ? "" : "A cluster that has grown retires its witness automatically. ";
+  const retirement = voters === 1 ? "" : "A witness that was added for fewer voting members retires automatically. ";
   const advice = `${retirement}Unless you are about to add or remove a member, remove the witness.`;
   return [finding("note", "witness-surplus", title, { advice, clusterCommand: "witness --remove" })];
 }
