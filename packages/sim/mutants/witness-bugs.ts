@@ -1,5 +1,5 @@
 /** Mutants that each remove one rule of the witness protocol (decision 0017), or of its administration. */
-import type { Edit, KnownBug, Mutant } from "./mutant.ts";
+import { type Edit, HARD_SECONDS, type KnownBug, type Mutant } from "./mutant.ts";
 
 function mutant(id: string, fault: string, ...edits: Edit[]): Mutant {
   return { id, fault, losesData: true, needsWitness: true, edits };
@@ -7,6 +7,11 @@ function mutant(id: string, fault: string, ...edits: Edit[]): Mutant {
 
 function livenessMutant(id: string, fault: string, ...edits: Edit[]): Mutant {
   return { ...mutant(id, fault, ...edits), losesData: false };
+}
+
+/** Allows a longer search, for a bug that shows only in one scenario and with uncommon settings. */
+function hard(bug: Mutant): Mutant {
+  return { ...bug, allowedSeconds: HARD_SECONDS };
 }
 
 function edit(file: string, find: string, put: string): Edit {
@@ -149,15 +154,19 @@ export const WITNESS_BUGS: readonly KnownBug[] = [
     "A member on an old copy of its disk takes the witness's vote, although the other member has rejected it.",
     edit("lost-disk-guard.ts", "return this.#wasRejected", "return false"),
   ),
-  livenessMutant(
-    "witness-deferred-vote-stored",
-    "The witness records the vote that it withholds from an old copy, so the member's real disk looks like an old copy.",
-    edit("proxy.ts", "else if (this.#deferral.isActive)", "else if (false)"),
+  hard(
+    livenessMutant(
+      "witness-deferred-vote-stored",
+      "The witness records the vote that it withholds from an old copy, so the member's real disk looks like an old copy.",
+      edit("proxy.ts", "else if (this.#deferral.isActive)", "else if (false)"),
+    ),
   ),
-  mutant(
-    "witness-old-copy-term-ignored",
-    "Only its stored term exposes a copy of a disk from before an election, so the copy passes at its second start.",
-    edit("old-copy-check.ts", "lastEntry.term < leaderTerm", "false"),
+  hard(
+    mutant(
+      "witness-old-copy-term-ignored",
+      "Only its stored term exposes a copy of a disk from before an election, so the copy passes at its second start.",
+      edit("old-copy-check.ts", "lastEntry.term < leaderTerm", "false"),
+    ),
   ),
   mutant(
     "witness-old-copy-index-ignored",
