@@ -16,9 +16,9 @@ import type { SimNode } from "../cluster/node.ts";
 const SAME_REJECTIONS_MAX = 40;
 /**
  * A compaction reads a fixed fraction of a database file per storage operation. With the tiny files of a simulation that
- * is one record, so compacting a bulk write on slow storage takes minutes.
+ * is one record, so compacting a bulk write on slow storage takes minutes. Only waiting for these reads extends the limit.
  */
-const COMPACTS_WITHIN_MS = 600_000;
+const COMPACTION_READS_MS = 600_000;
 
 export class Liveness implements Actor {
   readonly #cluster: Cluster;
@@ -81,7 +81,11 @@ export class Liveness implements Actor {
     if (!isConverged) return this.#pending("members catch up after the faults heal");
     // Compactions change the state that is compared once the cluster is quiescent.
     if (nodes.every(({ member }) => member.state.store.pendingCompactions === 0)) return null;
-    return { ...this.#pending("compactions finish after the faults heal"), extensionMs: COMPACTS_WITHIN_MS };
+    const isReading = nodes.some(({ member }) => member.state.store.isCompactionWaiting);
+    return {
+      ...this.#pending("compactions finish after the faults heal"),
+      extensionMs: isReading ? COMPACTION_READS_MS : 0,
+    };
   }
 
   #probe(node: SimNode): void {
