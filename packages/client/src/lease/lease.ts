@@ -91,7 +91,10 @@ export class Lease implements RenewableLease {
     return this.#controller.signal;
   }
 
-  /** The TTL that the store granted, in milliseconds. It may exceed the requested TTL. */
+  /**
+   * The TTL that the store granted, in milliseconds. It may exceed the requested TTL, unless the grant's response was
+   * lost. A renewal never increases it.
+   */
   get ttlMs(): number {
     return this.#ttlMs;
   }

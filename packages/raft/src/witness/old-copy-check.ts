@@ -3,7 +3,7 @@
  * names, so such a member would be elected without the writes that it had committed alone.
  *
  * The first record that the process reads proves an old copy if it shows a term or an entry of this member that the
- * member lacks. A missing entry is proof at every start, but only while the member knows of at most two voters. A missing
+ * member lacks. A missing entry is proof at every start, but only with at most two voters besides the witness. A missing
  * term may be proof only once, because an election can raise the stored term. An engaged record holds no index, so a copy
  * from the term of the engagement is not detected.
  */

@@ -47,7 +47,7 @@ export class WitnessRules implements Actor {
     };
   }
 
-  /** A false suspicion ends as soon as another member leads, so it would seldom show as an outage. */
+  /** Checks that no intact disk counts as an old copy. That mistake seldom causes an outage, because a new leader ends it. */
   sent(node: SimNode): void {
     if (node.wasReverted || node.state !== "up" || node.member.consensus.witnessStatus?.problem !== "old data") return;
     throw this.#cluster.sim.verdict.violate("liveness", "an intact disk is not taken for an old copy", node.name);
