@@ -8,7 +8,7 @@ import { ctl } from "../../packages/cli/src/ctl/ctl.ts";
 import type { CommandIo } from "../../packages/cli/src/ctl/session.ts";
 import { terminal } from "../../packages/cli/src/ctl/terminal.ts";
 import { exec } from "../../packages/cli/src/exec/command.ts";
-import { ADMIN_COMMANDS } from "../../packages/cli/src/subcommands.ts";
+import { ADMIN_COMMANDS, SUBCOMMANDS } from "../../packages/cli/src/subcommands.ts";
 import { utl } from "../../packages/cli/src/utl/command.ts";
 import { runQuorate } from "../harness/processes.ts";
 
@@ -35,15 +35,16 @@ const PROGRAMS: Readonly<Record<string, Program>> = {
   ),
 };
 
-/** The other pages that list flags. */
-const PAGES: readonly (readonly string[])[] =
-  "up status start stop add remove invite client certificates revoke replace resize rescue restore merge rejoin roll"
-    .split(" ")
-    .map((command) => ["cluster", command, "--help"])
-    .concat([
-      ["gateway", "start", "--help"],
-      ["console", "--help"],
-    ]);
+/** The other commands, as words: those of `quorate help` and of `quorate cluster help`. flags.ts has the flags of `serve`. */
+async function otherCommands(): Promise<string[]> {
+  const { stdout } = await runQuorate(["cluster", "help"]);
+  const ofCluster = [...stdout.matchAll(/^ {2}quorate (cluster [a-z-]+)/gm)].map(([, words]) => words!);
+  const isListedElsewhere = (first: string): boolean => first in PROGRAMS || first === "cluster" || first === "serve";
+  return [
+    ...ofCluster,
+    ...SUBCOMMANDS.map(([words]) => words).filter((words) => !isListedElsewhere(words.split(" ")[0]!)),
+  ];
+}
 
 /** Invocations of `quorate utl` that exit immediately and have no side effects. */
 const UTL_RUNS: readonly (readonly string[])[] = [
@@ -55,9 +56,10 @@ const UTL_RUNS: readonly (readonly string[])[] = [
 
 export async function commands(): Promise<string[]> {
   const runs = RUNS.map(async (args) => `exit code ${(await runQuorate(args)).code}: quorate ${args.join(" ")}`);
-  const pages = PAGES.map(async (args) =>
-    flagsOn((await runQuorate(args)).stdout, `quorate ${args.slice(0, -1).join(" ")}`),
-  );
+  const pages = (await otherCommands()).map(async (words) => [
+    `quorate ${words}`,
+    ...flagsOn((await runQuorate([...words.split(" "), "--help"])).stdout, `quorate ${words}`),
+  ]);
   const utlRuns = UTL_RUNS.map(
     async (args) => `exit code ${(await outputOf(PROGRAMS.utl!, args)).code}: quorate utl ${args.join(" ")}`,
   );

@@ -1,11 +1,14 @@
-/** The last release and this one share a destination for backups. */
+/** A release without owner markers and this one share a destination for backups. */
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { allocateMembers, RunningCommand, ServerProcess, until } from "../harness/processes.ts";
-import { LAST_RELEASE, release, withoutReleases } from "./release-builder.ts";
+import { release, withoutReleases } from "./release-builder.ts";
+
+/** A release whose backups have no owner marker. */
+const EARLIER = "f942494b";
 
 const madeBy = (member: ServerProcess): string[] => member.logged("made a backup").map(({ name }) => String(name));
 
@@ -16,10 +19,10 @@ function backupsIn(folder: string, hasMarker: boolean): string[] {
   return names.filter((name) => /^quorate-.*\.db$/.test(name) && isMarked(name) === hasMarker);
 }
 
-test("members of both releases back up to one directory, and the last release lists and restores this one's backups", {
-  skip: withoutReleases(LAST_RELEASE),
+test("members of both releases back up to one directory, and the earlier release lists and restores this one's backups", {
+  skip: withoutReleases(EARLIER),
 }, async (t) => {
-  const main = release(LAST_RELEASE);
+  const main = release(EARLIER);
   const root = mkdtempSync(join(tmpdir(), "quorate-backups-"));
   const members: ServerProcess[] = [];
   t.after(async () => {
@@ -46,9 +49,9 @@ test("members of both releases back up to one directory, and the last release li
     return member;
   };
   const flags = [`--backup-to=${place}`, "--backup-every=1s", "--backup-keep=1s"];
-  // The last release keeps all, so that it deletes none of the backups that the test expects.
+  // The earlier release keeps all, so that it deletes none of the backups that the test expects.
   const [earlier] = await Promise.all([start(0, { main, flags: [...flags, "--backup-keep=1h"] }), start(1, { main })]);
-  await until("the last release has made a backup", () => madeBy(earlier)[0]);
+  await until("the earlier release has made a backup", () => madeBy(earlier)[0]);
   const current = await start(2, { flags });
   const count = (): number => madeBy(earlier).length + madeBy(current).length;
   const before = count();
@@ -60,7 +63,7 @@ test("members of both releases back up to one directory, and the last release li
   await until("this release has expired another backup", () => removals() > removed);
   await current.kill("SIGTERM");
   assert.notDeepEqual(unmarked, []);
-  assert.deepEqual(backupsIn(place, false), unmarked, "the last release's backups are kept");
+  assert.deepEqual(backupsIn(place, false), unmarked, "the earlier release's backups are kept");
 
   const name = backupsIn(place, true).at(-1)!;
   assert.ok((await older("backup", "list", place)).includes(name));

@@ -18,7 +18,9 @@ import { extract, FIRST_RELEASE, LAST_RELEASE, withoutReleases } from "./release
 const ROOT = join(import.meta.dirname, "../..");
 /** The earlier build of 0.1.0 whose `LeaseState` has no "closed". */
 const FIRST_CLIENT = "3edacfa7";
-const RELEASES = [LAST_RELEASE, FIRST_RELEASE, FIRST_CLIENT];
+/** The earlier build of 1.0.0. */
+const FIRST_OF_1_0 = "f942494b";
+const RELEASES = [LAST_RELEASE, FIRST_OF_1_0, FIRST_RELEASE, FIRST_CLIENT];
 
 /** Type tests: a file of the client's own, and a program that a test has as a constant. */
 const TXN_TYPES = "packages/client/src/txn/txn.test.ts";
