@@ -2,10 +2,11 @@
  * Measures failover time: how long no write is acknowledged after the leader is lost. Three members, default timings,
  * 200 puts per second on each remaining member.
  *
- * Killed (SIGKILL): from the signal to the first response to a put sent after it. Stopped (SIGTERM): the leader may
- * transfer leadership first, so the result is the longest gap between responses, from the signal until half a second
- * after the exit. Each round uses a new cluster, whose leader is stopped five times and then killed three times; the
- * old leader is restarted after each failover.
+ * Killed (SIGKILL), which closes the leader's port, or silent (SIGSTOP), like a machine without power: from the signal
+ * to the first response to a put sent after it. Stopped (SIGTERM): the leader may transfer leadership first, so the
+ * result is the longest gap between responses, from the signal until half a second after the exit. Each round uses a
+ * new cluster, whose leader is stopped five times, killed three times and silent three times; the old leader is
+ * restarted after each failover.
  */
 
 import { sleep } from "./load/closed-loop.ts";
@@ -15,34 +16,37 @@ import { median } from "./load/rows.ts";
 import { MeasuredCluster } from "./load/servers.ts";
 import { ROUNDS, setting } from "./load/settings.ts";
 
-const FAILOVERS = { SIGTERM: setting("BENCH_FAILOVERS", 5), SIGKILL: setting("BENCH_FAILOVERS", 3) };
+const FAULTS = {
+  SIGKILL: { what: "leader killed, until the next write", count: setting("BENCH_FAILOVERS", 3), aim: 4 },
+  SIGSTOP: { what: "leader silent, until the next write", count: setting("BENCH_FAILOVERS", 3), aim: 1 },
+  SIGTERM: { what: "leader stopped, longest time without a write", count: setting("BENCH_FAILOVERS", 5), aim: 1 },
+};
 const PUTS_PER_SECOND = 200;
 /** After this time all connections are open and every member knows the leader. */
 const SETTLE_MS = 1500;
 const AFTERMATH_MS = 500;
 
-type Signal = "SIGKILL" | "SIGTERM";
+type Signal = keyof typeof FAULTS;
 
 const row = rowsOf(
   await interleaved(ROUNDS, (kind) =>
     MeasuredCluster.with(kind, async (cluster) => ({
       SIGTERM: await measure(cluster, "SIGTERM"),
       SIGKILL: await measure(cluster, "SIGKILL"),
+      SIGSTOP: await measure(cluster, "SIGSTOP"),
     })),
   ),
 );
-for (const signal of ["SIGKILL", "SIGTERM"] as const) {
-  const what =
-    signal === "SIGKILL" ? "leader killed, until the next write" : "leader stopped, longest time without a write";
-  const aim = signal === "SIGKILL" ? 4 : 1;
+for (const signal of Object.keys(FAULTS) as Signal[]) {
+  const { what, count, aim } = FAULTS[signal];
   await row(`three members: ${what}`, 1, aim, (all) => median(all[signal]), " ms");
-  await row(`three members: ${what}, worst of ${FAILOVERS[signal]}`, 1, aim, (all) => Math.max(...all[signal]), " ms");
+  await row(`three members: ${what}, worst of ${count}`, 1, aim, (all) => Math.max(...all[signal]), " ms");
 }
 
 /** Returns the duration of each failover, in milliseconds. */
 async function measure(cluster: MeasuredCluster, signal: Signal): Promise<number[]> {
   const times: number[] = [];
-  for (let i = 0; i < FAILOVERS[signal]; i++) times.push(await failover(cluster, signal));
+  for (let i = 0; i < FAULTS[signal].count; i++) times.push(await failover(cluster, signal));
   return times;
 }
 
@@ -58,10 +62,11 @@ async function failover(cluster: MeasuredCluster, signal: Signal): Promise<numbe
     if (load.acknowledged.length === 0) throw new Error(`${cluster.kind} acknowledges nothing`);
     load.forget();
     const signalledMs = performance.now();
-    const ended = leader.end(signal);
+    if (signal === "SIGSTOP") leader.pause();
+    const ended = signal === "SIGSTOP" ? null : leader.end(signal);
     const tookMs =
-      signal === "SIGKILL" ? await load.untilWritten(signalledMs) : await longestGap(load, signalledMs, ended);
-    await ended;
+      signal === "SIGTERM" ? await longestGap(load, signalledMs, ended!) : await load.untilWritten(signalledMs);
+    await (ended ?? leader.end("SIGKILL"));
     cluster.begin(leader);
     await leader.untilReady();
     return tookMs;

@@ -11,7 +11,10 @@ export const HEADLINES: readonly (readonly [string, string])[] = [
   ["range one key, linearizable, 10 connections x 100", "Linearizable reads, 1,000 in flight"],
   ["pod updates, 12 kB, 10 connections x 10", "Kubernetes pod updates"],
   ["updates of 1,000,000 node leases, 100 in flight: p99", "p99 of node lease updates"],
-  ["three members: leader killed, until the next write", "Failover after the leader is killed"],
+  [
+    "three members: leader killed, until the next write",
+    "Failover when the leader's process dies and its port is closed",
+  ],
   ["RSS after loading 1M keys", "Memory with a million keys"],
   ["RSS idle, empty", "Memory of an empty member"],
 ];
