@@ -19,7 +19,8 @@ import { gzipSync } from "node:zlib";
 import { clientFiles } from "@quorate/client/build";
 import { consoleFiles } from "@quorate/console/build";
 import { Bundler } from "./bundler.js";
-import { isCompiled, remember, sourcesNow } from "./compiled-from.js";
+import { describeCommit } from "./commit.js";
+import { isCompiled, remember, SOURCES, sourcesNow } from "./compiled-from.js";
 import { declarations } from "./declarations.js";
 import { inlineConstants } from "./inline-constants.js";
 import { notices } from "./notices.js";
@@ -173,7 +174,7 @@ async function compiled() {
   );
   const age = await buildLazy("age", "packages/server/src/offline-tools/age-library.ts");
   const { hash, archive } = await buildWorkerArchive(s3, age);
-  const define = { WORKERS_HASH: JSON.stringify(hash) };
+  const define = { WORKERS_HASH: JSON.stringify(hash), BUILT_COMMIT: JSON.stringify(describeCommit(SOURCES)) };
   const ctl = await buildApart("ctl", "packages/cli/src/ctl/ctl.ts", [s3.plugin, age.plugin], define);
   const server = await buildApart("server", "packages/server/src/index.ts", [s3.plugin, age.plugin], define);
   const nameOf = ({ path }) => JSON.stringify(basename(path));

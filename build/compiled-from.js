@@ -1,24 +1,27 @@
 /**
  * Tracks whether dist/ is up to date with the sources, so that `npm start`, `npm run quorate -- ...` and `npm pack`
- * compile only after a change. The file dist/compiled-from is a fingerprint of the size and modification time of every
- * source and output file.
+ * compile only after a change. The file dist/compiled-from has the commit, and a fingerprint of the size and modification
+ * time of every source and output file.
  */
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { commit } from "./commit.js";
 
 const ROOT = fileURLToPath(new URL("../", import.meta.url));
 const NOTE = "compiled-from";
+const SOURCE_FILES = ["package.json", "package-lock.json"];
+const SOURCE_DIRECTORIES = ["build", "packages"];
+/** What the build reads, relative to the repository's root. */
+export const SOURCES = [...SOURCE_FILES, ...SOURCE_DIRECTORIES];
 
 /**
  * Returns the current state of the sources. Call it before reading them, so that a change during the build triggers the
  * next build.
  */
 export function sourcesNow() {
-  return ["package.json", "package-lock.json"]
-    .map((name) => state(join(ROOT, name)))
-    .concat(filesIn("build"), filesIn("packages"));
+  return SOURCE_FILES.map((name) => state(join(ROOT, name))).concat(SOURCE_DIRECTORIES.flatMap(filesIn));
 }
 
 /**
@@ -27,7 +30,7 @@ export function sourcesNow() {
  */
 export function remember(sources, { isWhole }) {
   try {
-    writeFileSync(join(ROOT, "dist", NOTE), `${isWhole ? "all" : "what runs"} ${digest(sources)}`);
+    writeFileSync(join(ROOT, "dist", NOTE), `${isWhole ? "all" : "what runs"} ${commit()} ${digest(sources)}`);
   } catch (error) {
     if (error.syscall === undefined) throw error;
   }
@@ -39,8 +42,10 @@ export function remember(sources, { isWhole }) {
  */
 export function isCompiled({ isWhole }) {
   try {
-    const [, kind, compiled] = /^(.*) (\w+)$/.exec(readFileSync(join(ROOT, "dist", NOTE), "utf8")) ?? [];
-    return (kind === "all" || !isWhole) && compiled === digest(sourcesNow());
+    const [, kind, built, compiled] = /^(.*) (\w+) (\w+)$/.exec(readFileSync(join(ROOT, "dist", NOTE), "utf8")) ?? [];
+    // git does not tell another user the commit, and that user may be unable to write to dist/.
+    const isSameCommit = (commit() ?? built) === built;
+    return (kind === "all" || !isWhole) && isSameCommit && compiled === digest(sourcesNow());
   } catch (error) {
     if (error.syscall === undefined) throw error;
     return false;

@@ -11,6 +11,7 @@ after(() => rmSync(root, { recursive: true }));
 test("the build reruns when the sources or the output have changed, and for packaging after a partial build", async () => {
   const script = join(root, "build/compiled-from.js");
   cpSync(join(import.meta.dirname, "compiled-from.js"), script);
+  cpSync(join(import.meta.dirname, "commit.js"), join(root, "build/commit.js"));
   for (const name of ["dist", "packages"]) mkdirSync(join(root, name));
   for (const name of ["package.json", "package-lock.json", "dist/quorate.js"])
     writeFileSync(join(root, name), '{ "type": "module" }');

@@ -1,9 +1,11 @@
 /** There is one version: that of package.json. Commands, the server and the changelog say the same. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { runQuorate, ServerProcess } from "./harness/processes.ts";
+import { MAIN, runQuorate, ServerProcess } from "./harness/processes.ts";
+import { without } from "./harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 const { version } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
@@ -32,4 +34,15 @@ test("the commands and a running member name this version", async () => {
   } finally {
     await server.dispose();
   }
+});
+
+test("the built commands name the commit", {
+  skip:
+    without("git") ||
+    (!existsSync(join(ROOT, ".git")) && "this is no checkout") ||
+    (MAIN.endsWith(".ts") && "the sources are run, not the build"),
+}, async () => {
+  const commit = execFileSync("git", ["rev-parse", "HEAD"], { cwd: ROOT, encoding: "utf8" }).slice(0, 12);
+  assert.match((await runQuorate(["version"])).stdout, new RegExp(`^commit ${commit}(-dirty)?$`, "m"));
+  assert.match((await runQuorate(["serve", "--version"])).stdout, new RegExp(`^Git SHA: ${commit}(-dirty)?$`, "m"));
 });

@@ -171,10 +171,10 @@ switch (command) {
     break;
   case "version":
   case "--version": {
-    const { VERSIONS } = await import("@quorate/membership/versions");
+    const { COMMIT, VERSIONS } = await import("@quorate/membership/versions");
     const machine = `${process.platform}-${process.arch}`;
     process.stdout.write(
-      `quorate ${VERSIONS.own}\nAPI of etcd ${VERSIONS.etcd}; Node ${process.version}, ${machine}\n`,
+      `quorate ${VERSIONS.own}\nAPI of etcd ${VERSIONS.etcd}; Node ${process.version}, ${machine}\ncommit ${COMMIT ?? "unknown"}\n`,
     );
     break;
   }

@@ -47,5 +47,5 @@ export {
   type ServiceUrl,
   urlListProblem,
 } from "./urls.ts";
-export { VERSIONS } from "./versions.ts";
+export { COMMIT, VERSIONS } from "./versions.ts";
 export { decodeWitness, mentionsWitness, type Witness } from "./witness.ts";

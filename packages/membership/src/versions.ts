@@ -14,3 +14,12 @@ export const VERSIONS = {
   /** The lowest cluster version that this server can join. */
   minCluster: "3.0.0",
 } as const;
+
+/** Defined by build/build.js. */
+declare const BUILT_COMMIT: string | null;
+
+/**
+ * The abbreviated hash of the commit that this program was built from, followed by "-dirty" if the sources had
+ * uncommitted changes. It is null if the sources are run directly, or if the build could not find the commit.
+ */
+export const COMMIT: string | null = typeof BUILT_COMMIT === "string" ? BUILT_COMMIT : null;

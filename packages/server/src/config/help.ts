@@ -1,6 +1,6 @@
 /** The texts of `quorate serve --help` and `--version`. */
 import { arch, platform } from "node:os";
-import { VERSIONS } from "@quorate/membership";
+import { COMMIT, VERSIONS } from "@quorate/membership";
 import { gateList } from "./feature-gates.ts";
 import { FLAGS, type Flag } from "./flags.ts";
 
@@ -72,7 +72,8 @@ export function flagList(): string {
 /** Returns the output of `--version`: etcd's lines, which scripts parse, and Quorate's version. */
 export function versionText(): string {
   return (
-    `etcd Version: ${VERSIONS.etcd}\nGit SHA: Not provided\nGo Version: none (Node ${process.version})\n` +
+    `etcd Version: ${VERSIONS.etcd}\nGit SHA: ${COMMIT ?? "Not provided"}\n` +
+    `Go Version: none (Node ${process.version})\n` +
     `Go OS/Arch: ${platform()}/${arch() === "x64" ? "amd64" : arch()}\nQuorate Version: ${VERSIONS.own}\n`
   );
 }
