@@ -30,7 +30,12 @@ export type ProgramName =
   | "curl"
   | "dig"
   | "etcd"
+  | "etcd-3.4"
+  | "etcd-3.5.16"
+  | "etcd-3.5.36"
+  | "etcd-3.6.17"
   | "etcdctl"
+  | "etcdctl-3.4"
   | "etcdutl"
   | "fish"
   | "flock"
@@ -66,6 +71,7 @@ const SEARCHES: Readonly<Partial<Record<ProgramName, Search>>> = {
   dig: { ask: ["-v"] },
   etcd: { variable: "ETCD" },
   etcdctl: { variable: "ETCDCTL", ask: ["version"] },
+  "etcdctl-3.4": { ask: ["version"] },
   etcdutl: { variable: "ETCDUTL", ask: ["version"] },
   go: { ask: ["version"] },
   haproxy: { ask: ["-v"] },
