@@ -58,7 +58,12 @@ describe("the audit log's output", { timeout: 240_000 }, () => {
       linesIn(text.replace(`${cut}\n`, "")).map(({ method }) => method),
       ["AuditLog/Start", "KV/Put"],
     );
-    const ways = [`nocreate\npostrotate\nkill -USR1 ${server.pid}\nendscript`, "create 0600", "copytruncate"];
+    const ways = [
+      `nocreate\npostrotate\nkill -USR1 ${server.pid}\nendscript`,
+      "create 0600",
+      "nocreate",
+      "copytruncate",
+    ];
     for (const [i, directives] of ways.entries()) {
       rotate(directives);
       if (i === 0) await until("the file is created", () => existsSync(path));
@@ -68,7 +73,12 @@ describe("the audit log's output", { timeout: 240_000 }, () => {
     }
     await calls.put("last");
     await server.kill("SIGTERM");
-    assert.deepEqual([`${path}.2`, `${path}.1`, path].map(keysIn), [["after 0"], ["after 1"], ["after 2", "last"]]);
+    assert.deepEqual([`${path}.3`, `${path}.2`, `${path}.1`, path].map(keysIn), [
+      ["after 0"],
+      ["after 1"],
+      ["after 2"],
+      ["after 3", "last"],
+    ]);
   });
 
   it("survives a full disk, reports it, and loses no line", { skip: withoutMounts() }, async (t) => {
@@ -148,9 +158,9 @@ describe("the audit log's output", { timeout: 240_000 }, () => {
     const calls = new Calls(client);
     try {
       await until("the member serves", () => isServing(`http://127.0.0.1:${client}`));
-      // Each byte of this key takes six in the log, so that 3,000 lines exceed the 16 MiB that are held.
+      // This key takes 2 kB in the log, so that 9,000 lines exceed the 16 MiB that are held.
       const key = "\u0001".repeat(1024);
-      await Promise.all(Array.from({ length: 3000 }, () => calls.put(key)));
+      await Promise.all(Array.from({ length: 9000 }, () => calls.put(key)));
       // The member starts its storage threads while a write to standard output is waiting.
       await calls.unary("etcdserverpb.Maintenance/Defragment", DefragmentRequest, DefragmentResponse, {});
       const dropped = await metricOf(client, "dropped_lines_total");
@@ -162,7 +172,7 @@ describe("the audit log's output", { timeout: 240_000 }, () => {
       child.kill("SIGTERM");
       await closed;
       const lines = linesIn(Buffer.concat(chunks).toString());
-      assert.equal(lines.filter(({ outcome }) => outcome === "ok").length, 3001 - dropped);
+      assert.equal(lines.filter(({ outcome }) => outcome === "ok").length, 9001 - dropped);
       assert.deepEqual(
         lines.flatMap(({ method, changes }) => (method === "AuditLog/Gap" ? changes : [])),
         [dropped],

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ERRORS, PutView, StatusCode } from "@quorate/api";
+import { DEPTH_IN_ENTRY, decodeTxnRequest, ERRORS, PutView, StatusCode } from "@quorate/api";
 import { PutRequest, RangeRequest, TxnRequest, UnlockRequest } from "@quorate/api/messages";
 import type { TxnResult } from "@quorate/mvcc";
 import type { ObservedCall, ServerCall } from "@quorate/rpc";
@@ -9,7 +9,7 @@ import { CallAuditor } from "./call-auditor.ts";
 import { AuditedConnection, type CallRecord } from "./call-record.ts";
 import { LineQueue } from "./line-queue.ts";
 import { type AuditedReads, ReadSelection } from "./read-selection.ts";
-import { OPS_MAX } from "./txn-summary.ts";
+import { OPS_MAX, TxnSummary } from "./txn-summary.ts";
 
 type Line = Record<string, unknown>;
 
@@ -29,10 +29,10 @@ class Fixture {
   readonly #auditor: CallAuditor;
   readonly #nextTurn: (() => void)[] = [];
 
-  constructor(reads: AuditedReads = "none", isRequired = false) {
+  constructor(reads: AuditedReads = "none", isRequired = false, memberName = "m") {
     const clock = { wallMs: () => this.nowMs, monotonicMs: () => this.nowMs };
     this.trail = new AuditTrail({
-      memberName: "m",
+      memberName,
       reads,
       isRequired,
       clock,
@@ -49,13 +49,14 @@ class Fixture {
     this.#auditor = new CallAuditor(this.trail, member as never, connectionOf, {});
   }
 
-  /** Ends the turn, removes the queued lines as the writer does, and checks that they are printable ASCII. */
+  /** Ends the turn, removes the queued lines as the writer does, and checks that they are short, printable ASCII. */
   lines(): Line[] {
     for (const run of this.#nextTurn.splice(0)) run();
     return this.queue.take().flatMap((batch) => {
       const text = batch.bytes.toString("latin1", 0, batch.length);
       this.queue.release(batch);
       assert.doesNotMatch(text, /[^ -~\n]/);
+      for (const line of text.split("\n")) assert.ok(line.length < 30_000);
       return text
         .trimEnd()
         .split("\n")
@@ -134,8 +135,10 @@ test("the lines of one turn keep their order, whichever path writes them, and ev
     for (let i = 0; i < 5000; i++) {
       // A key with a quote takes the general path.
       const key = `${i % 3001 === 5 ? '"' : ""}${turn}/${i}/`.padEnd(i % 127, "k");
-      // Runs of one user have every length from 1 up. The last user's name is too long for the fast path.
-      const user = i === 4990 ? "é".repeat(1000) : "u".repeat(Math.floor(Math.sqrt(2 * i)) % 9);
+      // Runs of one user have every length from 1 up. The last user's names are too long for the fast path.
+      const user = i === 4990 ? "é".repeat(340) : "u".repeat(Math.floor(Math.sqrt(2 * i)) % 9);
+      if (i === 4990) fixture.peer = { remote: { ...WRITE.remote, certificate: { name: user, serial: "01" } } };
+      if (i === 4991) fixture.peer = { remote: WRITE.remote };
       fixture.caller = user === "" ? "nobody" : { user };
       expected.push([user === "" ? null : user, key, ++fixture.store.revision]);
       fixture.callInTurn("Put", PutRequest.encode({ key: bytes(key) }));
@@ -185,7 +188,69 @@ test("a put's line has its lease, whatever the size of its value", () => {
 
 test("a long key is truncated at a character, with its length", () => {
   const [line] = new Fixture().call("Put", PutRequest.encode({ key: Buffer.from(`a${"é".repeat(1000)}`) }));
-  assert.deepEqual([line!.key, line!.key_length], [`a${"é".repeat(511)}`, 2001]);
+  assert.deepEqual([line!.key, line!.key_length], [`a${"é".repeat(341)}`, 2001]);
+  for (const character of ["x", '"', "\\", "\0", "é", "語", "😀"]) {
+    for (let padding = 0; padding < 13; padding++) {
+      const key = "a".repeat(padding) + character.repeat(1100);
+      const [cut] = new Fixture().call("Put", PutRequest.encode({ key: Buffer.from(key) }));
+      const shown = Buffer.from(cut!.key as string);
+      assert.deepEqual([shown, cut!.key_length], [Buffer.from(key).subarray(0, shown.length), Buffer.byteLength(key)]);
+      assert.ok(shown.length > 300);
+    }
+  }
+});
+
+test("a line fits Fluent Bit's buffer whatever its names and keys, and says what it leaves out", () => {
+  const long = "\x01".repeat(1000);
+  const fixture = new Fixture("none", false, long);
+  const remote = { address: "[::1]:4000", certificate: { name: long, serial: "f".repeat(2000) } };
+  const lineOf = (more: Partial<AuditEvent>): Line => {
+    fixture.trail.record({ ...WRITE, remote, user: long, error: long, ...more });
+    return fixture.lines()[0]!;
+  };
+  for (const key of [bytes(long), bytes("k".repeat(230)), bytes("\xff".repeat(5000))]) {
+    const request = TxnRequest.encode({
+      compare: [{ key }],
+      success: Array(128).fill({ requestDeleteRange: { key, rangeEnd: key } }),
+    });
+    const { txn } = decodeTxnRequest(request, 0, request.length, DEPTH_IN_ENTRY, 1000);
+    const line = lineOf({ fieldsText: new TxnSummary(txn, fixture.trail.reads).text(null) });
+    const listed = (line.ops as Line[]).length;
+    assert.ok(listed >= 4);
+    assert.deepEqual([line.ops_omitted, line.writes_omitted], [129 - listed, 128 - listed]);
+    assert.deepEqual([line.member_length, line.user_length, line.error_length], [1000, 1000, 1000]);
+  }
+  const list = lineOf({ fields: { urls: [long, ...Array(15).fill("u".repeat(1000))] } });
+  assert.deepEqual([list.urls, list.urls_length], [Array(8).fill("u".repeat(1000)), 16]);
+  const many = lineOf({ fields: Object.fromEntries(Array.from({ length: 20 }, (_, i) => [`f${i}`, long])) });
+  assert.deepEqual([many.f0, typeof many.bytes_omitted, many.outcome], [undefined, "number", "ok"]);
+});
+
+test("any set of prefixes selects the reads that overlap one of them", () => {
+  const words = ["\0", "a", "b", "\xff"].flatMap((a) => ["", "\0", "a", "\xff"].map((b) => a + b));
+  for (let set = 1; set < 1 << words.length; set += 97) {
+    const prefixes = words.filter((_, i) => set & (1 << i)).reverse();
+    const reads = new ReadSelection(prefixes.map(bytes));
+    for (const key of words) {
+      for (const end of ["", ...words]) {
+        const overlaps = prefixes.some((each) => key.startsWith(each) || (key < each && (end === "\0" || each < end)));
+        assert.equal(reads.includes(bytes(key), bytes(end)), overlaps);
+      }
+    }
+  }
+});
+
+test("a read is compared with at most 7 of 100 prefixes", () => {
+  const touched = new Set<Uint8Array>();
+  const prefixes = Array.from({ length: 100 }, (_, i) => {
+    const prefix = bytes(`/p${i}/`);
+    const get = (): number => touched.add(prefix) && prefix.byteLength;
+    return Object.defineProperty(prefix, "length", { get });
+  });
+  const reads = new ReadSelection(prefixes);
+  touched.clear();
+  assert.ok(!reads.includes(bytes("/p50x"), bytes("")));
+  assert.ok(touched.size > 0 && touched.size <= 7);
 });
 
 test("of two key fields, the line has the one that is written", () => {
@@ -292,14 +357,14 @@ test("a transaction lists the branches that ran, and reads do not push out its w
 
 test("a transaction keeps its own copy of its keys, and escapes only those that its line lists", (t) => {
   const stringify = t.mock.method(JSON, "stringify");
-  const key = "\x7f".repeat(1024);
+  const key = "\x7f".repeat(300);
   const request = TxnRequest.encode({
     success: Array(500).fill({ requestDeleteRange: { key: bytes(key), rangeEnd: bytes("z") } }),
   });
   const [line] = new Fixture().call("Txn", request, ERRORS.UserEmpty, () => request.fill(0));
   const ops = line!.ops as Line[];
   assert.deepEqual(ops[0], { op: "delete", key, range_end: "z", branch: "success" });
-  assert.equal(stringify.mock.callCount(), ops.length);
+  assert.equal(stringify.mock.callCount(), ops.length + 1, "the first that does not fit is escaped too");
 });
 
 test("a flood of denials is counted, and hides neither writes nor another host's denials", () => {
@@ -328,12 +393,12 @@ test("while auth is on, the lines of reads that need no login are limited like d
 
 test("a lagging output drops reads before writes, and the gap is recorded", () => {
   const { trail, queue } = new Fixture("all");
-  const large = { fieldsText: `,"key":"${"k".repeat(100_000)}"` };
-  for (let i = 0; i < 100; i++) trail.record({ ...WRITE, ...large, kind: "read" });
+  const large = { fieldsText: `,"key":"${"k".repeat(25_000)}"` };
+  for (let i = 0; i < 400; i++) trail.record({ ...WRITE, ...large, kind: "read" });
   const droppedReads = trail.droppedCount;
-  for (let i = 0; i < 100; i++) trail.record({ ...WRITE, ...large });
+  for (let i = 0; i < 400; i++) trail.record({ ...WRITE, ...large });
   assert.equal(trail.droppedCount, droppedReads);
-  for (let i = 0; i < 100; i++) trail.record({ ...WRITE, ...large });
+  for (let i = 0; i < 400; i++) trail.record({ ...WRITE, ...large });
   assert.ok(queue.backlogBytes < 17 * 1024 * 1024);
   for (const batch of queue.take()) queue.release(batch);
   trail.summarize();
@@ -344,7 +409,7 @@ test("a lagging output drops reads before writes, and the gap is recorded", () =
 test("a required log refuses requests instead of dropping the lines of those in progress", () => {
   const { trail } = new Fixture("none", true);
   assert.ok(!trail.isRefusing);
-  for (let i = 0; i < 200; i++) trail.record({ ...WRITE, fieldsText: `,"key":"${"k".repeat(100_000)}"` });
+  for (let i = 0; i < 800; i++) trail.record({ ...WRITE, fieldsText: `,"key":"${"k".repeat(25_000)}"` });
   assert.deepEqual([trail.isRefusing, trail.droppedCount], [true, 0]);
 });
 

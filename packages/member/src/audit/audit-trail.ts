@@ -10,7 +10,7 @@
  */
 import type { Clock, Timers } from "@quorate/platform";
 import type { AuditKind } from "./audited-methods.ts";
-import { type AuditFields, fieldsText, quoted } from "./json-fields.ts";
+import { type AuditFields, fieldsText, LINE_BYTES_MAX, quoted, textField } from "./json-fields.ts";
 import { KeySlots } from "./key-slots.ts";
 import type { LineQueue } from "./line-queue.ts";
 import type { Verdict } from "./outcomes.ts";
@@ -135,9 +135,9 @@ export class AuditTrail {
     const { outcome, error, revision, kind } = event;
     this.#updateTime();
     const details = (event.fieldsText ?? "") + (event.fields === undefined ? "" : fieldsText(event.fields));
-    const reason = error === undefined ? "" : `,"error":${quoted(error)}`;
+    const reason = error === undefined ? "" : textField("error", error);
     const result = `,"outcome":"${outcome}"${reason}${revision === undefined ? "" : `,"revision":${revision}`}`;
-    const line = `${this.#timeText}${subjectText(event)}${details}${result}}\n`;
+    const line = lineOf(this.#timeText + subjectText(event), details, result);
     const isLimited = canBeFlooded(event);
     const isChange = !isLimited && kind !== "read";
     const isMajor = isChange || (this.isRequired && !isLimited && event.needsLine === true);
@@ -170,7 +170,7 @@ export class AuditTrail {
   /** Logs a line about the log itself. `moreText` holds formatted fields. Such a line is never dropped. */
   note(method: string, fields: AuditFields = {}, moreText = ""): void {
     this.#updateTime();
-    this.#add(`${this.#timeText}${fieldsText({ kind: "log", method, ...fields })}${moreText}}\n`);
+    this.#add(lineOf(this.#timeText + fieldsText({ kind: "log", method }), fieldsText(fields) + moreText, ""));
   }
 
   /**
@@ -237,9 +237,18 @@ export class AuditTrail {
   }
 }
 
+/**
+ * Joins the parts of a line. `head` and `result` have few enough fields to fit always. The details of every known request
+ * fit beside them, and any others are replaced by their size.
+ */
+function lineOf(head: string, details: string, result: string): string {
+  const line = `${head}${details}${result}}\n`;
+  return line.length <= LINE_BYTES_MAX ? line : `${head},"bytes_omitted":${details.length}${result}}\n`;
+}
+
 /** Returns the JSON members that say who asked for what, each with a leading comma. */
 export function subjectText({ remote: { address, certificate }, via, user, auth, kind, method }: AuditSubject): string {
-  const who = `,"user":${typeof user === "string" ? quoted(user) : null}${auth === undefined ? "" : `,"auth":"${auth}"`}`;
+  const who = `${typeof user === "string" ? textField("user", user) : ',"user":null'}${auth === undefined ? "" : `,"auth":"${auth}"`}`;
   const presented = certificate === null ? "" : `,"certificate":{${fieldsText(certificate).slice(1)}}`;
   return `${who}${presented},"address":${quoted(address)},"via":"${via}","kind":"${kind}","method":${quoted(method)}`;
 }

@@ -3,9 +3,14 @@
  * \u escape. So no key or name can start a line, send a terminal an escape sequence, or reorder the text around it.
  */
 
+/** The size limit of a line, with its line feed. Fluent Bit by default stops following a file at a line of 32 kB. */
+export const LINE_BYTES_MAX = 30_000;
 /** The number of bytes of a key, and of characters of a text, that a line holds. Longer ones are truncated. */
-export const FIELD_LENGTH_MAX = 1024;
+const FIELD_LENGTH_MAX = 1024;
+/** The size limit of a JSON string, with its quotes. An escape takes up to six bytes for one character. */
+const QUOTED_BYTES_MAX = 2 * FIELD_LENGTH_MAX + 2;
 const LIST_LENGTH_MAX = 16;
+const LIST_BYTES_MAX = 8192;
 
 /**
  * The fields of a line, by their JSON names. Undefined fields are omitted. Bytes that are not UTF-8 go into the field
@@ -22,14 +27,32 @@ export function fieldsText(fields: AuditFields): string {
     const value = fields[name];
     if (value === undefined) continue;
     if (value instanceof Uint8Array) text += bytesField(name, value, value.length);
-    else if (typeof value === "string") text += `,"${name}":${quoted(value)}${lengthField(name, value.length)}`;
+    else if (typeof value === "string") text += textField(name, value);
     else if (typeof value !== "object" || value === null) text += `,"${name}":${JSON.stringify(value)}`;
-    else {
-      text += `,"${name}":[${value.slice(0, LIST_LENGTH_MAX).map(quoted).join(",")}]`;
-      if (value.length > LIST_LENGTH_MAX) text += `,"${name}_length":${value.length}`;
-    }
+    else text += listField(name, value);
   }
   return text;
+}
+
+/** Returns the JSON member for `text`, which is all or the start of something whose full length is `length`. */
+export function textField(name: string, text: string, length: number = text.length, isWhole = true): string {
+  const json = quotedWhole(text);
+  if (json !== null && isWhole) return `,"${name}":${json}`;
+  return `,"${name}":${json ?? quotedStart(text)},"${name}_length":${length}`;
+}
+
+/** Lists the entries that fit whole. */
+function listField(name: string, entries: readonly string[]): string {
+  const listed: string[] = [];
+  let sizeBytes = 0;
+  for (const entry of entries.slice(0, LIST_LENGTH_MAX)) {
+    const json = quotedWhole(entry);
+    if (json === null || sizeBytes + json.length > LIST_BYTES_MAX) continue;
+    sizeBytes += json.length;
+    listed.push(json);
+  }
+  const length = listed.length < entries.length ? `,"${name}_length":${entries.length}` : "";
+  return `,"${name}":[${listed.join(",")}]${length}`;
 }
 
 /** Returns the JSON member for a key of `length` bytes, of which `bytes` holds at least those that a line can take. */
@@ -45,9 +68,10 @@ export function bytesField(name: string, bytes: Uint8Array, length: number): str
     const whole = splitBytes === 0 ? shown : shown.subarray(0, shown.length - splitBytes);
     const text = whole.toString();
     const isUtf8 = !text.includes("\ufffd") || whole.equals(Buffer.from(text));
-    if (isUtf8) return `,"${name}":${quoted(text)}${lengthField(name, length)}`;
+    if (isUtf8) return textField(name, text, length, length <= FIELD_LENGTH_MAX);
   }
-  return `,"${name}_base64":"${shown.toString("base64")}"${lengthField(name, length)}`;
+  const lengthField = length > FIELD_LENGTH_MAX ? `,"${name}_length":${length}` : "";
+  return `,"${name}_base64":"${shown.toString("base64")}"${lengthField}`;
 }
 
 /** True if the first `length` bytes need no escaping. */
@@ -69,17 +93,28 @@ export function rangeFields(key: Uint8Array, rangeEnd: Uint8Array): string {
 
 const PLAIN = /^[ !#-[\]-~]*$/;
 const NOT_PRINTABLE = /[^ -~]/g;
+/** Matches the start of a JSON string's content, up to a cut escape or surrogate pair at its end. */
+const WHOLE_ESCAPES = /^(?:[^\\]|\\[^u]|\\u(?!d[89ab]..(?:\\.{0,4})?$).{4})*/;
 
-/** Returns the JSON string for the first {@link FIELD_LENGTH_MAX} characters of `text`. */
+/** Returns the JSON string for `text`, or null if it exceeds a limit. */
+function quotedWhole(text: string): string | null {
+  if (text.length > FIELD_LENGTH_MAX) return null;
+  const json = quoted(text);
+  return json.length <= QUOTED_BYTES_MAX ? json : null;
+}
+
+/** Returns the JSON string for as many of the first characters of `text` as fit the limits. */
+function quotedStart(text: string): string {
+  const json = quoted(text.slice(0, FIELD_LENGTH_MAX));
+  const start = WHOLE_ESCAPES.exec(json.slice(1, Math.min(json.length, QUOTED_BYTES_MAX) - 1))![0];
+  return `"${start}"`;
+}
+
+/** Returns the JSON string for `text`, however long that is. */
 export function quoted(text: string): string {
-  if (text.length <= FIELD_LENGTH_MAX && PLAIN.test(text)) return `"${text}"`;
-  return JSON.stringify(text.slice(0, FIELD_LENGTH_MAX)).replace(NOT_PRINTABLE, escaped);
+  return PLAIN.test(text) ? `"${text}"` : JSON.stringify(text).replace(NOT_PRINTABLE, escaped);
 }
 
 function escaped(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
-}
-
-function lengthField(name: string, length: number): string {
-  return length > FIELD_LENGTH_MAX ? `,"${name}_length":${length}` : "";
 }

@@ -3,12 +3,13 @@ import type { RequestOp, TxnRequest } from "@quorate/api";
 import type { TxnResult } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
 import { hex } from "./audited-methods.ts";
-import { rangeFields } from "./json-fields.ts";
+import { LINE_BYTES_MAX, rangeFields } from "./json-fields.ts";
 import type { ReadSelection } from "./read-selection.ts";
 
 /** The limits on the operations in one line. Writes are listed first, so that reads cannot push them out. */
 export const OPS_MAX = 512;
-const OPS_BYTES_MAX = 256 * 1024;
+/** The rest of a line is left for the longest names of member, user and certificate, and the longest error. */
+const OPS_BYTES_MAX = LINE_BYTES_MAX - 10_000;
 
 /** One transaction of a nested request. */
 interface Level {
@@ -98,12 +99,15 @@ export class TxnSummary {
     const all = writes.concat(reads);
     let count = 0;
     let ops = "";
-    for (; count < Math.min(all.length, OPS_MAX) && ops.length < OPS_BYTES_MAX; count++) {
+    for (; count < Math.min(all.length, OPS_MAX); count++) {
       const [operation, branch] = all[count]!;
-      ops += (count === 0 ? "" : ",") + textOf(operation, branch);
+      const text = (count === 0 ? "" : ",") + textOf(operation, branch);
+      if (ops.length + text.length > OPS_BYTES_MAX) break;
+      ops += text;
     }
     const succeeded = result === null ? "" : `,"succeeded":${result.succeeded}`;
     const omitted = count === all.length ? "" : `,"ops_omitted":${all.length - count}`;
-    return `${succeeded},"ops":[${ops}]${omitted}`;
+    const omittedWrites = count < writes.length ? `,"writes_omitted":${writes.length - count}` : "";
+    return `${succeeded},"ops":[${ops}]${omitted}${omittedWrites}`;
   }
 }

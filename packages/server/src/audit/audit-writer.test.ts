@@ -70,11 +70,15 @@ test("at whatever byte the disk fills up, each line is written once and in full"
   }
 });
 
-test("a renamed file gets the lines of a short grace period, and a new file the rest", async () => {
-  const fixture = Object.assign(new Fixture(), { isRenamed: true });
+test("the first line after a rename goes to a new file, which logrotate gets a moment to create", async () => {
+  const fixture = new Fixture();
   fixture.writer.queue.add("one\n");
   await fixture.pass(BATCH_MS);
+  fixture.isRenamed = true;
+  await fixture.pass(3_600_000);
   fixture.writer.queue.add("two\n");
+  await fixture.pass(BATCH_MS);
+  assert.deepEqual(fixture.files, ["one\n"]);
   await fixture.pass(RENAME_GRACE_MS);
   assert.deepEqual(fixture.files, ["one\n", "two\n"]);
 });

@@ -8,7 +8,7 @@
  * Invariants: lines are written in order, and none twice. A line that was only partly written is written again in full.
  */
 import { type Batch, LineQueue } from "@quorate/member/audit";
-import type { Clock, Timer, Timers } from "@quorate/platform";
+import { type Clock, sleep, type Timer, type Timers } from "@quorate/platform";
 import type { AuditOutput } from "./outputs.ts";
 
 export interface AuditWriterDeps {
@@ -24,10 +24,10 @@ export const RETRY_MS = 500;
 /** An output that makes no progress for this long counts as failing. */
 export const STALL_MS = 3000;
 /**
- * How long lines still go to a renamed file while nothing is at its path. logrotate creates the new file itself, and
+ * How long lines wait while the file is renamed and nothing is at its path. logrotate creates the new file itself, and
  * reports an error if one is there already.
  */
-export const RENAME_GRACE_MS = 1000;
+export const RENAME_GRACE_MS = 50;
 /** How often the path is checked for a rotation while at least {@link BUSY_BYTES} are waiting for each write. */
 export const BUSY_CHECK_MS = 200;
 const BUSY_BYTES = 256 * 1024;
@@ -49,7 +49,6 @@ export class AuditWriter {
   #progressMs = 0;
   #timer: Timer | null = null;
   #checkedMs = Number.NEGATIVE_INFINITY;
-  #renamedMs: number | null = null;
   #mustReopen = false;
   #isClosed = false;
 
@@ -151,11 +150,9 @@ export class AuditWriter {
     const isAsked = this.#mustReopen;
     this.#mustReopen = false;
     const placement = await output.placement();
-    const nowMs = this.#deps.clock.monotonicMs();
-    this.#checkedMs = nowMs;
-    this.#renamedMs = placement === "renamed" ? (this.#renamedMs ?? nowMs) : null;
-    if (this.#renamedMs === null) return placement === "replaced";
-    return isAsked || nowMs - this.#renamedMs >= RENAME_GRACE_MS;
+    this.#checkedMs = this.#deps.clock.monotonicMs();
+    if (placement === "renamed" && !isAsked) await sleep(this.#deps.timers, RENAME_GRACE_MS);
+    return placement !== "in place";
   }
 
   async #writeBatches(output: AuditOutput): Promise<void> {
@@ -183,7 +180,6 @@ export class AuditWriter {
   async #closeOutput(): Promise<void> {
     const output = this.#output;
     this.#output = null;
-    this.#renamedMs = null;
     this.#mustReopen = false;
     await output?.close().catch(() => this.errorCount++);
   }
