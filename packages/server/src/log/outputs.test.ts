@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import {
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -13,6 +14,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { gunzipSync } from "node:zlib";
+import { silentLog } from "@quorate/platform";
 import type { LogRotation } from "../config/logging.ts";
 import { openOutputs } from "./outputs.ts";
 
@@ -33,9 +35,15 @@ function directoryFor(context: TestContext): string {
 }
 
 /** Returns a function that writes 40-byte lines, each filled with its number, to a log file in a new directory. */
-async function logIn(directory: string, rotation: Partial<LogRotation> = {}): Promise<(line: number) => void> {
+async function logIn(
+  directory: string,
+  rotation: Partial<LogRotation> = {},
+  errors: string[] = [],
+): Promise<(line: number) => void> {
   const path = join(directory, "logs/etcd.log");
-  const write = await openOutputs({ outputs: [path], rotation: { ...ROTATION, ...rotation } }, CLOCK);
+  const write = await openOutputs({ outputs: [path], rotation: { ...ROTATION, ...rotation } }, CLOCK, {
+    error: (message) => void errors.push(message),
+  });
   return (line) => write(lineOf(line), "info", "server");
 }
 
@@ -93,9 +101,57 @@ test("old log files are compressed and deleted as asked, also those of an earlie
   assert.equal(gunzipSync(compressed).toString(), lineOf(1) + lineOf(2));
 });
 
+test("the first line after another program's rotation goes to the new file", async (context) => {
+  for (const rotation of [null, ROTATION]) {
+    const directory = directoryFor(context);
+    const path = join(directory, "logs/etcd.log");
+    mkdirSync(join(directory, "logs"));
+    const write = await openOutputs({ outputs: [path], rotation }, CLOCK, silentLog);
+    write("one\n", "info", "server");
+    renameSync(path, `${path}.1`);
+    write("two\n", "info", "server");
+    renameSync(path, `${path}.2`);
+    writeFileSync(path, "");
+    write("three\n", "info", "server");
+    assert.deepEqual(contentsOf(directory), { "etcd.log": "three\n", "etcd.log.1": "one\n", "etcd.log.2": "two\n" });
+  }
+});
+
+test("while the path cannot be opened again, lines go to the old file, and one error says so", async (context) => {
+  const directory = directoryFor(context);
+  const errors: string[] = [];
+  const write = await logIn(directory, {}, errors);
+  renameSync(join(directory, "logs"), join(directory, "moved"));
+  for (const line of [1, 2]) write(line);
+  assert.equal(readFileSync(join(directory, "moved/etcd.log"), "utf8"), lineOf(1) + lineOf(2));
+  assert.deepEqual(errors, ["cannot open the log file again; lines go to the old one"]);
+  write(3);
+  assert.equal(errors[1], "cannot rotate the log file");
+  mkdirSync(join(directory, "logs"));
+  write(4);
+  assert.deepEqual(contentsOf(directory), { "etcd.log": lineOf(4) });
+});
+
+test("a rotated file that cannot be deleted or compressed is reported, and holds up no other", async (context) => {
+  const directory = directoryFor(context);
+  const nameOf = (year: number): string => `etcd-${year}-01-01T00-00-00.000.log`;
+  for (const year of [2021, 2023]) mkdirSync(join(directory, "logs", nameOf(year)), { recursive: true });
+  for (const year of [2020, 2022]) writeFileSync(join(directory, "logs", nameOf(year)), "old");
+  const errors: string[] = [];
+  await logIn(directory, { maxBackups: 2, isCompressed: true }, errors);
+  while (errors.length === 0) await new Promise(setImmediate);
+  assert.deepEqual(errors, ["cannot delete or compress rotated log files"]);
+  assert.deepEqual(readdirSync(join(directory, "logs")), [
+    nameOf(2021),
+    `${nameOf(2022)}.gz`,
+    nameOf(2023),
+    "etcd.log",
+  ]);
+});
+
 test("without a journal, startup fails with etcd's error", async (context) => {
   const path = join(directoryFor(context), "journal");
-  await assert.rejects(openOutputs({ outputs: ["systemd/journal"], rotation: null }, CLOCK, path), {
+  await assert.rejects(openOutputs({ outputs: ["systemd/journal"], rotation: null }, CLOCK, silentLog, path), {
     message: `can't find journal (dial unixgram ${path}: connect: no such file or directory)`,
   });
 });

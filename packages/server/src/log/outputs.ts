@@ -1,27 +1,36 @@
 /** Opens the outputs that --log-outputs names. */
-import { openSync, statSync, writeSync } from "node:fs";
+import { statSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
-import type { Clock } from "@quorate/platform";
+import type { Clock, Log } from "@quorate/platform";
 import type { LogConfig } from "../config/logging.ts";
 import { ConfigError } from "../config/settings.ts";
 import { RotatingFile } from "./rotating-file.ts";
-import type { WriteLine, ZapLevel } from "./zap-log.ts";
+import { type WriteLine, type ZapLevel, ZapLog } from "./zap-log.ts";
 
 const STDOUT = 1;
 const STDERR = 2;
 
+/** Resolves with the logger that `config` describes. Rejects as {@link openOutputs} does. */
+export async function openLog(config: LogConfig, clock: Clock): Promise<ZapLog> {
+  let write: WriteLine = () => {};
+  const log = new ZapLog({ ...config, clock, write: (line, level, caller) => write(line, level, caller) });
+  write = await openOutputs(config, clock, log.for("log"));
+  return log;
+}
+
 /**
  * Resolves with a function that writes a line to every output. It writes synchronously, so that the last lines before
- * an exit are not lost. If a pipe is full or closed, lines are dropped and the server keeps running. Rejects with
- * ConfigError if a file cannot be opened or there is no journal.
+ * an exit are not lost. If a pipe is full or closed, lines are dropped and the server keeps running. Failures to rotate
+ * a file go to `log`. Rejects with ConfigError if a file cannot be opened or there is no journal.
  */
 export async function openOutputs(
   { outputs, rotation }: Pick<LogConfig, "outputs" | "rotation">,
   clock: Pick<Clock, "wallMs">,
+  log: Pick<Log, "error">,
   journalSocket: string = JOURNAL_SOCKET,
 ): Promise<WriteLine> {
   const writers: WriteLine[] = [];
-  for (const output of outputs) writers.push(await open(output, rotation, clock, journalSocket));
+  for (const output of outputs) writers.push(await open(output, rotation, clock, log, journalSocket));
   return (line, level, caller) => {
     for (const write of writers) {
       try {
@@ -37,6 +46,7 @@ async function open(
   output: string,
   rotation: LogConfig["rotation"],
   clock: Pick<Clock, "wallMs">,
+  log: Pick<Log, "error">,
   journalSocket: string,
 ): Promise<WriteLine> {
   switch (output) {
@@ -49,8 +59,7 @@ async function open(
       return openJournal(journalSocket, writingTo(STDERR));
     default:
       try {
-        if (rotation === null) return writingTo(openSync(output, "a"));
-        const file = new RotatingFile(output, rotation, clock);
+        const file = new RotatingFile(output, rotation, clock, log);
         return (line) => file.write(line);
       } catch (error) {
         throw new ConfigError(`cannot open log output ${output}: ${(error as Error).message}`, { cause: error });

@@ -1,107 +1,182 @@
 /**
- * A log file with size-based rotation, compatible with lumberjack, the library that etcd uses. Writing and renaming are
- * synchronous. Rotated files are deleted and compressed in the background.
+ * A log file that follows its path when another program rotates it, and can rotate itself by size, compatibly with
+ * lumberjack, the library that etcd uses. Writing and renaming are synchronous. Rotated files are deleted and compressed
+ * in the background.
  */
 import {
-  chownSync,
   closeSync,
   createReadStream,
-  createWriteStream,
   existsSync,
+  fchownSync,
   fstatSync,
   mkdirSync,
   openSync,
   renameSync,
+  type Stats,
+  statSync,
   writeSync,
 } from "node:fs";
-import { basename, dirname, extname, join } from "node:path";
+import { basename, dirname, extname, join, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
-import { createGzip } from "node:zlib";
-import type { Clock } from "@quorate/platform";
+import type { Clock, Log } from "@quorate/platform";
 import type { LogRotation } from "../config/logging.ts";
 
-/** The permissions of a new log file. */
+/** The permissions of a new log file with and without rotation, before the umask. They are etcd's. */
 const PRIVATE = 0o600;
+const SHARED = 0o666;
 
 export class RotatingFile {
   readonly #path: string;
-  readonly #rotation: LogRotation;
+  readonly #rotation: LogRotation | null;
   readonly #clock: Pick<Clock, "wallMs">;
+  readonly #log: Pick<Log, "error">;
   #descriptor: number;
+  /** The open file's status when it was opened. */
+  #stats: Stats;
   #sizeBytes: number;
+  /** True if the path cannot be opened again, and that has been logged. */
+  #isDisplaced = false;
   /**
    * Whether rotated files are being deleted and compressed. "again" means that another rotation has happened since the
    * cleanup began.
    */
   #cleanupState: "no" | "yes" | "again" = "no";
 
-  /** Opens the file for appending. Throws the system error if it cannot be opened. */
-  constructor(path: string, rotation: LogRotation, clock: Pick<Clock, "wallMs">) {
-    this.#path = path;
+  /**
+   * Opens the file for appending. Throws the system error if it cannot be opened. Later failures go to `log`, which may
+   * write to this file.
+   */
+  constructor(path: string, rotation: LogRotation | null, clock: Pick<Clock, "wallMs">, log: Pick<Log, "error">) {
+    if (rotation !== null) mkdirSync(dirname(path), { recursive: true });
+    this.#descriptor = openSync(path, "a", rotation === null ? SHARED : PRIVATE);
+    this.#path = resolve(path);
     this.#rotation = rotation;
     this.#clock = clock;
-    mkdirSync(dirname(path), { recursive: true });
-    this.#descriptor = openSync(path, "a", PRIVATE);
-    this.#sizeBytes = fstatSync(this.#descriptor).size;
-    this.#cleanUp();
+    this.#log = log;
+    this.#stats = fstatSync(this.#descriptor);
+    this.#sizeBytes = this.#stats.size;
+    if (rotation !== null) void this.#cleanUp(rotation);
   }
 
   /** Appends a complete line, rotating first if needed. Throws the system error if the write fails. */
   write(line: string): void {
     const bytes = Buffer.from(line);
-    if (this.#sizeBytes + bytes.length > this.#rotation.maxBytes && this.#isFull(bytes.length)) this.#rotate();
+    if (this.#stats.isFile()) this.#followPath();
+    const rotation = this.#rotation;
+    if (rotation !== null && this.#isFull(rotation.maxBytes - bytes.length)) this.#rotate(rotation);
     this.#sizeBytes += writeSync(this.#descriptor, bytes);
   }
 
-  /**
-   * True if the file must be rotated. Rereads the size, because another program may have truncated the file
-   * (logrotate's `copytruncate`).
-   */
-  #isFull(moreBytes: number): boolean {
-    this.#sizeBytes = fstatSync(this.#descriptor).size;
-    return this.#sizeBytes > 0 && this.#sizeBytes + moreBytes > this.#rotation.maxBytes;
+  /** Opens the path again if the file was renamed or deleted. While that fails, lines go to the old file. */
+  #followPath(): void {
+    try {
+      const found = statSync(this.#path, { throwIfNoEntry: false });
+      if (found?.dev !== this.#stats.dev || found.ino !== this.#stats.ino) this.#reopen();
+      this.#isDisplaced = false;
+    } catch (error) {
+      if (this.#isDisplaced) return;
+      this.#isDisplaced = true;
+      this.#log.error("cannot open the log file again; lines go to the old one", { path: this.#path, error });
+    }
+  }
+
+  #reopen(): void {
+    const descriptor = openSync(this.#path, "a", fstatSync(this.#descriptor).mode);
+    closeSync(this.#descriptor);
+    this.#descriptor = descriptor;
+    this.#stats = fstatSync(descriptor);
+    this.#sizeBytes = this.#stats.size;
   }
 
   /**
-   * Rotates the file. If renaming fails, the file keeps growing, and the next attempt follows after another `maxBytes`.
+   * True if the file is larger than `limitBytes`, and not empty. Rereads the size, because another program may have
+   * truncated the file (logrotate's `copytruncate`).
    */
-  #rotate(): void {
+  #isFull(limitBytes: number): boolean {
+    if (this.#sizeBytes > limitBytes) this.#sizeBytes = fstatSync(this.#descriptor).size;
+    return this.#sizeBytes > Math.max(0, limitBytes);
+  }
+
+  /** Rotates the file. If that fails, the file keeps growing, and the next attempt follows after another `maxBytes`. */
+  #rotate(rotation: LogRotation): void {
     this.#sizeBytes = 0;
     try {
-      const { mode, uid, gid } = fstatSync(this.#descriptor);
-      // The log file may be missing, because another program may have moved it.
-      if (existsSync(this.#path)) renameSync(this.#path, this.#freePath());
-      const descriptor = openSync(this.#path, "a", mode);
-      closeSync(this.#descriptor);
-      this.#descriptor = descriptor;
-      chownSync(this.#path, uid, gid);
-    } catch {
-      return;
+      const old = fstatSync(this.#descriptor);
+      renameSync(this.#path, this.#freePath(rotation));
+      this.#reopen();
+      this.#keepOwner(this.#descriptor, old, this.#path);
+    } catch (error) {
+      // The error's own line must not start another attempt.
+      this.#sizeBytes = Number.NEGATIVE_INFINITY;
+      this.#log.error("cannot rotate the log file", { path: this.#path, error });
+      this.#sizeBytes = 0;
     }
-    this.#cleanUp();
+    void this.#cleanUp(rotation);
+  }
+
+  /** Gives a new file the owner of the one that it succeeds. Sandboxes such as systemd's forbid even a chown that changes nothing. */
+  #keepOwner(descriptor: number, { uid, gid }: Stats, path: string): void {
+    const made = fstatSync(descriptor);
+    if (made.uid === uid && made.gid === gid) return;
+    try {
+      fchownSync(descriptor, uid, gid);
+    } catch (error) {
+      this.#log.error("cannot give a new log file the owner of the old one", { path, error });
+    }
   }
 
   /** Returns an unused path for the rotated file. Two rotations can happen within one millisecond. */
-  #freePath(): string {
+  #freePath({ isLocalTime }: LogRotation): string {
     for (let wallMs = this.#clock.wallMs(); ; wallMs++) {
-      const path = oldLogPath(this.#path, wallMs, this.#rotation.isLocalTime);
+      const path = oldLogPath(this.#path, wallMs, isLocalTime);
       if (!existsSync(path) && !existsSync(`${path}.gz`)) return path;
     }
   }
 
   /** Deletes and compresses rotated files in the background. After a failure, the next rotation retries. */
-  #cleanUp(): void {
+  async #cleanUp(rotation: LogRotation): Promise<void> {
+    if (rotation.maxBackups === 0 && rotation.maxAgeDays === 0 && !rotation.isCompressed) return;
     if (this.#cleanupState !== "no") {
       this.#cleanupState = "again";
       return;
     }
     this.#cleanupState = "yes";
-    const done = (): void => {
-      const isAskedAgain = this.#cleanupState === "again";
-      this.#cleanupState = "no";
-      if (isAskedAgain) this.#cleanUp();
-    };
-    cleanUpOldLogs(this.#path, this.#rotation, this.#clock.wallMs()).then(done, done);
+    // A static import would load node:readline at every startup.
+    const { readdir, rm } = process.getBuiltinModule("node:fs/promises");
+    const directory = dirname(this.#path);
+    const errors: unknown[] = [];
+    const failed = (error: unknown): undefined => void errors.push(error);
+    const names = (await readdir(directory).catch(failed)) ?? [];
+    const { remove, compress } = sortOldLogs(this.#path, names, rotation, this.#clock.wallMs());
+    for (const name of remove) await rm(join(directory, name), { force: true }).catch(failed);
+    for (const name of compress) await this.#compress(join(directory, name)).catch(failed);
+    if (errors.length > 0) {
+      this.#log.error("cannot delete or compress rotated log files", { failures: errors.length, error: errors[0] });
+    }
+    const isAskedAgain = (this.#cleanupState as string) === "again";
+    this.#cleanupState = "no";
+    if (isAskedAgain) void this.#cleanUp(rotation);
+  }
+
+  /**
+   * Compresses a file, and removes the original only once the compressed file is complete. An interrupted compression is
+   * redone.
+   */
+  async #compress(path: string): Promise<void> {
+    const { open, rm, stat } = process.getBuiltinModule("node:fs/promises");
+    const { createGzip } = process.getBuiltinModule("node:zlib");
+    const old = await stat(path);
+    const compressed = `${path}${COMPRESSED}`;
+    const file = await open(compressed, "w", old.mode);
+    try {
+      this.#keepOwner(file.fd, old, compressed);
+      await pipeline(createReadStream(path), createGzip(), file.createWriteStream());
+    } catch (error) {
+      await file.close();
+      await rm(compressed, { force: true });
+      throw error;
+    }
+    await rm(path);
   }
 }
 
@@ -119,17 +194,6 @@ export function oldLogPath(path: string, wallMs: number, isLocalTime: boolean): 
   const time = new Date(wallMs - offsetMs).toISOString().slice(0, 23).replaceAll(":", "-");
   const { before, after } = partsOf(path);
   return join(dirname(path), `${before}${time}${after}`);
-}
-
-/** Deletes or compresses the rotated files of the log at `path` according to `rotation`. Rejects at the first error. */
-async function cleanUpOldLogs(path: string, rotation: LogRotation, wallMs: number): Promise<void> {
-  if (rotation.maxBackups === 0 && rotation.maxAgeDays === 0 && !rotation.isCompressed) return;
-  // A static import would load node:readline at every startup.
-  const { readdir, rm } = process.getBuiltinModule("node:fs/promises");
-  const directory = dirname(path);
-  const { remove, compress } = sortOldLogs(path, await readdir(directory), rotation, wallMs);
-  for (const name of remove) await rm(join(directory, name), { force: true });
-  for (const name of compress) await compressFile(join(directory, name));
 }
 
 /** Selects the rotated files to delete and those to compress. */
@@ -155,24 +219,6 @@ export function sortOldLogs(
     else if (isCompressed && !name.endsWith(COMPRESSED)) compress.push(name);
   }
   return { remove, compress };
-}
-
-/**
- * Compresses a file, and removes the original only once the compressed file is complete. An interrupted compression is
- * redone.
- */
-async function compressFile(path: string): Promise<void> {
-  const { chown, rm, stat } = process.getBuiltinModule("node:fs/promises");
-  const { mode, uid, gid } = await stat(path);
-  const compressed = `${path}${COMPRESSED}`;
-  try {
-    await pipeline(createReadStream(path), createGzip(), createWriteStream(compressed, { mode }));
-    await chown(compressed, uid, gid);
-  } catch (error) {
-    await rm(compressed, { force: true });
-    throw error;
-  }
-  await rm(path);
 }
 
 /** Returns the rotation time in a file name, or NaN if it is not a rotated file of the log at `path`. */

@@ -12,7 +12,7 @@ import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import { type Config, configOf } from "../config/config.ts";
 import { defaultHost, isLoopback } from "../config/listen-urls.ts";
 import { asConfigError, type Settings } from "../config/settings.ts";
-import { openOutputs } from "../log/outputs.ts";
+import { openLog } from "../log/outputs.ts";
 import { ZapLog } from "../log/zap-log.ts";
 import { MachineClock } from "../system/clock.ts";
 import { type Failure, failureOf, type MemberReport, type MemberThreadOptions } from "./member-thread.ts";
@@ -122,7 +122,8 @@ class EmbeddedMember {
     process.exit(1);
   }
 
-  async #openLog({ log: { level, format, outputs, rotation } }: Config): Promise<ZapLog> {
+  async #openLog({ log }: Config): Promise<ZapLog> {
+    const { level, format } = log;
     const { forwardsLog, settings } = this.#options;
     const clock = new MachineClock();
     if (forwardsLog) {
@@ -131,7 +132,7 @@ class EmbeddedMember {
     // Standard error belongs to the host program, so nothing is logged, or even formatted, unless the program asks for
     // it.
     if (!settings.has("log-outputs")) return new ZapLog({ level: "fatal", format, clock, write: () => {} });
-    return new ZapLog({ level, format, clock, write: await openOutputs({ outputs, rotation }, clock) });
+    return openLog(log, clock);
   }
 }
 

@@ -14,7 +14,7 @@ import { flagList, USAGE, versionText } from "../config/help.ts";
 import { configFrom, findSettings, parseArguments } from "../config/read-config.ts";
 import { redactedArguments } from "../config/secret-redaction.ts";
 import { ConfigError, HelpRequested, isTrue, type Settings, UsageError } from "../config/settings.ts";
-import { openOutputs } from "../log/outputs.ts";
+import { openLog } from "../log/outputs.ts";
 import { ZapLog } from "../log/zap-log.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { paceGarbageCollection, V8Heap } from "../system/garbage-collection.ts";
@@ -69,12 +69,7 @@ export async function serve(args: readonly string[], hooks: ServerHooks = {}, is
       process.stdout.write(printedConfig(config, found));
       return 0;
     }
-    log = new ZapLog({
-      level: config.log.level,
-      format: config.log.format,
-      clock,
-      write: await openOutputs(config.log, clock),
-    });
+    log = await openLog(config.log, clock);
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     log.warn("failed to verify flags", { error });
