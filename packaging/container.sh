@@ -14,6 +14,35 @@ suits() {
   ! given "$1" "$2" && export "$2=$3"
 }
 
+refuse() {
+  echo "quorate: cannot start: $*" >&2
+  exit 1
+}
+
+# Stops at the settings of Bitnami's image that may ask for protection and that a member does not read.
+check_bitnami_settings() {
+  if ! given config-file ETCD_CONFIG_FILE; then
+    # The file is not simply used, because one without data-dir would start an empty store beside the volume's.
+    file=$ETCD_CONF_FILE
+    for path in /opt/bitnami/etcd/conf/etcd.yaml /opt/bitnami/[Ee]tcd/conf/etcd.conf.yml; do
+      [ -e "$path" ] && file=${file:-$path}
+    done
+    [ -z "$file" ] || refuse "$file would be ignored. Set ETCD_CONFIG_FILE=$file to use it. It then replaces all flags and" \
+      "variables, so it must also set data-dir (Bitnami's is /bitnami/etcd/data), the URLs and any initial-cluster."
+  fi
+  name=$(printenv | sed -En 's/^(ETCD_CFG_[A-Z0-9_]+|ETCD_[A-Z_]+_(URLS|TLS|AUTH|FILE)_FILE|ALLOW_NONE_AUTHENTICATION_FILE)=.+/\1/p' | head -n 1)
+  if [ -n "$name" ]; then
+    case $name in ETCD_CFG_*) plain=ETCD_${name#ETCD_CFG_} ;; *) plain=${name%_FILE} ;; esac
+    refuse "$name would be ignored. Put its value into $plain instead."
+  fi
+  # An empty password usually comes from a variable that Compose could not substitute.
+  if [ -n "${ALLOW_NONE_AUTHENTICATION+set}${ETCD_ROOT_PASSWORD+set}${ETCD_ROOT_PASSWORD_FILE+set}" ]; then
+    case $ALLOW_NONE_AUTHENTICATION in 1 | [Yy][Ee][Ss] | [Tt][Rr][Uu][Ee]) return ;; esac
+    [ -n "$ETCD_ROOT_PASSWORD$ETCD_ROOT_PASSWORD_FILE" ] ||
+      refuse "ETCD_ROOT_PASSWORD is empty. Set it, or set ALLOW_NONE_AUTHENTICATION=yes to start without a password."
+  fi
+}
+
 if [ "$program" = etcd ] || [ "$1" = serve ]; then
   # This is the working directory of etcd's image. The default data directory is NAME.etcd there, so an existing volume stays in use.
   if [ -d /var/lib/etcd ] && [ "$PWD" = /var/lib/quorate ]; then
@@ -25,6 +54,7 @@ if [ "$program" = etcd ] || [ "$1" = serve ]; then
     name=${name#-}
     flags="$flags${name#-} "
   done
+  case $flags in *" version "* | *" help "* | *" h "*) ;; *) check_bitnami_settings ;; esac
   if ! given config-file ETCD_CONFIG_FILE; then
     if [ -d /bitnami/etcd ]; then
       suits data-dir ETCD_DATA_DIR /bitnami/etcd/data

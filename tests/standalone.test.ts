@@ -81,17 +81,22 @@ describe("the standalone archive", { skip: !isPossible || without("tar"), timeou
 
   describe("as packaging/Dockerfile lays it out", () => {
     const packaging = join(import.meta.dirname, "../packaging");
-    /** Replaces /var/lib, where this machine may have real etcd data. */
+    /** Replaces /var/lib and /opt, where this machine may have real etcd data. */
     const volumes = join(scratch, "volumes");
 
-    /** Returns a member's effective settings by flag name. `variables` are the container's environment variables. */
-    function settings(words: readonly string[], variables: Readonly<Record<string, string>> = {}): Map<string, string> {
+    /** Runs the entry point with --print-config. `variables` are the container's environment variables. */
+    function enter(words: readonly string[], variables: Readonly<Record<string, string>>): ReturnType<typeof run> {
       const [program, ...args] = words;
-      const { status, stdout, stderr } = spawnSync(join(scratch, "image", program!), [...args, "--print-config"], {
+      return spawnSync(join(scratch, "image", program!), [...args, "--print-config"], {
         cwd: join(volumes, "quorate"),
         env: { PATH: process.env.PATH, ...variables },
         encoding: "utf8",
       });
+    }
+
+    /** Returns a member's effective settings by flag name. */
+    function settings(words: readonly string[], variables: Readonly<Record<string, string>> = {}): Map<string, string> {
+      const { status, stdout, stderr } = enter(words, variables);
       assert.equal(status, 0, stderr);
       return new Map(
         [...stdout.matchAll(/^([\w-]+): "?(.*?)"?(?: #.*)?$/gm)].map(([, name, value]) => [name!, value!]),
@@ -100,7 +105,9 @@ describe("the standalone archive", { skip: !isPossible || without("tar"), timeou
 
     before(() => {
       const script = readFileSync(join(packaging, "container.sh"), "utf8");
-      writeFileSync(join(folder, "container.sh"), script.replaceAll("/var/lib", volumes), { mode: 0o755 });
+      writeFileSync(join(folder, "container.sh"), script.replaceAll(/\/var\/lib|\/opt(?=\/bitnami)/g, volumes), {
+        mode: 0o755,
+      });
       mkdirSync(join(volumes, "quorate"), { recursive: true });
       mkdirSync(join(scratch, "image"));
       for (const name of ["quorate", "etcd"]) symlinkSync(join(folder, "container.sh"), join(scratch, "image", name));
@@ -159,6 +166,35 @@ describe("the standalone archive", { skip: !isPossible || without("tar"), timeou
         ETCD_LISTEN_CLIENT_URLS: "http://[::]:2379",
       };
       assert.equal(settings(["quorate", "serve"], apisix).get("listen-client-urls"), "http://[::]:2379");
+    });
+
+    it("stops at each setting of Bitnami's image that asks for protection and would be ignored", () => {
+      const refuses = (variables: Record<string, string>, reason: RegExp): void => {
+        const { status, stderr } = enter(["quorate", "serve"], variables);
+        assert.equal(status, 1, JSON.stringify(variables));
+        assert.match(stderr, reason);
+      };
+      refuses({ ALLOW_NONE_AUTHENTICATION: "no" }, /ETCD_ROOT_PASSWORD is empty/);
+      refuses({ ETCD_ROOT_PASSWORD: "" }, /ETCD_ROOT_PASSWORD is empty/);
+      refuses({ ETCD_ROOT_PASSWORD_FILE: join(volumes, "missing") }, /cannot be read/);
+      refuses({ ETCD_CONF_FILE: "/etcd.yaml" }, /Set ETCD_CONFIG_FILE=\/etcd.yaml /);
+      refuses({ ETCD_CFG_CLIENT_CERT_AUTH: "true" }, /into ETCD_CLIENT_CERT_AUTH instead/);
+      refuses({ ETCD_CERT_FILE_FILE: "/secret" }, /into ETCD_CERT_FILE instead/);
+      refuses({ ETCD_LISTEN_CLIENT_URLS_FILE: "/urls" }, /into ETCD_LISTEN_CLIENT_URLS instead/);
+      refuses({ ETCD_AUTO_TLS: "true" }, /http:\/\/0.0.0.0:2379 has no TLS/);
+      settings(["quorate", "serve"], { ALLOW_NONE_AUTHENTICATION: "no", ETCD_ROOT_PASSWORD: "secret" });
+      settings(["quorate", "serve"], { ALLOW_NONE_AUTHENTICATION: "True", ETCD_ROOT_PASSWORD: "" });
+      mkdirSync(join(volumes, "bitnami/etcd/conf"), { recursive: true });
+      try {
+        for (const name of ["etcd.conf.yml", "etcd.yaml"]) {
+          const file = join(volumes, "bitnami/etcd/conf", name);
+          writeFileSync(file, "name: mounted\n");
+          refuses({}, new RegExp(`Set ETCD_CONFIG_FILE=${file} `));
+          assert.equal(settings(["quorate", "serve"], { ETCD_CONFIG_FILE: file }).get("name"), "mounted");
+        }
+      } finally {
+        rmSync(join(volumes, "bitnami"), { recursive: true });
+      }
     });
 
     it("checks a member's liveness, however its listen address was configured", async () => {

@@ -78,7 +78,7 @@ export {
   memberStatusOf,
   versionBody,
 } from "./services/maintenance/member-status.ts";
-export { allMethods, gatewayMethods } from "./services/methods.ts";
+export { allMethods, gatewayMethods, localAuthMethods } from "./services/methods.ts";
 export {
   type Bootstrap,
   BootstrapError,

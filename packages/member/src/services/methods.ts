@@ -111,6 +111,12 @@ export function gatewayMethods(member: MemberView, options: AdmissionOptions = U
   ];
 }
 
+/** Returns the auth service for calls that the process makes by itself. They also work on a learner. */
+export function localAuthMethods(member: MemberView): LocalMethods {
+  const methods = withInterceptors(member, { ...INNER, isForLearners: true }, authMethods(member));
+  return new LocalMethods(methods, member.options.timers);
+}
+
 const NO_COUNTER: Counter = { value: 0, add: () => {} };
 const UNCOUNTED: AdmissionOptions = { clientRequests: () => NO_COUNTER };
 const INNER: AdmissionOptions = { ...UNCOUNTED, ignoresBounds: true };

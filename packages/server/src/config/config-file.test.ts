@@ -100,8 +100,8 @@ test("a likely mistake causes a warning with its line and the probably intended 
       ["1: unknown key experimental-corrupt-check-time, which is ignored; corrupt-check-time may be meant"],
     ],
     [
-      "peer-cert-file: a\n",
-      ["1: unknown key peer-cert-file, which is ignored; peer-transport-security.cert-file may be meant"],
+      "socket-reuse-port: true\n",
+      ["1: unknown key socket-reuse-port, which is ignored; socket-options.reuse-port may be meant"],
     ],
     ["colour: red\n", ["1: unknown key colour, which is ignored"]],
     ["name: a\nname: b\n", ["2: name is given again; the last one counts"]],

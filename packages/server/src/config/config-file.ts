@@ -1,6 +1,6 @@
 /**
  * Converts a YAML or JSON configuration file into settings. As in etcd, keys are case-insensitive and unknown keys are
- * ignored. Likely mistakes are logged. Some values that etcd rejects are accepted because they are unambiguous, such as
+ * ignored, unless they ask for protection. Likely mistakes are logged. Some values that etcd rejects are accepted because they are unambiguous, such as
  * a number for a name or a string for a list.
  */
 
@@ -8,6 +8,8 @@ import { readFileSync } from "node:fs";
 import { type Log, parseDurationMs } from "@quorate/platform";
 import { decodeText } from "../system/text-decoding.ts";
 import { FLAGS, type Flag, SETTING_BY_NAME } from "./flags.ts";
+import { likelyMeaning } from "./misspellings.ts";
+import { rejectUnknownKey } from "./protective-settings.ts";
 import { ConfigError, type Settings, valueProblem } from "./settings.ts";
 import type { FileDocument, FileMap, FileScalar, FileValue, FileWarning } from "./yaml.ts";
 
@@ -60,6 +62,7 @@ export function settingsOf(document: FileDocument): FileSettings {
   if (root.kind !== "map") throw new ConfigError(`line ${root.line}: the top level must be a mapping (key: value)`);
   const reader = new SettingsReader();
   reader.read(root, "");
+  for (const [path, line] of reader.unknownKeys) rejectUnknownKey(path, line, reader.settings);
   const warnings = [...document.warnings, ...reader.warnings];
   if (reader.obsoleteKeys.size > 0) {
     const [line] = reader.obsoleteKeys.values();
@@ -77,6 +80,8 @@ class SettingsReader {
    * all, because etcd's sample file has a dozen.
    */
   readonly obsoleteKeys = new Map<string, number>();
+  /** The dotted paths of the unknown keys whose value is neither empty nor false, with their line numbers. */
+  readonly unknownKeys = new Map<string, number>();
 
   /** Reads the keys of one section. `prefix` is the section's dotted path, including the trailing dot. */
   read(section: FileMap, prefix: string): void {
@@ -89,6 +94,7 @@ class SettingsReader {
       if (flag === undefined && !SECTIONS.has(path)) {
         if (!OBSOLETE_KEYS.has(path)) this.#warnUnknown(given, line);
         else if (!isNothing(value)) this.obsoleteKeys.set(key, line);
+        this.#collectUnknown(path, value, line);
         continue;
       }
       if (given !== path) this.warnings.push({ line, text: `${given} is taken for ${path}` });
@@ -96,6 +102,17 @@ class SettingsReader {
       if (flag !== undefined) this.#set(flag, value);
       else if (value.kind === "map") this.read(value, `${path}.`);
       else throw new ConfigError(`line ${value.line}: ${path} must be a mapping (key: value)`);
+    }
+  }
+
+  /** Looks one level into an unknown section, which may be a misspelt one. Aliases could make a full walk exponential. */
+  #collectUnknown(path: string, value: FileValue, line: number): void {
+    if (value.kind !== "map") {
+      if (!isOff(value)) this.unknownKeys.set(path, line);
+      return;
+    }
+    for (const [key, entry] of value.entries) {
+      if (!isOff(entry.value)) this.unknownKeys.set(`${path}.${key.toLowerCase()}`, entry.line);
     }
   }
 
@@ -111,6 +128,11 @@ class SettingsReader {
     if (text.trim() === "" && (isList || EMPTY_IS_DEFAULT.has(flag.name))) return;
     this.settings.set(flag.name, text);
   }
+}
+
+function isOff(value: FileValue): boolean {
+  if (value.kind === "list") return value.items.length === 0;
+  return value.kind === "scalar" && (isNull(value.text) || booleanOf(value.text) === false);
 }
 
 function isNothing(value: FileValue): boolean {
@@ -267,50 +289,10 @@ const OBSOLETE_KEYS: ReadonlySet<string> = new Set([
 
 /** Returns the valid key that the unknown key `path` is probably a misspelling of, or null if none is similar. */
 function likelyKey(path: string): string | null {
-  const given = normalizedKey(path);
-  let best: string | null = null;
-  // Allow one typo in a short key and two in a long one.
-  let least = Math.min(2, Math.floor(given.length / 4)) + 1;
   const candidates = [...FLAG_BY_KEY.keys(), ...SECTIONS].map((key) => [key, key] as const);
   // Also match flag names, because users often omit the section and write the flag's name.
   const flags = FLAGS.flatMap((flag) => (flag.fileKey === null ? [] : [[flag.name, flag.fileKey] as const]));
-  for (const [name, key] of [...candidates, ...flags]) {
-    const distance = editDistance(given, normalizedKey(name), least);
-    if (distance >= least) continue;
-    least = distance;
-    best = key;
-  }
-  return best;
-}
-
-/** Normalizes a key for comparison: `ETCD_DATA_DIR`, `dataDir` and `experimental-data-dir` all become `datadir`. */
-function normalizedKey(path: string): string {
-  return path
-    .toLowerCase()
-    .replace(/^(?:etcd_|experimental-)/, "")
-    .replace(/[^a-z0-9.]/g, "");
-}
-
-/**
- * Returns the edit distance (insertions, deletions, substitutions and adjacent swaps) between two strings, capped at
- * `enough`.
- */
-function editDistance(a: string, b: string, enough: number): number {
-  if (Math.abs(a.length - b.length) >= enough) return enough;
-  let beforeLast: number[] = [];
-  let last = Array.from({ length: b.length + 1 }, (_, i) => i);
-  for (let i = 1; i <= a.length; i++) {
-    const row = [i];
-    for (let j = 1; j <= b.length; j++) {
-      const changed = last[j - 1]! + (a[i - 1] === b[j - 1] ? 0 : 1);
-      row[j] = Math.min(changed, last[j]! + 1, row[j - 1]! + 1);
-      const isSwap = i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1];
-      if (isSwap) row[j] = Math.min(row[j]!, beforeLast[j - 2]! + 1);
-    }
-    beforeLast = last;
-    last = row;
-  }
-  return Math.min(last[b.length]!, enough);
+  return likelyMeaning(path, [...candidates, ...flags]);
 }
 
 /**

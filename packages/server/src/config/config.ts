@@ -27,6 +27,7 @@ import { guardedPodOf } from "./join-flags.ts";
 import { type Addresses, addressesOf, localAddressIn, pageHostsOf, reusePortProblem } from "./listen-urls.ts";
 import { type LogConfig, logOf } from "./logging.ts";
 import { placementOf } from "./placement.ts";
+import { rejectIneffectiveTls } from "./protective-settings.ts";
 import { asConfigError, ConfigError, isTrue, type Settings, SettingValues } from "./settings.ts";
 import { forbiddenSuites, peerListenProblem, type TlsConfig, tlsOf } from "./tls.ts";
 import { type TracingConfig, tracingOf } from "./tracing.ts";
@@ -50,6 +51,8 @@ export interface Config extends MemberSettings, StartupSettings, Addresses, Boot
   /** The built-in CA, which --address and --join enable. Null if the operator provides the certificates. */
   readonly builtInCa: BuiltInCaConfig | null;
   readonly authToken: AuthTokenConfig;
+  /** If set, the member enables authentication with this password for root before it serves clients, unless it is on. */
+  readonly rootPassword?: string | undefined;
   /** The bcrypt cost as configured. A value out of range selects bcrypt's default. */
   readonly bcryptCostConfigured: number;
   readonly cors: readonly string[];
@@ -166,6 +169,7 @@ export function configOf(
   const addresses = addressesOf(values, fromFile, defaultHost);
   const bootstrap = bootstrapOf(values, { name, peerUrls: addresses.advertisePeerUrls });
   const { tls, peerTls } = transportSecurityOf(values, fromFile, addresses);
+  rejectIneffectiveTls(given, { ...addresses, tls, peerTls });
   const portProblem = reusePortProblem(process.platform);
 
   return {

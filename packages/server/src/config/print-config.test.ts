@@ -28,6 +28,7 @@ const SET = [
   "--grpc-keepalive-min-time=7s",
   "--cert-file=a #1.pem",
   "--key-file=b.pem",
+  "--peer-client-cert-auth",
   "--peer-cert-allowed-cn=x,y",
   "--cors=http://a:1,http://b:1",
   "--max-txn-ops=0x7",
@@ -48,6 +49,7 @@ test("given settings are printed as a configuration file with their origin, and 
     '  cert-file: "a #1.pem" # ETCD_CERT_FILE',
     '  key-file: "b.pem" # flag',
     "peer-transport-security:",
+    "  client-cert-auth: true # flag",
     '  allowed-cn: ["x", "y"] # flag',
   ]);
   const defaults = lines.slice(lines.indexOf("") + 1, -1);

@@ -2,12 +2,14 @@
  * Reads the server's settings, either from a configuration file or from the command line and ETCD_* environment
  * variables.
  */
+import { readFileSync } from "node:fs";
 import type { Log, LogFields } from "@quorate/platform";
 import { HIDDEN } from "@quorate/platform";
 import { type Config, configOf } from "./config.ts";
 import { readConfigFile } from "./config-file.ts";
 import { environmentName, FLAG_BY_NAME, FLAGS, type Flag, IGNORED_FLAGS } from "./flags.ts";
 import { defaultHost } from "./listen-urls.ts";
+import { rejectShadowed, rejectUnknownVariables } from "./protective-settings.ts";
 import { redactedValue, redactedVariable } from "./secret-redaction.ts";
 import { ConfigError, HelpRequested, type Settings, UsageError, valueProblem } from "./settings.ts";
 import { literalDirectoryNotice, newDirectoryProblem } from "./unexpanded-paths.ts";
@@ -31,7 +33,7 @@ interface StartLog extends Log {
 /**
  * Combines the command-line settings `given` with the environment, or reads the configuration file. If a flag conflicts
  * with its environment variable, it logs the conflict and resolves with null. Throws {@link ConfigError} for an invalid
- * value.
+ * value, and for a protective setting that would be ignored.
  */
 export async function findSettings(given: Settings, log: StartLog): Promise<FoundSettings | null> {
   const file = given.get("config-file") || process.env[environmentName("config-file")];
@@ -40,7 +42,10 @@ export async function findSettings(given: Settings, log: StartLog): Promise<Foun
       "loaded server configuration, other configuration command line flags and environment variables will be ignored if provided",
       { path: file },
     );
-    return { settings: await readConfigFile(file, log), file, fromVariables: new Set() };
+    const settings = await readConfigFile(file, log);
+    rejectShadowed(given, process.env, settings, file);
+    rejectUnknownVariables(unrecognizedIn(process.env), process.env, settings);
+    return { settings, file, fromVariables: new Set() };
   }
   const environment = parseEnvironment(process.env, given);
   if (environment.shadowed !== null) {
@@ -67,11 +72,9 @@ export async function findSettings(given: Settings, log: StartLog): Promise<Foun
     // Hide the value: it may be another program's password, or a secret under a misspelled name.
     log.warn("unrecognized environment variable", { "environment-variable": `${name}=${HIDDEN}` });
   }
-  return {
-    settings: new Map([...environment.settings, ...given]),
-    file: null,
-    fromVariables: new Set(environment.settings.keys()),
-  };
+  const settings = new Map([...environment.settings, ...given]);
+  rejectUnknownVariables(environment.unrecognized, process.env, settings);
+  return { settings, file: null, fromVariables: new Set(environment.settings.keys()) };
 }
 
 /**
@@ -114,6 +117,7 @@ export function parseArguments(args: readonly string[]): Settings {
     const name = equals < 0 ? body : body.slice(0, equals);
     if (name === "" || name.startsWith("-")) throw new UsageError(`bad flag syntax: ${argument}`);
     if (name === "h" || name === "help") throw new HelpRequested();
+    if (name === "config" && /=./.test(body)) throw new ConfigError("--config reads no file: use --config-file");
     if (IGNORED_FLAGS.has(name)) continue;
     const flag = FLAG_BY_NAME.get(name);
     if (flag === undefined) throw new UsageError(`flag provided but not defined: -${name}`);
@@ -164,6 +168,8 @@ const ENVIRONMENT_ONLY: ReadonlySet<string> = new Set([
   "ETCD_CLIENT_DEBUG",
   "ETCD_UNSUPPORTED_ARCH",
   "ETCD_VERSION",
+  "ETCD_ROOT_PASSWORD",
+  "ETCD_ROOT_PASSWORD_FILE",
 ]);
 
 /** Flags that select another action than serving. Their environment variables are ignored. */
@@ -187,12 +193,14 @@ export function parseEnvironment(
   const settings: Settings = new Map();
   const recognized: string[] = [];
   const suspicious: SuspiciousVariable[] = [];
-  const known = new Set<string>();
+  const unrecognized = unrecognizedIn(environment);
   let shadowed: string | null = null;
   for (const flag of FLAGS) {
     const variable = environmentName(flag.name);
-    if (flag.name === "address" && isUnrelatedAddressVariable(environment, given)) continue;
-    known.add(variable);
+    if (flag.name === "address" && isUnrelatedAddressVariable(environment, given)) {
+      if (variable in environment) unrecognized.push(variable);
+      continue;
+    }
     // An environment file with Windows line endings leaves a carriage return on every value.
     const value = environment[variable]?.replace(/\r$/, "");
     if (value === undefined || value === "" || COMMAND_LINE_ONLY.has(flag.name)) continue;
@@ -207,10 +215,34 @@ export function parseEnvironment(
     const why = suspicionAbout(meant, flag);
     if (why !== null) suspicious.push({ name: variable, why });
   }
-  const unrecognized = Object.keys(environment)
-    .filter((name) => name.startsWith("ETCD_") && !known.has(name) && !ENVIRONMENT_ONLY.has(name))
-    .sort();
-  return { settings, recognized, suspicious, unrecognized, shadowed };
+  return { settings, recognized, suspicious, unrecognized: unrecognized.sort(), shadowed };
+}
+
+/** Returns the names of the ETCD_* variables that a member never reads. */
+function unrecognizedIn(environment: Readonly<Record<string, string | undefined>>): string[] {
+  const known = new Set([...FLAGS.map(({ name }) => environmentName(name)), ...ENVIRONMENT_ONLY]);
+  return Object.keys(environment).filter((name) => name.startsWith("ETCD_") && !known.has(name));
+}
+
+/**
+ * Returns the password in ETCD_ROOT_PASSWORD, or in the file that ETCD_ROOT_PASSWORD_FILE names, as Bitnami's image reads
+ * them: the file wins, and loses its final line feeds. Undefined if neither is set. Throws {@link ConfigError} if the file
+ * is unreadable or empty.
+ */
+export function rootPasswordIn(environment: Readonly<Record<string, string | undefined>>): string | undefined {
+  const path = environment.ETCD_ROOT_PASSWORD_FILE;
+  if (!path) return environment.ETCD_ROOT_PASSWORD || undefined;
+  let password: string;
+  try {
+    password = readFileSync(path, "utf8").replace(/\n+$/, "");
+  } catch (error) {
+    // The error's message has the path, which may be the password itself, in the wrong variable.
+    throw new ConfigError(
+      `the file of ETCD_ROOT_PASSWORD_FILE cannot be read: ${(error as NodeJS.ErrnoException).code}`,
+    );
+  }
+  if (password === "") throw new ConfigError("the file of ETCD_ROOT_PASSWORD_FILE is empty");
+  return password;
 }
 
 /**

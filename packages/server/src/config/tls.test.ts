@@ -70,7 +70,7 @@ test("members discovered by SRV records need a certificate for the domain, unles
 });
 
 test("only a file can set the allowed common names of clients, or a validity of 0 years, which means one", () => {
-  const section = { "cert-file": "c", "key-file": "k", "allowed-cn": ["a", "b"] };
+  const section = { "cert-file": "c", "key-file": "k", "trusted-ca-file": "ca", "allowed-cn": ["a", "b"] };
   const { tls } = configOf(settingsOfFile({ "client-transport-security": section }), true);
   assert.deepEqual(tls.allowedCommonNames, ["a", "b"]);
   const auto = { "client-transport-security": { "auto-tls": true }, "self-signed-cert-validity": 0 };

@@ -64,7 +64,7 @@ const CASES: readonly (readonly [id: string, cause: Setup, ...remedies: Setup[]]
   ["low-bcrypt-cost", { flags: { "bcrypt-cost": "9" } }, { flags: { "bcrypt-cost": null } }],
   [
     "client-plaintext",
-    { flags: { ...clientUrls("http://0.0.0.0:2379"), ...without(clientKeys) } },
+    { flags: clientUrls("https://10.0.0.1:2379,http://0.0.0.0:2378") },
     { flags: { ...clientUrls("https://0.0.0.0:2379"), ...clientKeys } },
   ],
   ["client-without-mtls", { flags: without(clientCa) }, { flags: clientCa }],

@@ -211,6 +211,10 @@ export class RunningServer {
     // After a disaster recovery, returning old members may have elected their own leader (split brain). Check for that
     // before serving clients.
     if (!this.#isStopping) await Promise.all([isMember && this.#recovery.askOthers(), identityMonitor.ready()]);
+    if (config.rootPassword !== undefined && !this.#isStopping) {
+      const { enableAuthentication } = await import("../auth/root-password.ts");
+      await enableAuthentication(member, config.rootPassword, log.for("auth"));
+    }
     if (this.#isStopping) return false;
     if (isMember) this.#recovery.saveMemberList();
     listeners.openToClients(handlers);

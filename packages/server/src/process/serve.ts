@@ -11,7 +11,7 @@ import { returnAdvice } from "@quorate/lifecycle/bootstrap/operator-advice";
 import { BrokenInvariant } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import { flagList, USAGE, versionText } from "../config/help.ts";
-import { configFrom, findSettings, parseArguments } from "../config/read-config.ts";
+import { configFrom, findSettings, parseArguments, rootPasswordIn } from "../config/read-config.ts";
 import { redactedArguments } from "../config/secret-redaction.ts";
 import { ConfigError, HelpRequested, isTrue, type Settings, UsageError } from "../config/settings.ts";
 import { openLog } from "../log/outputs.ts";
@@ -64,6 +64,7 @@ export async function serve(args: readonly string[], hooks: ServerHooks = {}, is
     config = configFrom(found);
     if (config.builtInCa !== null && !found.settings.get("data-dir") && !found.settings.has("name"))
       config = await (await import("./default-data-directory.ts")).withChosenDirectory(config, found);
+    config = { ...config, rootPassword: rootPasswordIn(process.env) };
     if (isPrinting) {
       const { printedConfig } = await import("../config/print-config.ts");
       process.stdout.write(printedConfig(config, found));
