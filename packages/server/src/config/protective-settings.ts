@@ -20,8 +20,7 @@ const PROTECTIVE: readonly string[] = [
   ...CLIENT_TLS,
   ...["peer-cert-file", "peer-key-file", "peer-auto-tls", "peer-client-cert-auth", "peer-trusted-ca-file"],
   ...PEER_FILTERS,
-  ...["tls-min-version", "cipher-suites", "discovery-cacert", "host-whitelist"],
-  ...["auth-token-ttl", "bcrypt-cost", "recheck-watch-permissions"],
+  ...["tls-min-version", "cipher-suites", "discovery-cacert", "host-whitelist", "recheck-watch-permissions"],
   ...["audit-log", "audit-log-reads", "audit-log-read-prefixes", "audit-log-required"],
   ...["backup-encrypt-to", "backup-s3-sse", "backup-s3-sse-kms-key-id"],
 ];
