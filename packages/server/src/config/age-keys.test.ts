@@ -1,19 +1,39 @@
 import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { backupFlags, backupSettingsIn } from "@quorate/health";
+import { silentLog } from "@quorate/platform";
 import { generateHybridIdentity, generateX25519Identity, identityToRecipient } from "age-encryption";
 import fc from "fast-check";
 import { isIdentity, parseRecipients } from "./age-keys.ts";
 import { configOf } from "./config.ts";
-import { parseArguments, parseEnvironment } from "./read-config.ts";
+import { findSettings, parseArguments, parseEnvironment } from "./read-config.ts";
 import { redactedArguments, redactedVariable } from "./secret-redaction.ts";
 
 const IDENTITIES = [await generateX25519Identity(), await generateHybridIdentity()] as const;
-const [A, B] = [await identityToRecipient(IDENTITIES[0]), await identityToRecipient(IDENTITIES[1])];
+const [A, B] = [await identityToRecipient(IDENTITIES[0]), await identityToRecipient(await generateX25519Identity())];
+const [P, Q] = [await identityToRecipient(IDENTITIES[1]), await identityToRecipient(await generateHybridIdentity())];
 
 test("the library's keys are valid", () => {
   assert.ok(IDENTITIES.every(isIdentity));
   assert.deepEqual(parseRecipients(`${A},${B},${A}`), [A, B]);
+  assert.deepEqual(parseRecipients(`${P},${Q},${P}`), [P, Q]);
+});
+
+test("post-quantum and classic recipients cannot be mixed, in flags, a variable or a file", async (t) => {
+  const file = join(mkdtempSync(join(tmpdir(), "quorate-")), "config.yaml");
+  t.after(() => rmSync(dirname(file), { recursive: true }));
+  writeFileSync(file, `backup-to: /b\nbackup-encrypt-to:\n  - ${P}\n  - ${A}\n`);
+  const log = { ...silentLog, fatal: () => {} };
+  const sources = [
+    parseArguments(["--backup-to=/b", `--backup-encrypt-to=${A}`, `--backup-encrypt-to=${P}`]),
+    parseArguments(["--backup-to=/b", `--backup-encrypt-to=# ops\n${P}\n${Q}\n# spare\n${A}\n`]),
+    parseEnvironment({ ETCD_BACKUP_TO: "/b", ETCD_BACKUP_ENCRYPT_TO: `${P},${A}` }, new Map()).settings,
+    (await findSettings(parseArguments([`--config-file=${file}`]), log))!.settings,
+  ];
+  for (const settings of sources) assert.throws(() => configOf(settings, false), /cannot mix post-quantum/);
 });
 
 test("recipients may be written as people paste them", () => {
@@ -45,7 +65,7 @@ test("a malformed recipient is rejected with its cause", () => {
     "": /is empty/,
     "# none": /is empty/,
     [A.slice(0, -1)]: /the recipient is mistyped or incomplete/,
-    [`${A},${B}q`]: /recipient 2 is mistyped/,
+    [`${A},${P}q`]: /recipient 2 is mistyped/,
     "ssh-ed25519 AAAAC3": /is an SSH key/,
     [`age1yubikey1${"q".repeat(59)}`]: /belongs to an age plugin/,
     "/etc/key.txt": /is not an age public key/,

@@ -26,7 +26,8 @@ export function isIdentity(text: string): boolean {
 
 /**
  * Parses the value of --backup-encrypt-to into distinct recipients. They are separated by commas or whitespace, and may
- * be quoted. Comments are skipped, so the contents of a recipients file are valid too. Throws {@link ConfigError}.
+ * be quoted. Comments are skipped, so the contents of a recipients file are valid too. Throws {@link ConfigError},
+ * also for a mix of post-quantum and classic recipients, which `age` rejects too.
  */
 export function parseRecipients(text: string): string[] {
   if (hasPrivateKey(text)) {
@@ -51,6 +52,12 @@ export function parseRecipients(text: string): string[] {
   const recipients = [...new Set(words)];
   if (recipients.length > RECIPIENTS_MAX) {
     throw new ConfigError(`--backup-encrypt-to takes at most ${RECIPIENTS_MAX} recipients`);
+  }
+  // Every recipient's stanza wraps the same file key, so a file is only as strong as its weakest recipient.
+  if (new Set(recipients.map((each) => each.startsWith("age1pq1"))).size > 1) {
+    throw new ConfigError(
+      "--backup-encrypt-to cannot mix post-quantum (age1pq1...) and classic recipients, or the backups would be vulnerable to quantum computers: give keys of one kind",
+    );
   }
   return recipients;
 }
