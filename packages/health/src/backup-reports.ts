@@ -73,6 +73,8 @@ export interface BackupsReport {
   readonly last?: LastBackup;
   /** The member's own latest attempt, if it failed. */
   readonly failure?: { readonly cause: string; readonly ageMs: number };
+  /** True if the destination is on the member's root file system, or on that of its data directory. */
+  readonly isOnOwnDisk?: boolean;
   /** Why the member could not delete expired backups after its latest backup. */
   readonly removalProblem?: string;
   /** The member's own latest backup, if that should carry the built-in CA and does not. */

@@ -111,3 +111,13 @@ test("a backup without the CA is reported until there is a later backup", () => 
   assert.match(sentencesOf(findings[0]!), /^The last backup has all data, but m1 could not add the CA: it does not/);
   assert.deepEqual(kinds(diagnoseMembers(members(lacking, last(0)))), []);
 });
+
+test("backups on the members' own disks are one note", () => {
+  const local = { ...last(1), isOnOwnDisk: true };
+  const { findings } = diagnoseMembers(members(local, last(1), local));
+  assert.deepEqual(
+    findings.map(({ severity, kind }) => [severity, kind]),
+    [["note", "backups-on-own-disk"]],
+  );
+  assert.match(findings[0]!.title, /disk of m1, m3,/);
+});

@@ -26,9 +26,10 @@ export function backupFindings(members: readonly ReportedMember[]): Finding[] {
       ...missingCaFindings(backupMember, last),
       ...removalFindings(backupMember),
     ]),
-    ...[...new Set(backupMembers.map(({ place: destination }) => destination))].flatMap((destination) =>
-      unownedBackupFindings(destination, backupMembers),
-    ),
+    ...[...new Set(backupMembers.map(({ place: destination }) => destination))].flatMap((destination) => [
+      ...ownDiskFindings(destination, backupMembers),
+      ...unownedBackupFindings(destination, backupMembers),
+    ]),
   ];
 }
 
@@ -126,6 +127,18 @@ function missingCaFindings({ id, name, withoutCa }: BackupMember, last: LastBack
   const title = `The last backup has all data, but ${name} could not add the CA: ${withoutCa.cause}.`;
   const advice = `After a restore of that backup on new machines, every client would need a new file. Check the directory "authority" in the data directory of ${name}. Another member makes the next backup, if one can.`;
   return [finding("degraded", "backup-lacks-ca", title, { advice, memberId: id })];
+}
+
+/** A local destination may be intended, so this is a note. It also exposes a volume that was never mounted. */
+function ownDiskFindings(destination: string, backupMembers: readonly BackupMember[]): Finding[] {
+  const names = backupMembers
+    .filter((each) => each.place === destination && each.isOnOwnDisk === true)
+    .map(({ name }) => name);
+  if (names.length === 0) return [];
+  const title = `${destination} is on the system disk or the data disk of ${names.join(", ")}, and not on a volume of its own.`;
+  const advice =
+    "Backups there are lost with that disk. If a volume belongs there, mount it; otherwise copy the backups off the machine.";
+  return [finding("note", "backups-on-own-disk", title, { advice })];
 }
 
 /**

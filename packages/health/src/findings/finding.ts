@@ -14,6 +14,7 @@ export type FindingKind =
   | "backup-recipients-differ"
   | "backup-unencrypted"
   | "backups-kept"
+  | "backups-on-own-disk"
   | "backups-pile-up"
   | "backups-stopped"
   | "backups-shared"

@@ -20,6 +20,7 @@ const nameOf = (hour: number): string => `quorate-20260101T0${hour}0000Z-rev${ho
 function attempt(
   t: TestContext,
   changed: Partial<WorkerCommands>,
+  isMounted: (steps: readonly string[]) => boolean = () => true,
 ): { made: Promise<AttemptResult>; steps: string[]; scratch: string } {
   const scratch = mkdtempSync(join(tmpdir(), "quorate-"));
   t.after(() => rmSync(scratch, { recursive: true }));
@@ -52,6 +53,7 @@ function attempt(
     log: silentLog,
     records: [],
     position: () => position,
+    checkVolume: async () => (isMounted(steps) ? undefined : refusing()),
     expired: (listed) => expiredOf(listed, position, parseRetention("1h"), 3_600_000),
     record: async (snapshot) => backupOf(backupName(snapshot))!,
     capture: async (path) => {
@@ -101,4 +103,12 @@ test("a backup whose name is taken uses the next second, and is never stored und
 
 test("a destination that forbids deletions still receives the backup", async (t) => {
   assert.equal((await attempt(t, { expire: refusing }).made).removalProblem, "refused");
+});
+
+test("an attempt fails before its next write or deletion if the volume is unmounted meanwhile", async (t) => {
+  for (const last of [undefined, "try", "put 3"]) {
+    const { made, steps } = attempt(t, {}, (done) => done.at(-1) !== last);
+    await assert.rejects(made, /refused/);
+    assert.equal(steps.at(-1), last);
+  }
 });

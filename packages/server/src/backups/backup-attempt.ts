@@ -6,7 +6,8 @@
  * An encrypted backup is verified and encrypted instead of test-restored (backup-encryption.ts).
  *
  * The destination is prepared first, so that no snapshot is wasted on an unusable one. Expired backups are also deleted
- * at that point, so that shortening --backup-keep frees space in a full destination.
+ * at that point, so that shortening --backup-keep frees space in a full destination. A volume may be unmounted at any
+ * time, so it is checked before the first write, again after the snapshot, and before the backup counts as made.
  */
 import { mkdir, mkdtemp, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
@@ -28,6 +29,8 @@ export interface AttemptDeps {
   /** The records of the backups that this cluster has written, from the member's `backup-ledger` file. */
   readonly records: readonly BackupSeries[];
   position(): ClusterPosition;
+  /** Rejects if the destination's volume is not mounted. */
+  checkVolume(): Promise<void>;
   /** Returns the listed backups that should be deleted. */
   expired(listed: readonly Backup[]): readonly Backup[];
   /**
@@ -68,6 +71,7 @@ const CLAIMS_MAX = 20;
 /** Makes one backup. Rejects with an Error that names the failed step and the cause. */
 export async function attemptBackup(deps: AttemptDeps): Promise<AttemptResult> {
   const { config, scratch, callWorker } = deps;
+  await deps.checkVolume();
   const listed = await callWorker(
     SHORT_TIMEOUT_MS,
     "prepare",
@@ -80,8 +84,10 @@ export async function attemptBackup(deps: AttemptDeps): Promise<AttemptResult> {
   const directory = await mkdtemp(join(scratch, "attempt-"));
   try {
     const { path, snapshot, timeoutMs, caProblem } = await verifiedSnapshot(deps, directory);
+    await deps.checkVolume();
     const backup = await claimedBackup(deps, path, snapshot, left);
     await callWorker(timeoutMs, "put", config.destination, path, backup.name, true, config.serverSideEncryption);
+    await deps.checkVolume();
     const after = await removeExpired(deps, [...left.filter(({ name }) => name !== backup.name), backup]);
     return { backup, listed: after.left, removalProblem: after.problem, caProblem };
   } finally {

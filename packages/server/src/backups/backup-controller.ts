@@ -93,6 +93,7 @@ export class BackupController {
   #failure: { readonly cause: string; readonly count: number; readonly atMs: number } | null = null;
   #removalProblem: string | null = null;
   #withoutCa: BackupsReport["withoutCa"];
+  #isOnOwnDisk = false;
   /** The latest listing of the destination. */
   #lastListing: { readonly listed: readonly Backup[]; readonly kept: Review["kept"]; readonly atMs: number } | null =
     null;
@@ -159,9 +160,10 @@ export class BackupController {
       saveSettings(dataDirectory, config.settings);
       await this.#ledger.save();
       const { clusterId } = this.#position();
-      const listed = await this.#withWorker(WORKER_BYTES, (callWorker) =>
-        callWorker(SHORT_TIMEOUT_MS, "prepare", config.destination, clusterId, this.#ledger.records),
-      );
+      const listed = await this.#withWorker(WORKER_BYTES, async (callWorker) => {
+        await this.#checkVolume(callWorker);
+        return callWorker(SHORT_TIMEOUT_MS, "prepare", config.destination, clusterId, this.#ledger.records);
+      });
       await this.#noteListing(listed);
       const position = this.#position();
       const own = listed.filter((backup) => this.#isOwn(backup));
@@ -206,6 +208,7 @@ export class BackupController {
       ...(this.#removalProblem === null ? {} : { removalProblem: this.#removalProblem }),
       ...(this.#withoutCa === undefined ? {} : { withoutCa: this.#withoutCa }),
       ...(nowMs < this.#kills.pauseUntilMs ? { killPauseMs: this.#kills.pauseUntilMs - nowMs } : {}),
+      ...(this.#isOnOwnDisk ? { isOnOwnDisk: true } : {}),
       series: this.#ledger.records,
       ...(seen === null
         ? {}
@@ -216,7 +219,10 @@ export class BackupController {
   /** Lists the backups in the destination. Concurrent callers share one listing. */
   readonly list = (done: (listing: BackupListing) => void): void => {
     const { destination } = this.#options.config;
-    this.#listing ??= this.#withWorker(WORKER_BYTES, (callWorker) => callWorker(SHORT_TIMEOUT_MS, "list", destination))
+    this.#listing ??= this.#withWorker(WORKER_BYTES, async (callWorker) => {
+      await this.#checkVolume(callWorker);
+      return callWorker(SHORT_TIMEOUT_MS, "list", destination);
+    })
       .then(
         async (listed) => {
           await this.#noteListing(listed);
@@ -378,6 +384,7 @@ export class BackupController {
           log,
           records: this.#ledger.records,
           position: () => this.#position(),
+          checkVolume: () => this.#checkVolume(callWorker),
           expired: (listed) => this.#review(listed).expired,
           record: (snapshot, listed) => this.#ledger.add(snapshot, config, listed, this.#hasAllReports),
           capture: (path) => capture(member, plaintext ?? path, config.settings, signal),
@@ -385,6 +392,11 @@ export class BackupController {
         }),
       plaintext?.descriptor,
     );
+  }
+
+  async #checkVolume(callWorker: CallWorker): Promise<void> {
+    const { config, dataDirectory } = this.#options;
+    this.#isOnOwnDisk = await callWorker(SHORT_TIMEOUT_MS, "checkVolume", config.destination, resolve(dataDirectory));
   }
 
   #withWorker<Result>(

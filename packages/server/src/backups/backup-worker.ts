@@ -9,12 +9,14 @@ import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
 import { exitWithParent, SHARED_DESCRIPTOR } from "../system/worker-process.ts";
 import { isRecorded } from "./backup-ownership.ts";
+import { checkVolume } from "./destination-volume.ts";
 import { tailOf } from "./directory-destination.ts";
 import { openDestination } from "./index.ts";
 import { claim, DIGEST_BYTES, expire, listWithSeries, prepareAndList } from "./owner-markers.ts";
 import type { WorkerCommands, WorkerRequest, WorkerResponse } from "./worker-process.ts";
 
 const COMMANDS: WorkerCommands = {
+  checkVolume,
   list: async (destination) => listWithSeries(await openDestination(destination)),
   prepare: async (destination, clusterId, records) =>
     prepareAndList(await openDestination(destination), clusterId, Date.now(), (backup) =>

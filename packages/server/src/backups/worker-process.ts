@@ -13,6 +13,8 @@ import type { ExpectedHash, Verdict } from "./restore-verification.ts";
  * BackupDestination for details.
  */
 export interface WorkerCommands {
+  /** See destination-volume.ts. */
+  checkVolume(destination: string, dataDirectory: string): Promise<boolean>;
   list(destination: string): Promise<Backup[]>;
   /**
    * Prepares the destination and then lists its backups. The argument `records` describes the backups that this cluster

@@ -1,0 +1,40 @@
+/**
+ * Keeps backups off the disk under the mount point of a volume that is not mounted. Besides what the system says
+ * (system/mount-points.ts), a member remembers the mount point at which it last found its destination, in the file
+ * `backup-volume` of its data directory. It stores the path, because device numbers change with each mount.
+ */
+import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { parseDestination } from "../config/backup-names.ts";
+import { syncDirectory } from "../system/directory-sync.ts";
+import { checkMounted, expectedMounts, isWithin, placementOf } from "../system/mount-points.ts";
+
+/**
+ * Rejects if the destination's volume is known to be missing. Otherwise resolves with true if the destination is on the
+ * root file system or that of the data directory, where an unknown volume may be missing. `dataDirectory` is absolute.
+ */
+export async function checkVolume(destination: string, dataDirectory: string): Promise<boolean> {
+  if (parseDestination(destination).kind === "bucket") return false;
+  const [place, data] = await Promise.all([placementOf(destination), placementOf(dataDirectory)]);
+  const file = join(dataDirectory, "backup-volume");
+  const remembered = await readFile(file, "utf8").then(
+    (text) => text.replace(/\n$/, ""),
+    (error: NodeJS.ErrnoException) => (error.code === "ENOENT" ? "" : Promise.reject(error)),
+  );
+  const expected = await expectedMounts(place);
+  if (remembered !== "") {
+    const problem = `${remembered} is no longer mounted; mount it, or delete ${file} if that volume is gone for good`;
+    expected.push({ path: remembered, problem });
+  }
+  // A directory that holds the member's data is evidently in use as it is.
+  checkMounted(
+    place,
+    expected.filter(({ path }) => !isWithin(data.path, path)),
+  );
+  const isOnOwnDisk = place.mountPoint === "/" || place.device === data.device;
+  if (place.mountPoint !== remembered && !isWithin(data.path, place.mountPoint)) {
+    await writeFile(file, `${place.mountPoint}\n`, { mode: 0o600, flush: true });
+    await syncDirectory(dataDirectory);
+  }
+  return isOnOwnDisk;
+}

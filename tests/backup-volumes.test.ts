@@ -1,0 +1,110 @@
+/** Backups to a volume that is not mounted fail, instead of going to the disk under its mount point. */
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, type TestContext, test } from "node:test";
+import { NODE, runQuorate, ServerProcess, type StartOptions, until } from "./harness/processes.ts";
+import { unless } from "./harness/programs.ts";
+
+const skip = unless(
+  () => execFileSync("unshare", ["--mount", "mount", "-t", "tmpfs", "none", tmpdir()], { stdio: "pipe" }),
+  "nothing can be mounted",
+);
+
+/** Provides a directory with the empty mount point `volume`, and starts a member that backs up every second. */
+function bench(t: TestContext) {
+  const root = mkdtempSync(join(tmpdir(), "quorate-volumes-"));
+  const volume = join(root, "volume");
+  mkdirSync(volume);
+  const members: ServerProcess[] = [];
+  const unmount = (): void => void spawnSync("umount", ["--lazy", volume]);
+  t.after(async () => {
+    await Promise.all(members.map((member) => member.dispose()));
+    unmount();
+    rmSync(root, { recursive: true, force: true, maxRetries: 5 });
+  });
+  const start = async (destination: string, options: StartOptions = {}): Promise<ServerProcess> => {
+    const flags = ["--unsafe-no-fsync", `--backup-to=${destination}`, "--backup-every=1s"];
+    members.push(await ServerProcess.quorate({ directory: join(root, "member"), flags, ...options }));
+    return members.at(-1)!;
+  };
+  /** Returns a Node that runs in a mount namespace of its own, which `script` sets up. */
+  const nodeAfter = (script: string): string => {
+    const path = join(root, "node");
+    writeFileSync(path, `#!/bin/sh\nexec unshare --mount sh -ec '${script}; exec "$@"' - "${NODE}" "$@"\n`);
+    chmodSync(path, 0o700);
+    return path;
+  };
+  const mount = (): void => void execFileSync("mount", ["-t", "tmpfs", "none", volume]);
+  return { root, volume, start, mount, unmount, nodeAfter };
+}
+
+function untilBackup(member: ServerProcess): Promise<unknown> {
+  const { length } = member.logged("made a backup");
+  return until("a backup is made", () => member.logged("made a backup")[length]);
+}
+
+function untilStatus(member: ServerProcess, pattern: RegExp): Promise<string> {
+  return until(`the status has ${pattern}`, async () => {
+    const { stdout } = await runQuorate(["cluster", "status", `--endpoints=${member.endpoint}`]);
+    return pattern.test(stdout) && stdout;
+  });
+}
+
+describe("a backup volume", { skip, concurrency: true }, () => {
+  for (const [what, below] of [
+    ["the destination", ""],
+    ["its parent", "/backups"],
+  ]) {
+    test(`that was mounted at ${what} is missed by the running member and after a restart`, async (t) => {
+      const { root, volume, start, mount, unmount } = bench(t);
+      symlinkSync(volume, join(root, "link"));
+      const destination = `${root}/link${below}`;
+      mount();
+      let member = await start(destination);
+      await untilBackup(member);
+      assert.doesNotMatch(await untilStatus(member, /last good backup/), /system disk/);
+      // With hourly backups, no attempt is between its check and its write when the volume goes.
+      await member.kill("SIGTERM");
+      member = await start(destination, { ports: member.ports, flags: [`--backup-to=${destination}`] });
+      await untilStatus(member, /last good backup/);
+      unmount();
+      const listed = await runQuorate(["backup", "list", `--endpoints=${member.endpoint}`]);
+      assert.match(listed.stdout + listed.stderr, /volume is no longer mounted/);
+
+      await member.kill("SIGKILL");
+      member = await start(destination, { ports: member.ports });
+      await untilStatus(member, /Degraded: .*volume is no longer mounted.*There is no good backup yet/s);
+      assert.deepEqual(readdirSync(volume), []);
+      mount();
+      await untilBackup(member);
+
+      unmount();
+      const [, advised] = /or delete (\S+) if/.exec(await untilStatus(member, /Degraded: .*no longer mounted/))!;
+      rmSync(advised!);
+      await untilStatus(member, /is on the system disk or the data disk of default/);
+      await untilBackup(member);
+    });
+  }
+
+  test("that /etc/fstab lists is missed at the first start", async (t) => {
+    const { root, volume, start, nodeAfter } = bench(t);
+    writeFileSync(join(root, "fstab"), `nas:/backups ${volume} nfs nofail 0 0\n`);
+    const member = await start(volume, { node: nodeAfter(`mount --bind ${root}/fstab /etc/fstab`) });
+    await untilStatus(member, /Degraded: .*volume is not mounted, although .etc.fstab lists it.*no good backup yet/s);
+    assert.deepEqual(readdirSync(volume), []);
+  });
+
+  // The test's directory stands in for /mnt, so it must be on the same file system.
+  const isElsewhere = statSync(tmpdir()).dev !== statSync("/").dev && "the temporary directory is on a volume";
+  test("under /mnt is missed at the first start", { skip: isElsewhere }, async (t) => {
+    const { volume, start, nodeAfter } = bench(t);
+    const member = await start("/mnt/backups", { node: nodeAfter(`mount --bind ${volume} /mnt`) });
+    await untilStatus(member, /Degraded: .*no volume is mounted for .mnt.backups.*no good backup yet/s);
+    assert.deepEqual(readdirSync(volume), []);
+    mkdirSync(join(volume, "backups"));
+    await untilBackup(member);
+  });
+});
