@@ -4,8 +4,10 @@ import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { DeleteObjectCommand, ListObjectsV2Command } from "@aws-sdk/client-s3";
-import { FakeS3 } from "../packages/server/src/testing/fake-s3.ts";
+import { etagOf, FakeS3, type S3Call } from "../packages/server/src/testing/fake-s3.ts";
+import { ceph, EXPRESS_BUCKET, express, r2 } from "../packages/server/src/testing/s3-dialects.ts";
 import { type Cluster, SharedCluster, STABLE_LEADER, withCluster } from "./harness/cluster.ts";
 import { MINIO_KEYS, startMinio } from "./harness/minio.ts";
 import { runQuorate } from "./harness/processes.ts";
@@ -112,5 +114,57 @@ test("an S3 server that ignores the conditions of writes is rejected, and keeps 
     await witness(cluster, ["s3://vault/site-17"], 1, "the storage has no atomic compare-and-swap");
     assert.equal(s3.objects.size, 0);
     await witness(cluster, ["--remove"], 0, "The cluster has no witness.");
+  });
+});
+
+test("the mocks of R2, Ceph and S3 Express are accepted, but not a server that compares and writes in two steps", async (t) => {
+  const s3 = await FakeS3.start(t);
+  const imitate = (faults: FakeS3["faults"]): void => {
+    for (const operation of Object.keys(s3.faults)) delete s3.faults[operation];
+    Object.assign(s3.faults, faults);
+  };
+  const inTwoSteps = async (call: S3Call): Promise<void> => {
+    const [{ headers }, object] = [call.request, s3.objects.get(call.key)];
+    if (object !== undefined && headers["if-match"] === etagOf(object).etag) {
+      delete headers["if-match"];
+      await sleep(50);
+    }
+    return call.serve();
+  };
+  const throttling = (call: S3Call) => (call.count % 3 === 0 ? call.refuse(429, "TooManyRequests") : inTwoSteps(call));
+  await withCluster({ ...PAIR, environment: { ...MINIO_KEYS, AWS_ENDPOINT_URL: s3.endpoint } }, async (cluster) => {
+    for (const [faults, bucket] of [
+      [r2(), "vault"],
+      [ceph(), "vault"],
+      [express(), EXPRESS_BUCKET],
+    ] as const) {
+      imitate(faults);
+      await witness(cluster, [`s3://${bucket}/site`], 0, "Added a witness", "survives 1 failure");
+      await witness(cluster, ["--remove"], 0, "Removed the witness");
+      assert.equal(s3.objects.size, 0);
+    }
+    for (const faults of [{ PutObject: throttling }, ceph(inTwoSteps)]) {
+      imitate(faults);
+      await witness(cluster, ["s3://vault/site"], 1, "competing writes all succeeded");
+    }
+  });
+});
+
+test("a witness in the backups' bucket has their server-side encryption, also for a rescue", async (t) => {
+  const s3 = await FakeS3.start(t);
+  s3.faults.PutObject = ({ request: { headers }, response, refuse, serve }) => {
+    if (headers["x-amz-server-side-encryption-aws-kms-key-id"] !== "key-1") return refuse(403, "AccessDenied");
+    response.setHeader("x-amz-server-side-encryption", headers["x-amz-server-side-encryption"]!);
+    return serve();
+  };
+  const flags = [STABLE_LEADER, "--backup-to=s3://vault/backups", "--backup-s3-sse-kms-key-id=key-1"];
+  const environment = { ...MINIO_KEYS, AWS_ENDPOINT_URL: s3.endpoint };
+  await withCluster({ ...PAIR, flags, environment }, async (cluster) => {
+    await witness(cluster, ["s3://vault-2/site"], 1, "403 AccessDenied");
+    await witness(cluster, ["s3://vault/site"], 0, "Added a witness", "survives 1 failure");
+    await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
+    const args = ["cluster", "rescue", "--yes", `--data-dir=${cluster.members[0]!.directory}/data`];
+    // A read of the record includes a test write, which the bucket's policy applies to.
+    assert.match((await runQuorate(args, { environment })).stderr, /the witness's record shows that it has every/);
   });
 });

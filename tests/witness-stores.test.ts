@@ -7,6 +7,7 @@ import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { WitnessStores } from "@quorate/server/witness-stores";
 import { FakeS3 } from "../packages/server/src/testing/fake-s3.ts";
+import { ceph, EXPRESS_BUCKET, express, r2 } from "../packages/server/src/testing/s3-dialects.ts";
 import { firstRecord, KEY, successorOf, witnessDirectory } from "../packages/server/src/testing/witness-records.ts";
 import { MINIO_KEYS, startMinio } from "./harness/minio.ts";
 import { without } from "./harness/programs.ts";
@@ -77,6 +78,19 @@ test("an S3 server that responds as AWS documents", async (t) => {
   Object.assign(process.env, MINIO_KEYS, { AWS_ENDPOINT_URL: (await FakeS3.start(t)).endpoint });
   await testRegister(t, "s3://vault");
 });
+
+for (const [name, faults, location] of [
+  ["Cloudflare R2", r2(), "s3://vault"],
+  ["Ceph and DigitalOcean Spaces", ceph(), "s3://vault"],
+  ["S3 Express", express(), `s3://${EXPRESS_BUCKET}/site`],
+] as const) {
+  test(`a mock of ${name}`, async (t) => {
+    const s3 = await FakeS3.start(t);
+    Object.assign(s3.faults, faults);
+    Object.assign(process.env, MINIO_KEYS, { AWS_ENDPOINT_URL: s3.endpoint });
+    await testRegister(t, location);
+  });
+}
 
 test("MinIO", { skip: without("minio") }, async (t) => {
   const minio = await startMinio(witnessDirectory(t));

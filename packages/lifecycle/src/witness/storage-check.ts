@@ -33,8 +33,14 @@ export interface StorageCheckOptions {
   readonly electionMs: number;
 }
 
-const RACES = 20;
-const WRITERS_PER_VOTER = 3;
+const RACES = 22;
+/**
+ * Each voter starts with one writer, and gets another after each fast race until {@link SLOW_RACES_MAX} were slow. Some
+ * storage queues competing writes, such as SeaweedFS for a second each, and many writers would time out there.
+ */
+const WRITERS_PER_VOTER_MAX = 3;
+const SLOW_RACES_MAX = 2;
+const SLOW_RACE_MS = 900;
 /** Each voter's latency is the median of this many writes. */
 const TIMED_WRITES = 3;
 const NOT_EXCLUSIVE = "the storage has no atomic compare-and-swap";
@@ -59,6 +65,8 @@ class StorageCheck {
   readonly #record: TestRecord;
   #version: TestVersion = { sequence: 0, writer: 0 };
   #lastWriter = 0;
+  #writersPerVoter = 1;
+  #slowRaceCount = 0;
 
   constructor(options: StorageCheckOptions) {
     this.#options = options;
@@ -113,7 +121,7 @@ class StorageCheck {
     if (winners.length === 0) throw new Error(`the storage rejects a valid conditional write from ${voter.name}`);
     // The others have not read the new version, so only the storage can reject their writes.
     const others = this.#options.voters.filter((each) => each !== voter);
-    if ((await this.#winnersAmong(others, 1)).length > 0) {
+    if ((await this.#winnersAmong(others)).length > 0) {
       throw new Error(`${NOT_EXCLUSIVE}: it accepted a write whose condition was false`);
     }
     await this.#advanceTo(winners[0]!);
@@ -121,7 +129,13 @@ class StorageCheck {
   }
 
   async #race(): Promise<void> {
-    const winners = await this.#winnersAmong(this.#options.voters, WRITERS_PER_VOTER);
+    const { voters } = this.#options;
+    const results = await Promise.all(voters.map((voter) => this.#swap(voter, this.#writersPerVoter)));
+    const isSlow = results.some(({ tookMs }) => tookMs > SLOW_RACE_MS);
+    if (isSlow) this.#slowRaceCount++;
+    const mayGrow = !isSlow && this.#slowRaceCount < SLOW_RACES_MAX;
+    this.#writersPerVoter = mayGrow ? Math.min(this.#writersPerVoter + 1, WRITERS_PER_VOTER_MAX) : 1;
+    const winners = results.flatMap((result) => result.winners);
     if (winners.length > 1) throw new Error(`${NOT_EXCLUSIVE}: ${winners.length} competing writes all succeeded`);
     // Storage may reject every one of the conflicting writes.
     await (winners.length === 0 ? this.#readEverywhere() : this.#advanceTo(winners[0]!));
@@ -130,7 +144,7 @@ class StorageCheck {
   async #writeAfterDeletion(): Promise<void> {
     const { store, identity, voters } = this.#options;
     await store.delete(identity);
-    if ((await this.#winnersAmong(voters, 1)).length > 0 || (await store.read(identity)) !== null) {
+    if ((await this.#winnersAmong(voters)).length > 0 || (await store.read(identity)) !== null) {
       throw new Error(`${NOT_EXCLUSIVE}: a conditional write recreated a deleted record`);
     }
   }
@@ -140,8 +154,8 @@ class StorageCheck {
     return this.#readEverywhere();
   }
 
-  async #winnersAmong(voters: readonly Prober[], writerCount: number): Promise<number[]> {
-    const results = await Promise.all(voters.map((voter) => this.#swap(voter, writerCount)));
+  async #winnersAmong(voters: readonly Prober[]): Promise<number[]> {
+    const results = await Promise.all(voters.map((voter) => this.#swap(voter, 1)));
     return results.flatMap(({ winners }) => winners);
   }
 

@@ -206,3 +206,16 @@ test("a witness is rejected during a downgrade", async () => {
   a.member.state.membership.setDowngradeTarget("3.6.0");
   await assert.rejects(run(admin.set("/share")), /a downgrade is in progress/);
 });
+
+test("storage that queues competing writes for a second each gets few of them at once", async () => {
+  const { cluster, admin, faults, store, run } = await setUp();
+  let [waitingCount, waitingMax] = [0, 0];
+  faults.store.compareAndSwap = async (expected, next) => {
+    waitingMax = Math.max(waitingMax, ++waitingCount);
+    await sleep(cluster.platform, 1 + 1000 * (waitingCount - 1));
+    waitingCount--;
+    return store.compareAndSwap(expected, next);
+  };
+  assert.equal((await run(admin.set("/share"))).isChanged, true);
+  assert.equal(waitingMax, 2);
+});

@@ -12,6 +12,8 @@ import { cleanValue, settingsOf, variablesOf } from "./s3-settings.ts";
 export interface Timing extends Timeouts {
   /** The maximum delay before the first retry. It doubles with each further retry. */
   readonly backoffMs: number;
+  /** Replaces {@link RETRIES_MAX} while the server responds that requests are too frequent. */
+  readonly throttledRetriesMax?: number;
 }
 
 /**
@@ -47,8 +49,8 @@ export async function openClient(
   const { region, endpoint, isPathStyle, ca, usesSdkChecksums } = await settingsOf(bucket, variables);
   const credentials = new BucketCredentials(variables);
   const requests = new BucketRequests(ca, timing);
-  // OpenSSL has no MD5 in FIPS mode.
-  const usesMd5 = !usesSdkChecksums && getFips() === 0;
+  // OpenSSL has no MD5 in FIPS mode, and the directory buckets of S3 Express do not support Content-MD5.
+  const usesMd5 = !usesSdkChecksums && getFips() === 0 && !/--xa?-s3$/.test(bucket);
   const s3 = new S3Client({
     // The SDK accepts only region names that are valid in a host name.
     region: region.replaceAll("_", "-"),
@@ -94,7 +96,7 @@ function prepareProcessVariables(): void {
 
 /**
  * Adds Content-MD5 to uploads. A bucket with Object Lock rejects uploads without a checksum, and MD5 is the only
- * checksum that all servers support.
+ * checksum that all S3-compatible servers support.
  */
 function addContentMd5(s3: S3Client): void {
   s3.middlewareStack.add(
@@ -135,7 +137,8 @@ function retryStrategyOf(timing: Timing): RetryStrategy {
     async refreshRetryTokenForRetry(token, { error, errorType }) {
       const count = token.getRetryCount();
       const isTransient = errorType === "TRANSIENT" || errorType === "THROTTLING";
-      const mayRetry = error instanceof StalledError ? count === 0 : isTransient && count < RETRIES_MAX;
+      const retriesMax = errorType === "THROTTLING" ? (timing.throttledRetriesMax ?? RETRIES_MAX) : RETRIES_MAX;
+      const mayRetry = error instanceof StalledError ? count === 0 : isTransient && count < retriesMax;
       if (!mayRetry) throw error;
       await backOff(timing, count);
       return tokenOf(count + 1);

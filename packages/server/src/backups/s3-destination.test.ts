@@ -11,6 +11,7 @@ import { after, type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { alternativeNames, buildCertificate } from "@quorate/certificates/testing";
 import { etagOf, FakeS3, type S3Call } from "../testing/fake-s3.ts";
+import { EXPRESS_BUCKET, express } from "../testing/s3-dialects.ts";
 import type { BackupDestination } from "./destination.ts";
 import { TIMING, type Timing } from "./s3-client.ts";
 import { openBucket, partsOf } from "./s3-destination.ts";
@@ -327,4 +328,14 @@ test("server-side encryption is requested when an object is created, and a serve
     const creates = operation === "PutObject" || operation === "CreateMultipartUpload";
     assert.deepEqual(sent, creates ? ["aws:kms", "alias/backups"] : [undefined, undefined], operation);
   }
+});
+
+test("a mock of S3 Express stores backups, and lists only the names that were asked for", async (t) => {
+  const { s3 } = await bucket(t, express());
+  const place = await openBucket({ ...ADDRESS, bucket: EXPRESS_BUCKET }, { ...KEYS, AWS_ENDPOINT_URL: s3.endpoint });
+  await place.putEmpty(".owner-1");
+  await place.put(IN_PARTS.path, NAME);
+  assert.deepEqual([await place.names(".owner-"), await place.names("quorate-")], [[".owner-1"], [NAME]]);
+  await place.prepare("c1", 0);
+  assert.equal(s3.calls.at(-1)!.url.searchParams.get("prefix"), "a/");
 });

@@ -70,6 +70,7 @@ export class S3Destination implements BackupDestination {
   readonly #encryption: ServerSideEncryption | null;
   readonly #client: BucketClient;
   readonly #timing: Timing;
+  #listsOnlyDirectories = false;
 
   constructor(
     { text, bucket, prefix, serverSideEncryption = null }: BucketAddress,
@@ -107,11 +108,18 @@ export class S3Destination implements BackupDestination {
   }
 
   async putEmpty(name: string): Promise<void> {
-    const request = new PutObjectCommand({ ...this.#newObjectOf(name), Body: Buffer.alloc(0) });
+    const request = new PutObjectCommand({ ...this.newObjectOf(name), Body: Buffer.alloc(0) });
     const stored = await this.#client.s3.send(request).catch(this.#explain("s3:PutObject"));
-    // A server may ignore headers that it does not know. An empty owner marker precedes every backup, so checking the
-    // response here keeps a backup from being stored without the requested encryption.
-    if (this.#encryption === null || stored.ServerSideEncryption === this.#encryption.algorithm) return;
+    // An empty owner marker precedes every backup, so no backup is stored without the requested encryption.
+    await this.checkEncryption(name, stored.ServerSideEncryption);
+  }
+
+  /**
+   * Deletes a new object and rejects, unless the server has `confirmed` the requested encryption. A server may ignore
+   * headers that it does not know.
+   */
+  async checkEncryption(name: string, confirmed: string | undefined): Promise<void> {
+    if (this.#encryption === null || confirmed === this.#encryption.algorithm) return;
     await this.remove(name).catch(() => {});
     throw new BucketError(
       `the server does not confirm the encryption ${this.#encryption.algorithm} that --backup-s3-sse requests`,
@@ -155,18 +163,20 @@ export class S3Destination implements BackupDestination {
   /** Lists the objects whose names begin with `prefix`. */
   async objects(prefix: string): Promise<{ name: string; sizeBytes: number }[]> {
     const objects: { name: string; sizeBytes: number }[] = [];
-    const wanted = { Bucket: this.#bucket, Prefix: this.#prefix + prefix, Delimiter: "/" };
+    const wanted = { Bucket: this.#bucket, Delimiter: "/" };
     let ContinuationToken: string | undefined;
     for (let count = 0; count < PAGES_MAX && objects.length <= LISTED_MAX; count++) {
-      const listing = new ListObjectsV2Command({ ...wanted, ContinuationToken });
-      const page = await this.#client.s3.send(listing).catch(this.#explain("s3:ListBucket"));
+      const page = await this.#listing(prefix, (Prefix) =>
+        this.#client.s3.send(new ListObjectsV2Command({ ...wanted, Prefix, ContinuationToken })),
+      ).catch(this.#explain("s3:ListBucket"));
       // The SDK parses any non-S3 web page as an empty listing, so check that the response has the fields of a real
       // listing.
       if ((page.Name ?? page.IsTruncated ?? page.KeyCount ?? page.Contents) === undefined) {
         throw new BucketError("the server's response is not a bucket listing; check AWS_ENDPOINT_URL");
       }
       for (const { Key, Size = 0 } of page.Contents ?? []) {
-        if (Key?.startsWith(wanted.Prefix)) objects.push({ name: Key.slice(this.#prefix.length), sizeBytes: Size });
+        if (Key?.startsWith(this.#prefix + prefix))
+          objects.push({ name: Key.slice(this.#prefix.length), sizeBytes: Size });
       }
       if (page.IsTruncated !== true) return objects;
       ContinuationToken = page.NextContinuationToken;
@@ -175,12 +185,28 @@ export class S3Destination implements BackupDestination {
     throw new BucketError(`there are more than ${LISTED_MAX} backups under this prefix`);
   }
 
+  /**
+   * Sends a listing request for the names that begin with `prefix`. The response may have other names too, because S3
+   * Express accepts only prefixes that end in a slash. Other servers get the whole prefix, since the directory may be large.
+   */
+  async #listing<Page>(prefix: string, send: (keyPrefix: string) => Promise<Page>): Promise<Page> {
+    if (this.#listsOnlyDirectories) return send(this.#prefix);
+    try {
+      return await send(this.#prefix + prefix);
+    } catch (error) {
+      if ((error as SdkError).Code !== "InvalidRequest") throw error;
+      const page = await send(this.#prefix);
+      this.#listsOnlyDirectories = true;
+      return page;
+    }
+  }
+
   async #upload(path: string, name: string): Promise<void> {
     const { s3 } = this.#client;
     const { size } = await stat(path);
     const Body = createReadStream(path, { highWaterMark: 1024 * 1024 });
     // We abort failed uploads ourselves, because the SDK would hide the original error if its abort failed too.
-    const params = { ...this.#newObjectOf(name), Body };
+    const params = { ...this.newObjectOf(name), Body };
     const upload = new Upload({ client: s3, params, ...partsOf(size), leavePartsOnError: true });
     try {
       await upload.done();
@@ -267,8 +293,10 @@ export class S3Destination implements BackupDestination {
 
   async #abortAbandoned(isOwn: (backup: Backup) => boolean, nowMs: number, limit: Limit): Promise<void> {
     const { s3 } = this.#client;
-    const listing = new ListMultipartUploadsCommand({ Bucket: this.#bucket, Prefix: `${this.#prefix}quorate-` });
-    for (const { Key, UploadId } of (await s3.send(listing, limit)).Uploads ?? []) {
+    const { Uploads = [] } = await this.#listing("quorate-", (Prefix) =>
+      s3.send(new ListMultipartUploadsCommand({ Bucket: this.#bucket, Prefix }), limit),
+    );
+    for (const { Key, UploadId } of Uploads) {
       const backup = this.#backupOf(Key);
       if (backup === null || !isOwn(backup) || nowMs - backup.timeMs < ABANDONED_MS) continue;
       const upload = { Bucket: this.#bucket, Key, UploadId };
@@ -291,8 +319,8 @@ export class S3Destination implements BackupDestination {
     return { Bucket: this.#bucket, Key: this.#prefix + name };
   }
 
-  /** Returns the parameters of an upload. Bucket policies that require encryption apply to owner markers too. */
-  #newObjectOf(name: string): PutObjectCommandInput {
+  /** Returns the parameters of an upload. Bucket policies that require encryption apply to every object, however small. */
+  newObjectOf(name: string): PutObjectCommandInput {
     if (this.#encryption === null) return this.#objectOf(name);
     const { algorithm, kmsKeyId } = this.#encryption;
     return { ...this.#objectOf(name), ServerSideEncryption: algorithm, SSEKMSKeyId: kmsKeyId ?? undefined };

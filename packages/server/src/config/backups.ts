@@ -112,6 +112,20 @@ function serverSideEncryptionOf(values: SettingValues): ServerSideEncryption | n
 }
 
 /**
+ * Returns the encryption that uploads to `location`, a canonical path or s3:// URL, request: that of the backups if it
+ * is in their bucket, whose policy may require it. Otherwise null.
+ */
+export function serverSideEncryptionAt(
+  location: string,
+  backups: BackupSettings | undefined,
+): ServerSideEncryption | null {
+  const algorithm = SSE_ALGORITHMS.find((each) => each === backups?.s3Sse);
+  if (backups === undefined || algorithm === undefined) return null;
+  const bucketOf = (text: string): string => text.split("/", 3).join("/");
+  return bucketOf(location) === bucketOf(backups.to) ? { algorithm, kmsKeyId: backups.s3SseKmsKeyId ?? null } : null;
+}
+
+/**
  * Returns startup warnings about backup flags that have no effect. Also warns if an earlier release wrote backups to
  * the literal --backup-to path, without expanding `~` or variables.
  */

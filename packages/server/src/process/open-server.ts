@@ -280,7 +280,8 @@ export async function openServer(
     const snapshotDirectory = snapshotDirectoryOf(config);
     const checkpointPath = directory.parts.indexCheckpoint.path;
     const seeds = (): readonly string[] => observerController?.seeds ?? [];
-    const witness = new WitnessLoader(() => member, client.http, log.for("witness"), registry?.service);
+    const witnessStorage = { log: log.for("witness"), backups: config.backups?.settings };
+    const witness = new WitnessLoader(() => member, client.http, witnessStorage, registry?.service);
     const member: Member = new Member(
       directory.parts,
       { ...memberOptionsOf(config, platform, { tokens, passwords }), traffic: metrics.traffic, observes, identity },

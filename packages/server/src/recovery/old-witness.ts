@@ -14,6 +14,7 @@ import {
 import type { WitnessStore } from "@quorate/lifecycle/witness/store";
 import type { ForceNewClusterPlan, Platform } from "@quorate/member";
 import { idText, parseUrl, type Witness } from "@quorate/membership";
+import { savedSettings } from "../backups/settings-file.ts";
 import type { Config } from "../config/config.ts";
 import { fingerprintOf } from "../data-directory/directory-location.ts";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
@@ -60,7 +61,8 @@ export class OldWitnessAccess {
   }
 
   #withStore<Result>(use: (store: WitnessStore) => Promise<Result>): Promise<Result> {
-    const stores = new WitnessStores(this.#deps);
+    const { log, timers } = this.#deps;
+    const stores = new WitnessStores({ log, timers, backups: savedSettings(this.#dataDirectory) });
     return use(stores.at(this.witness.location)).finally(() => stores.close());
   }
 }

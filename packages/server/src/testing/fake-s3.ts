@@ -66,7 +66,8 @@ export class FakeS3 {
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const url = new URL(request.url!, `http://${request.headers.host}`);
-    const key = decodeURIComponent(url.pathname).replace(/^.*?\/vault(\/|$)|^\//, "");
+    // With an IP address, the SDK puts two slashes after the name of an S3 Express bucket.
+    const key = decodeURIComponent(url.pathname).replace(/^.*?\/vault(--[\w-]+\/)?(\/|$)|^\//, "");
     const operation = operationOf(request.method!, url.searchParams);
     const call: S3Call = {
       operation,
@@ -165,6 +166,7 @@ export class FakeS3 {
 }
 
 function operationOf(method: string, query: URLSearchParams): string {
+  if (query.has("session")) return "CreateSession";
   const operations: Readonly<Record<string, string>> = query.has("uploads")
     ? { GET: "ListMultipartUploads", POST: "CreateMultipartUpload" }
     : query.has("uploadId")

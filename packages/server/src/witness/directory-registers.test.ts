@@ -1,6 +1,6 @@
 /** Injects the faults of network file systems. tests/witness-stores.test.ts has the claims about every store. */
 import assert from "node:assert/strict";
-import { promises, readdirSync, renameSync, writeFileSync } from "node:fs";
+import { chmodSync, chownSync, promises, readdirSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { afterEach, mock, type TestContext, test } from "node:test";
@@ -121,4 +121,24 @@ test("the probe of a killed process is deleted after a while, and other files st
   mock.method(performance, "now", () => laterMs);
   await registers.read(KEY);
   assert.deepEqual(readdirSync(path).sort(), ["notes", FIRST]);
+});
+
+test("a new directory is as open as its parent and no more, whatever the umask", async (t) => {
+  const umask = process.umask(0o077);
+  t.after(() => process.umask(umask));
+  for (const [parentMode, mode] of [
+    [0o700, 0o700],
+    [0o770, 0o770],
+    [0o2770, 0o770],
+    [0o777, 0o777],
+    [0o1777, 0o700],
+  ] as const) {
+    const parent = witnessDirectory(t);
+    if (process.getuid!() === 0) chownSync(parent, 0, 4711);
+    chmodSync(parent, parentMode);
+    await new DirectoryRegisters(join(parent, "site")).create(KEY, FIRST);
+    const made = statSync(join(parent, "site"));
+    assert.equal(made.mode & 0o7777, mode);
+    if (mode !== 0o700) assert.equal(made.gid, statSync(parent).gid);
+  }
 });

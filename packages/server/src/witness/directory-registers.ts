@@ -9,12 +9,14 @@
  * - It may show a rename that is not durable yet. So the reader fsyncs the directory too.
  *
  * Members never open the file, so they need permissions only on the directory. Only `create` makes the directory,
- * and not its parents. On a share that is not mounted, the storage test then fails, because the other members see nothing.
+ * and not its parents, nor where a volume is known to be missing. On any other share that is not mounted, the storage test
+ * fails, because the other members see nothing.
  */
 import { randomBytes } from "node:crypto";
-import { access, constants, mkdir, readdir, rename, statfs, unlink, writeFile } from "node:fs/promises";
+import { access, constants, mkdir, open, readdir, rename, stat, statfs, unlink, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { syncDirectory } from "../system/directory-sync.ts";
+import { checkMounted, expectedMounts, placementOf } from "../system/mount-points.ts";
 import { areRivals } from "./record-codec.ts";
 import { KEY_PREFIX, OUTCOME_UNKNOWN, RECORD_EXISTS, type Registers } from "./registers.ts";
 
@@ -25,6 +27,7 @@ const SMB_TYPES = [0x517b, 0xff534d42, 0xfe534d42];
 
 /** The number of consecutive listings that must agree. To mislead a reader, each would have to overlap a rename. */
 const AGREEING_LISTINGS = 16;
+const STICKY = 0o1000;
 const ATTEMPTS_MAX = 64;
 const PROBE = /^\.quorate-probe-[0-9a-f]{16}$/i;
 /** Another process's probe is deleted after this time. If the probe is still in use, that process's read fails. */
@@ -34,7 +37,7 @@ const CAUSES: Readonly<Record<string, string>> = {
   ENOENT: "does not exist; if it is on a share, check that the share is mounted",
   ENOTDIR: "is not a directory; name the directory in which the members keep the witness's file",
   EROFS: "is on a read-only file system; a systemd service needs it in ReadWritePaths=",
-  EACCES: "is not readable and writable for this user",
+  EACCES: "is not readable and writable for this user; the users of all members need that, for example through a group",
   EPERM: "does not let this user change its files; with the sticky bit, only a file's owner may rename it",
   ENOSPC: "is on a full file system",
   EDQUOT: "is over its disk quota",
@@ -113,7 +116,11 @@ export class DirectoryRegisters implements Registers {
   }
 
   async #makeDirectory(): Promise<void> {
+    const place = await placementOf(this.#path);
+    checkMounted(place, await expectedMounts(place));
     await mkdir(this.#path);
+    // Some shares have no modes. The storage test shows whether every member has access.
+    await shareLikeParent(this.#path).catch(() => {});
     await syncDirectory(dirname(this.#path));
   }
 
@@ -177,6 +184,28 @@ export class DirectoryRegisters implements Registers {
 type List = () => Promise<string[]>;
 
 const KEEPS_CHANGING = "the witness's file keeps changing";
+
+/**
+ * Opens a new directory to those who may change its parent, whatever this process's umask, because members may run as
+ * different users. In a parent with the sticky bit, such as /tmp, users may not change each other's files, so it adds nothing.
+ */
+async function shareLikeParent(path: string): Promise<void> {
+  const parent = await stat(dirname(path));
+  if ((parent.mode & STICKY) !== 0) return;
+  const directory = await open(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
+  try {
+    // A sandbox may deny chown. The directory then has the parent's group only if the parent has the setgid bit.
+    await directory.chown(-1, parent.gid).catch(() => {});
+    const { gid, mode } = await directory.stat();
+    const others = parent.mode & 0o007;
+    const group = gid === parent.gid ? parent.mode & 0o070 : others << 3;
+    // The setgid bit is dropped, because systemd's DynamicUser= rejects a chmod with it. The files' group does not matter.
+    await directory.chmod((mode & 0o777) | group | others);
+    await directory.sync();
+  } finally {
+    await directory.close();
+  }
+}
 
 /** Returns the names of the key's files. */
 async function settledNames(key: string, list: List): Promise<string[]> {

@@ -1,4 +1,5 @@
 /** The interface between a WitnessStore and the storage, and the messages that carry it to the worker process. */
+import type { ServerSideEncryption } from "../config/backups.ts";
 
 /**
  * The durable, linearizable registers at one location. The methods are those of WitnessStore, on encoded keys and
@@ -13,7 +14,7 @@ export interface Registers {
   create(key: string, value: string): Promise<void>;
   /** Resolves with null if the key does not exist. A corrupt register yields a text that is no record. */
   read(key: string): Promise<string | null>;
-  /** Resolves with false only if this call has changed nothing. */
+  /** Resolves with false only if this call has changed nothing, or the key has been deleted. */
   compareAndSwap(key: string, expected: string, next: string): Promise<boolean>;
   delete(key: string): Promise<boolean>;
 }
@@ -25,8 +26,10 @@ export const OUTCOME_UNKNOWN = "the storage did not confirm the write, which may
 
 export interface RegisterRequest {
   readonly id: number;
-  /** The same in all requests to one worker. */
+  /** The same in all requests to one worker, as is `serverSideEncryption`. */
   readonly location: string;
+  /** Absent if the installation was upgraded while the member still runs an earlier release. */
+  readonly serverSideEncryption?: ServerSideEncryption | null;
   readonly method: keyof Registers;
   readonly args: readonly string[];
 }

@@ -2,19 +2,26 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { TIMING } from "../backups/s3-client.ts";
+import type { ServerSideEncryption } from "../config/backups.ts";
 import { FakeS3, type S3Call } from "../testing/fake-s3.ts";
+import { ceph } from "../testing/s3-dialects.ts";
 import { FIRST, KEY, NEXT, RIVAL } from "../testing/witness-records.ts";
 import { openS3Registers } from "./s3-registers.ts";
 
 /** Returns a bucket that holds FIRST. */
-async function bucket(t: TestContext) {
+async function bucket(
+  t: TestContext,
+  faults: FakeS3["faults"] = {},
+  serverSideEncryption: ServerSideEncryption | null = null,
+) {
   const s3 = await FakeS3.start(t);
+  Object.assign(s3.faults, faults);
   const environment = {
     AWS_ACCESS_KEY_ID: "the-id",
     AWS_SECRET_ACCESS_KEY: "the-secret",
     AWS_ENDPOINT_URL: s3.endpoint,
   };
-  const address = { kind: "bucket", text: "s3://vault", bucket: "vault", prefix: "" } as const;
+  const address = { kind: "bucket", text: "s3://vault", bucket: "vault", prefix: "", serverSideEncryption } as const;
   const registers = await openS3Registers(address, environment, { ...TIMING, backoffMs: 1 });
   await registers.create(KEY, FIRST);
   s3.calls.length = 0;
@@ -37,6 +44,38 @@ test("a swap whose response is lost has an unknown outcome, although its retry i
     return call.count === 1 ? call.response.destroy() : call.serve();
   };
   await assert.rejects(registers.compareAndSwap(KEY, FIRST, NEXT), /may have taken effect/);
+});
+
+test("a retried swap is false if a competing write or a deletion came first", async (t) => {
+  const { s3, registers } = await bucket(t);
+  for (const compete of [() => s3.objects.set(KEY, Buffer.from(RIVAL)), () => s3.objects.delete(KEY)]) {
+    s3.objects.set(KEY, Buffer.from(FIRST));
+    await registers.read(KEY);
+    s3.faults.PutObject = (call) => {
+      compete();
+      s3.faults.PutObject = (retry) => retry.serve();
+      return call.refuse(429, "TooManyRequests");
+    };
+    assert.equal(await registers.compareAndSwap(KEY, FIRST, NEXT), false);
+  }
+});
+
+test("no record is created on a server that matches no quoted ETag, and ignores an unquoted one", async (t) => {
+  const ignoring = ceph((call) => {
+    delete call.request.headers["if-match"];
+    return call.serve();
+  });
+  await assert.rejects(bucket(t, ignoring), /ignores If-Match/);
+});
+
+test("no record is created on a server that matches no ETag, or does not confirm the encryption", async (t) => {
+  const rejecting = (call: S3Call) =>
+    call.request.headers["if-match"] ? call.refuse(412, "PreconditionFailed") : call.serve();
+  await assert.rejects(bucket(t, { PutObject: rejecting }), /rejects a valid conditional write/);
+  await assert.rejects(
+    bucket(t, {}, { algorithm: "AES256", kmsKeyId: null }),
+    /does not confirm the encryption AES256/,
+  );
 });
 
 test("a rejected swap is false, and its connection is not reused", async (t) => {

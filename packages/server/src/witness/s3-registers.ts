@@ -3,24 +3,29 @@
  * This file is in the same lazily loaded bundle as the AWS SDK (build/build.js).
  *
  * The SDK retries a PUT whose response was lost. The retry cannot take effect a second time, because values never
- * repeat, but it may fail because the first attempt succeeded. So only the rejection of a first attempt counts.
+ * repeat, but it may fail because the first attempt succeeded. So after the rejection of a retry, a swap reads
+ * the object, and counts as lost only if a competing write has taken its place or the record is gone.
  *
- * Some servers, such as MinIO before September 2025, ignore If-Match if the object does not exist, so a swap would
- * bring a deleted record back. `create` tests the server, and every version of the object carries the result. On such
- * a server, `delete` leaves an empty object as a tombstone, and a swap first checks that nobody deleted the object.
+ * `create` tests the server for two deviations, and every version of the object carries the results:
+ * - Some servers, such as MinIO before September 2025, ignore If-Match if the object does not exist, so a swap would
+ *   bring a deleted record back. There, `delete` leaves an empty object as a tombstone, and a swap first checks that
+ *   nobody deleted the object.
+ * - Ceph and DigitalOcean Spaces match an ETag only without its quotes. A swap never falls back to that form, because
+ *   another server might ignore the malformed condition.
  */
-import { GetObjectCommand, PutObjectCommand, type PutObjectCommandInput } from "@aws-sdk/client-s3";
+import { GetObjectCommand, PutObjectCommand } from "@aws-sdk/client-s3";
 import { type BucketClient, openClient, TIMING, type Timing } from "../backups/s3-client.ts";
 import { type BucketAddress, S3Destination } from "../backups/s3-destination.ts";
 import { BucketError, explained, type SdkError } from "../backups/s3-errors.ts";
-import { decodeRecord } from "./record-codec.ts";
+import { areRivals, decodeRecord } from "./record-codec.ts";
 import { KEY_PREFIX, OUTCOME_UNKNOWN, RECORD_EXISTS, type Registers } from "./registers.ts";
 
 /**
  * A stalled request and its one retry fail before the worker is taken for hung (witness-stores.ts). Other operations do
- * not wait for them, but open new connections.
+ * not wait for them, but open new connections. Throttled requests are retried for over a second, because Cloudflare R2
+ * may allow only one write per second to an object.
  */
-const WITNESS_TIMING: Timing = { ...TIMING, stallMs: 4000, backoffMs: 20 };
+const WITNESS_TIMING: Timing = { ...TIMING, stallMs: 4000, backoffMs: 20, throttledRetriesMax: 12 };
 const OBJECT_BYTES_MAX = 4096;
 const VERSIONS_MAX = 16;
 /** S3's error codes for a conditional write that it did not execute: 412, 409, and 404 for a deleted object. */
@@ -28,23 +33,31 @@ const CONDITION_FAILURES = ["PreconditionFailed", "ConditionalRequestConflict", 
 
 /** The metadata key that marks an object whose server rejects If-Match for missing objects. */
 const STRICT = "strict-if-match";
+/** The metadata key that marks an object whose server matches only unquoted ETags. */
+const UNQUOTED = "unquoted-if-match";
 const UNMATCHED_ETAG = `"${"0".repeat(32)}"`;
 /** A write with a false condition to this key shows the permission to write, and changes no record. */
 const WRITE_CHECK_KEY = `${KEY_PREFIX}write-check`;
 /** Every so many reads include that write, which is once a minute on an idle member with the default timings. */
 const READS_PER_WRITE_CHECK = 12;
 
-type Condition = Pick<PutObjectCommandInput, "IfMatch" | "IfNoneMatch">;
-
 interface Contents {
   readonly value: string;
   readonly isStrict: boolean;
+  readonly isUnquoted: boolean;
 }
 
-const EMPTY: Contents = { value: "", isStrict: false };
+const EMPTY: Contents = { value: "", isStrict: false, isUnquoted: false };
 
 interface Version extends Contents {
   readonly etag: string;
+}
+
+interface PutOutcome {
+  /** The new version, with the encryption that the server has confirmed. Null if the server rejected the condition. */
+  readonly stored: (Version & { readonly encryption: string | undefined }) | null;
+  /** True if an attempt preceded the rejected one, and may have taken effect. */
+  readonly isRetried: boolean;
 }
 
 /** Resolves the credentials. Rejects with an Error that names the missing or invalid setting. */
@@ -59,7 +72,7 @@ export async function openS3Registers(
 class S3Registers implements Registers {
   readonly #address: BucketAddress;
   readonly #client: BucketClient;
-  readonly #bucket: Pick<S3Destination, "objects" | "remove">;
+  readonly #bucket: Pick<S3Destination, "checkEncryption" | "newObjectOf" | "objects" | "remove">;
   /** The version that was last read or written, by key. It saves a swap the request for the ETag. */
   readonly #versions = new Map<string, Version>();
   #readsUntilWriteCheck = 0;
@@ -75,22 +88,31 @@ class S3Registers implements Registers {
   }
 
   async create(key: string, value: string): Promise<void> {
-    const putUnmatched = (): Promise<boolean> =>
-      this.#put(key, { value, isStrict: false }, { IfMatch: UNMATCHED_ETAG });
-    if (!(await putUnmatched())) {
-      if (await this.#put(key, { value, isStrict: true }, { IfNoneMatch: "*" })) return;
-      throw new BucketError(RECORD_EXISTS);
+    for (const isUnquoted of [false, true]) {
+      if (await this.#createWith(key, value, isUnquoted)) return;
+      await this.#bucket.remove(key);
     }
-    // The object exists now. The check before each swap would hide a server that still ignores the condition.
-    if (!(await putUnmatched())) return;
-    await this.#bucket.remove(key).catch(() => {});
-    throw new BucketError("the storage has no atomic compare-and-swap: the server ignores If-Match");
+    throw new BucketError("the storage rejects a valid conditional write, with a quoted and with an unquoted ETag");
+  }
+
+  /** Creates the object, and resolves with false if the server does not match its ETag in this form. */
+  async #createWith(key: string, value: string, isUnquoted: boolean): Promise<boolean> {
+    const lax = { value, isStrict: false, isUnquoted };
+    const unmatched = await this.#put(key, lax, UNMATCHED_ETAG);
+    const { stored: created, isRetried } =
+      unmatched.stored === null ? await this.#put(key, { ...lax, isStrict: true }, null) : unmatched;
+    if (created === null) throw new BucketError(isRetried ? OUTCOME_UNKNOWN : RECORD_EXISTS);
+    await this.#bucket.checkEncryption(key, created.encryption);
+    if ((await this.#put(key, created, UNMATCHED_ETAG)).stored !== null) {
+      await this.#bucket.remove(key).catch(() => {});
+      throw new BucketError("the storage has no atomic compare-and-swap: the server ignores If-Match");
+    }
+    return (await this.#put(key, created, created.etag)).stored !== null;
   }
 
   /** Also rejects if the bucket accepts no writes, so that members report that before they need the witness. */
   async read(key: string): Promise<string | null> {
-    const check =
-      --this.#readsUntilWriteCheck > 0 ? null : this.#put(WRITE_CHECK_KEY, EMPTY, { IfMatch: UNMATCHED_ETAG });
+    const check = --this.#readsUntilWriteCheck > 0 ? null : this.#put(WRITE_CHECK_KEY, EMPTY, UNMATCHED_ETAG);
     const [version] = await Promise.all([this.#getConfirmed(key), check]);
     return version?.value ?? null;
   }
@@ -99,14 +121,18 @@ class S3Registers implements Registers {
     const known = this.#versions.get(key);
     const version = known?.value === expected && known.isStrict ? known : await this.#get(key);
     if (version?.value !== expected) return false;
-    return this.#put(key, { value: next, isStrict: version.isStrict }, { IfMatch: version.etag });
+    const { stored, isRetried } = await this.#put(key, { ...version, value: next }, version.etag);
+    if (stored !== null || !isRetried) return stored !== null;
+    const current = await this.#get(key);
+    if (current === null || areRivals(current.value, next)) return false;
+    throw new BucketError(OUTCOME_UNKNOWN);
   }
 
   async delete(key: string): Promise<boolean> {
     const version = await this.#getConfirmed(key);
     if (version === null) return false;
     if (version.isStrict) await this.#bucket.remove(key);
-    else await this.#put(key, EMPTY, {});
+    else await this.#put(key, EMPTY);
     if ((await this.#get(key)) !== null) throw new BucketError("the witness's object still exists after its deletion");
     return true;
   }
@@ -131,7 +157,8 @@ class S3Registers implements Registers {
     try {
       const { Body, ETag, Metadata } = await this.#client.s3.send(new GetObjectCommand(this.#objectOf(key)));
       const value = await valueIn(Body as AsyncIterable<Buffer>);
-      const version = this.#remember(key, { value, isStrict: Metadata?.[STRICT] === "true" }, ETag);
+      const [isStrict, isUnquoted] = [Metadata?.[STRICT] === "true", Metadata?.[UNQUOTED] === "true"];
+      const version = this.#remember(key, { value, isStrict, isUnquoted }, ETag);
       return value === "" ? null : version;
     } catch (error) {
       // Without s3:ListBucket, AWS responds with 403 instead of 404.
@@ -143,21 +170,25 @@ class S3Registers implements Registers {
     }
   }
 
-  async #put(key: string, contents: Contents, condition: Condition): Promise<boolean> {
-    const Metadata = { [STRICT]: String(contents.isStrict) };
-    const object = { ...this.#objectOf(key), ContentType: "text/plain", CacheControl: "no-store" };
+  /** `etag` is the version to replace, null if the object must not exist, or undefined for an unconditional write. */
+  async #put(key: string, contents: Contents, etag?: string | null): Promise<PutOutcome> {
+    const { value, isStrict, isUnquoted } = contents;
+    const Metadata = { [STRICT]: String(isStrict), ...(isUnquoted && { [UNQUOTED]: "true" }) };
+    const object = { ...this.#bucket.newObjectOf(key), ContentType: "text/plain", CacheControl: "no-store", Metadata };
+    const condition = etag === null ? { IfNoneMatch: "*" } : { IfMatch: isUnquoted ? etag?.replaceAll('"', "") : etag };
     try {
-      const request = new PutObjectCommand({ ...object, ...condition, Metadata, Body: Buffer.from(contents.value) });
-      this.#remember(key, contents, (await this.#client.s3.send(request)).ETag);
+      const response = await this.#client.s3.send(
+        new PutObjectCommand({ ...object, ...condition, Body: Buffer.from(value) }),
+      );
+      const version = this.#remember(key, { value, isStrict, isUnquoted }, response.ETag);
       this.#readsUntilWriteCheck = READS_PER_WRITE_CHECK;
-      return true;
+      return { stored: { ...version, encryption: response.ServerSideEncryption }, isRetried: false };
     } catch (error) {
       const { Code = "", $metadata } = error as SdkError;
       const isRejected = CONDITION_FAILURES.includes(Code);
       this.#readsUntilWriteCheck = isRejected ? READS_PER_WRITE_CHECK : 0;
       if (!isRejected) throw explained(error as SdkError, "s3:PutObject", this.#client.secrets);
-      if ($metadata?.attempts !== 1 && key !== WRITE_CHECK_KEY) throw new BucketError(OUTCOME_UNKNOWN);
-      return false;
+      return { stored: null, isRetried: $metadata?.attempts !== 1 };
     }
   }
 

@@ -6,13 +6,12 @@ import { runProbe } from "@quorate/lifecycle/witness/probe-responder";
 import { type ProbeOutcome, WitnessAdmin } from "@quorate/lifecycle/witness/witness-admin";
 import type { MemberView } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
-import type { Log } from "@quorate/platform";
 import { json, text } from "../http/responses.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 import type { HttpClient, RequestSpec } from "../peers/http-client.ts";
 import type { PeerCall } from "../peers/router.ts";
 import { ROUTES } from "../peers/routes.ts";
-import { WitnessStores } from "./witness-stores.ts";
+import { WitnessStores, type WitnessStoresOptions } from "./witness-stores.ts";
 
 /** Longer than the time limit of a storage operation, so that the operator gets the storage's error. */
 const STORAGE_PROBE_MS = 30_000;
@@ -23,10 +22,15 @@ export class WitnessController {
   readonly #member: MemberView;
   readonly #http: HttpClient;
 
-  constructor(member: MemberView, http: HttpClient, log: Log, registry?: RegistryService) {
+  constructor(
+    member: MemberView,
+    http: HttpClient,
+    storage: Omit<WitnessStoresOptions, "timers">,
+    registry?: RegistryService,
+  ) {
     this.#member = member;
     this.#http = http;
-    this.stores = new WitnessStores({ timers: member.options.timers, log });
+    this.stores = new WitnessStores({ ...storage, timers: member.options.timers });
     this.admin = new WitnessAdmin({
       member,
       registry,

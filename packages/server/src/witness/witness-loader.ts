@@ -2,12 +2,14 @@
 import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
 import type { MemberView, WitnessOperations } from "@quorate/member";
 import type { Witness } from "@quorate/membership";
-import type { Log } from "@quorate/platform";
 import type { WitnessStorage } from "@quorate/raft";
 import { text } from "../http/responses.ts";
 import type { HttpClient } from "../peers/http-client.ts";
 import type { PeerCall } from "../peers/router.ts";
 import type { WitnessController } from "./witness-controller.ts";
+import type { WitnessStoresOptions } from "./witness-stores.ts";
+
+type StorageOptions = Omit<WitnessStoresOptions, "timers">;
 
 export class WitnessLoader {
   readonly operations: WitnessOperations = {
@@ -16,16 +18,16 @@ export class WitnessLoader {
   };
   readonly #member: () => MemberView;
   readonly #http: HttpClient;
-  readonly #log: Log;
+  readonly #storage: StorageOptions;
   readonly #registry: RegistryService | undefined;
   #controller: WitnessController | null = null;
   #isStopped = false;
 
   /** `member` is first called after the member's constructor has returned. */
-  constructor(member: () => MemberView, http: HttpClient, log: Log, registry?: RegistryService) {
+  constructor(member: () => MemberView, http: HttpClient, storage: StorageOptions, registry?: RegistryService) {
     this.#member = member;
     this.#http = http;
-    this.#log = log;
+    this.#storage = storage;
     this.#registry = registry;
   }
 
@@ -47,7 +49,7 @@ export class WitnessLoader {
   /** Deletes a retired record, with which an old copy of a member could otherwise still lead. Logs a failure. */
   async deleteRetired(location: string): Promise<void> {
     for (const warning of (await this.#controller?.admin.deleteRemovedRecords(location)) ?? []) {
-      this.#log.warn("failed to delete the record of the retired witness", { error: warning });
+      this.#storage.log.warn("failed to delete the record of the retired witness", { error: warning });
     }
   }
 
@@ -67,7 +69,7 @@ export class WitnessLoader {
     if (this.#controller !== null) return this.#controller;
     const { WitnessController } = await import("./witness-controller.ts");
     if (this.#isStopped) throw new Error("this member is stopping");
-    this.#controller ??= new WitnessController(this.#member(), this.#http, this.#log, this.#registry);
+    this.#controller ??= new WitnessController(this.#member(), this.#http, this.#storage, this.#registry);
     return this.#controller;
   }
 }

@@ -4,9 +4,11 @@
  * because a failover cannot wait for a process to start. If it dies or hangs, the next operation starts another.
  */
 import { isAbsolute } from "node:path";
+import type { BackupSettings } from "@quorate/health";
 import type { WitnessStoreAt } from "@quorate/lifecycle/witness/store";
 import { formatDuration, type Log, type Timer, type Timers } from "@quorate/platform";
 import { parseDestination } from "../config/backup-names.ts";
+import { serverSideEncryptionAt } from "../config/backups.ts";
 import { WorkerProcess } from "../system/worker-process.ts";
 import { workerScript } from "../system/worker-scripts.ts";
 import { decodeKey, decodeRecord, encodeKey, encodeRecord } from "./record-codec.ts";
@@ -15,6 +17,8 @@ import type { RegisterRequest, RegisterResponse, Registers } from "./registers.t
 export interface WitnessStoresOptions {
   readonly timers: Timers;
   readonly log: Log;
+  /** The member's backup flags. Their server-side encryption applies to a witness in the same bucket. */
+  readonly backups?: BackupSettings | undefined;
 }
 
 /** If an operation takes this long, its worker is killed, and all of the worker's operations fail. */
@@ -141,7 +145,8 @@ class LocationWorker {
       this.stop(`${location} did not respond within ${formatDuration(OPERATION_TIMEOUT_MS)}`),
     );
     const result = new Promise((resolve, reject) => this.#pending.set(id, { resolve, reject, timer }));
-    this.#process.send({ id, location, method, args });
+    const serverSideEncryption = serverSideEncryptionAt(location, this.#options.backups);
+    this.#process.send({ id, location, serverSideEncryption, method, args });
     return result as ReturnType<Registers[Method]>;
   }
 

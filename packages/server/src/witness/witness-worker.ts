@@ -8,24 +8,24 @@ import { exitWithParent } from "../system/worker-process.ts";
 import { DirectoryRegisters } from "./directory-registers.ts";
 import type { RegisterRequest, RegisterResponse, Registers } from "./registers.ts";
 
-async function open(location: string): Promise<Registers> {
+async function open({ location, serverSideEncryption = null }: RegisterRequest): Promise<Registers> {
   const address = parseDestination(location);
   if (address.kind === "folder") return new DirectoryRegisters(address.text);
   const { openS3Registers } = await import("./s3-registers.ts");
-  return openS3Registers(address, process.env);
+  return openS3Registers({ ...address, serverSideEncryption }, process.env);
 }
 
 /** Returns the function that executes requests. It opens the location once. */
 function executor(): (request: RegisterRequest) => Promise<unknown> {
   let registers: Promise<Registers> | null = null;
-  return async ({ location, method, args }) => {
-    registers ??= open(location).catch((error) => {
+  return async (request) => {
+    registers ??= open(request).catch((error) => {
       // The next request tries again, because the source of the credentials may recover.
       registers = null;
       throw error;
     });
     const opened = await registers;
-    return Reflect.apply(opened[method], opened, args);
+    return Reflect.apply(opened[request.method], opened, request.args);
   };
 }
 
