@@ -50,9 +50,9 @@ export class Stage implements AsyncDisposable {
     });
   }
 
-  /** Starts a local store at {@link url}. Rejects if the port is in use. */
+  /** Starts a local store at {@link url}. Rejects if the port is in use, and on Ctrl-C. */
   async openStore(): Promise<Store> {
-    this.#member = await startMember({ listenClientUrls: [this.url] });
+    this.#member = await startMember({ listenClientUrls: [this.url], signal: this.signal });
     this.#store = connect(this.url);
     return this.#store;
   }

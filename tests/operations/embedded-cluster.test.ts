@@ -17,6 +17,8 @@ const MODULES = {
   "quorate/client/recipes": join(ROOT, IS_COMPILED ? "dist/client/recipes.js" : "packages/client/src/recipes/index.ts"),
 };
 const skip = withoutNamespaces();
+const PAGE = stepsOf(readFileSync(join(ROOT, "docs/guides/embedded-cluster.md"), "utf8"));
+const APPLICATION = PAGE.find((step) => step.kind === "file")!.text;
 
 function launch(machine: Machine, text: string, variables: Readonly<Record<string, string>>): RunningCommand {
   const program = text.replaceAll(
@@ -34,10 +36,8 @@ test("three replicas have one leader and run the nightly job once, even when one
 }, async (t) => {
   const machines = new Machines();
   const all = [await machines.add(), await machines.add(), await machines.add()];
-  const page = stepsOf(readFileSync(join(ROOT, "docs/guides/embedded-cluster.md"), "utf8"));
-  const { text } = page.find((step) => step.kind === "file")!;
   const variables = { JOIN: all.map(({ address }) => address).join(), JOIN_SECRET: "a secret of the tests alone" };
-  const copies = all.map((machine) => launch(machine, text, variables));
+  const copies = all.map((machine) => launch(machine, APPLICATION, variables));
   t.after(async () => {
     await Promise.all(copies.map((copy) => copy.stop()));
     await machines.dispose();
@@ -51,12 +51,30 @@ test("three replicas have one leader and run the nightly job once, even when one
   await leader.stop("SIGKILL");
   const machine = all[copies.indexOf(leader)]!;
   rmSync(machine.directory, { recursive: true });
-  const successor = launch(machine, text, variables);
+  const successor = launch(machine, APPLICATION, variables);
   copies.push(successor);
   await successor.untilLineStartsWith("ready for the next night");
   await until("another leads", () => saying("this copy leads").length === 2);
   assert.equal(saying("this copy does the nightly job").length, 1);
   assert.equal((await successor.stop("SIGTERM")).code, 0, successor.output);
+});
+
+test("a replica exits cleanly on a signal, before its member runs and while it waits for its peers", {
+  skip,
+}, async (t) => {
+  const machines = new Machines();
+  t.after(() => machines.dispose());
+  const machine = await machines.add();
+  const variables = { JOIN: machine.address, JOIN_SECRET: "a secret of the tests alone" };
+  for (const signal of ["SIGTERM", "SIGINT"] as const) {
+    const early = APPLICATION.replace("const member =", `process.kill(process.pid, "${signal}");\n$&`);
+    using starting = launch(machine, early, variables);
+    assert.equal((await starting.end()).code, 0, starting.output);
+
+    using waiting = launch(machine, APPLICATION, variables);
+    await waiting.until("it waits", () => waiting.output.includes("waits to become a member"));
+    assert.equal((await waiting.stop(signal)).code, 0, waiting.output);
+  }
 });
 
 const INVITED = `

@@ -18,7 +18,10 @@ export interface MemberOptions extends MemberFlags {
    * Example: `log: ({ level, message, fields }) => console[level](message, fields)`.
    */
   readonly log?: ((entry: LogEntry) => void) | undefined;
-  /** Cancels the startup, for example while the member waits for its peers. It has no effect afterwards. */
+  /**
+   * Cancels the startup, for example while the member waits for its peers: `startMember` then rejects with the signal's
+   * reason. It has no effect afterwards.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -93,6 +96,8 @@ export async function startMember(options: MemberOptions = {}): Promise<Member> 
       {
         logged: (line) => log?.(entryOf(line)),
         serving: (addresses) => {
+          // The thread has been asked to stop already, so `ended` follows.
+          if (signal?.aborted) return;
           signal?.removeEventListener("abort", giveUp);
           member = new ThreadMember(thread, addresses);
           started(member);
@@ -183,7 +188,8 @@ function checked(options: MemberOptions, callSite: Error): CheckedOptions {
   const isTemporary = temporary ?? (dataDir === undefined && !isAmongOthers);
   if (typeof isTemporary !== "boolean") refuse("temporary has to be true or false");
   if (log !== undefined && typeof log !== "function") refuse("log has to be a function");
-  if (signal !== undefined && !(signal instanceof AbortSignal)) refuse("signal has to be an AbortSignal");
+  // Under jsdom, AbortSignal is another class than that of the signals from Node's modules.
+  if (signal !== undefined && typeof signal?.throwIfAborted !== "function") refuse("signal has to be an AbortSignal");
   if (log !== undefined && logOutputs !== undefined) refuse("log and logOutputs exclude each other");
   if (dataDir === "") refuse("dataDir must not be empty; leave it out for a temporary directory");
   if (isTemporary && dataDir !== undefined) refuse("dataDir and temporary exclude each other");
