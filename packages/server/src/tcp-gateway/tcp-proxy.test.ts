@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import dns from "node:dns";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { buffer, text } from "node:stream/consumers";
@@ -22,12 +23,12 @@ async function member(t: TestContext, serve: (socket: Socket) => void, port = 0)
   return Object.assign(server, { port: (server.address() as AddressInfo).port });
 }
 
-async function proxyTo(t: TestContext, members: readonly { port: number }[], connectionsMax = 100) {
+async function proxyTo(t: TestContext, members: readonly { host?: string; port: number }[], connectionsMax = 100) {
   const timers = new ManualPlatform();
   const logged: string[] = [];
   const note = (message: string): void => void logged.push(message);
   const log = Object.assign(Object.create(silentLog), { info: note, warn: note });
-  const endpoints = members.map(({ port }) => ({ host: HOST, port }));
+  const endpoints = members.map(({ host = HOST, port }) => ({ host, port }));
   const random = new SeededRandom(1);
   const proxy = new TcpProxy({ endpoints, retryDelayMs: RETRY_DELAY_MS, connectionsMax, timers, random, log });
   t.after(() => proxy.close());
@@ -63,6 +64,19 @@ test("a member that is down is skipped until a probe finds it back", async (t) =
   timers.pass(RETRY_DELAY_MS);
   await until(() => logged.includes("activated"));
   assert.match(await ask(4), /^(abab|baba)$/);
+});
+
+test("the addresses of one name take turns", { skip: process.platform !== "linux" && "needs 127.0.0.2" }, async (t) => {
+  const { port } = await member(t, (socket) => socket.end("a"));
+  const other = createServer((socket) => socket.end("b")).listen(port, "127.0.0.2");
+  t.after(() => other.close());
+  await once(other, "listening");
+  const { ask } = await proxyTo(t, [{ host: "members.test", port }]);
+  const addresses = [HOST, "127.0.0.2"].map((address) => ({ address, family: 4 }));
+  t.mock.method(dns, "lookup", (_host: string, _options: object, found: (error: null, all: object) => void) =>
+    setImmediate(found, null, addresses),
+  );
+  assert.equal(await ask(4), "abab");
 });
 
 test("without any member clients are disconnected, and are served as soon as one is back", async (t) => {

@@ -6,8 +6,9 @@
  *                 │    ▲
  *                 └────┘ failed: the endpoint becomes inactive, and the next one is tried
  */
+import dns from "node:dns";
 import { once } from "node:events";
-import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
+import { type AddressInfo, connect, createServer, type LookupFunction, type Server, type Socket } from "node:net";
 import { formatDuration, Intervals, type Log, type Random, type Timers } from "@quorate/platform";
 import { keepAlive } from "../system/sockets.ts";
 import { addressText, Balancer, type GatewayEndpoint } from "./balancer.ts";
@@ -37,6 +38,7 @@ export class TcpProxy {
   readonly #server: Server;
   readonly #probes: Intervals;
   readonly #probed: Set<GatewayEndpoint> = new Set();
+  readonly #dialCounts: Map<GatewayEndpoint, number> = new Map();
   readonly #sockets: Set<Socket> = new Set();
 
   constructor(options: TcpProxyOptions) {
@@ -117,7 +119,11 @@ export class TcpProxy {
 
   /** Resolves with the connected socket or with the error. A successful connection marks the endpoint as active. */
   async #dial(endpoint: GatewayEndpoint): Promise<Socket | Error> {
-    const socket = connect({ host: endpoint.host, port: endpoint.port, allowHalfOpen: true, noDelay: true });
+    const { host, port } = endpoint;
+    const turn = this.#dialCounts.get(endpoint) ?? 0;
+    this.#dialCounts.set(endpoint, turn + 1);
+    const lookup = rotatingLookup(turn);
+    const socket = connect({ host, port, lookup, autoSelectFamily: true, allowHalfOpen: true, noDelay: true });
     this.#adopt(socket);
     const timer = this.#options.timers.after(DIAL_TIMEOUT_MS, () => {
       socket.destroy(new Error(`no answer within ${formatDuration(DIAL_TIMEOUT_MS)}`));
@@ -161,4 +167,17 @@ export class TcpProxy {
     const { log, retryDelayMs } = this.#options;
     log.warn(message, { address: addressText(endpoint), interval: formatDuration(retryDelayMs), error });
   }
+}
+
+/**
+ * Returns a lookup whose addresses begin with another one at each `turn`. A name may have an address for each member, and
+ * a client that reconnects to get away from a partitioned member must not reach the same one again.
+ */
+function rotatingLookup(turn: number): LookupFunction {
+  return (host, options, found) =>
+    dns.lookup(host, { ...options, all: true }, (error, addresses) => {
+      if (error !== null) return found(error, []);
+      const first = turn % addresses.length;
+      found(null, [...addresses.slice(first), ...addresses.slice(0, first)]);
+    });
 }
