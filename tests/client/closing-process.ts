@@ -31,6 +31,10 @@ async function standing(store: Store, prefix: string, count: number): Promise<vo
 const uses: Readonly<Record<string, (store: Store, name: string) => Promise<unknown>>> = {
   lease: (store) => store.lease({ ttl: "30s" }),
   watch: async (store) => hangs(loop(store.watch("a"))),
+  async "watch that is connecting"(store) {
+    hangs(loop(store.watch("a")));
+    await new Promise(setImmediate);
+  },
   replica: (store) => store.replica("a"),
   "changes of a replica": async (store) => hangs(loop((await store.replica("a")).changes())),
   async lock(store, name) {
@@ -105,7 +109,8 @@ const uses: Readonly<Record<string, (store: Store, name: string) => Promise<unkn
 const names = Object.keys(uses);
 process.on("beforeExit", () => {
   const name = names.shift();
-  if (name !== undefined) void use(name);
+  // Node emits the event again only if the loop has had work, and a case may end before it opens a socket.
+  if (name !== undefined) setImmediate(() => void use(name));
 });
 process.on("exit", (code) => code === 0 && console.log("all have ended"));
 

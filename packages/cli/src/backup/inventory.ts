@@ -84,7 +84,7 @@ export async function inventoryOfMembers(session: Session): Promise<Inventory> {
   const ask = async (name: string, id: bigint, clientUrls: readonly string[]): Promise<MemberListing> => {
     // If this member responded at the user's endpoint, keep using that endpoint. The member's advertised URLs may be
     // unreachable, for example if the endpoint is a forwarded port.
-    const endpoints = id === header!.memberId && connection.cluster.addressCount === 1 ? null : clientUrls.join();
+    const endpoints = id === header!.memberId && connection.cluster.endpointCount === 1 ? null : clientUrls.join();
     const own = endpoints === null ? null : await session.connectTo(endpoints);
     try {
       const response = await (own ?? connection).call(BACKUP_LIST, {});

@@ -9,9 +9,9 @@
  * A request is sent again only if it is a read, or if the member has certainly not executed it.
  */
 import type { IncomingMessage } from "node:http";
-import type { TlsDialer } from "@quorate/client/machine";
+import { ipsOf, type TlsDialer } from "@quorate/client/machine";
 import { type Address, addressText } from "../cluster/connection/endpoint-client.ts";
-import { MemberClient, type MemberRequest, RequestFailure } from "./member-client.ts";
+import { CONNECTION_REFUSED, MemberClient, type MemberRequest, RequestFailure } from "./member-client.ts";
 
 export interface FailoverOptions {
   /** Returns the endpoints, at least one. They change if the client file is rewritten. */
@@ -102,10 +102,11 @@ export class Failover {
 
   /** Like {@link send}, but to the member at `endpoint` (`host:port`) alone, which must be one of the endpoints. */
   async sendTo(endpoint: string, request: MemberRequest, signal: AbortSignal): Promise<IncomingMessage> {
-    const member = this.#members().find((each) => each.endpoint === endpoint);
-    if (member === undefined) {
+    const address = this.#options.addresses().find((each) => addressText(each) === endpoint);
+    if (address === undefined) {
       throw new Unavailable(`${endpoint} is not among the endpoints of this console: add it with --endpoints`);
     }
+    const member = this.#clientOf(address);
     return member.send(request, signal).catch((error: Error) => {
       throw error instanceof RequestFailure ? unavailableAt(member, request, error) : error;
     });
@@ -134,23 +135,30 @@ export class Failover {
     };
     const selected = this.#selected;
     if (selected !== null && (await ifHealthy(selected).catch(() => null)) !== null) return selected;
-    const unchecked = (): MemberClient[] =>
-      this.#members().filter((each) => !problems.has(each) && !responding.includes(each));
-    const firstHealthy = (): Promise<MemberClient | null> => Promise.any(unchecked().map(ifHealthy)).catch(() => null);
+    const firstHealthyAt = async (address: Address): Promise<MemberClient> => {
+      // A name may have an address for each member. If it cannot be resolved, the check by name reports that.
+      const ips = await ipsOf(address.host).catch(() => [undefined]);
+      const members = ips.map((ip) => this.#clientOf(address, ip));
+      return Promise.any(members.filter((each) => !problems.has(each) && !responding.includes(each)).map(ifHealthy));
+    };
+    const firstHealthy = (): Promise<MemberClient | null> =>
+      Promise.any(this.#options.addresses().map(firstHealthyAt)).catch(() => null);
     // Connecting rereads the client file, so a second round covers endpoints that the first one found in it.
     const member = (await firstHealthy()) ?? (await firstHealthy()) ?? responding[0];
     if (member !== undefined) return member;
-    throw new Unavailable(
-      summaryOf(this.#members().map((each) => [each.endpoint, problems.get(each) ?? "not checked"])),
-    );
+    const problemAt = (endpoint: string): string => {
+      const found = [...problems].filter(([member]) => member.endpoint === endpoint).map(([, problem]) => problem);
+      // An address where a server listens tells more than one where none does.
+      return found.find((problem) => problem !== CONNECTION_REFUSED) ?? found[0] ?? "not checked";
+    };
+    const endpoints = this.#options.addresses().map(addressText);
+    throw new Unavailable(summaryOf(endpoints.map((endpoint) => [endpoint, problemAt(endpoint)])));
   }
 
-  #members(): MemberClient[] {
-    return this.#options.addresses().map((address) => {
-      const key = `${address.isTls} ${addressText(address)}`;
-      if (!this.#clients.has(key)) this.#clients.set(key, new MemberClient(address, this.#options.dialer));
-      return this.#clients.get(key)!;
-    });
+  #clientOf(address: Address, ip?: string): MemberClient {
+    const key = `${address.isTls} ${addressText(address)} ${ip ?? address.host}`;
+    if (!this.#clients.has(key)) this.#clients.set(key, new MemberClient(address, this.#options.dialer, ip));
+    return this.#clients.get(key)!;
   }
 
   #switchTo(member: MemberClient | null, sentence: string): void {

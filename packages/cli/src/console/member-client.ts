@@ -41,6 +41,7 @@ export class MemberClient {
   /** The member's `host:port`. */
   readonly endpoint: string;
   readonly #address: Address;
+  readonly #ip: string | undefined;
   readonly #dialer: Pick<TlsDialer, "connect">;
   readonly #pool: Agent = this.#newPool(["http/1.1"]);
   /** The connections for requests as the certificate's user. A member of an earlier release selects "http/1.1". */
@@ -48,10 +49,12 @@ export class MemberClient {
   /** The sockets that have connected and, with TLS, verified the member. Requests are sent on no other socket. */
   readonly #established = new WeakSet<Socket>();
 
-  constructor(address: Address, dialer: Pick<TlsDialer, "connect">) {
+  /** `ip` is the one address of the host to dial. Default: the first that accepts the connection. */
+  constructor(address: Address, dialer: Pick<TlsDialer, "connect">, ip?: string) {
     this.endpoint = addressText(address);
     this.#address = address;
     this.#dialer = dialer;
+    this.#ip = ip;
   }
 
   /** Resolves when the response headers have arrived. Rejects with {@link RequestFailure}, also if `signal` aborts. */
@@ -130,7 +133,7 @@ export class MemberClient {
 
   #connect(protocols: readonly string[]): Socket {
     const { host, port, isTls } = this.#address;
-    const to = { host, port, noDelay: true };
+    const to = { host: this.#ip ?? host, port, noDelay: true };
     const socket = isTls ? this.#dialer.connect(to, host, protocols) : connect(to);
     // The dialer's own listener runs first, and destroys the socket if it rejects the member's certificate.
     socket.once(isTls ? "secureConnect" : "connect", () => {
@@ -165,9 +168,11 @@ async function reasonIn(response: IncomingMessage): Promise<string> {
   return `it rejects the client certificate: ${reason.slice(0, REASON_LENGTH_MAX)}`;
 }
 
+export const CONNECTION_REFUSED = "connection refused";
+
 const CLAUSES: Readonly<Record<string, string>> = {
   ABORT_ERR: "no response in time",
-  ECONNREFUSED: "connection refused",
+  ECONNREFUSED: CONNECTION_REFUSED,
   ECONNRESET: "the connection was closed",
   EPIPE: "the connection was closed",
 };

@@ -13,6 +13,11 @@ export interface ClientPlatform {
   readonly timers: Timers;
   readonly random: Random;
   /**
+   * Resolves with the current IP addresses of a host, at least one, or rejects with the resolver's error. An IP address
+   * resolves to itself. Default: hosts are dialed as they are.
+   */
+  lookup?(host: string): Promise<readonly string[]>;
+  /**
    * Opens a socket to the endpoint, with TLS if it is secure. The socket may still be connecting, and reports errors as
    * events.
    */

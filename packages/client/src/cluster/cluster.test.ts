@@ -723,3 +723,72 @@ test("an externally issued token is sent with every call, and its rejection is f
   assert.ok(outcome.error instanceof AccessError);
   assert.deepEqual(tokens, ["signed", "signed"]);
 });
+
+const NAME = "http://members:2379";
+
+/** Creates a client of one name, and a fake member at each of its addresses. */
+function setUpName(options: Options = {}) {
+  const setup = setUp({ ...options, urls: [NAME] });
+  const ips = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
+  setup.platform.names.set("members", ips);
+  return { ...setup, members: ips.map((ip) => new FakeMember(setup.platform, `http://${ip}:2379`)) };
+}
+
+test("each address of a name is a candidate, so a leaderless and a paused member do not hide the third", async () => {
+  const setup = setUpName();
+  setup.members[0]!.answers.set("AuthStatus", "NoLeader");
+  setup.members[1]!.isPaused = true;
+  const outcome = call(setup);
+  await setup.platform.passes(1000);
+  assert.ok(outcome.afterMs! <= 500, String(outcome.error));
+  assert.ok(setup.members[2]!.calls.includes("Put"));
+});
+
+test("a client that takes any member gets to every address of a name before it gives up", async () => {
+  const setup = setUpName({ takesAny: true });
+  setup.members[0]!.answers.set("Put", "NotSupportedForLearner");
+  setup.members[1]!.answers.set("Put", "NoLeader");
+  const outcome = call(setup);
+  await setup.platform.passes(2000);
+  assert.ok(outcome.value !== undefined, String(outcome.error));
+});
+
+test("a waiting call finds an address that its name gains, and stops dialing those that it has lost", async () => {
+  const setup = setUpName();
+  const { platform, members } = setup;
+  platform.names.set("members", []);
+  const outcome = call(setup);
+  await platform.passes(500);
+  assert.match(setup.cluster.problem!, /the host name members cannot be resolved/);
+  platform.names.set("members", ["10.0.0.8", "10.0.0.9"]);
+  await platform.passes(2000);
+  platform.names.set("members", ["10.0.0.7"]);
+  platform.dials.length = 0;
+  await platform.passes(3000);
+  assert.deepEqual(new Set(platform.dials), new Set(["http://10.0.0.7:2379"]));
+  platform.names.set("members", ["10.0.0.7", "10.0.0.3"]);
+  await platform.passes(3000);
+  assert.ok(outcome.value !== undefined && members[2]!.calls.includes("Put"), String(outcome.error));
+});
+
+test("an address where nothing listens costs no time, and a name has one problem in an error", async () => {
+  const setup = setUpName({ refusedMs: 2000 });
+  const { platform, members, cluster } = setup;
+  for (const member of members) member.isUp = false;
+  const refused = call(setup);
+  await platform.passes(4000);
+  const problem = "nothing listens there; is the server running? (ECONNREFUSED)";
+  assert.equal((refused.error as Error).message, `no member can serve: ${NAME}: ${problem}`);
+
+  members[1]!.isUp = true;
+  members[1]!.answers.set("AuthStatus", "NoLeader");
+  call(setup);
+  await platform.passes(2000);
+  assert.equal(cluster.problem, `no member can serve: ${NAME}: etcdserver: no leader`);
+
+  const fresh = setUpName();
+  fresh.members[0]!.isUp = false;
+  const outcome = call(fresh);
+  await fresh.platform.passes(1000);
+  assert.deepEqual([outcome.afterMs, fresh.cluster.addressCount], [0, 2]);
+});

@@ -80,6 +80,11 @@ export class Cluster {
   }
 
   /** The number of configured endpoints. */
+  get endpointCount(): number {
+    return this.#members.endpointCount;
+  }
+
+  /** How many members the configured endpoints may lead to, counting the addresses of each name. */
   get addressCount(): number {
     return this.#members.addressCount;
   }

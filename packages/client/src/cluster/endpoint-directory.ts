@@ -7,7 +7,7 @@
 import type { Clock, Random } from "@quorate/platform";
 import type { ClientPlatform } from "./client-platform.ts";
 import type { Credentials } from "./credentials.ts";
-import { type Endpoint, isOfThisMachine } from "./endpoints.ts";
+import { ENDPOINTS_MAX, type Endpoint, idOf, isOfThisMachine } from "./endpoints.ts";
 import type { Member } from "./member-connection.ts";
 import { leaseGrant, leaseKeepAlive, leaseTimeToLive } from "./rpc-methods.ts";
 
@@ -33,6 +33,8 @@ export class EndpointDirectory {
    * that endpoint, or advertises it as a client URL.
    */
   readonly #own: Set<string> = new Set();
+  /** The endpoints that the client has failed over from, the most recent one last. */
+  #left: readonly Endpoint[] = [];
   #clusterId = 0n;
 
   constructor(given: readonly Endpoint[], random: Random) {
@@ -40,13 +42,33 @@ export class EndpointDirectory {
     this.#given = shuffled(given, random);
   }
 
-  /** Returns all endpoints in the order to try them. `left`, the endpoint that just failed, is last. */
-  candidates(left: Endpoint | null, ordered: (all: Endpoint[]) => Endpoint[] = (all) => all): Endpoint[] {
+  /**
+   * Returns all endpoints in the order to try them. Those that the client has left come after the others, so that it
+   * gets to every one in turn. `ordered` may change that order, but the endpoint that it left last stays last.
+   */
+  candidates(ordered: (all: Endpoint[]) => Endpoint[] = (all) => all): Endpoint[] {
     const byUrl = new Map<string, Endpoint>();
     for (const endpoint of this.#given) byUrl.set(endpoint.url, endpoint);
     for (const { endpoint } of this.#learned.values()) byUrl.set(endpoint.url, endpoint);
-    const all = ordered([...byUrl.values()]);
-    return [...all.filter(({ url }) => url !== left?.url), ...all.filter(({ url }) => url === left?.url)];
+    const all = ordered(this.#inTurn([...byUrl.values()], ({ url }) => url));
+    const last = this.#left.at(-1)?.url;
+    return [...all.filter(({ url }) => url !== last), ...all.filter(({ url }) => url === last)];
+  }
+
+  /** Returns `endpoint` once for each of its IP addresses, in the order to try them. */
+  withIps(endpoint: Endpoint, ips: readonly string[]): Endpoint[] {
+    const all = ips.slice(0, ENDPOINTS_MAX).map((ip) => ({ ...endpoint, ip }));
+    return this.#inTurn(all, idOf);
+  }
+
+  /** Records that the client has failed over from `endpoint`. */
+  left(endpoint: Endpoint): void {
+    this.#left = [...this.#left.filter((each) => idOf(each) !== idOf(endpoint)), endpoint].slice(-ENDPOINTS_MAX);
+  }
+
+  #inTurn(endpoints: Endpoint[], keyOf: (endpoint: Endpoint) => string): Endpoint[] {
+    const left = this.#left.map(keyOf);
+    return endpoints.sort((one, other) => left.lastIndexOf(keyOf(one)) - left.lastIndexOf(keyOf(other)));
   }
 
   /**

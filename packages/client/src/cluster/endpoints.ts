@@ -14,6 +14,16 @@ export interface Endpoint {
   readonly port: number;
   /** The socket file of "unix:///run/etcd.sock"; null for TCP. */
   readonly path: string | null;
+  /**
+   * The IP address to dial, once `host` is resolved. A name may have an address for each member, as a headless Service
+   * of Kubernetes does. TLS verifies `host` all the same.
+   */
+  readonly ip?: string | undefined;
+}
+
+/** Returns a text that tells endpoints apart, including the addresses of one name. */
+export function idOf({ url, ip = "" }: Endpoint): string {
+  return `${url} ${ip}`;
 }
 
 export class InvalidEndpoint extends TypeError {
@@ -28,7 +38,7 @@ export class InvalidEndpoint extends TypeError {
 const SEPARATORS = /[\s,;"']+/;
 const VARIABLE = /^(?:export )?ETCDCTL_ENDPOINTS=/;
 const PORT_DEFAULT = 2379;
-const ENDPOINTS_MAX = 100;
+export const ENDPOINTS_MAX = 100;
 
 interface Written {
   readonly text: string;
@@ -86,7 +96,7 @@ const OF_THIS_MACHINE =
   /^(127\.[\d.]+|0\.0\.0\.0|(.+\.)?localhost\.?|\[::1?\]|\[::ffff:7f..:[0-9a-f]+\]|\[::ffff:0:0\])$/;
 
 function addressText(address: unknown): string {
-  if (typeof address === "string" || address instanceof URL) return String(address);
+  if (typeof address === "string" || Object.prototype.toString.call(address) === "[object URL]") return String(address);
   const example = typeof address === "number" ? `http://localhost:${address}` : "http://localhost:2379";
   const shown = typeof address === "object" ? "an object" : String(address);
   throw new InvalidEndpoint(shown, `it has to be a string, such as "${example}"`);

@@ -221,6 +221,24 @@ export class ConnectionProblem extends Error {
   get isSilence(): boolean {
     return this.cause instanceof RpcError && this.cause.code === StatusCode.DeadlineExceeded;
   }
+
+  /** True if no connection came about, as at an address where nothing listens. */
+  get isUnreached(): boolean {
+    return (this.cause as SystemError).syscall === "connect";
+  }
+}
+
+/** Explains an error of the socket to `endpoint`, or of the lookup of its host. */
+export function socketProblem(endpoint: Endpoint, error: Error): ConnectionProblem {
+  const { code, reason } = named(error);
+  const { text, isPermanent } = explained(endpoint, code, reason);
+  return new ConnectionProblem(text, error, isPermanent);
+}
+
+/** Explains that no address of `endpoint` was reached, by the problem of the first one, without naming that address. */
+export function unreachedText(endpoint: Endpoint, { cause }: Error): string {
+  const { code } = named(cause as Error);
+  return explained(endpoint, code, code).text;
 }
 
 /**
@@ -228,11 +246,7 @@ export class ConnectionProblem extends Error {
  * the failure. Otherwise returns `error` unchanged. `socketError` is the socket's error, if any.
  */
 export function connectionProblem(endpoint: Endpoint, socketError: Error | null, error: RpcError): Error {
-  if (socketError !== null) {
-    const { code, reason } = named(socketError);
-    const { text, isPermanent } = explained(endpoint, code, reason);
-    return new ConnectionProblem(text, socketError, isPermanent);
-  }
+  if (socketError !== null) return socketProblem(endpoint, socketError);
   if (error.code === StatusCode.DeadlineExceeded) return new ConnectionProblem("does not answer", error, false);
   if (error.code !== StatusCode.Unavailable || kindOf(error) !== undefined) return error;
   if (error.message.startsWith(CERTIFICATE_REFUSED)) return error;
@@ -244,7 +258,7 @@ export function connectionProblem(endpoint: Endpoint, socketError: Error | null,
 }
 
 /** A socket or TLS error from Node. `reason` is OpenSSL's message, without the source location. */
-type SystemError = Error & { readonly code?: string; readonly reason?: string };
+type SystemError = Error & { readonly code?: string; readonly reason?: string; readonly syscall?: string };
 
 /** Extracts the code and the reason from a socket error. */
 function named(error: SystemError): { readonly code: string; readonly reason: string } {
@@ -254,8 +268,7 @@ function named(error: SystemError): { readonly code: string; readonly reason: st
   const rejection = code === "EPROTO" ? /:SSL routines:[^:]*:([^:]+):/.exec(message)?.[1] : undefined;
   if (rejection !== undefined)
     return { code: `ERR_SSL_${rejection.toUpperCase().replaceAll(" ", "_")}`, reason: rejection };
-  // An AggregateError, which has one error for each IP address of a host name, has an empty message.
-  return { code, reason: reason ?? (message === "" ? code : message) };
+  return { code, reason: reason ?? message };
 }
 
 interface Explanation {

@@ -82,3 +82,10 @@ for (const prefersNear of [false, true]) {
     assert.equal(await used(), 0);
   });
 }
+
+test("the client moves to the nearest address of a name", async () => {
+  const { platform, used } = setUp([80, 40, 5], { givenCount: 1 });
+  platform.names.set("m0", ["m0", "m1", "m2"]);
+  await used();
+  assert.equal(await used(), 2);
+});

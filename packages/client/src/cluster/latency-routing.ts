@@ -14,7 +14,7 @@
 import { Backoff, NO_BYTES, type Timer } from "@quorate/platform";
 import { StatusCode } from "@quorate/rpc";
 import type { ClientPlatform } from "./client-platform.ts";
-import type { Endpoint } from "./endpoints.ts";
+import { type Endpoint, idOf } from "./endpoints.ts";
 import { HEALTH, Member } from "./member-connection.ts";
 
 const PAUSE_MS_MAX = 60_000;
@@ -45,6 +45,8 @@ export interface LatencyRouterCallbacks {
   readonly platform: ClientPlatform;
   readonly current: Member | null;
   readonly endpoints: readonly Endpoint[];
+  /** Resolves with `endpoint` once for each of its current IP addresses, or rejects. */
+  resolve(endpoint: Endpoint): Promise<readonly Endpoint[]>;
   /** Verifies a connected member and authenticates. Rejects if the member cannot be used. */
   prepare(member: Member, isLastCandidate: boolean): Promise<void>;
   memberLost(member: Member): void;
@@ -54,7 +56,7 @@ export interface LatencyRouterCallbacks {
 
 export class LatencyRouter {
   readonly #callbacks: LatencyRouterCallbacks;
-  /** The last measured RTTs in milliseconds, by URL. */
+  /** The last measured RTTs in milliseconds, by URL. A name has that of its nearest address. */
   #tripsMs: ReadonlyMap<string, number> = new Map();
   /** The connections of the measurement in progress. */
   readonly #probes: Set<Member> = new Set();
@@ -115,7 +117,9 @@ export class LatencyRouter {
     const ownMs = await this.#tripMs(current, PAUSE_MS_MAX);
     const nearerMs = Math.min(ownMs - MARGIN_MS, ownMs * (1 - MARGIN));
     if (!isStillWanted() || nearerMs <= 0 || ownMs === UNREACHED) return;
-    const others = callbacks.endpoints.filter(({ url }) => url !== current.endpoint.url);
+    const resolved = await Promise.all(callbacks.endpoints.map((each) => callbacks.resolve(each).catch(() => [])));
+    if (!isStillWanted()) return;
+    const others = resolved.flat().filter((endpoint) => idOf(endpoint) !== idOf(current.endpoint));
     const measured = await Promise.all(
       others.map(async (endpoint) => {
         const probe = new Member(platform, endpoint, (lost) => callbacks.memberLost(lost));
@@ -123,9 +127,8 @@ export class LatencyRouter {
         return { probe, ms: await this.#tripMs(probe, PROMPT_MS + 2 * TRIPS * ownMs) };
       }),
     );
-    this.#tripsMs = new Map(
-      [{ probe: current, ms: ownMs }, ...measured].map(({ probe, ms }) => [probe.endpoint.url, ms]),
-    );
+    const slowestFirst = [{ probe: current, ms: ownMs }, ...measured].sort((one, other) => other.ms - one.ms);
+    this.#tripsMs = new Map(slowestFirst.map(({ probe, ms }) => [probe.endpoint.url, ms]));
     for (const { probe, ms } of measured.sort((one, other) => one.ms - other.ms)) {
       if (ms >= nearerMs || !isStillWanted()) return;
       if (!(await this.#isReady(probe)) || !isStillWanted()) continue;

@@ -21,7 +21,7 @@ import type { ClientPlatform } from "./client-platform.ts";
 import { type Credentials, isLoginRefused } from "./credentials.ts";
 import { EndpointDirectory, MarkerLease } from "./endpoint-directory.ts";
 import { type Endpoint, readEndpoints } from "./endpoints.ts";
-import { isBehind, isNoLeaderOrLearner, toStoreError } from "./error-mapping.ts";
+import { isBehind, isNoLeaderOrLearner, socketProblem, toStoreError } from "./error-mapping.ts";
 import { LatencyRouter, type LatencyRouterCallbacks } from "./latency-routing.ts";
 import type { Member } from "./member-connection.ts";
 import { MemberSearch, type MemberSearchCallbacks } from "./member-search.ts";
@@ -93,7 +93,12 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   readonly requestBytesMax: number;
   readonly answerBytesMax: number;
   /** The number of configured endpoints. */
-  readonly addressCount: number;
+  readonly endpointCount: number;
+  /**
+   * How many members the configured endpoints may lead to. A name counts once for each of its addresses, except those
+   * that the last search could not reach.
+   */
+  addressCount: number;
   /** The member that receives calls; null until one is found. */
   current: Member | null = null;
   isClosed = false;
@@ -125,7 +130,6 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   #wasFound = false;
   /** The number of consecutive members that failed soon after they were selected. */
   #flapCount = 0;
-  #lastLeft: Endpoint | null = null;
   /** Previous members that may still have calls in flight, with the timers that close their connections. */
   readonly #retired: Map<Member, Timer | null> = new Map();
   #listing: Timer | null = null;
@@ -138,6 +142,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     this.takesAny = takesAny;
     this.requestBytesMax = options.requestBytesMax ?? Number.POSITIVE_INFINITY;
     this.answerBytesMax = options.answerBytesMax ?? Number.POSITIVE_INFINITY;
+    this.endpointCount = endpoints.length;
     this.addressCount = endpoints.length;
     this.#credentials = credentials;
     this.#markerLease = new MarkerLease(platform, credentials);
@@ -185,7 +190,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     else return;
     const isFlapping = this.platform.clock.monotonicMs() - this.#foundMs < FLAPPING_MS;
     this.#flapCount = isFlapping ? this.#flapCount + 1 : 0;
-    this.#lastLeft = member.endpoint;
+    this.#directory.left(member.endpoint);
     this.#listing?.cancel();
     if (!member.isLost) {
       if (rejection !== undefined && (isBehind(rejection) || isNoLeaderOrLearner(rejection))) this.#fallback = member;
@@ -252,6 +257,15 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
     return this.#waiters.size > 0;
   }
 
+  async resolve(endpoint: Endpoint): Promise<readonly Endpoint[]> {
+    if (endpoint.path !== null || this.platform.lookup === undefined) return [endpoint];
+    try {
+      return this.#directory.withIps(endpoint, await this.platform.lookup(endpoint.host));
+    } catch (error) {
+      throw socketProblem(endpoint, error as Error);
+    }
+  }
+
   async prepare(member: Member, isLastCandidate: boolean): Promise<void> {
     this.#directory.check(member, isLastCandidate);
     if (!this.#directory.isGiven(member.endpoint)) await this.#markerLease.mustBeKnownTo(member);
@@ -266,6 +280,8 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   }
 
   found(member: Member): void {
+    const reachable = this.#search!.reachable.filter((endpoint) => this.#directory.isGiven(endpoint));
+    this.addressCount = this.endpointCount + reachable.length - new Set(reachable.map(({ url }) => url)).size;
     this.#search = null;
     if (member.isLost) {
       if (this.isNeeded) this.#startSearch();
@@ -302,7 +318,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
   // Callbacks for LatencyRouter, which moves the client to the member with the lowest latency.
 
   get endpoints(): readonly Endpoint[] {
-    return this.#directory.candidates(null);
+    return this.#directory.candidates();
   }
 
   moveTo(member: Member): void {
@@ -330,7 +346,7 @@ export class Members implements MemberSearchCallbacks, LatencyRouterCallbacks, S
       return;
     }
     const pauseMs = this.#flapCount === 0 ? 0 : jitteredBackoffMs(this.platform.random, this.#flapCount - 1);
-    const candidates = this.#directory.candidates(this.#lastLeft, (all) => this.#latencyRouter?.ordered(all) ?? all);
+    const candidates = this.#directory.candidates((all) => this.#latencyRouter?.ordered(all) ?? all);
     this.#search = new MemberSearch(this, candidates, pauseMs);
   }
 

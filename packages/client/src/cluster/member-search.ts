@@ -2,12 +2,14 @@
  * Finds an available member by racing connection attempts. Attempts are staggered, and the next starts immediately when
  * one fails, so a dead or slow host delays no others. A failed endpoint is retried with backoff while any call waits.
  * The first ready member wins, and the other attempts are canceled.
+ *
+ * Each IP address of a name gets an attempt of its own, and every retry resolves the name again.
  */
 import type { Timer } from "@quorate/platform";
 import { jitteredBackoffMs } from "./abortable-wait.ts";
 import type { ClientPlatform } from "./client-platform.ts";
 import type { Endpoint } from "./endpoints.ts";
-import { ConnectionProblem } from "./error-mapping.ts";
+import { ConnectionProblem, unreachedText } from "./error-mapping.ts";
 import { Member } from "./member-connection.ts";
 
 const NEXT_ATTEMPT_MS = 250;
@@ -18,6 +20,8 @@ export interface MemberSearchCallbacks {
   readonly isNeeded: boolean;
   /** True if learners and members without a leader are acceptable. */
   readonly takesAny: boolean;
+  /** Resolves with `endpoint` once for each of its current IP addresses. Rejects with ConnectionProblem. */
+  resolve(endpoint: Endpoint): Promise<readonly Endpoint[]>;
   /**
    * Verifies a connected member and authenticates. Rejects if the member cannot be used. `isLastCandidate` is true if
    * every other endpoint has failed during this search.
@@ -36,8 +40,8 @@ export interface MemberSearchCallbacks {
 
 export class MemberSearch {
   readonly #callbacks: MemberSearchCallbacks;
-  readonly #attempts: readonly Attempt[];
-  /** The number of endpoints that have been tried at least once. */
+  readonly #attempts: Attempt[];
+  /** The number of attempts that have begun. They are at the start of `#attempts`. */
   #begunCount = 0;
   /** The timer that starts the connection attempt on the next endpoint. */
   #timer: Timer | null = null;
@@ -53,13 +57,14 @@ export class MemberSearch {
 
   /** The last failure of each endpoint, for the error message of a call that times out. */
   get problems(): string {
-    const begun = this.#attempts.slice(0, this.#begunCount);
-    return begun
-      .map(
-        ({ endpoint, member, reason }) =>
-          `${endpoint.url}: ${(member?.notReadyReason ?? reason)?.message ?? "no answer yet"}`,
-      )
+    return byUrl(this.#attempts.slice(0, this.#begunCount))
+      .map((attempts) => `${attempts[0]!.endpoint.url}: ${problemOf(attempts)}`)
       .join("; ");
+  }
+
+  /** The addresses that may lead to a member: all except those at which no connection came about. */
+  get reachable(): Endpoint[] {
+    return this.#attempts.filter((attempt) => !isUnreached(attempt)).map(({ endpoint }) => endpoint);
   }
 
   /**
@@ -68,14 +73,14 @@ export class MemberSearch {
    */
   get isRefused(): boolean {
     return this.#attempts.every(
-      ({ member, reason }) => member === null && reason instanceof ConnectionProblem && !reason.isSilence,
+      ({ isRunning, reason }) => !isRunning && reason instanceof ConnectionProblem && !reason.isSilence,
     );
   }
 
   /** Resumes the retries that were suspended while no call was waiting. */
   wake(): void {
     for (const attempt of this.#attempts) {
-      if (attempt.isAsleep) this.#try(attempt);
+      if (attempt.isAsleep) void this.#try(attempt);
     }
   }
 
@@ -95,21 +100,53 @@ export class MemberSearch {
     const attempt = this.#attempts[this.#begunCount];
     if (attempt === undefined) return;
     this.#begunCount++;
-    if (this.#begunCount < this.#attempts.length) {
-      this.#timer = this.#callbacks.platform.timers.after(NEXT_ATTEMPT_MS, () => this.#beginNext());
-    }
-    this.#try(attempt);
+    this.#scheduleNext();
+    void this.#try(attempt);
   }
 
-  #try(attempt: Attempt): void {
+  #scheduleNext(): void {
+    if (this.#begunCount === this.#attempts.length) return;
+    this.#timer ??= this.#callbacks.platform.timers.after(NEXT_ATTEMPT_MS, () => this.#beginNext());
+  }
+
+  async #try(attempt: Attempt): Promise<void> {
+    const callbacks = this.#callbacks;
     attempt.isAsleep = false;
+    attempt.isRunning = true;
     attempt.timer = null;
-    const member = new Member(this.#callbacks.platform, attempt.endpoint, (lost) => this.#callbacks.memberLost(lost));
-    attempt.member = member;
-    this.#makeReady(attempt, member).then(
-      () => this.#succeeded(attempt, member),
-      (error: Error) => this.#failed(attempt, member, error),
-    );
+    let member: Member;
+    try {
+      if (attempt.endpoint.ip === undefined || attempt.failures > 0) {
+        const resolved = await callbacks.resolve(attempt.endpoint);
+        if (this.#isOver || !this.#assign(attempt, resolved)) return;
+      }
+      member = new Member(callbacks.platform, attempt.endpoint, (lost) => callbacks.memberLost(lost));
+      attempt.member = member;
+      await this.#makeReady(attempt, member);
+    } catch (error) {
+      return this.#failed(attempt, error as Error);
+    }
+    this.#succeeded(attempt, member);
+  }
+
+  /**
+   * Gives `attempt` one of its name's addresses, and adds an attempt for each further one that has none. If the other
+   * attempts have all of them already, drops `attempt` and returns false.
+   */
+  #assign(attempt: Attempt, resolved: readonly Endpoint[]): boolean {
+    const { url, ip } = attempt.endpoint;
+    const others = this.#attempts.filter((other) => other !== attempt && other.endpoint.url === url);
+    const free = resolved.filter((each) => others.every(({ endpoint }) => endpoint.ip !== each.ip));
+    const own = free.find((each) => each.ip === ip) ?? free[0];
+    if (own === undefined) {
+      this.#attempts.splice(this.#attempts.indexOf(attempt), 1);
+      this.#begunCount--;
+      return false;
+    }
+    attempt.endpoint = own;
+    this.#attempts.splice(this.#begunCount, 0, ...free.filter((each) => each !== own).map((each) => new Attempt(each)));
+    this.#scheduleNext();
+    return true;
   }
 
   async #makeReady(attempt: Attempt, member: Member): Promise<void> {
@@ -125,28 +162,53 @@ export class MemberSearch {
     this.#callbacks.found(member);
   }
 
-  #failed(attempt: Attempt, member: Member, reason: Error): void {
-    member.close();
+  #failed(attempt: Attempt, reason: Error): void {
+    attempt.member?.close();
     if (this.#isOver) return;
+    attempt.isRunning = false;
     attempt.member = null;
     attempt.reason = reason;
     const { random, timers } = this.#callbacks.platform;
     attempt.timer = timers.after(jitteredBackoffMs(random, attempt.failures++), () => {
-      if (this.#callbacks.isNeeded) this.#try(attempt);
+      if (this.#callbacks.isNeeded) void this.#try(attempt);
       else attempt.isAsleep = true;
     });
-    this.#callbacks.attemptFailed(attempt.endpoint, reason, this.#attempts.every(isHopeless));
+    this.#callbacks.attemptFailed(attempt.endpoint, reason, byUrl(this.#attempts).every(isHopeless));
     if (!this.#isOver) this.#beginNext();
   }
 }
 
-function isHopeless({ reason }: Attempt): boolean {
-  return reason instanceof ConnectionProblem && reason.isPermanent;
+/** Groups the attempts by endpoint. */
+function byUrl(attempts: readonly Attempt[]): Attempt[][] {
+  const urls = new Set(attempts.map(({ endpoint }) => endpoint.url));
+  return [...urls].map((url) => attempts.filter(({ endpoint }) => endpoint.url === url));
 }
 
-/** The search's state for one endpoint. */
+function isUnreached({ reason }: Attempt): boolean {
+  return reason instanceof ConnectionProblem && reason.isUnreached;
+}
+
+// Of one endpoint's addresses, those where a server listens tell what is wrong. For example, `localhost` also has the
+// address ::1, on which few members listen.
+
+function isHopeless(attempts: readonly Attempt[]): boolean {
+  const reached = attempts.filter((attempt) => !isUnreached(attempt));
+  return reached.length > 0 && reached.every(({ reason }) => reason instanceof ConnectionProblem && reason.isPermanent);
+}
+
+function problemOf(attempts: readonly Attempt[]): string {
+  const reached = attempts.filter((attempt) => attempt.member?.notReadyReason != null || !isUnreached(attempt));
+  const { endpoint, reason } = attempts[0]!;
+  if (reached.length === 0) return attempts.length === 1 ? reason!.message : unreachedText(endpoint, reason!);
+  const texts = reached.map(({ member, reason }) => (member?.notReadyReason ?? reason)?.message ?? "no answer yet");
+  return [...new Set(texts)].join(", or ");
+}
+
+/** The search's state for one address, or for an endpoint whose name is not resolved yet. */
 class Attempt {
-  readonly endpoint: Endpoint;
+  endpoint: Endpoint;
+  /** True from the lookup of the name until the attempt fails. */
+  isRunning = false;
   /** The connection that is being tried; null between attempts. */
   member: Member | null = null;
   /** The error of the last attempt. */

@@ -2,7 +2,7 @@
  * The client's platform on Node: clock, timers, random numbers and sockets. Node modules that many programs never need
  * are loaded lazily, so that commands start fast.
  */
-import { connect as connectTcp, type NetConnectOpts, Socket } from "node:net";
+import { connect as connectTcp, isIP, type NetConnectOpts, Socket } from "node:net";
 import { Duplex } from "node:stream";
 import type { ClientPlatform } from "../cluster/client-platform.ts";
 import type { Endpoint } from "../cluster/endpoints.ts";
@@ -37,6 +37,7 @@ export function nodePlatform(tls?: TlsSource, program: string = scriptNameOf(pro
       },
     },
     random: { below: (bound) => process.getBuiltinModule("node:crypto").randomInt(bound) },
+    lookup: ipsOf,
     dial(endpoint) {
       try {
         return dial(endpoint, secure);
@@ -69,12 +70,24 @@ function monotonicMs(): number {
 
 /** The maximum delay of setTimeout (about 25 days). The client never needs a longer one. */
 const LONGEST_DELAY_MS: number = 2_147_483_647;
-/** The connect timeout for each IP address of a host name. Node's default of 250 ms is too short between continents. */
-const ADDRESS_MS = 1_000;
 
-function dial({ host, port, path, isSecure }: Endpoint, secure: TlsDialer): Duplex {
-  const to: NetConnectOpts =
-    path === null ? { host, port, noDelay: true, autoSelectFamilyAttemptTimeout: ADDRESS_MS } : { path };
+/**
+ * Resolves with the IP addresses that `net.connect` would try for `host`, in the order of the system's resolver. Rejects
+ * with the resolver's error.
+ */
+export function ipsOf(host: string): Promise<string[]> {
+  if (isIP(host) !== 0) return Promise.resolve([host]);
+  const { lookup, ADDRCONFIG } = process.getBuiltinModule("node:dns");
+  return new Promise((resolve, reject) => {
+    lookup(host, { all: true, hints: process.platform === "win32" ? 0 : ADDRCONFIG }, (error, found) => {
+      if (error) reject(error);
+      else resolve([...new Set(found.map(({ address }) => address))]);
+    });
+  });
+}
+
+function dial({ host, ip = host, port, path, isSecure }: Endpoint, secure: TlsDialer): Duplex {
+  const to: NetConnectOpts = path === null ? { host: ip, port, noDelay: true } : { path };
   return isSecure ? secure.connect(to, host, ["h2"]) : connectTcp(to);
 }
 

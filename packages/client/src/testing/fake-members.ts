@@ -52,13 +52,26 @@ export class FakePlatform extends ManualPlatform implements ClientPlatform {
     return this.timerCount - this.#ofMembers.size;
   }
 
-  dial({ url }: Endpoint): Duplex {
+  /** The IP addresses of names. A member is then registered under its address. Other names resolve to themselves. */
+  readonly names: Map<string, readonly string[]> = new Map();
+
+  async lookup(host: string): Promise<readonly string[]> {
+    const ips = this.names.get(host) ?? [host];
+    if (ips.length === 0) throw Object.assign(new Error(`getaddrinfo ENOTFOUND ${host}`), { code: "ENOTFOUND" });
+    return ips;
+  }
+
+  dial({ url: named, host, ip = host }: Endpoint): Duplex {
+    const url = named.replace(`//${host}`, `//${ip}`);
     this.dials.push(url);
     const [near, far] = [new FakeSocket(), new FakeSocket()];
     const member = this.members.get(url);
     if (member === undefined || !member.isUp) {
       this.nextTurn(() => {
-        near.emit("error", Object.assign(new Error(`connect ECONNREFUSED ${url}`), { code: "ECONNREFUSED" }));
+        near.emit(
+          "error",
+          Object.assign(new Error(`connect ECONNREFUSED ${url}`), { code: "ECONNREFUSED", syscall: "connect" }),
+        );
         near.destroy();
       });
       return near.asDuplex();

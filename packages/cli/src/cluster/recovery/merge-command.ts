@@ -5,6 +5,7 @@
  * This file locates the old data and the cluster. Afterwards it clears the warning about these writes in `cluster
  * status`. merge-lost-writes.ts compares the data and applies the writes.
  */
+
 import { existsSync, realpathSync } from "node:fs";
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
 import type { Cluster } from "@quorate/client/cluster";
@@ -21,6 +22,7 @@ import {
   printLine,
   throwAsFailure,
 } from "../confirmation-prompt.ts";
+import { onlyAt } from "../connection/address-choice.ts";
 import {
   CONNECTION_OPTIONS,
   type ConnectionOptions,
@@ -287,7 +289,8 @@ async function clusterOf({ report, connection }: Target): Promise<Cluster> {
   const address = addressOf(voter, connection);
   const { tls, user = null } = connection.credentials;
   const machine = nodePlatform(undefined, "quorate cluster merge");
-  const platform = address.isTls ? { ...machine, dial: () => tls.connect(address) } : machine;
+  const dial: typeof machine.dial = ({ ip }) => tls.connect({ ...address, ...(ip === undefined ? {} : onlyAt(ip)) });
+  const platform = address.isTls ? { ...machine, dial } : machine;
   const endpoints = readEndpoints(addressText(address), address.isTls ? "https" : "http");
   return new Cluster(platform, { endpoints, user, discovers: false, timeoutMs: RPC_TIMEOUT_MS });
 }

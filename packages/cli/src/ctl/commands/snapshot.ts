@@ -1,10 +1,12 @@
 /** `quorate ctl snapshot` */
+
 import type { Hash } from "node:crypto";
 import { closeSync, fstatSync, fsyncSync, openSync, renameSync, statSync, unlinkSync, writeSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { SnapshotResponse } from "@quorate/api/messages";
+import { SnapshotResponse, type StatusResponse } from "@quorate/api/messages";
 import { UnavailableError } from "@quorate/client";
-import { type Cluster, methods } from "@quorate/client/cluster";
+import { type Cluster, methods, readEndpoints } from "@quorate/client/cluster";
+import { ipsOf } from "@quorate/client/machine";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { reasonOf } from "../../command-line/go-formatting.ts";
 import { badArguments, type CtlGroup, DEADLINE_EXCEEDED, streamText } from "../command.ts";
@@ -59,7 +61,11 @@ async function saveFromAny(session: Session, path: string): Promise<string> {
   const limitMs = session.values.isSet("command-timeout") ? cluster.timeoutMs : Number.POSITIVE_INFINITY;
   const deadlineMs = performance.now() + limitMs;
   const left = session.values.text("endpoints").split(",");
-  if (left.length === 1) return saveSnapshot(cluster, path, limitMs);
+  if (left.length === 1) {
+    // The snapshot's own attempt reports a failure, after a longer wait.
+    if (await hasSeveralAddresses(left[0]!)) await statusOfBest(cluster, Math.min(limitMs, POLL_MS)).catch(() => {});
+    return saveSnapshot(cluster, path, deadlineMs - performance.now());
+  }
   let failure: unknown = null;
   while (left.length > 0 && performance.now() < deadlineMs) {
     const chosen = await bestOf(session, left);
@@ -83,6 +89,22 @@ async function saveFromAny(session: Session, path: string): Promise<string> {
   return saveSnapshot(cluster, path, deadlineMs - performance.now());
 }
 
+async function hasSeveralAddresses(endpoint: string): Promise<boolean> {
+  try {
+    const { host, path } = readEndpoints(endpoint)[0]!;
+    return path === null && (await ipsOf(host)).length > 1;
+  } catch {
+    return false;
+  }
+}
+
+/** Returns the status of the member at one endpoint. If it has no leader, first tries the name's other addresses. */
+async function statusOfBest(cluster: Cluster, timeoutMs?: number): Promise<StatusResponse> {
+  const status = await cluster.call(methods.status, {}, { timeoutMs });
+  if (status.leader !== 0n || cluster.addressCount === 1) return status;
+  return cluster.call({ ...methods.status, isLocal: false }, {}, { timeoutMs, mayLackLeader: true });
+}
+
 interface Choice {
   readonly endpoint: string;
   /** The connection to the chosen member, which the caller must close. */
@@ -103,7 +125,7 @@ async function bestOf(session: Session, endpoints: readonly string[]): Promise<C
   const others: (Choice & { readonly appliedIndex: number })[] = [];
   const asked = connections.map(async (connection, at): Promise<Choice> => {
     if (connection === null) throw new Error("it is no address");
-    const { leader, isLearner, raftAppliedIndex } = await connection.call(methods.status, {});
+    const { leader, isLearner, raftAppliedIndex } = await statusOfBest(connection.cluster);
     const choice = { endpoint: endpoints[at]!, connection, hasLeader: leader !== 0n && !isLearner };
     if (choice.hasLeader) return choice;
     others.push({ ...choice, appliedIndex: raftAppliedIndex });
