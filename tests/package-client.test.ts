@@ -15,7 +15,7 @@ import { olderNodes, withoutOlderNodes } from "./harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 /** The size limit of the tarball. Exceeding it suggests that unneeded files were packed. */
-const PACKED_BYTES_MOST = 215_000;
+const PACKED_BYTES_MOST = 225_000;
 const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"] as const;
 /** The oldest TypeScript for which the types are made, and the one that this repository uses. */
 const OLDEST_TYPESCRIPT = "5.0.4";
@@ -70,6 +70,21 @@ describe("the client's package", { timeout: 300_000 }, () => {
     const alone = mkdtempSync(join(project, "alone-"));
     writeFileSync(join(alone, "program.mjs"), bundled!.contents);
     assert.match(run(process.execPath, ["program.mjs"], alone), /connect: .*lock: .*Etcd3: /s);
+  });
+
+  it("has errors that keep their names and classes across two minified copies, one of them in another realm", async () => {
+    const contents = ["", "/recipes", "/etcd3"].map(
+      (entry, i) => `exports[${i}] = require("@quorate/client${entry}");`,
+    );
+    const stdin = { contents: contents.join("\n"), resolveDir: project };
+    buildSync({ stdin, outfile: join(project, "copy.cjs"), bundle: true, minify: true, platform: "node" });
+    writeFileSync(join(project, "copies.mjs"), COPIES);
+    const server = await ServerProcess.quorate();
+    try {
+      assert.equal(run(process.execPath, ["copies.mjs", server.endpoint], project), "done\n");
+    } finally {
+      await server.dispose();
+    }
   });
 
   it("has types that compile under every TypeScript setting", () => {
@@ -145,6 +160,53 @@ const PROGRAM = `
   await held.release();
   console.log((await store.get("greeting")).value);
   await store.close();
+`;
+
+/** The other realm is like Jest's jsdom environment: it has its own Object, Error and Uint8Array, and no TextDecoder. */
+const COPIES = `
+  import assert from "node:assert/strict";
+  import { readFileSync } from "node:fs";
+  import { runInNewContext } from "node:vm";
+  import here from "./copy.cjs";
+
+  const there = {};
+  const globals = { exports: there, process, Buffer, URL, AbortController, AbortSignal, queueMicrotask };
+  runInNewContext(readFileSync("copy.cjs", "utf8"), globals);
+
+  for (const entry of [0, 1, 2]) {
+    const names = Object.keys(here[entry]).filter((name) => here[entry][name].prototype instanceof Error);
+    assert.equal(names.length > 10, entry !== 1);
+    for (const name of names) {
+      const [own, other] = [here, there].map((copy) => new copy[entry][name]("text", { code: "UNKNOWN" }));
+      assert.deepEqual([other.name, other.constructor.name, other.stack.split(":")[0]], [name, name, name]);
+      for (const each of names) {
+        const isSubclass = here[entry][each].prototype.isPrototypeOf(own);
+        assert.equal(other instanceof here[entry][each], isSubclass, name + " instanceof " + each);
+      }
+    }
+  }
+  const { ConflictError, StoreError } = here[0];
+  class Mine extends ConflictError {}
+  const mine = new Mine("text", { code: "ABORTED" });
+  assert.deepEqual([mine.name, mine instanceof Mine, mine instanceof there[0].ConflictError], ["Mine", true, true]);
+  assert.ok(!(new ConflictError("text", { code: "ABORTED" }) instanceof Mine));
+  for (const value of [null, undefined, "text", new Error(), { name: "StoreError" }]) assert.ok(!(value instanceof StoreError));
+  assert.ok(here[2].isRecoverableError(new there[2].GRPCUnavailableError()));
+
+  for (const [own, other] of [[here, there], [there, here]]) {
+    const store = own[0].connect(new URL("http://" + process.argv[2]), { namespace: own === here ? "here/" : "there/" });
+    const { bytes, compare, get, put } = other[0];
+    for (const given of [Uint8Array.of(97), Buffer.from("a"), runInNewContext("Uint8Array.of(97)")]) {
+      await store.put(given, given, { codec: bytes });
+      const steps = [put(given, "b"), get(store.key("a"))];
+      const { results } = await store.txn().if(compare(given, "value", "=", given)).then(...steps).commit();
+      assert.equal(results[1].value, "b");
+    }
+    await assert.rejects(store.key("a").create("again"), (error) => error instanceof other[0].ConflictError);
+    await (await other[1].lock(store, "lock")).close();
+    await store.close();
+  }
+  console.log("done");
 `;
 
 const TYPED_PROGRAM = `

@@ -12,7 +12,8 @@ export function pemText(file: Uint8Array | string): string {
 
 function decoded(bytes: Uint8Array): string {
   if (bytes[0] === 0xfe && bytes[1] === 0xff) return decoded(Uint8Array.from(bytes, (_, i) => bytes[i ^ 1] ?? 0));
-  return new TextDecoder(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf-16le" : "utf-8").decode(bytes);
+  // Avoids TextDecoder, which Jest's jsdom environment lacks.
+  return Buffer.from(bytes).toString(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf16le" : "utf8");
 }
 
 /**

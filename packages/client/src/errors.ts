@@ -16,6 +16,7 @@
  *
  * A call whose `signal` is aborted rejects with the signal's reason, as `fetch` does.
  */
+import { identifyErrors } from "./realms.ts";
 
 /** The names of gRPC's status codes. */
 export type StatusName =
@@ -117,3 +118,18 @@ export class ClosedError extends StoreError {
     super(message, { code: "CANCELLED" });
   }
 }
+
+identifyErrors({
+  StoreError,
+  UnavailableError,
+  TimeoutError,
+  UnknownOutcomeError,
+  CompactedError,
+  ConflictError,
+  NotFoundError,
+  LeaseLostError,
+  AccessError,
+  NoSpaceError,
+  CodecError,
+  ClosedError,
+});

@@ -77,7 +77,7 @@ export class Key<Value = string> implements TypedKey<Value> {
   /** Writes the key, replacing any previous value. */
   async put(value: Value, options: WriteOptions = {}): Promise<Written<Value>> {
     const { ifRevision } = options;
-    if (ifRevision !== undefined) return this.#putIf(value, ifRevision, options);
+    if (ifRevision !== undefined) return await this.#putIf(value, ifRevision, options);
     const request = putRequest(this.stored, encodeValue(this.codec, value, this.name), options);
     try {
       const { header, prevKv } = await this.#core.cluster.call(putMethod, request, limitsOf(options));
@@ -88,8 +88,8 @@ export class Key<Value = string> implements TypedKey<Value> {
   }
 
   /** Writes the key if it does not exist. Otherwise rejects with ConflictError. */
-  create(value: Value, options: CallOptions & PutOptions = {}): Promise<Written<Value>> {
-    return this.#putIf(value, 0, options);
+  async create(value: Value, options: CallOptions & PutOptions = {}): Promise<Written<Value>> {
+    return await this.#putIf(value, 0, options);
   }
 
   /**

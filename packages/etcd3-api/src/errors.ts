@@ -3,10 +3,16 @@
  * Each error's `cause` is the original error from Quorate's client, which names the member.
  */
 import { ERRORS, type ErrorKind } from "@quorate/api";
-import { ClosedError, type StatusName, StoreError, UnknownOutcomeError } from "@quorate/client/internal-api";
+import {
+  ClosedError,
+  identifyErrors,
+  type StatusName,
+  StoreError,
+  UnknownOutcomeError,
+} from "@quorate/client/internal-api";
 
 /** Marks errors after which the call is safe to retry and may succeed. */
-export const RecoverableError: unique symbol = Symbol("RecoverableError");
+export const RecoverableError: unique symbol = Symbol.for("@quorate/client RecoverableError");
 
 /** True if the call is safe to retry and may then succeed. */
 export function isRecoverableError(error: Error): boolean {
@@ -103,6 +109,42 @@ export class STMConflictError extends NamedError {
     super("others have changed what the transaction has read, each time it was tried");
   }
 }
+
+identifyErrors({
+  ClientRuntimeError,
+  ClientClosedError,
+  GRPCGenericError,
+  GRPCProtocolError,
+  GRPCInternalError,
+  GRPCCancelledError,
+  GRPCUnknownError,
+  GRPCInvalidArgumentError,
+  GRPCDeadlineExceededError,
+  GRPCNotFoundError,
+  GRPCAlreadyExistsError,
+  GRPCResourceExhastedError,
+  GRPCFailedPreconditionError,
+  GRPCAbortedError,
+  GRPCNotImplementedError,
+  GRPCOutOfRangeError,
+  GRPCDataLossError,
+  GRPCUnavailableError,
+  GRPCUnauthenticatedError,
+  EtcdError,
+  EtcdLeaseInvalidError,
+  EtcdRoleExistsError,
+  EtcdUserExistsError,
+  EtcdRoleNotGrantedError,
+  EtcdRoleNotFoundError,
+  EtcdUserNotFoundError,
+  EtcdLockFailedError,
+  EtcdAuthenticationFailedError,
+  EtcdInvalidAuthTokenError,
+  EtcdPermissionDeniedError,
+  EtcdWatchStreamEnded,
+  NotCampaigningError,
+  STMConflictError,
+});
 
 type ErrorClass = new (message: string, options?: ErrorOptions) => Error;
 

@@ -54,7 +54,7 @@ export class Lease extends EventEmitter {
   /** Resolves with the lease ID once it is granted. Rejects if the grant failed. */
   async grant(): Promise<string> {
     const id = await this.#granted;
-    if (id instanceof Error) throw id;
+    if (typeof id !== "string") throw id;
     return id;
   }
 
@@ -62,7 +62,7 @@ export class Lease extends EventEmitter {
   async revoke(options: CallOptions = this.#options): Promise<void> {
     this.release();
     const id = await this.#granted;
-    if (id instanceof Error) return;
+    if (typeof id !== "string") return;
     try {
       await this.#client.leaseRevoke({ ID: id }, options);
     } catch (error) {

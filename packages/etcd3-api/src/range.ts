@@ -1,5 +1,5 @@
 /** Key ranges, and their translation into a namespace. */
-import { type KeyRange, KeySpace, prefixRange } from "@quorate/client/internal-api";
+import { isBytes, type KeyRange, KeySpace, prefixRange } from "@quorate/client/internal-api";
 import { castGrpcError } from "./errors.ts";
 import type { IRequestOp, KVClient } from "./services/kv.ts";
 
@@ -32,7 +32,7 @@ export class Range {
 
   static from(v: Rangable): Range {
     if (v instanceof Range) return v;
-    if (typeof v === "string" || v instanceof Uint8Array) return new Range(v);
+    if (typeof v === "string" || isBytes(v)) return new Range(v);
     return "prefix" in v ? Range.prefix(v.prefix) : new Range(v.start, v.end);
   }
 
@@ -66,7 +66,7 @@ export function isUnbounded(bound: Buffer): boolean {
  */
 export function toBuffer(input: string | Uint8Array | number): Buffer {
   if (input instanceof Buffer) return input;
-  if (input instanceof Uint8Array) return Buffer.from(input.buffer, input.byteOffset, input.byteLength);
+  if (isBytes(input)) return Buffer.from(input.buffer, input.byteOffset, input.byteLength);
   return Buffer.from(typeof input === "number" ? String(input) : input);
 }
 

@@ -3,6 +3,7 @@
  * nothing that it read has changed. Otherwise it runs again.
  */
 
+import { isBytes } from "@quorate/client/internal-api";
 import type { CallOptions } from "./calls.ts";
 import { ClientRuntimeError, STMConflictError } from "./errors.ts";
 import { type ByteSpace, inSpace, type KeyCalls, Range, toBuffer } from "./range.ts";
@@ -246,7 +247,7 @@ function answer(kvs: IKeyValue[]): IRangeResponse {
 function refuse<Request extends object>(what: string, request: Request, options: readonly (keyof Request)[]): void {
   for (const option of options) {
     const value = request[option];
-    if (value === undefined || value === false || (value instanceof Uint8Array && value.length === 0)) continue;
+    if (value === undefined || value === false || (isBytes(value) && value.length === 0)) continue;
     throw new Error(`${what} within a software transaction cannot have "${String(option)}"`);
   }
 }

@@ -1,12 +1,15 @@
 /** Codecs convert values to and from bytes. A key's codec determines the type of its value. */
+
 import { CodecError } from "../errors.ts";
+import { isBytes } from "../realms.ts";
+import { asBuffer } from "./key-space.ts";
 
 /** Converts values to and from bytes. Programs may implement their own. */
 export interface Codec<Value> {
   encode(value: Value): Uint8Array;
   /**
-   * Converts stored bytes to a value. If this method throws, the code that reads the value gets a CodecError with that
-   * exception as its cause. The codec may retain `bytes`.
+   * Converts stored bytes to a value. It is called for each entry as it arrives. If it throws, the code that reads
+   * the value gets a CodecError with that exception as its cause. The codec may retain `bytes`.
    */
   decode(bytes: Uint8Array): Value;
 }
@@ -19,13 +22,13 @@ export const text: Codec<string> = {
     if (!value.isWellFormed()) throw new TypeError("the text has half a surrogate pair, which UTF-8 cannot write");
     return Buffer.from(value, "utf8");
   },
-  decode: (stored) => decodeText(exactUtf8, stored),
+  decode: decodeText,
 };
 
 /** Raw bytes. */
 export const bytes: Codec<Uint8Array> = {
   encode(value) {
-    if (!(value instanceof Uint8Array)) throw new TypeError(`expected a Uint8Array, not ${typeOf(value)}`);
+    if (!isBytes(value)) throw new TypeError(`expected a Uint8Array, not ${typeOf(value)}`);
     return value;
   },
   decode: (stored) => stored,
@@ -50,7 +53,8 @@ export function json<Value>(check?: (stored: unknown) => Value): Codec<Value> {
       return Buffer.from(written, "utf8");
     },
     decode(stored) {
-      const value = parseJson(decodeText(utf8, stored));
+      // Some editors write a byte order mark before JSON.
+      const value = parseJson(decodeText(stored).replace(/^\uFEFF/, ""));
       return check === undefined ? (value as Value) : check(value);
     },
   };
@@ -68,17 +72,19 @@ function parseJson(written: string): unknown {
   }
 }
 
-/** A UTF-8 decoder that drops a leading byte order mark, which some editors write before JSON. */
-const utf8 = new TextDecoder("utf-8", { fatal: true });
-const exactUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-
-function decodeText(decoder: InstanceType<typeof TextDecoder>, stored: Uint8Array): string {
-  try {
-    return decoder.decode(stored);
-  } catch {
-    throw new TypeError("it is not valid UTF-8; the codec `bytes` reads it as it is");
-  }
+/**
+ * Decodes UTF-8, or throws TypeError. Avoids TextDecoder, which Jest's jsdom environment lacks. Buffer decodes invalid
+ * bytes as U+FFFD, so only a text with that character needs the second check.
+ */
+function decodeText(stored: Uint8Array): string {
+  const buffer = asBuffer(stored);
+  const decoded = buffer.toString("utf8");
+  if (!decoded.includes("\uFFFD") || Buffer.from(decoded, "utf8").equals(buffer)) return decoded;
+  throw NOT_UTF8;
 }
+
+/** One error for all values, because a list may have many binary values, and a stack trace costs more than an entry. */
+const NOT_UTF8 = new TypeError("it is not valid UTF-8; the codec `bytes` reads it as it is");
 
 function typeOf(value: unknown): string {
   return value === null ? "null" : typeof value;
@@ -103,6 +109,6 @@ export function decodeValue<Value>(codec: Codec<Value>, stored: Uint8Array, key:
 }
 
 function codecError(problem: string, cause: unknown): CodecError {
-  const reason = cause instanceof Error ? cause.message : String(cause);
+  const reason = (cause as Error | null | undefined)?.message ?? String(cause);
   return new CodecError(`${problem}: ${reason}`, { code: "INVALID_ARGUMENT", cause });
 }

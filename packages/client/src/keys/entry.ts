@@ -1,69 +1,103 @@
 /**
- * A key-value pair at some revision. The value is decoded on first access, so an undecodable value affects only code
- * that reads it.
+ * A key-value pair at some revision, as a plain object that programs can copy, compare and send to a worker.
+ *
+ * Two properties are not enumerable, so that copying or printing an entry never throws. One is `lease`, because
+ * JSON.stringify rejects a bigint; copies have `leaseId`. The other is a `value` that cannot be decoded, which throws
+ * only when it is read.
  */
 import type { KeyValue } from "@quorate/api/messages";
+import { INSPECT } from "../visible-fields.ts";
 import { type Codec, decodeValue } from "./codec.ts";
 import type { KeySpace } from "./key-space.ts";
 
+// This is a class only for the compiler, which leaves a class's accessors and methods out of the type of `{ ...entry }`.
+
 /** A key-value pair as it was read. Without a codec, the value is a string, or undefined if the key does not exist. */
-export class Entry<Value = string | undefined> {
+export declare class Entry<Value = string | undefined> {
   /** The key, without the client's namespace. */
   readonly key: string;
+  /** The decoded value; undefined if the key does not exist. Throws CodecError if the codec cannot decode it. */
+  readonly value: Value;
   /** The key's modification revision; 0 if the key does not exist. Pass it to `key.unchangedSince(revision)`. */
   readonly revision: number;
   /** The revision at which the key was created; 0 if it does not exist. */
   readonly createRevision: number;
   /** The number of writes to the key since its creation; 0 if it does not exist. */
   readonly version: number;
-  /** The ID of the lease that the key is attached to; 0n for none. */
-  readonly lease: bigint;
+  /** {@link lease} in decimal digits; "0" for none. */
+  readonly leaseId: string;
   /** The store revision at which the entry was read. To continue with a watch, start at the next revision. */
   readonly readRevision: number;
   /** The raw value. */
   readonly bytes: Uint8Array;
-  readonly #space: KeySpace;
-  readonly #stored: Uint8Array;
-  readonly #codec: Codec<Value>;
-  #value: Value | undefined;
-  #isDecoded = false;
-
-  /** @internal */
-  constructor(space: KeySpace, codec: Codec<Value>, kv: KeyValue, readRevision: number) {
-    this.key = space.name(kv.key);
-    this.revision = kv.modRevision;
-    this.createRevision = kv.createRevision;
-    this.version = kv.version;
-    this.lease = kv.lease;
-    this.readRevision = readRevision;
-    this.bytes = kv.value;
-    this.#space = space;
-    this.#stored = kv.key;
-    this.#codec = codec;
-  }
-
   /** The key as bytes. Use it for keys that are not valid UTF-8, for which `key` contains U+FFFD. */
-  get keyBytes(): Uint8Array {
-    return this.#space.nameBytes(this.#stored);
-  }
+  readonly keyBytes: Uint8Array;
+  /** The ID of the lease that the key is attached to; 0n for none. A copy of the entry has only {@link leaseId}. */
+  get lease(): bigint;
+  toJSON(): object;
+}
 
-  /** The decoded value; undefined if the key does not exist. Throws CodecError if the codec cannot decode it. */
-  get value(): Value {
-    if (!this.#isDecoded && this.version > 0) {
-      this.#value = decodeValue(this.#codec, this.bytes, this.key);
-      this.#isDecoded = true;
-    }
-    return this.#value as Value;
-  }
+/** The fields that a watch event has beyond those of an entry. */
+interface Change<Value> {
+  readonly type: "put" | "delete";
+  readonly previous: Entry<Value> | undefined;
+}
 
-  toJSON(): object {
-    const { key, value, revision, createRevision, version, lease } = this;
-    return { key, value, revision, createRevision, version, lease: String(lease) };
+/** Converts a key-value message to an entry, or with `change` to a watch event. */
+export function toEntry<Value>(
+  space: KeySpace,
+  codec: Codec<Value>,
+  kv: KeyValue,
+  readRevision: number,
+  change?: Change<Value>,
+): Entry<Value> {
+  const key = space.name(kv.key);
+  const entry = {
+    key,
+    value: undefined as Value,
+    revision: kv.modRevision,
+    createRevision: kv.createRevision,
+    version: kv.version,
+    leaseId: kv.lease === 0n ? "0" : String(kv.lease),
+    readRevision,
+    bytes: kv.value,
+    keyBytes: space.nameBytes(kv.key),
+  };
+  if (change !== undefined) Object.assign(entry, change);
+  Object.defineProperty(entry, "lease", { value: kv.lease });
+  Object.defineProperty(entry, "toJSON", TO_JSON);
+  Object.defineProperty(entry, INSPECT, TO_SHOWN);
+  if (kv.version > 0) setValue(entry, codec, kv.value, key);
+  return entry as Entry<Value>;
+}
+
+/** Sets `value` to the decoded bytes. If they cannot be decoded, `value` is not enumerable, and throws when it is read. */
+export function setValue<Value>(target: { value: Value }, codec: Codec<Value>, stored: Uint8Array, key: string): void {
+  try {
+    target.value = codec.decode(stored);
+  } catch {
+    Object.defineProperty(target, "value", { enumerable: false, get: () => decodeValue(codec, stored, key) });
   }
 }
 
-/** Makes console.log show the decoded value, or the error if it cannot be decoded. */
-Object.defineProperty(Entry.prototype, Symbol.for("nodejs.util.inspect.custom"), {
+/** True if the entry's value was decoded. */
+export function isReadable(entry: Entry<unknown>): boolean {
+  return Object.prototype.propertyIsEnumerable.call(entry, "value");
+}
+
+const TO_JSON: PropertyDescriptor = {
+  writable: true,
+  configurable: true,
+  value(this: Entry<unknown> & Partial<Change<unknown>>): object {
+    const { type, key, value, revision, createRevision, version, leaseId, previous } = this;
+    const fields = { key, value, revision, createRevision, version, lease: leaseId };
+    if (type === undefined) return fields;
+    return previous === undefined ? { type, ...fields } : { type, ...fields, previous };
+  },
+};
+
+/** Makes console.log omit the raw bytes, and show the error of a value that cannot be decoded. */
+const TO_SHOWN: PropertyDescriptor = {
   value(this: Entry<unknown>): object {
     try {
       return this.toJSON();
@@ -72,4 +106,4 @@ Object.defineProperty(Entry.prototype, Symbol.for("nodejs.util.inspect.custom"),
       return { key, value: String(error), revision };
     }
   },
-});
+};

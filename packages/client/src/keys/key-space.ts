@@ -3,8 +3,10 @@
  * namespace. As in the store itself, an empty key name is not allowed. So the key that equals the prefix is visible
  * only from outside the namespace.
  */
+
 import { keyAfter, prefixEnd } from "@quorate/api";
 import { StoreError } from "../errors.ts";
+import { isBytes } from "../realms.ts";
 
 /** A key as a string (stored as UTF-8) or as bytes. */
 export type KeyName = string | Uint8Array;
@@ -78,7 +80,7 @@ export class KeySpace {
 
   /** Returns the key without the prefix. */
   nameBytes(key: Uint8Array): Uint8Array {
-    return key.subarray(this.#prefix.length);
+    return this.#prefix.length === 0 ? key : key.subarray(this.#prefix.length);
   }
 
   #withPrefix(prefix: KeyName, after: KeyName | undefined): ByteRange {
@@ -117,7 +119,7 @@ export function prefixRange(prefix: Uint8Array): ByteRange {
  * different names would map to the same key.
  */
 function encodeName(name: KeyName): Buffer {
-  if (name instanceof Uint8Array) return asBuffer(name);
+  if (isBytes(name)) return asBuffer(name);
   if (typeof name !== "string") throw invalid(`a key is a string or a Uint8Array, not ${typeof name}`);
   if (!name.isWellFormed()) throw invalid(`the key ${shown(name)} is not valid Unicode`);
   return Buffer.from(name, "utf8");
@@ -132,6 +134,7 @@ function invalid(text: string): StoreError {
   return new StoreError(text, { code: "INVALID_ARGUMENT" });
 }
 
-function asBuffer(bytes: Uint8Array): Buffer {
+/** Returns a Buffer of the same memory. */
+export function asBuffer(bytes: Uint8Array): Buffer {
   return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

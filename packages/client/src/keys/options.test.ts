@@ -35,12 +35,13 @@ test("the stack of a failed call includes the call site", async () => {
     () => store.key("a").update((value) => value),
     () => store.getAll("a"),
     () => store.getAll("a", { limit: 1 }),
-    () => store.list("a").next(),
     () => store.count("a"),
     () => store.txn().commit(),
     () => store.compact(1),
     () => counter(store, "a").add(),
   ];
+  // Bun's stack traces end at an async generator.
+  if (process.versions.bun === undefined) calls.push(() => store.list("a").next());
   for (const call of calls) {
     async function program(): Promise<void> {
       await call();

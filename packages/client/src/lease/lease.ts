@@ -9,12 +9,14 @@
  * The client starts counting the TTL before it sends the request, and the store starts later. So the client never
  * treats a lease as alive after the store has expired it.
  */
+
 import type { Timer } from "@quorate/platform";
 import { leaseGrant, leaseRevoke } from "../cluster/rpc-methods.ts";
 import { repeatable } from "../cluster/unary-call.ts";
 import type { ClientCore } from "../core.ts";
 import { ClosedError, LeaseLostError, NotFoundError, StoreError } from "../errors.ts";
 import { atCaller, type CallOptions, type Duration, durationMs, limitsOf } from "../keys/options.ts";
+import { showGetters } from "../visible-fields.ts";
 import type { RenewableLease } from "./lease-keepalive.ts";
 
 /**
@@ -52,11 +54,7 @@ const RENEWAL_TIMEOUT_MIN_MS = 500;
 /** A lease that is renewed until it is closed. Its keys are deleted when it expires. Created by `store.lease`. */
 export class Lease implements RenewableLease {
   readonly id: bigint;
-  /**
-   * The keys that this lease owns in the wait queues of locks, elections and semaphores. Each key includes its
-   * namespace prefix and is decoded as Latin-1. @internal
-   */
-  readonly waitQueueKeys: Set<string> = new Set();
+  readonly #waitQueueKeys: Set<string> = new Set();
   readonly #core: ClientCore;
   readonly #controller: AbortController = new AbortController();
   readonly #delayMs: number;
@@ -78,6 +76,7 @@ export class Lease implements RenewableLease {
     this.#onState = options.onState;
     this.#onRenewed = options.onRenewed;
     this.#ttlMs = this.#trusted(ttlSeconds);
+    showGetters<Lease>(this, "ttlMs", "state");
     checkOnRead(this.#controller.signal, () => this.#checkTime());
     core.leases.add(this);
     this.renewed(ttlSeconds, requestedMs);
@@ -97,6 +96,19 @@ export class Lease implements RenewableLease {
    */
   get ttlMs(): number {
     return this.#ttlMs;
+  }
+
+  /**
+   * The keys that this lease owns in the wait queues of locks, elections and semaphores. Each key includes its
+   * namespace prefix and is decoded as Latin-1. @internal
+   */
+  get waitQueueKeys(): Set<string> {
+    return this.#waitQueueKeys;
+  }
+
+  /** Returns the ID in decimal digits, because JSON has no bigints, with the TTL and the state. */
+  toJSON(): object {
+    return { id: String(this.id), ttlMs: this.ttlMs, state: this.state };
   }
 
   /** How long the lease is guaranteed to live without another renewal, in milliseconds. */

@@ -3,7 +3,7 @@ import type { KeyValue } from "@quorate/api/messages";
 import { range } from "../cluster/rpc-methods.ts";
 import type { ClientCore } from "../core.ts";
 import type { Codec } from "../keys/codec.ts";
-import { Entry } from "../keys/entry.ts";
+import { type Entry, toEntry } from "../keys/entry.ts";
 import type { KeySelection, KeySpace } from "../keys/key-space.ts";
 import { atCaller, type ReadOptions, readLimitsOf, wholeNumber } from "../keys/options.ts";
 import {
@@ -59,7 +59,7 @@ export async function* listPages<Value>(
           page = [];
           pageBytes = 0;
         }
-        page.push(new Entry(space, codec, kv, readRevision));
+        page.push(toEntry(space, codec, kv, readRevision));
         pageBytes += kv.key.length + kv.value.length;
       }
     } while (!reader.isAtEnd);

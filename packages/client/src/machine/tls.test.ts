@@ -125,8 +125,10 @@ describe("TLS", { skip: without("openssl") }, () => {
       ["*.internal", build("leaf", { by: root }), root, "a.internal"],
       ["RSA of 1024 bits", build("leaf", { by: root, key: rsaKey(1024) }), root],
     ];
+    // OpenSSL serves a short key only at a lower security level. Bun's BoringSSL has no levels.
+    const lenient = process.versions.bun === undefined ? { ciphers: "DEFAULT@SECLEVEL=1" } : {};
     for (const [what, shown, ca, serverName] of cases) {
-      const port = await member("member", { cert: shown.pem, key: shown.keyPem, ciphers: "DEFAULT@SECLEVEL=1" });
+      const port = await member("member", { cert: shown.pem, key: shown.keyPem, ...lenient });
       await assert.doesNotReject(write(port, { tls: { ca: ca.pem, serverName } }), what);
       const elsewhere = write(port, { tls: { ca: ca.pem, serverName: "a.b.internal" }, timeout: "1h" });
       await assert.rejects(elsewhere, /for another name/, what);

@@ -2,11 +2,13 @@
  * The client side of TLS: trusted CAs and the client certificate. node:tls is loaded lazily, because loading it takes
  * as long as the rest of a command's startup.
  */
+
 import { readFileSync } from "node:fs";
 import { connect, type NetConnectOpts } from "node:net";
 import type { SecureContext, TLSSocket } from "node:tls";
 import { type CaPool, caPoolFromPem, pemText } from "@quorate/certificates";
 import { clientContext, connectAsClient, SystemTrust } from "@quorate/certificates/machine";
+import { isBytes } from "../realms.ts";
 import { realWallMs } from "./real-timers.ts";
 
 /**
@@ -102,7 +104,7 @@ export class TlsDialer {
   #readAuthorities(): string | null {
     const { ca } = this.#options;
     if (ca === undefined) return null;
-    const all = typeof ca === "string" || ca instanceof Uint8Array ? [ca] : ca;
+    const all = typeof ca === "string" || isBytes(ca) ? [ca] : ca;
     const text = all.map((each) => pem(each, "ca", "CERTIFICATE")).join("\n");
     if (this.#trusted?.pem !== text) {
       try {

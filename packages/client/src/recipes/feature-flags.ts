@@ -7,13 +7,15 @@
  *     flags/dark-mode    true
  *     flags/checkout     {"value":"new","percent":25}
  */
+
 import { type Abortable, listen, stopListening } from "../cluster/abortable-wait.ts";
 import { ClosedError, CompactedError, TimeoutError } from "../errors.ts";
 import { type Codec, json } from "../keys/codec.ts";
-import type { Entry } from "../keys/entry.ts";
+import { type Entry, isReadable } from "../keys/entry.ts";
 import { type CallOptions, upToDate } from "../keys/options.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
+import { showGetters } from "../visible-fields.ts";
 import { Reader } from "../watch/watch.ts";
 import { lifetimeOf, pause, withinTimeout } from "./timeouts-and-retries.ts";
 
@@ -64,6 +66,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     this.#opening = this.#open();
     this.#opening.catch(() => {});
     this.#signal = signal;
+    showGetters<FeatureFlags<Defaults>>(this, "values", "revision", "revisions");
     if (signal?.aborted) this.close();
     else if (signal !== undefined) listen(signal, this.#waiting);
   }
@@ -74,6 +77,11 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
    */
   get<Flag extends keyof Defaults & string>(flag: Flag, user?: string): FlagType<Defaults[Flag]> {
     return valueFor(this.#defaults, flag, this.#replica?.entry(flag), user);
+  }
+
+  /** What {@link get} returns for each flag without a user. */
+  get values(): FlagValues<Defaults> {
+    return valuesOf(this.#defaults, this);
   }
 
   /** The store revision of the flags; 0 until they are loaded. */
@@ -273,8 +281,15 @@ export interface Rollout<Value> {
 /** Widens the literal type of a default to boolean, number or string. */
 export type FlagType<Value> = Value extends boolean ? boolean : Value extends number ? number : string;
 
+/** The value of each flag, by name. */
+export type FlagValues<Defaults extends Readonly<Record<string, FlagValue>>> = {
+  readonly [Flag in keyof Defaults]: FlagType<Defaults[Flag]>;
+};
+
 /** An immutable snapshot of the flags at one revision. Created by `flags.at`. */
 export class FlagsAtRevision<Defaults extends Readonly<Record<string, FlagValue>>> {
+  /** What {@link get} returns for each flag without a user. */
+  readonly values: FlagValues<Defaults>;
   readonly #defaults: Defaults;
   readonly #entries: ReadonlyMap<string, Entry<unknown>>;
 
@@ -282,12 +297,20 @@ export class FlagsAtRevision<Defaults extends Readonly<Record<string, FlagValue>
   constructor(defaults: Defaults, entries: Iterable<Entry<unknown>>) {
     this.#defaults = defaults;
     this.#entries = new Map([...entries].map((entry) => [entry.key, entry]));
+    this.values = valuesOf(defaults, this);
   }
 
   /** Returns the value that the flag had for `user` at the revision of this snapshot. */
   get<Flag extends keyof Defaults & string>(flag: Flag, user?: string): FlagType<Defaults[Flag]> {
     return valueFor(this.#defaults, flag, this.#entries.get(flag), user);
   }
+}
+
+function valuesOf<Defaults extends Readonly<Record<string, FlagValue>>>(
+  defaults: Defaults,
+  flags: Pick<FlagsAtRevision<Defaults>, "get">,
+): FlagValues<Defaults> {
+  return Object.fromEntries(Object.keys(defaults).map((flag) => [flag, flags.get(flag)])) as FlagValues<Defaults>;
 }
 
 /** Returns the value of `entry` for `user`, or the default. */
@@ -298,20 +321,11 @@ function valueFor<Defaults extends Readonly<Record<string, FlagValue>>, Flag ext
   user: string | undefined,
 ): FlagType<Defaults[Flag]> {
   const initial = defaults[flag] as FlagValue;
-  const stored = readStored(entry);
+  const stored = entry !== undefined && isReadable(entry) ? entry.value : undefined;
   const isRollout = typeof stored === "object" && stored !== null && "value" in stored;
   const value = isRollout ? stored.value : stored;
   const isMeant = !isRollout || isIncluded((stored as Partial<Rollout<unknown>>).percent ?? 100, flag, user);
   return (isMeant && typeof value === typeof initial ? value : initial) as FlagType<Defaults[Flag]>;
-}
-
-function readStored(entry: Entry<unknown> | undefined): unknown {
-  try {
-    return entry?.value;
-  } catch {
-    // The stored value is not valid JSON.
-    return undefined;
-  }
 }
 
 function isIncluded(percent: unknown, flag: string, user: string | undefined): boolean {

@@ -5,6 +5,7 @@ import { type CallOptions, type Duration, durationMs } from "../keys/options.ts"
 import type { LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import type { Condition } from "../txn/operation.ts";
+import { showGetters } from "../visible-fields.ts";
 import {
   isTransient,
   type SharedLeaseOptions,
@@ -60,6 +61,7 @@ export class Hold {
   constructor(position: QueuePosition, ownsLease: boolean) {
     this.#position = position;
     this.#ownsLease = ownsLease;
+    showGetters<Hold>(this, "key", "token", "state");
   }
 
   /** This holder's key in the store. */

@@ -4,11 +4,13 @@
  *
  *     checkout/10.0.0.7:8080    {"Op":0,"Addr":"10.0.0.7:8080","Metadata":{"zone":"a"}}
  */
+
 import { type Codec, json } from "../keys/codec.ts";
-import type { Entry } from "../keys/entry.ts";
+import { type Entry, isReadable } from "../keys/entry.ts";
 import { type CallOptions, type Duration, durationMs } from "../keys/options.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
+import { showGetters } from "../visible-fields.ts";
 import { Registration } from "./registration.ts";
 import { pause, type SharedLeaseOptions, uniqueId, withWaitLimits } from "./timeouts-and-retries.ts";
 
@@ -166,6 +168,7 @@ export class Roster<Value> {
   /** @internal */
   constructor(replica: Replica<Value>) {
     this.#replica = replica;
+    showGetters<Roster<Value>>(this, "members", "revision");
   }
 
   /** A snapshot of the members by ID, in join order. Members whose data cannot be decoded are omitted. */
@@ -226,6 +229,11 @@ export class Roster<Value> {
     return this.#replica[Symbol.asyncDispose]();
   }
 
+  /** Returns the revision, and the members as an object, because JSON has no maps. */
+  toJSON(): object {
+    return { members: Object.fromEntries(this.members), revision: this.revision };
+  }
+
   get #entries(): ReadonlyMap<string, Entry<Value>> {
     const { revision } = this.#replica;
     if (this.#members?.revision !== revision) {
@@ -243,13 +251,4 @@ function valuesOf<Value>(entries: ReadonlyMap<string, Entry<Value>>): ReadonlyMa
 
 function isSame(a: Entry<unknown>, b: Entry<unknown>): boolean {
   return a === b || Buffer.compare(a.bytes, b.bytes) === 0;
-}
-
-function isReadable(entry: Entry<unknown>): boolean {
-  try {
-    entry.value;
-    return true;
-  } catch {
-    return false;
-  }
 }

@@ -12,9 +12,11 @@
  * The revision of the `taken` key is the consumer's fencing token. Only the last consumer to take an item can finish
  * it.
  */
+
 import { ClosedError, LeaseLostError, NotFoundError, UnknownOutcomeError } from "../errors.ts";
-import { bytes, type Codec, decodeValue, encodeValue, text } from "../keys/codec.ts";
+import { bytes, type Codec, encodeValue, text } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
+import { setValue } from "../keys/entry.ts";
 import type { CallOptions } from "../keys/options.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
@@ -324,8 +326,9 @@ export class QueueItem<Value> {
    * have seen.
    */
   readonly token: number;
+  /** The decoded value. Throws CodecError if the codec cannot decode it. */
+  readonly value!: Value;
   readonly #store: Store;
-  readonly #codec: Codec<Value>;
   readonly #bytes: Uint8Array;
   readonly #lease: Lease;
   readonly #keys: ItemKeys;
@@ -336,16 +339,11 @@ export class QueueItem<Value> {
   /** @internal */
   constructor(store: Store, codec: Codec<Value>, stored: Uint8Array, lease: Lease, keys: ItemKeys, token: number) {
     this.#store = store;
-    this.#codec = codec;
     this.#bytes = stored;
     this.#lease = lease;
     this.#keys = keys;
     this.token = token;
-  }
-
-  /** The decoded value. Throws CodecError if the codec cannot decode it. */
-  get value(): Value {
-    return decodeValue(this.#codec, this.#bytes, this.#keys.item.name);
+    setValue(this, codec, stored, keys.item.name);
   }
 
   /** Aborts when the item may be redelivered to another consumer. Pass it to the work. */

@@ -5,6 +5,7 @@
  * A Registration holds the key's desired state. A single reconcile loop writes that state until the store confirms the
  * write. Each write is a compare-and-swap, so a delayed write cannot overwrite a newer one.
  */
+
 import { type Abortable, listen, stopListening } from "../cluster/abortable-wait.ts";
 import { ClosedError, LeaseLostError, NotFoundError } from "../errors.ts";
 import type { Key } from "../key.ts";
@@ -12,6 +13,7 @@ import type { CallOptions } from "../keys/options.ts";
 import type { Lease, LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import { get, put, remove, type TypedKey } from "../txn/operation.ts";
+import { showGetters } from "../visible-fields.ts";
 import {
   endLease,
   leaseFor,
@@ -53,6 +55,7 @@ export class Registration<Value> {
     this.#key = key;
     this.#value = value;
     this.#options = options;
+    showGetters<Registration<Value>>(this, "state", "isListed");
   }
 
   /** Starts the registration. Called once, by `joinGroup` or `registerService`. @internal */

@@ -7,6 +7,7 @@
  * as of the start of the read. Asking the member how stale it is would not work, since a member may lag without knowing
  * it.
  */
+
 import type { Event as EventMessage } from "@quorate/api/messages";
 import type { Timer } from "@quorate/platform";
 import { type Abortable, listen, stopListening, Wait } from "../cluster/abortable-wait.ts";
@@ -15,7 +16,7 @@ import type { CallLimits } from "../cluster/unary-call.ts";
 import type { ClientCore } from "../core.ts";
 import { ClosedError } from "../errors.ts";
 import type { Codec } from "../keys/codec.ts";
-import type { Entry } from "../keys/entry.ts";
+import { type Entry, isReadable } from "../keys/entry.ts";
 import type { ByteRange, KeySelection, KeySpace } from "../keys/key-space.ts";
 import {
   atCaller,
@@ -26,6 +27,7 @@ import {
   durationMs,
   limitsOf,
 } from "../keys/options.ts";
+import { INSPECT } from "../visible-fields.ts";
 import { type Changes, Feed, type FeedReceiver } from "../watch/resyncing-feed.ts";
 import { Backlog, type Event, eventOf, type PutEvent, Reader, type WatchEvent } from "../watch/watch.ts";
 
@@ -64,6 +66,12 @@ interface Goal {
 }
 
 /**
+ * The base class of a replica. structuredClone and deep equality read only the contents of a real Map, so the decoded
+ * values are also kept in one. Its type omits Map's methods for writing.
+ */
+const MapOfValues: new () => object = Map;
+
+/**
  * A read-only Map of keys and values that follows the store. Reads never block. Keys exclude the client's namespace and
  * are unordered. Reading an undecodable value throws CodecError.
  *
@@ -71,7 +79,7 @@ interface Goal {
  * await using flags = await store.replica("flags/");
  * if (flags.get("flags/dark-mode") === "on") { … }
  */
-export class Replica<Value = string> implements ReadonlyMap<string, Value> {
+export class Replica<Value = string> extends MapOfValues implements ReadonlyMap<string, Value> {
   readonly #core: ClientCore;
   readonly #keys: ByteRange;
   readonly #space: KeySpace;
@@ -112,6 +120,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     options: ReplicaOptions,
     opened: (error: unknown) => void,
   ) {
+    super();
     const bound = boundOf(options, core.bound);
     const halfAgeMs = Math.max((bound?.maxAgeMs ?? Number.POSITIVE_INFINITY) / 2, CHECK_EVERY_MS_MIN);
     const { signal, checkEvery = Math.min(CHECK_EVERY_MS, halfAgeMs) } = options;
@@ -245,6 +254,11 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     }
   }
 
+  /** Returns the keys and values as an object, without those that cannot be decoded. */
+  toJSON(): object {
+    return Object.fromEntries(Map.prototype.entries.call(this));
+  }
+
   /** Stops the updates and finishes `changes()` iterators. The replica keeps its contents. */
   close(): void {
     this.#finish(undefined);
@@ -270,6 +284,8 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     for (const pending of this.#readers.values()) pending.add(event, existed);
     if (event.type === "put") this.#entries.set(key, event);
     else this.#entries.delete(key);
+    if (event.type === "put" && isReadable(event)) Map.prototype.set.call(this, key, event.value);
+    else Map.prototype.delete.call(this, key);
   }
 
   #progressed(revision: number, isListed: boolean): void {
@@ -379,6 +395,18 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     this.#readers.clear();
   }
 }
+
+Object.defineProperties(Replica.prototype, {
+  set: { value: undefined },
+  delete: { value: undefined },
+  clear: { value: undefined },
+  // console.log would iterate the replica, which throws at a value that cannot be decoded.
+  [INSPECT]: {
+    value(this: object): object {
+      return new Map(Map.prototype.entries.call(this));
+    },
+  },
+});
 
 /** Resolves with the replica once the initial listing is complete. */
 export async function openReplica<Value>(

@@ -1,9 +1,11 @@
 /** The conditions (comparisons) of transactions. */
+
 import { CompareResult, CompareTarget } from "@quorate/api";
 import type { Compare, Init } from "@quorate/api/messages";
 import { encodeValue } from "../keys/codec.ts";
 import type { KeyName, KeyRange } from "../keys/key-space.ts";
 import { oneOf, wholeNumber } from "../keys/options.ts";
+import { isBytes } from "../realms.ts";
 import { type Condition, codecOf, isTyped, leaseId, rangeIn, type TypedKey } from "./operation.ts";
 
 /** A key name, a key handle, or a range. */
@@ -88,7 +90,7 @@ function operandOf(key: Compared, field: keyof typeof TARGETS, than: unknown): I
     case "lease":
       return { lease: leaseId(than as { readonly id: bigint } | bigint) };
     case "value":
-      return { value: than instanceof Uint8Array && !isTyped(key) ? than : valueBytes(key, than) };
+      return { value: isBytes(than) && !isTyped(key) ? than : valueBytes(key, than) };
   }
 }
 

@@ -2,12 +2,14 @@
  * The operations of transactions, with typed results. A key is either a name in the transaction's namespace, or a typed
  * handle from `store.key`.
  */
+
 import { SortOrder, SortTarget } from "@quorate/api";
 import type { Compare, Init, KeyValue, PutRequest, RangeRequest, RequestOp, ResponseOp } from "@quorate/api/messages";
 import { type Codec, encodeValue, text } from "../keys/codec.ts";
-import { Entry } from "../keys/entry.ts";
+import { type Entry, toEntry } from "../keys/entry.ts";
 import type { KeyName, KeyRange, KeySelection, KeySpace } from "../keys/key-space.ts";
 import { maybeWhole, oneOf } from "../keys/options.ts";
+import { isBytes } from "../realms.ts";
 
 /** A key handle that carries the type of its value. */
 export interface TypedKey<Value = string> {
@@ -176,7 +178,7 @@ export function written<Value>(
   // The previous entry was current at the revision before the write.
   return {
     revision,
-    previous: before === undefined ? undefined : new Entry(spaceOf(key, space), codec, before, revision - 1),
+    previous: before === undefined ? undefined : toEntry(spaceOf(key, space), codec, before, revision - 1),
   };
 }
 
@@ -197,8 +199,8 @@ export function remove<Value>(
     read: ({ responseDeleteRange }, space, revision) => ({
       revision,
       deleted: responseDeleteRange?.deleted ?? 0,
-      previous: (responseDeleteRange?.prevKvs ?? []).map(
-        (kv) => new Entry(spaceOf(one, space), codecOf(one, codec), kv, revision - 1),
+      previous: (responseDeleteRange?.prevKvs ?? []).map((kv) =>
+        toEntry(spaceOf(one, space), codecOf(one, codec), kv, revision - 1),
       ),
     }),
   };
@@ -294,7 +296,7 @@ export function selected<Value>(
   readRevision: number,
   total: number,
 ): Selected<Value> {
-  const entries = kvs.map((kv) => new Entry(space, codec, kv, readRevision));
+  const entries = kvs.map((kv) => toEntry(space, codec, kv, readRevision));
   return Object.assign(entries, { readRevision, total });
 }
 
@@ -313,11 +315,11 @@ const NO_VALUE: Codec<unknown> = { encode: () => new Uint8Array(), decode: () =>
  * name, and KeySpace validates it.
  */
 export function isTyped(key: KeyName | TypedKey<unknown> | KeyRange): key is TypedKey<unknown> {
-  return key instanceof Object && "stored" in key;
+  return typeof key === "object" && key !== null && "stored" in key;
 }
 
 function isRange(key: KeyName | TypedKey<unknown> | KeyRange): key is KeyRange {
-  return !(isTyped(key) || typeof key === "string" || key instanceof Uint8Array);
+  return !(isTyped(key) || typeof key === "string" || isBytes(key));
 }
 
 /** Returns the full key. A name is resolved in `space`; a handle has its own namespace. */
@@ -342,7 +344,7 @@ export function entryOf<Value>(
   named?: Codec<Value>,
 ): Entry<Value | undefined> {
   const codec = codecOf(key, named) as Codec<Value | undefined>;
-  return new Entry(spaceOf(key, space), codec, kv ?? { ...NO_KEY, key: keyIn(space, key) }, readRevision);
+  return toEntry(spaceOf(key, space), codec, kv ?? { ...NO_KEY, key: keyIn(space, key) }, readRevision);
 }
 
 const NO_KEY = { createRevision: 0, modRevision: 0, version: 0, value: Buffer.alloc(0), lease: 0n };

@@ -10,7 +10,7 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { ClientCore } from "../core.ts";
 import { ClosedError } from "../errors.ts";
 import type { Codec } from "../keys/codec.ts";
-import { Entry } from "../keys/entry.ts";
+import { type Entry, toEntry } from "../keys/entry.ts";
 import type { KeySelection, KeySpace } from "../keys/key-space.ts";
 import { boundOf, type CallOptions, checkSignal, type Duration, limitsOf } from "../keys/options.ts";
 import { type Changes, Feed } from "./resyncing-feed.ts";
@@ -267,25 +267,12 @@ export type WatchEvent<Value = string> = PutEvent<Value> | DeleteEvent<Value>;
 /** @deprecated Browsers have a type of this name. Use {@link WatchEvent}. */
 export type Event<Value = string> = WatchEvent<Value>;
 
-class Change<Value> extends Entry<Value> {
-  readonly type: "put" | "delete";
-  readonly previous: Entry<Value> | undefined;
-
-  constructor(space: KeySpace, codec: Codec<Value>, { type, kv, prevKv }: EventMessage) {
-    super(space, codec, kv!, kv!.modRevision);
-    this.type = type === 0 ? "put" : "delete";
-    this.previous = prevKv === undefined ? undefined : new Entry(space, codec, prevKv, kv!.modRevision);
-  }
-
-  override toJSON(): object {
-    const { type, previous } = this;
-    return previous === undefined ? { type, ...super.toJSON() } : { type, ...super.toJSON(), previous };
-  }
-}
-
 /** Converts an event message to a WatchEvent. */
 export function eventOf<Value>(space: KeySpace, codec: Codec<Value>, message: EventMessage): WatchEvent<Value> {
-  return new Change(space, codec, message) as WatchEvent<Value>;
+  const { type, kv, prevKv } = message;
+  const revision = kv!.modRevision;
+  const previous = prevKv === undefined ? undefined : toEntry(space, codec, prevKv, revision);
+  return toEntry(space, codec, kv!, revision, { type: type === 0 ? "put" : "delete", previous }) as WatchEvent<Value>;
 }
 
 /** The estimated memory of an event beyond its message bytes: the objects for the event, its key and its value. */
