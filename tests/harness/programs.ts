@@ -25,6 +25,7 @@ const PYTHONS = ["python3", "/usr/bin/python3"] as const;
 export type ProgramName =
   | "age"
   | "bash"
+  | "bun"
   | "chromium"
   | "chromium-headless-shell"
   | "curl"
