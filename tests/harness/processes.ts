@@ -32,7 +32,7 @@ export function libraryModule(name: "index" | "testing"): string {
  */
 export const WAIT_TIMEOUT_MS = 60_000;
 
-/** At the default bcrypt cost, each login takes 0.1 s of CPU time on a low-priority thread. */
+/** At the default bcrypt cost, each login takes 0.1 s of CPU time. */
 export const CHEAP_PASSWORDS = "--bcrypt-cost=4";
 
 export interface Ports {

@@ -84,10 +84,13 @@ function awaitsWitness(members: readonly ReportedMember[], { witness, needed, re
   return witness === "unavailable" && needed - reachable === 1 && !isRejecting;
 }
 
+function hasTimedOut({ kind, problem }: Pick<ReportedMember, "kind" | "problem">): boolean {
+  return kind === "silent" && TIMEOUT.test(problem ?? "");
+}
+
 /** Returns advice on what to check first when members are unreachable but not known to be down. */
-export function inconclusiveAdvice(members: readonly ReportedMember[]): string {
-  const hasTimedOut = members.some((each) => each.kind === "silent" && TIMEOUT.test(each.problem ?? ""));
-  return hasTimedOut
+export function inconclusiveAdvice(members: readonly Pick<ReportedMember, "kind" | "problem">[]): string {
+  return members.some(hasTimedOut)
     ? "A timeout does not show whether a machine is down, slow or partitioned from here: check the machine and the network. " +
         'For a machine that turns out to be lost, see "quorate cluster help".'
     : "That error does not show that a member is down: correct its cause first.";
@@ -111,6 +114,13 @@ export function quorumFindings(report: ClusterReport, quorum: Quorum): Finding[]
     const title = `Only ${reachable} of ${voters} voting members report their status, ${unsure}.`;
     return [finding("unknown", "not-admitted", title)];
   }
+  const hears = members.some(({ report }) => report !== null && report.leader !== null);
+  const late = members.filter((each) => !each.isLearner && hasTimedOut(each)).length;
+  // A leader steps down soon after it has lost its quorum, so the late members may only be slow to answer this request.
+  if (hears && reachable + refusing + late >= needed) {
+    const title = `Only ${reachable} of ${voters} voting members answer in time, so it is unknown whether the cluster accepts writes.`;
+    return [finding("unknown", "no-answer", title, { advice: `${FOLLOWING.trim()} ${inconclusiveAdvice(members)}` })];
+  }
   if (members.some((each) => witnessViewOf(each, members)?.problem === "old data")) {
     return [
       finding("down", "no-quorum", `Only ${reachable} of ${voters} voting members can vote: nothing can be written.`),
@@ -125,7 +135,6 @@ export function quorumFindings(report: ClusterReport, quorum: Quorum): Finding[]
   }
   const title = `Only ${reachable} of ${voters} voting members answer; ${neededText(quorum)}.`;
   const missing = needed - reachable;
-  const hears = members.some(({ report }) => report !== null && report.leader !== null);
   const isLost = isQuorumKnownLost(members);
   const advice =
     "Nothing can be written, and only serializable reads are answered, until " +

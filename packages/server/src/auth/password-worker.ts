@@ -2,34 +2,16 @@
  * The worker thread that runs bcrypt. Hashing would block the event loop, and in libuv's pool it would delay the WAL's
  * fsyncs. passwords.ts starts the thread and sends it one request at a time.
  *
- * On Linux each thread has its own priority (PID 0 means the calling thread), so this thread lowers its own. Elsewhere
- * the priority applies to the whole process, and is left unchanged.
+ * The thread has the member's own priority. A client waits for each hash, and at a lower priority that takes many seconds
+ * on a busy machine. A flood of logins cannot starve Raft either, because one thread gets no more than its fair share.
  */
 import { timingSafeEqual } from "node:crypto";
-import { getPriority, platform, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
 import { genSaltSync, hashSync } from "bcryptjs";
 import type { BcryptHash, PasswordRequest, PasswordResponse } from "./passwords.ts";
 
-/**
- * The amount by which this thread's nice value is raised. With all cores busy the thread still gets a tenth of a core,
- * so logins make progress.
- */
-const NICENESS_INCREMENT = 10;
-const NICENESS_MAX = 19;
-
-if (platform() === "linux") lowerPriority();
-
 const port = parentPort!;
 port.on("message", (request: PasswordRequest) => port.postMessage(responseTo(request)));
-
-function lowerPriority(): void {
-  try {
-    setPriority(0, Math.min(NICENESS_MAX, getPriority(0) + NICENESS_INCREMENT));
-  } catch {
-    // A sandbox may forbid changing the thread's priority. Passwords are then checked at normal priority.
-  }
-}
 
 function responseTo(request: PasswordRequest): PasswordResponse {
   switch (request.kind) {

@@ -364,7 +364,9 @@ test("the event loop keeps running while passwords are hashed", async (t) => {
   assert.ok(turns > 20, `${turns} turns`);
 });
 
-test("the thread has a lower priority than all others", { skip: platform() !== "linux" }, async (t) => {
+test("the thread has the priority of the process, so that busy programs do not starve a login", {
+  skip: platform() !== "linux",
+}, async (t) => {
   const before = nicenessOfThreads();
   const passwords = new Passwords({
     cost: 4,
@@ -375,10 +377,8 @@ test("the thread has a lower priority than all others", { skip: platform() !== "
   t.after(() => passwords.stop());
   await new Promise<void>((resolve) => passwords.hash("x", OPEN, () => resolve()));
   const after = nicenessOfThreads();
-  const back = Math.min(19, getPriority(0) + 10);
   const started = [...after].filter(([id]) => !before.has(id)).map(([, niceness]) => niceness);
-  assert.ok(started.includes(back), `${started}`);
-  for (const [id, niceness] of before) assert.equal(after.get(id) ?? niceness, niceness);
+  assert.deepEqual([...new Set(started)], [getPriority(0)]);
 });
 
 /** Returns the nice value of each thread of this process, by thread ID. */

@@ -30,11 +30,25 @@ export class BadAddress extends Error {
 
 const DEFAULT_PORT = 2379;
 
-/** The error message for a running member whose login times out. A login is a Raft log entry, so it needs a quorum. */
-export const LOGIN_TIMED_OUT = "it is running, but the login did not complete";
+/** Begins the error message for a running member whose login has failed without a verdict on the password. */
+export const LOGIN_INCOMPLETE = "it is running, but the login did not complete";
+/** The cause that follows {@link LOGIN_INCOMPLETE} if the member itself says so. A login is a Raft log entry. */
+const NO_LEADER = "it has no leader";
+/** The timeout of the second login at a member that has a leader. It allows for a queue of password checks. */
+const PATIENT_LOGIN_MS = 15_000;
+/** Matches the errors of a call without an auth token that a login might have prevented. */
+const NEEDS_LOGIN = /user name is empty|permission denied|user name not found/;
 
 /** Maps connection errors of running members (firewall, TLS, authentication) to advice for the user. */
 const ADVICE: readonly (readonly [RegExp, string])[] = [
+  [
+    new RegExp(`${LOGIN_INCOMPLETE}: ${NO_LEADER}`),
+    "A login needs a leader. Check whether the other members run, and whether this one reaches them",
+  ],
+  [
+    new RegExp(LOGIN_INCOMPLETE),
+    "Its machine may be busy, or many clients may be logging in: try again, or give a client certificate instead of a password",
+  ],
   [
     new RegExp(CLIENT_PORT_CLOSED),
     "Open its client port to this machine: check the firewall, and its --listen-client-urls and --advertise-client-urls",
@@ -122,6 +136,7 @@ export class Endpoint {
   readonly #user: Credentials["user"];
   readonly #timeoutMs: number;
   #session: Promise<Metadata> | null;
+  #hasRetriedLogin = false;
   #connectProblem: string | null = null;
 
   /**
@@ -162,15 +177,18 @@ export class Endpoint {
     responseType: MessageType<Response>,
     request: Init<Request>,
   ): Promise<Response> {
+    const send = (metadata: Metadata): Promise<Response> =>
+      this.#call(path, requestType, responseType, request, metadata);
     const session = await this.session().catch((error: Error) => {
-      if (!isTimeout(error)) throw error;
+      if (!isInconclusive(error)) throw error;
       return null;
     });
-    if (session !== null) return this.#call(path, requestType, responseType, request, session);
+    if (session !== null) return send(session);
     // A login is impossible without a quorum, so try the call without an auth token: a client certificate still
-    // authenticates it. Without a client certificate, the member responds "user name is empty".
-    return this.#call(path, requestType, responseType, request, []).catch((error: Error) => {
-      throw error.message.includes("user name is empty") ? new Error(LOGIN_TIMED_OUT, { cause: error }) : error;
+    // authenticates it.
+    return send([]).catch(async (error: Error) => {
+      if (!NEEDS_LOGIN.test(error.message)) throw error;
+      return send(await this.#retriedSession());
     });
   }
 
@@ -183,18 +201,36 @@ export class Endpoint {
    * {@link call} does.
    */
   session(): Promise<Metadata> {
-    const { name, password } = this.#user ?? { name: "", password: "" };
-    this.#session ??=
-      this.#user === undefined
-        ? Promise.resolve([])
-        : this.#call(
-            "/etcdserverpb.Auth/Authenticate",
-            AuthenticateRequest,
-            AuthenticateResponse,
-            { name, password },
-            [],
-          ).then(({ token }): Metadata => [["token", token]]);
+    this.#session ??= this.#logIn(this.#timeoutMs);
     return this.#session;
+  }
+
+  /**
+   * Logs in once more, at a member that is known to run. The first login has the short timeout of every call, so that a
+   * silent host costs no more than that.
+   */
+  #retriedSession(): Promise<Metadata> {
+    if (!this.#hasRetriedLogin) this.#session = this.#logIn(PATIENT_LOGIN_MS, [["hasleader", "true"]]);
+    this.#hasRetriedLogin = true;
+    return this.session().catch((cause: Error) => {
+      if (!isInconclusive(cause)) throw cause;
+      const why = cause.message === "etcdserver: no leader" ? NO_LEADER : cause.message;
+      throw new Error(`${LOGIN_INCOMPLETE}: ${why}`, { cause });
+    });
+  }
+
+  async #logIn(timeoutMs: number, metadata: Metadata = []): Promise<Metadata> {
+    if (this.#user === undefined) return [];
+    const path = "/etcdserverpb.Auth/Authenticate";
+    const { token } = await this.#call(
+      path,
+      AuthenticateRequest,
+      AuthenticateResponse,
+      this.#user,
+      metadata,
+      timeoutMs,
+    );
+    return [["token", token]];
   }
 
   #call<Request extends object, Response extends object>(
@@ -203,13 +239,14 @@ export class Endpoint {
     responseType: MessageType<Response>,
     request: Init<Request>,
     metadata: Metadata,
+    timeoutMs: number = this.#timeoutMs,
   ): Promise<Response> {
-    const deadlineMs = clock.monotonicMs() + this.#timeoutMs;
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
     return new Promise((resolve, reject) => {
       this.#client.unary(path, requestType.encode(request), { deadlineMs, metadata }, (error, response) => {
         if (error !== null) {
           const text = isTimeout(error)
-            ? `no answer within ${this.#timeoutMs / 1000} s`
+            ? `no answer within ${timeoutMs / 1000} s`
             : (this.#connectProblem ?? error.message);
           reject(new Error(text, { cause: error }));
           return;
@@ -224,8 +261,13 @@ export class Endpoint {
   }
 }
 
+/** True if a login has timed out, or the member has failed it for another reason than the user or the password. */
+function isInconclusive(error: Error): boolean {
+  return isTimeout(error) || (error.message.startsWith("etcdserver: ") && adviceFor(error.message) === undefined);
+}
+
 /** True if `error`, from the RPC client or wrapped by {@link Endpoint.call}, is a timeout. */
-function isTimeout({ message, cause }: Error): boolean {
+export function isTimeout({ message, cause }: Error): boolean {
   return message === "context deadline exceeded" || (cause instanceof Error && isTimeout(cause));
 }
 

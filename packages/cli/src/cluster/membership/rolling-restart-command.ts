@@ -33,7 +33,7 @@ import {
   resolveConnection,
   STATUS_TIMEOUTS,
 } from "../connection/connection-options.ts";
-import { addressText, Endpoint, parseAddress } from "../connection/endpoint-client.ts";
+import { addressText, Endpoint, isTimeout, parseAddress } from "../connection/endpoint-client.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
 import { type CollectedStatus, collectStatus, diagnoseStatus, statusOf } from "../status/status-collector.ts";
 import type { MemberStatus, StatusReport } from "../status/status-report.ts";
@@ -231,14 +231,16 @@ async function roll(
  * before it takes effect. Resolves with null on success, or else with the start of an error message.
  */
 async function restart(command: string, probe: Endpoint | null, waitMs: number): Promise<string | null> {
+  // A member that is merely slow keeps its connection, and must not be taken for restarted.
   const isSameProcess = async (): Promise<boolean> =>
-    probe !== null && (await statusOf(probe).catch(() => null)) !== null && probe.connectionCount === 1;
+    probe !== null && (await statusOf(probe).then(() => true, isTimeout)) && probe.connectionCount === 1;
   await isSameProcess();
   const code = await run("sh", ["-c", command], process.env);
   if (code !== 0) return `the command exited with ${code} for`;
-  for (let waitedMs = 0; await isSameProcess(); waitedMs += POLL_INTERVAL_MS) {
-    if (waitedMs >= waitMs) return "the command has not restarted";
-    if (waitedMs === 0) printLine("... wait until it goes down");
+  const deadlineMs = performance.now() + waitMs;
+  for (let isFirst = true; await isSameProcess(); isFirst = false) {
+    if (performance.now() >= deadlineMs) return "the command has not restarted";
+    if (isFirst) printLine("... wait until it goes down");
     await sleep(POLL_INTERVAL_MS);
   }
   return null;

@@ -11,7 +11,7 @@ import {
 import { entriesBehind } from "@quorate/health";
 import { type Method, RpcServer, StatusCode } from "@quorate/rpc";
 import { ClientTls } from "@quorate/server/client-tls";
-import { LOGIN_TIMED_OUT, parseAddress } from "../connection/endpoint-client.ts";
+import { LOGIN_INCOMPLETE, parseAddress } from "../connection/endpoint-client.ts";
 import { type CollectedStatus, type CollectOptions, collectStatus, diagnoseStatus } from "./status-collector.ts";
 
 const NO_FILES = { certFile: null, keyFile: null, caFile: null };
@@ -26,6 +26,10 @@ interface Played {
   members?: () => readonly Init<Member>[];
   /** If set, calls must carry the last of these auth tokens, and each login appends a new one. */
   tokens?: string[];
+  /** Decides each login, counted from 0: "silence", an error message, or undefined for success. Default: success. */
+  login?: (call: number, requiresLeader: boolean) => string | undefined;
+  /** The paths of further methods, which never respond. */
+  silentMethods?: readonly string[];
   /** The paths of further methods, which always fail. */
   failingMethods?: readonly string[];
 }
@@ -34,9 +38,12 @@ interface Played {
 async function play(t: TestContext, member: Played): Promise<number> {
   const header = { clusterId: member.clusterId ?? CLUSTER_ID, memberId: member.id };
   let statusCalls = 0;
+  let loginCalls = 0;
   const answering = (encode: () => Uint8Array | "silence" | undefined): Method => ({
     kind: "unary",
     handle(call) {
+      if (member.login !== undefined && !call.metadata("token"))
+        return call.fail(StatusCode.InvalidArgument, "etcdserver: user name is empty");
       if (member.tokens !== undefined && call.metadata("token") !== member.tokens.at(-1)) {
         return call.fail(StatusCode.Unauthenticated, "etcdserver: invalid auth token");
       }
@@ -53,6 +60,9 @@ async function play(t: TestContext, member: Played): Promise<number> {
   const logIn: Method = {
     kind: "unary",
     handle(call) {
+      const failure = member.login?.(loginCalls++, call.metadata("hasleader") === "true");
+      if (failure === "silence") return;
+      if (failure !== undefined) return call.fail(StatusCode.Unavailable, failure);
       member.tokens!.push(`t${member.tokens!.length}`);
       const answer = AuthenticateResponse.encode({ token: member.tokens!.at(-1)! });
       call.respond(answer, 0, answer.length);
@@ -63,6 +73,7 @@ async function play(t: TestContext, member: Played): Promise<number> {
       ["/etcdserverpb.Auth/Authenticate", logIn],
       ["/etcdserverpb.Maintenance/Status", status],
       ["/etcdserverpb.Cluster/MemberList", members],
+      ...(member.silentMethods ?? []).map((path) => [path, answering(() => "silence")] as const),
       ...(member.failingMethods ?? []).map((path) => [path, answering(() => undefined)] as const),
     ]),
     clock: { monotonicMs: () => performance.now(), wallMs: () => Date.now() },
@@ -246,7 +257,8 @@ test("endpoints that are unreachable, belong to another cluster, or have a diffe
 test("if no endpoint lists the members, the finding says whether they are down or reject the client, and what to do", () => {
   const cases: readonly (readonly [problem: string, health: string, advice: RegExp])[] = [
     ["connect ECONNREFUSED", "down", /^$/],
-    [LOGIN_TIMED_OUT, "down", /takes a majority/],
+    ["no answer within 2 s", "unknown", /A timeout does not show/],
+    [`${LOGIN_INCOMPLETE}: no answer within 15 s`, "unknown", /may be busy/],
     ["etcdserver: user name is empty", "unknown", /--user NAME:PASSWORD/],
     ["etcdserver: authentication failed, invalid user ID or password", "unknown", /not known/],
     ["connection closed", "unknown", /https:/],
@@ -285,4 +297,75 @@ test("without a self-report, a member is shown as etcd unless it offers the repo
     (await ask(ports)).report!.members.map(({ release }) => release),
     ["etcd 3.6.4", "etcd 3.7.1 (or Quorate 0.1)", "Quorate"],
   );
+});
+
+const AS_ROOT = { credentials: { ...CREDENTIALS, user: { name: "root", password: "secret" } }, timeoutMs: 1000 };
+
+/** Starts the only member of a cluster, and resolves with its port. */
+async function playAlone(t: TestContext, more: Partial<Played>): Promise<number> {
+  const port: number = await play(t, {
+    id: 1n,
+    status: () => ({ leader: 1n }),
+    members: () => [listed(1n, port)],
+    ...more,
+  });
+  return port;
+}
+
+test("a login that takes longer than a call may is waited for, once the member has shown that it runs", async (t) => {
+  const port = await playAlone(t, { tokens: [], login: (call) => (call === 0 ? "silence" : undefined) });
+  const seen = await ask([port], AS_ROOT);
+  assert.equal(diagnoseStatus(seen, Date.now()).health, "healthy");
+  assert.deepEqual(seen.session, [["token", "t0"]]);
+});
+
+test("a failed login leaves the health unknown, and is no reason to start, replace or rescue anything", async (t) => {
+  const cases: readonly (readonly [NonNullable<Played["login"]>, RegExp])[] = [
+    [() => "etcdserver: too many requests", /too many requests/],
+    [() => "etcdserver: request timed out", /request timed out/],
+    [(_, requiresLeader) => (requiresLeader ? "etcdserver: no leader" : "silence"), /it has no leader/],
+  ];
+  for (const [login, cause] of cases) {
+    const seen = await ask([await playAlone(t, { tokens: [], login })], AS_ROOT);
+    const { health, findings } = diagnoseStatus(seen, Date.now());
+    assert.equal(health, "unknown");
+    assert.match(findings[0]!.title, /the quorum were not checked/);
+    assert.match(findings[0]!.title, cause);
+    assert.doesNotMatch(JSON.stringify(findings), /down|rescue|replace|majority/);
+  }
+});
+
+test("members whose logins fail do not count as down beside one that reports", async (t) => {
+  const members: Init<Member>[] = [];
+  const ports: number[] = [];
+  for (const id of [1n, 2n, 3n]) {
+    const login = (): string | undefined => (id === 1n ? undefined : "etcdserver: too many requests");
+    ports.push(await play(t, { id, status: () => ({ leader: 1n }), members: () => members, tokens: [], login }));
+    members.push(listed(id, ports.at(-1)!));
+  }
+  const { health, findings } = diagnoseStatus(await ask(ports, AS_ROOT), Date.now());
+  assert.equal(health, "unknown");
+  assert.doesNotMatch(JSON.stringify(findings), /no-quorum|rescue|replace/);
+});
+
+test("a member whose report times out is not called well, nor taken for etcd", async (t) => {
+  const seen = await ask([await playAlone(t, { silentMethods: ["/quorate.Diagnosis/Report"] })], { timeoutMs: 1000 });
+  const { health, findings } = diagnoseStatus(seen, Date.now());
+  assert.deepEqual([health, seen.report!.members[0]!.isStatusOnly], ["degraded", false]);
+  assert.match(findings[0]!.title, /of m1 were not checked: no answer within 1 s/);
+});
+
+test("voters that answer late are a lost quorum only if those that answer have no leader", async (t) => {
+  for (const [leader, expected] of [
+    [1n, "unknown"],
+    [0n, "down"],
+  ] as const) {
+    const members: Init<Member>[] = [];
+    const ports: number[] = [];
+    for (const id of [1n, 2n, 3n]) {
+      ports.push(await play(t, { id, status: () => (id === 1n ? { leader } : "silence"), members: () => members }));
+      members.push(listed(id, ports.at(-1)!));
+    }
+    assert.equal(diagnoseStatus(await ask([ports[0]!], { timeoutMs: 1000 }), Date.now()).health, expected);
+  }
 });

@@ -25,6 +25,8 @@ import {
   entriesBehind,
   FAR_BEHIND_ENTRIES,
   type Finding,
+  inconclusiveAdvice,
+  nameOf,
   type SelfReport,
   withClosedClientPorts,
   withDisplaced,
@@ -37,12 +39,13 @@ import {
   adviceFor,
   type Credentials,
   Endpoint,
-  LOGIN_TIMED_OUT,
+  isTimeout,
+  LOGIN_INCOMPLETE,
   parseAddress,
 } from "../connection/endpoint-client.ts";
 import { probeRelease, reportedRelease } from "./release-detection.ts";
 import type { MemberStatus, StatusReport } from "./status-report.ts";
-import { ownReportAt, relayFindings, withObservers } from "./status-via-observer.ts";
+import { ownReportAt, relayFindings, reportAt, withObservers } from "./status-via-observer.ts";
 
 export interface CollectedStatus {
   /** The cluster's status report; null if no endpoint could list the members. */
@@ -174,16 +177,19 @@ interface MemberResult {
   /** The member's detailed report on its own state, from the Report RPC. Only Quorate has that RPC. */
   readonly own?: SelfReport;
   readonly release?: string;
+  /** The error of the Report RPC, if that has timed out. */
+  readonly reportProblem?: string;
 }
 
 /**
  * Adds the member's release and its response to Quorate's Report RPC. If that RPC is unimplemented or fails, the
- * diagnosis relies on the Status RPC alone.
+ * diagnosis relies on the Status RPC alone. A timeout is reported, because it does not show that the RPC is missing.
  */
 async function withReport(result: MemberResult): Promise<MemberResult> {
   if (!("at" in result.response)) return result;
   const { at, status } = result.response;
-  const own = await ownReportAt(at);
+  const own = await reportAt<SelfReport>(at, false).catch((error: Error) => (isTimeout(error) ? error.message : null));
+  if (typeof own === "string") return { ...result, reportProblem: own };
   // Behind a load balancer, the report may come from another member.
   if (own?.id !== idText(result.member.ID)) return { ...result, release: await probeRelease(at, status.version) };
   return { ...result, own, release: reportedRelease({ report: own, etcdVersion: null }) };
@@ -285,7 +291,7 @@ function membersIn(memberResults: readonly MemberResult[]): MemberStatus[] {
   return [...withDisplaced(withClosedClientPorts(memberResults.map(memberOf)))];
 }
 
-function memberOf({ member, response, own, release = "" }: MemberResult): MemberStatus {
+function memberOf({ member, response, own, release = "", reportProblem }: MemberResult): MemberStatus {
   const { ID, name, isLearner, peerURLs, clientURLs } = member;
   const listed = { id: idText(ID), name, isLearner, peerUrls: peerURLs, clientUrls: clientURLs };
   const unknown = { etcdVersion: null, roundTripMs: null };
@@ -313,7 +319,8 @@ function memberOf({ member, response, own, release = "" }: MemberResult): Member
     errors: status.errors,
     apiVersion: status.version,
     release,
-    isStatusOnly: own === undefined,
+    isStatusOnly: own === undefined && reportProblem === undefined,
+    ...(reportProblem === undefined ? {} : { reportProblem }),
   };
   return { ...listed, ...unknown, ...reported, kind: "reported", report, problem: null };
 }
@@ -371,7 +378,9 @@ export function diagnoseStatus(seen: CollectedStatus, nowMs: number, local: read
   if (report === null) {
     const finding = noResponseFinding(seen);
     const quorum = { voters: 0, needed: 0, reachable: 0, survives: 0 };
-    return { health: finding.severity, findings: [finding, ...local], quorum, leadership: "" };
+    // The members' peer ports may have shown what the endpoints could not.
+    const health = local.some(({ severity }) => severity === "down") ? "down" : finding.severity;
+    return { health, findings: [finding, ...local], quorum, leadership: "" };
   }
   const members = report.later.members.map((member) => {
     const advice = adviceFor(member.problem ?? "");
@@ -390,17 +399,23 @@ function noResponseFinding({
     return { kind: "no-answer", severity: "down", title: "No endpoint returned the member list.", advice };
   }
   const locations = silent.map(({ endpoint, problem }) => `${endpoint} (${problem})`).join(", ");
-  if (silent.some(({ problem }) => problem === LOGIN_TIMED_OUT)) {
-    const advice = "That takes a majority of the members: start those that are down.";
-    return { kind: "no-answer", severity: "down", title: `No endpoint can log us in: ${locations}.`, advice };
+  const login = silent.find(({ problem }) => problem.startsWith(LOGIN_INCOMPLETE));
+  if (login !== undefined) {
+    const title = `No endpoint has logged this client in, so the members and the quorum were not checked: ${locations}.`;
+    return { kind: "not-admitted", severity: "unknown", title, advice: `${adviceFor(login.problem)}.` };
   }
   // A closed connection may mean that the endpoint expects TLS. That advice has the lowest priority, because a member
   // that is shutting down also closes connections.
   const plain = silent.some(({ problem }) => problem === "connection closed") ? PLAIN_ADVICE : undefined;
   const advice = silent.map(({ problem }) => adviceFor(problem)).find((each) => each !== undefined) ?? plain;
-  if (advice === undefined) return { kind: "no-answer", severity: "down", title: `No endpoint answers: ${locations}.` };
-  const title = `No endpoint accepts this client: ${locations}.`;
-  return { kind: "not-admitted", severity: "unknown", title, advice: `${advice}.` };
+  if (advice !== undefined) {
+    const title = `No endpoint accepts this client: ${locations}.`;
+    return { kind: "not-admitted", severity: "unknown", title, advice: `${advice}.` };
+  }
+  const finding = { kind: "no-answer", title: `No endpoint answers: ${locations}.` } as const;
+  if (!silent.some(({ problem }) => problem.startsWith("no answer within"))) return { ...finding, severity: "down" };
+  const members = silent.map(({ problem }) => ({ kind: "silent", problem }) as const);
+  return { ...finding, severity: "unknown", advice: inconclusiveAdvice(members) };
 }
 
 const PLAIN_ADVICE = "If it speaks TLS, begin the endpoint with https:// or give --cacert FILE";
@@ -420,6 +435,12 @@ function endpointFindings(
       .map(({ endpoint, problem }) =>
         degraded("silent-endpoint", `The endpoint ${endpoint} does not answer: ${problem}.`),
       ),
+    ...members
+      .filter(({ reportProblem }) => reportProblem !== undefined)
+      .map((member) => {
+        const title = `The disks, memory and peers of ${nameOf(member)} were not checked: ${member.reportProblem}.`;
+        return { ...degraded("no-answer", title, "Its machine may be busy: ask again."), memberId: member.id };
+      }),
     ...foreign.map((endpoint) => {
       const title = `The endpoint ${endpoint} belongs to another cluster; it is left out here.`;
       return degraded(

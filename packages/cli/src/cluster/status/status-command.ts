@@ -61,10 +61,10 @@ const HELP = `Usage:
 
 Flags:
 ${optionsText(STATUS_OPTIONS)}
-Each member has two seconds to respond, and two more for the login.
+Each member has two seconds to respond. A slow login at a running member gets 15 more.
 
-Exit codes: 0 healthy; 1 degraded: the cluster works but something is wrong; 2 nothing can be written, no member
-reports its state, or invalid arguments.
+Exit codes: 0 healthy; 1 degraded: the cluster works but something is wrong; 2 nothing can be written (DOWN), that
+could not be checked (Unknown), or invalid arguments.
 `;
 
 const EXIT_CODES: Readonly<Record<Health, number>> = { healthy: 0, degraded: 1, unknown: 2, down: 2 };

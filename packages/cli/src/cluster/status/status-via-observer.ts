@@ -21,16 +21,13 @@ import type { MemberStatus, StatusReport } from "./status-report.ts";
  * RPC is unimplemented or fails.
  */
 export function ownReportAt(endpoint: Endpoint): Promise<SelfReport | null> {
-  return reportAt(endpoint, false);
+  return reportAt<SelfReport>(endpoint, false).catch(() => null);
 }
 
-async function reportAt<Report>(endpoint: Endpoint, ofCluster: boolean): Promise<Report | null> {
-  try {
-    const { json } = await endpoint.call("/quorate.Diagnosis/Report", ReportRequest, ReportResponse, { ofCluster });
-    return JSON.parse(json) as Report;
-  } catch {
-    return null;
-  }
+/** Calls the Report RPC, for the whole cluster or only for the server at the endpoint. Rejects if the RPC fails. */
+export async function reportAt<Report>(endpoint: Endpoint, ofCluster: boolean): Promise<Report> {
+  const { json } = await endpoint.call("/quorate.Diagnosis/Report", ReportRequest, ReportResponse, { ofCluster });
+  return JSON.parse(json) as Report;
 }
 
 /**
@@ -45,7 +42,9 @@ export async function withObservers(
   if (askedObservers.length === 0 && relay === undefined) return direct;
   const isMissing = ({ report }: ReportedMember): boolean => report === null;
   const relayed =
-    relay !== undefined && direct.members.some(isMissing) ? await reportAt<ClusterReport>(relay, true) : null;
+    relay !== undefined && direct.members.some(isMissing)
+      ? await reportAt<ClusterReport>(relay, true).catch(() => null)
+      : null;
   const members = direct.members.map((member) => {
     const reported = isMissing(member) ? relayed?.members.find(({ id }) => id === member.id) : undefined;
     return reported === undefined || reported.kind === "silent" ? member : withRelayed(member, reported);
