@@ -1,14 +1,17 @@
 /** `quorate cluster revoke` and the list of `cluster certificates`, against one voter and one observer. */
 import assert from "node:assert/strict";
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { AccessError, connect } from "@quorate/client";
+import { ISSUED_MAX, type Issued, Registry } from "@quorate/lifecycle/pki/registry";
+import { presentedOf, verdictOf } from "@quorate/lifecycle/pki/verdict";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { newClientFile } from "../packages/cli/src/cluster/certificates/client-credentials-file.ts";
 import { inviteObservers } from "../packages/server/src/pki/local-ca.ts";
+import { readRegistry, spool } from "../packages/server/src/pki/registry-file.ts";
 import { linesOf } from "./audit-log/lines.ts";
 import { CHEAP_PASSWORDS, type CommandResult, MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 
@@ -213,5 +216,26 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
     for (const method of ["TLS/Connection", "TLS/Handshake"]) has(method, "denied", /"name":"app".*has been revoked/);
     has("POST /join", "ok", /"wants":"observer"/);
     assert.ok(!lines.some(({ method, outcome }) => method === "GET /members/registry" && outcome !== "denied"));
+  });
+
+  it("lists every valid certificate up to the limit, then refuses to issue until one is revoked", async () => {
+    const authority = join(data, "authority");
+    const first = issue("first");
+    const { ca, expiresAtMs, recordedAtMs } = readRegistry(authority).issued.find(({ name }) => name === "first")!;
+    // With these, the valid ones reach the limit, and "first" expires before them all.
+    const registry = readRegistry(authority);
+    const validCount = registry.recordsOf("client").filter((each) => verdictOf(registry, presentedOf(each)) === null).length;
+    const issued = Array.from({ length: ISSUED_MAX.client - validCount }, (_, at): Issued => {
+      return { kind: "client", id: `f${at}`, name: `filler${at}`, ca, expiresAtMs: expiresAtMs + 1000, recordedAtMs };
+    });
+    spool(authority, Registry.EMPTY.with({ issued }));
+    const refused = await quorate("cluster", "client", "beyond", `--data-dir=${data}`);
+    assert.equal(refused.code, 1);
+    assert.match(refused.stderr, /has 20000 valid client certificates, .* "quorate cluster revoke NAME"/);
+    assert.ok(!existsSync(join(directory, "beyond.pem")));
+    assert.match(await succeeds("cluster", "revoke", "first", `--data-dir=${data}`), /client first, ID/);
+    await using store = connect({ file: first });
+    await assert.rejects(store.get("key"), REVOKED);
+    await succeeds("cluster", "client", "beyond", `--data-dir=${data}`);
   });
 });

@@ -21,7 +21,7 @@ export const PKI_BUGS: readonly KnownBug[] = [
     "A member serves its registry to the others before it is on disk, and so confirms what a crash can undo.",
     "registry-replica.ts",
     "    this.#current = merged;\n",
-    "    this.#current = merged;\n    this.#encoded = { forMembers: encodeRegistry(merged) };\n",
+    "    this.#current = merged;\n    this.#versions = { forMembers: this.#versionOf(merged) };\n",
   ),
   mutant(
     "pki-no-gate-at-start",

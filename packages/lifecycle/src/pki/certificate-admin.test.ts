@@ -116,7 +116,7 @@ test("a certificate that is not on record is revoked by its serial number, unles
   assert.partialDeepStrictEqual(lookedUp, [{ state: "revoked" }, { state: "" }]);
 });
 
-test("an unknown name is refused with the way to revoke what an earlier release issued", async () => {
+test("an unknown name is refused with the way to revoke what is not on record", async () => {
   const voter = voterWith(APP);
   await voter.refuses("ap\n\x1b[2J", /^"ap\\n\\x1b\[2J" is not among .* add --kind client$/);
   await voter.refuses("10.0.0.9", /add --kind observer$/);

@@ -20,6 +20,7 @@ import {
   tokenIdOf,
 } from "../join/join-token.ts";
 import {
+  addressOf,
   credentialOf,
   listedRevocation,
   listedRevocations,
@@ -94,9 +95,11 @@ export class CertificateAdmin implements CertificateOperations {
     const { targets, related, subject } = this.#resolve(request, view);
     const planned = targets.map((each, i): Revocation => ({ ...each, id: `${i}`, revokedAtMs: 0, by, cas: [] }));
     const trial = Registry.EMPTY.with({ revocations: planned });
-    const covered = sortedRecords(view.registry.with({ issued: subject === undefined ? [] : [subject] }))
-      .filter((each) => revocationOf(trial, presentedOf(each)) !== null)
-      .map((each) => credentialOf(each, view));
+    const values = new Set(targets.map(({ value }) => value));
+    const isCovered = (each: Issued): boolean =>
+      (values.has(each.id) || values.has(each.name) || values.has(each.key ?? "") || values.has(addressOf(each))) &&
+      revocationOf(trial, presentedOf(each)) !== null;
+    const covered = sortedRecords(view.registry.issued.concat(subject ?? []).filter(isCovered)).map((each) => credentialOf(each, view));
     const plan = { covered, related: related.map((each) => credentialOf(each, view)) };
     if (request.dryRun)
       return { ...plan, revocations: planned.map(listedRevocation), confirmations: [], hasQuorum: false };
@@ -151,7 +154,7 @@ export function listingOf(
   isCurrent: boolean,
 ): CertificateListing {
   return {
-    credentials: sortedRecords(view.registry).map((each) => credentialOf(each, view)),
+    credentials: sortedRecords(view.registry.issued).map((each) => credentialOf(each, view)),
     revocations: listedRevocations(view.registry),
     lookedUp: lookups.map((each) => (each === null ? Credential.decode(NO_BYTES) : credentialOf(each, view))),
     isCurrent,

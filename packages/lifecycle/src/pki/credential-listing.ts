@@ -33,8 +33,8 @@ export const KIND_NAMES: Readonly<Record<CredentialKind, string>> = {
   member: "member",
 };
 
-/** Returns the records of the kinds that this release knows, sorted by kind, name, address and expiry. */
-export function sortedRecords({ issued }: Registry): Issued[] {
+/** Returns those records whose kinds this release knows, sorted by kind, name, address and expiry. */
+export function sortedRecords(issued: readonly Issued[]): Issued[] {
   const kinds = Object.keys(KIND_NAMES);
   const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
   return issued

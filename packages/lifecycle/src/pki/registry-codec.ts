@@ -23,23 +23,41 @@ export const REGISTRY_BYTES_MAX: number = 64 * 1024 * 1024;
 const HEAD = "quorate-registry 1 ";
 const DIGEST_LENGTH = 64;
 
-/** Returns the registry as ASCII text. */
-export function encodeRegistry({ issued, revocations, shedUntilMs, rotation, unknown }: Registry): string {
-  const json = canonicalJson({ ...unknown, issued, revocations, shedUntilMs, rotation }).replace(
+/**
+ * Returns the registry as ASCII text. `texts` caches the encoding of each record, for a caller that encodes one growing
+ * registry again and again.
+ */
+export function encodeRegistry(
+  { issued, revocations, shedUntilMs, rotation, unknown }: Registry,
+  texts: WeakMap<object, string> = new WeakMap(),
+): string {
+  const textOf = (record: object): string => texts.get(record) ?? texts.set(record, asciiJson(record)).get(record)!;
+  const fields = Object.entries({ ...unknown, issued, revocations, shedUntilMs, rotation })
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([name, value]) => {
+      const isRecords = value === issued || value === revocations;
+      return `${asciiJson(name)}:${isRecords ? `[${(value as readonly object[]).map(textOf).join()}]` : asciiJson(value)}`;
+    });
+  const json = `{${fields.join()}}`;
+  return `${HEAD}${checksumOf(json)}\n${json}\n`;
+}
+
+function asciiJson(value: unknown): string {
+  return canonicalJson(value).replace(
     /[\u007f-\uffff]/g,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
   );
-  return `${HEAD}${checksumOf(json)}\n${json}\n`;
 }
 
 /** Returns the digest of a registry that {@link encodeRegistry} has encoded. */
 export function digestIn(encoded: string): string {
-  return encoded.slice(HEAD.length, HEAD.length + DIGEST_LENGTH);
+  // A mere slice would keep the whole text in memory.
+  return [...encoded.slice(HEAD.length, HEAD.length + DIGEST_LENGTH)].join("");
 }
 
 /** Decodes a registry. A byte order mark and CRLF line ends are ignored. Throws {@link CorruptRegistry}. */
 export function decodeRegistry(text: string): Registry {
-  const [head = "", json = "", ...rest] = text.trim().split(/\s*\n/);
+  const [head = "", json = "", ...rest] = text.trim().split("\n").map((line) => line.trimEnd()).filter((line) => line !== "");
   if (!head.startsWith(HEAD)) throw new CorruptRegistry("it is not a certificate registry that this release can read");
   if (head !== HEAD + checksumOf(json) || rest.length > 0) throw new CorruptRegistry("its checksum does not match");
   const { issued, revocations, shedUntilMs, rotation: stored = null, ...unknown } = objectIn(json);

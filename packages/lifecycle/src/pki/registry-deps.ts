@@ -60,12 +60,16 @@ export interface RegistryRequest {
   readonly waits: boolean;
   /** True if the responder should first merge the registries of a majority of the voters. Default: false. */
   readonly needsMajority?: boolean;
+  /** True if the response may leave out what the registry with `digest` had. Default: false, as in earlier releases. */
+  readonly acceptsDelta?: boolean;
 }
 
 export interface RegistryResponse {
   readonly kind: "registry";
   /** The encoded registry. Null if it has the digest in the request. */
   readonly encoded: string | null;
+  /** Set if `encoded` is a delta ({@link RegistryRequest.acceptsDelta}): the digest of the whole registry. */
+  readonly wholeDigest?: string;
   /** True if the responder has lost its stored registry, and so may lack revocations that it had confirmed. */
   readonly isLost: boolean;
   /** True if the responder has done what {@link RegistryRequest.needsMajority} asks. Default: false. */

@@ -15,7 +15,7 @@ export interface RegistryCaller {
 
 interface HeldRequest {
   readonly caller: RegistryCaller;
-  readonly digest: string;
+  readonly request: RegistryRequest;
   readonly respond: (response: RegistryResponse) => void;
   readonly timer: Timer;
 }
@@ -36,16 +36,17 @@ export class RegistryFeed {
   }
 
   /** Calls `respond` at most once, possibly before it returns. Call the result if the caller goes away. */
-  answer(caller: RegistryCaller, { digest, waits }: RegistryRequest, respond: HeldRequest["respond"]): () => void {
+  answer(caller: RegistryCaller, request: RegistryRequest, respond: HeldRequest["respond"]): () => void {
+    const { digest, waits } = request;
     const isCurrent = digest === this.#replica.digest(caller.isObserver);
     if (caller.isObserver && isCurrent) this.#recordConfirmation(caller.id);
     if (!waits || !isCurrent) {
-      respond(this.#responseTo(caller, digest));
+      respond(this.#responseTo(caller, request));
       return () => {};
     }
     const held: HeldRequest = {
       caller,
-      digest,
+      request,
       respond,
       timer: this.#timers.after(HOLD_MS, () => this.#release(held)),
     };
@@ -59,7 +60,7 @@ export class RegistryFeed {
   /** Responds to the held requests whose callers lack something that is stored. */
   publish(): void {
     for (const held of this.#held) {
-      if (held.digest !== this.#replica.digest(held.caller.isObserver)) this.#release(held);
+      if (held.request.digest !== this.#replica.digest(held.caller.isObserver)) this.#release(held);
     }
   }
 
@@ -83,12 +84,15 @@ export class RegistryFeed {
   #release(held: HeldRequest): void {
     held.timer.cancel();
     this.#held.delete(held);
-    held.respond(this.#responseTo(held.caller, held.digest));
+    held.respond(this.#responseTo(held.caller, held.request));
   }
 
-  #responseTo({ isObserver }: RegistryCaller, digest: string): RegistryResponse {
+  #responseTo({ isObserver }: RegistryCaller, { digest, acceptsDelta }: RegistryRequest): RegistryResponse {
     const replica = this.#replica;
-    const encoded = digest === replica.digest(isObserver) ? null : replica.encoded(isObserver);
-    return { kind: "registry", encoded, isLost: replica.isStoredLost };
+    const response = { kind: "registry", isLost: replica.isStoredLost } as const;
+    const wholeDigest = replica.digest(isObserver);
+    if (digest === wholeDigest) return { ...response, encoded: null };
+    const delta = acceptsDelta === true ? replica.encodedSince(digest, isObserver) : null;
+    return { ...response, ...(delta === null ? { encoded: replica.encoded(isObserver) } : { encoded: delta, wholeDigest }) };
   }
 }

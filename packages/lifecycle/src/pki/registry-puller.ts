@@ -7,11 +7,12 @@
  *        └───────── backoff ◀─────────┘            └──────────────────────────────────┘
  *
  * A request names the digest that the caller has stored, which tells the member that the caller has confirmed it.
+ * The response holds only what has changed since, if the member still knows that digest.
  */
 import { Backoff } from "@quorate/platform";
-import type { Registry } from "./registry.ts";
+import { Registry } from "./registry.ts";
 import { CorruptRegistry, decodeRegistry, digestIn } from "./registry-codec.ts";
-import type { FetchOutcome, RegistryDeps, RegistryMember } from "./registry-deps.ts";
+import type { FetchOutcome, RegistryDeps, RegistryMember, RegistryRequest } from "./registry-deps.ts";
 import type { PullState } from "./registry-quorum.ts";
 import type { RegistryReplica } from "./registry-replica.ts";
 
@@ -19,6 +20,12 @@ import type { RegistryReplica } from "./registry-replica.ts";
 const WHILE_CONNECTED = new Backoff({ minMs: 200, maxMs: 1000 });
 /** The backoff otherwise. A new connection to the member cuts it short. */
 const WHILE_DISCONNECTED = new Backoff({ minMs: 500, maxMs: 10_000 });
+
+interface Fetched {
+  readonly outcome: FetchOutcome;
+  /** What the member was known to hold when the request was sent. A delta adds to that. */
+  readonly base: Registry;
+}
 
 export class RegistryPuller {
   state: PullState = "unreachable";
@@ -73,22 +80,23 @@ export class RegistryPuller {
 
   /** Fetches and merges the member's registry once, without waiting for a change or for the local disk. */
   async pull(): Promise<PullState> {
-    return this.#take(await this.#deps.fetch(this.#member, { digest: this.#digest, waits: false })).state;
+    return this.#take(await this.#fetch({ waits: false })).state;
   }
 
   /** Like {@link pull}, but has the member ask a majority of the voters first. Resolves with true if it could. */
   async pullFromMajority(): Promise<boolean> {
-    const outcome = await this.#deps.fetch(this.#member, { digest: this.#digest, waits: false, needsMajority: true });
-    return this.#take(outcome).state === "intact" && outcome.kind === "registry" && outcome.hasMajority === true;
+    const fetched = await this.#fetch({ waits: false, needsMajority: true });
+    const { outcome } = fetched;
+    return this.#take(fetched).state === "intact" && outcome.kind === "registry" && outcome.hasMajority === true;
   }
 
   async #poll(): Promise<void> {
     for (let waits = false; ; waits = true) {
       const loop = new AbortController();
       this.#loop = loop;
-      const outcome = await this.#deps.fetch(this.#member, { digest: this.#digest, waits }, loop.signal);
+      const fetched = await this.#fetch({ waits }, loop.signal);
       if (loop.signal.aborted) return;
-      const { state, digest } = this.#take(outcome);
+      const { state, digest } = this.#take(fetched);
       const isStored = (state === "intact" || state === "lost") && (digest === null || (await this.#replica.save()));
       if (loop.signal.aborted) return;
       if (isStored) this.#digest = digest ?? this.#digest;
@@ -102,8 +110,14 @@ export class RegistryPuller {
     this.#retryAtMs = this.#deps.clock.monotonicMs() + delayMs;
   }
 
-  /** Merges a response. `digest` is that of the registry in it, or null if it has none. */
-  #take(outcome: FetchOutcome): { readonly state: PullState; readonly digest: string | null } {
+  async #fetch(request: Omit<RegistryRequest, "digest">, signal?: AbortSignal): Promise<Fetched> {
+    const base = this.#held ?? Registry.EMPTY;
+    const asked = { ...request, digest: this.#digest, acceptsDelta: true };
+    return { outcome: await this.#deps.fetch(this.#member, asked, signal), base };
+  }
+
+  /** Merges a response. `digest` is that of the member's registry, or null if the response has none. */
+  #take({ outcome, base }: Fetched): { readonly state: PullState; readonly digest: string | null } {
     let digest: string | null = null;
     let state: PullState = outcome.kind !== "registry" ? outcome.kind : outcome.isLost ? "lost" : "intact";
     if (outcome.kind === "rejected") this.rejection = outcome.why;
@@ -113,8 +127,9 @@ export class RegistryPuller {
       else {
         this.#replica.merge(this.#deps.admit(this.#replica.current, registry));
         // Two requests can be in flight, and the older response may arrive last.
-        this.#held = registry.withoutIssued().merge(this.#held ?? registry.withoutIssued());
-        digest = digestIn(outcome.encoded);
+        const held = this.#held ?? (outcome.wholeDigest === undefined ? Registry.EMPTY : base);
+        this.#held = held.merge(registry.withoutIssued().sharingWith(this.#replica.current));
+        digest = outcome.wholeDigest ?? digestIn(outcome.encoded);
       }
     }
     if (state === "lost" || state === "unsupported") {

@@ -12,6 +12,18 @@ import { Registry, type RegistryParts } from "./registry.ts";
 import { digestIn, encodeRegistry } from "./registry-codec.ts";
 import type { RegistryStorage } from "./registry-deps.ts";
 
+/** A stored registry as it is served to members or to observers. */
+interface Version {
+  readonly registry: Registry;
+  readonly encoded: string;
+  readonly digest: string;
+  /** The encoded changes since earlier versions, by the digests of those. Made on demand. */
+  readonly deltas: Map<string, string>;
+}
+
+/** The number of versions from which a caller can catch up by a delta. One that is further behind gets everything. */
+const HISTORY_MAX = 16;
+
 export class RegistryReplica {
   readonly #storage: RegistryStorage;
   readonly #log: Log;
@@ -19,8 +31,11 @@ export class RegistryReplica {
   #current = Registry.EMPTY;
   #stored = Registry.EMPTY;
   #loss: string | null = null;
-  /** The encodings of `#stored`, made on demand. */
-  #encoded: { forMembers?: string; forObservers?: string } = {};
+  /** The versions of `#stored`, made on demand. */
+  #versions: { forMembers?: Version; forObservers?: Version } = {};
+  /** The registries of the latest versions by their digests, oldest first. */
+  readonly #history = new Map<string, Registry>();
+  readonly #texts = new WeakMap<object, string>();
   /** Settles when all writes that were begun have ended. */
   #writes: Promise<unknown> = Promise.resolve();
   #isClosed = false;
@@ -68,7 +83,7 @@ export class RegistryReplica {
     const { registry, spooled, loss } = this.#storage.load();
     this.#loss = loss;
     this.#stored = registry;
-    this.#encoded = {};
+    this.#versions = {};
     this.#current = registry.merge(this.#current).merge(spooled);
   }
 
@@ -94,13 +109,20 @@ export class RegistryReplica {
 
   /** Returns the stored registry as it is sent to a member or an observer. */
   encoded(isForObserver: boolean): string {
-    const audience = isForObserver ? "forObservers" : "forMembers";
-    this.#encoded[audience] ??= encodeRegistry(isForObserver ? this.#stored.withoutIssued() : this.#stored);
-    return this.#encoded[audience];
+    return this.#served(isForObserver).encoded;
   }
 
   digest(isForObserver: boolean): string {
-    return digestIn(this.encoded(isForObserver));
+    return this.#served(isForObserver).digest;
+  }
+
+  /** Like {@link encoded}, but leaves out what the version with this digest had. Null if that version is unknown. */
+  encodedSince(digest: string, isForObserver: boolean): string | null {
+    const { registry, deltas } = this.#served(isForObserver);
+    const earlier = this.#history.get(digest);
+    if (earlier === undefined) return null;
+    if (!deltas.has(digest)) deltas.set(digest, encodeRegistry(registry.since(earlier), this.#texts));
+    return deltas.get(digest)!;
   }
 
   /** Resolves when the last write has ended. No further write begins. */
@@ -110,13 +132,28 @@ export class RegistryReplica {
     await this.#writes;
   }
 
+  #served(isForObserver: boolean): Version {
+    const audience = isForObserver ? "forObservers" : "forMembers";
+    this.#versions[audience] ??= this.#versionOf(isForObserver ? this.#stored.withoutIssued() : this.#stored);
+    return this.#versions[audience];
+  }
+
+  #versionOf(registry: Registry): Version {
+    const encoded = encodeRegistry(registry, this.#texts);
+    const digest = digestIn(encoded);
+    this.#history.delete(digest);
+    this.#history.set(digest, registry);
+    if (this.#history.size > HISTORY_MAX) this.#history.delete(this.#history.keys().next().value!);
+    return { registry, encoded, digest, deltas: new Map() };
+  }
+
   async #write(): Promise<boolean> {
     if (this.#loss !== null || this.#isClosed) return false;
     if (!this.isDirty) return true;
     const registry = this.#current;
-    const encoded = encodeRegistry(registry);
+    const version = this.#versionOf(registry);
     try {
-      await this.#storage.save(encoded);
+      await this.#storage.save(version.encoded);
     } catch (error) {
       throwIfBroken(error);
       if (this.#saveProblem === null) this.#log.warn("cannot store the certificate registry; retrying", { error });
@@ -126,7 +163,7 @@ export class RegistryReplica {
     this.#saveProblem = null;
     this.#mustReplace = false;
     this.#stored = registry;
-    this.#encoded = { forMembers: encoded };
+    this.#versions = { forMembers: version };
     this.#changed();
     return true;
   }

@@ -20,6 +20,8 @@ class Machine {
   /** The machines that a firewall keeps this one from. */
   blocked: readonly Machine[] = [];
   isEarlierRelease = false;
+  /** True for a release that has a registry, and always fetches all of it. */
+  lacksDeltas = false;
   isRejected = false;
   activeSinceMs = 0;
   /** How long requests take to reach this machine. */
@@ -34,6 +36,8 @@ class Cluster {
   readonly time = new ManualPlatform();
   readonly #machines: Map<string, Machine>;
   requestCount = 0;
+  /** The length of all registries that were sent. */
+  sentBytes = 0;
   hasWitness = false;
   #idCount = 0;
 
@@ -146,7 +150,11 @@ class Cluster {
     if (other.delayMs > 0) await sleep(this.time, other.delayMs);
     return new Promise((resolve) => {
       const caller = { id, isObserver: id.startsWith("o") };
-      const cancel = other.service!.answer(caller, request, (response) => isReached() && resolve(response));
+      const asked = { ...request, acceptsDelta: request.acceptsDelta === true && !own.lacksDeltas };
+      const cancel = other.service!.answer(caller, asked, (response) => {
+        this.sentBytes += response.encoded?.length ?? 0;
+        if (isReached()) resolve(response);
+      });
       signal?.addEventListener("abort", () => {
         cancel();
         resolve({ kind: "unreachable" });
@@ -413,4 +421,26 @@ test("replicating to all fails until the last member has stored what a majority 
   await Promise.all([assert.rejects(replicate(), /b has not stored/), cluster.pass(9000)]);
   cluster.at("b").isDiskFull = false;
   await Promise.all([replicate(), cluster.pass(9000)]);
+});
+
+test("a change travels without the rest of the registry, except to a machine that is far behind or knows no deltas", async () => {
+  const cluster = new Cluster("a", "b", "c", "o");
+  const revocations = Array.from({ length: 300 }, (_, at) => {
+    return { id: `s${at}`, revokedAtMs: 0, by: "", cas: ["ca"], kind: "serial", value: `s${at}` } as const;
+  });
+  const file = encodeRegistry(Registry.EMPTY.with({ revocations }));
+  cluster.at("a").file = file;
+  await cluster.start();
+  const allConfirmed = "a confirmed, b confirmed, c confirmed, o confirmed";
+  cluster.sentBytes = 0;
+  assert.equal(statesOf(await cluster.revoke("app")), allConfirmed);
+  assert.ok(cluster.sentBytes < file.length / 4, `${cluster.sentBytes} bytes were sent`);
+
+  cluster.at("b").lacksDeltas = true;
+  cluster.at("c").isCutOff = true;
+  for (let count = 0; count < 20; count++) await cluster.revoke(`name${count}`);
+  Object.assign(cluster.at("c"), { isCutOff: false, activeSinceMs: cluster.time.nowMs });
+  await cluster.pass(2000);
+  assert.equal(statesOf(await cluster.revoke("last")), allConfirmed);
+  for (const id of ["b", "c", "o"]) assert.equal(cluster.at(id).file, cluster.at("a").file, id);
 });

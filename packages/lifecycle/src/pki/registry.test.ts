@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
 import { type FuzzRandom, property } from "@quorate/platform/testing";
-import { recordFor } from "./issuance-records.ts";
+import { makeRoom, REVOKED_MAX, recordFor } from "./issuance-records.ts";
 import { ISSUED_MAX, type Issued, Registry, type RevocationTarget } from "./registry.ts";
 import { CorruptRegistry, decodeRegistry, encodeRegistry } from "./registry-codec.ts";
 import { planRevocation, REVOCATIONS_MAX, RegistryRefusal } from "./revocation.ts";
@@ -86,13 +86,15 @@ test("dropping a CA sheds its clients' revocations, but admits no revoked observ
     assert.ok(!isAdmitted(revoked(Registry.EMPTY, target).merge(dropped), OBSERVER), target.kind);
 });
 
-test("a full list evicts as few expired revocations as it can, or refuses, and a fast clock un-revokes nothing", () => {
+test("a full list evicts as few expired revocations as it can, takes every new one, and a fast clock un-revokes nothing", () => {
   const revocations = Array.from({ length: REVOCATIONS_MAX }, (_, at) => {
     const about = { id: `s${at}`, revokedAtMs: 0, by: "", cas: ["ca"] };
     return { ...about, kind: "serial", value: `s${at}`, expiresAtMs: 1000 + at } as const;
   });
   const full = Registry.EMPTY.with({ revocations });
-  assert.throws(() => revoked(full, { kind: "name", value: "x" }, 999), RegistryRefusal);
+  const beyond = revoked(full, { kind: "name", value: "app" }, 999);
+  assert.deepEqual([beyond.revocations.length, isAdmitted(beyond, APP)], [REVOCATIONS_MAX + 1, false]);
+  assert.equal(revoked(beyond, { kind: "key", value: "k" }, 1e15).shedUntilMs, 1000);
   const shed = revoked(full, { kind: "name", value: "x" }, 1e15);
   assert.equal(shed.revocations.length, REVOCATIONS_MAX);
   assert.match(verdictOf(shed, { ...APP, serial: "s0" })!, /has expired/);
@@ -115,15 +117,54 @@ test("an observer that renews in a loop keeps one record, with its first address
   assert.equal(recordFor(registry, OBSERVER, { isDiscovered: true }, 99), null);
 });
 
-test("the records of each kind are limited, and a certificate that is only seen displaces no valid one", () => {
-  const issued = Array.from({ length: ISSUED_MAX + 1 }, (_, at): Issued => {
-    return { kind: "client", id: `${at}`, name: "", ca: "ca", expiresAtMs: 100 + at, recordedAtMs: 0 };
+/** Returns records whose IDs and names count from `first`, and which expire at 100 plus that number. */
+function records(kind: Issued["kind"], count: number, first = 0): Issued[] {
+  return Array.from({ length: count }, (_, i): Issued => {
+    const id = `${first + i}`;
+    return { kind, id, key: id, name: id, ca: "ca", expiresAtMs: 100 + first + i, recordedAtMs: 0 };
   });
-  const full = Registry.EMPTY.with({ issued });
-  assert.deepEqual([full.issued.length, full.find("client", "0")], [ISSUED_MAX, undefined]);
+}
+
+for (const [kind, max] of Object.entries(ISSUED_MAX) as [Issued["kind"], number][]) {
+  test(`a full list of the kind ${kind} refuses to issue, loses no valid record in a merge, and has room after a revocation`, () => {
+    const full = Registry.EMPTY.with({ issued: records(kind, max) });
+    assert.throws(() => makeRoom(full, kind, 0), /which is the limit: .*quorate cluster revoke/);
+    const concurrent = Registry.EMPTY.with({ issued: records(kind, 1, max) });
+    assert.equal(full.merge(concurrent).issued.length, max + 1);
+    const target = { kind: kind === "client" ? "name" : kind.endsWith("Token") ? "token" : "key", value: "7" } as const;
+    const freed = revoked(full, target);
+    assert.equal(makeRoom(freed, kind, 0), 0);
+    const next = freed.merge(concurrent);
+    assert.deepEqual([next.issued.length, next.find(kind, "7")], [max, undefined]);
+    assert.equal(next.merge(full), next);
+  });
+}
+
+test("a full list evicts one expired client for a new one, which stays rejected, but no observer that can renew", () => {
+  const full = Registry.EMPTY.with({ issued: [...records("client", ISSUED_MAX.client), ...records("observer", ISSUED_MAX.observer)] });
+  const next = full.with({ issued: records("client", 1, ISSUED_MAX.client), shedUntilMs: makeRoom(full, "client", 1e15) });
+  assert.deepEqual([next.issued.length, next.find("client", "0")], [full.issued.length, undefined]);
+  assert.deepEqual([100, 101].map((expiresAtMs) => isAdmitted(next, { ...APP, expiresAtMs })), [false, true]);
+  assert.throws(() => makeRoom(full, "observer", 1e15), RegistryRefusal);
+});
+
+test("a certificate that is only seen is recorded unless the list of its kind is full", () => {
+  const full = Registry.EMPTY.with({ issued: records("client", ISSUED_MAX.client) });
   assert.equal(recordFor(full, APP, { isDiscovered: true }, 0), null);
   assert.notEqual(recordFor(full, APP, { isDiscovered: true }, 101), null);
   assert.notEqual(recordFor(full, OBSERVER, { isDiscovered: true }, 0), null);
+});
+
+test("no number of revocations prevents revoking a certificate; they stop made-up names, and then issuing", () => {
+  const revocations = Array.from({ length: REVOKED_MAX }, (_, at) => {
+    return { id: `n${at}`, revokedAtMs: 0, by: "", cas: ["ca"], kind: "name", value: `n${at}` } as const;
+  });
+  const full = Registry.EMPTY.with({ revocations, issued: [recordFor(Registry.EMPTY, APP, {}, 0)!] });
+  assert.ok(!isAdmitted(revoked(full, { kind: "name", value: "app" }), APP));
+  assert.ok(!isAdmitted(revoked(full, { kind: "serial", value: "99" }), { ...APP, serial: "99" }));
+  assert.throws(() => revoked(full, { kind: "name", value: "made-up" }), /nothing was revoked: .* Give the certificate's file/);
+  assert.throws(() => makeRoom(full, "client", 0), /--drop-old-clients/);
+  for (const kind of ["observer", "member", "joinToken"] as const) assert.equal(makeRoom(full, kind, 0), 0);
 });
 
 function sealed(json: string): string {
@@ -136,7 +177,7 @@ test("the fields and kinds of later releases survive a merge, and so does a file
   const registry = decodeRegistry(
     encodeRegistry(revoked(Registry.EMPTY, { kind: "key", value: "k" }).merge(decodeRegistry(text))),
   );
-  assert.deepEqual([registry.unknown, registry.revocations[0]], [{ later: { a: 1 } }, revocation]);
+  assert.deepEqual([registry.unknown, registry.revocations[1]], [{ later: { a: 1 } }, revocation]);
   assert.ok(isAdmitted(registry, APP));
   assert.ok(decodeRegistry(`\ufeff${text.replaceAll("\n", " \r\n")}\r\n`).includes(decodeRegistry(text)));
 });
@@ -165,6 +206,8 @@ property("merging is commutative, associative and idempotent, and never admits a
     assert.equal(encodeRegistry(merged), encodeRegistry(b.merge(a)));
     assert.equal(encodeRegistry(merged.merge(c)), encodeRegistry(a.merge(b.merge(c))));
     assert.equal(merged.merge(decodeRegistry(encodeRegistry(a))), merged);
+    assert.equal(encodeRegistry(a.merge(merged.since(a))), encodeRegistry(merged));
+    assert.equal(encodeRegistry(b.sharingWith(merged)), encodeRegistry(b));
     const id = random.below(3);
     const issuedAfter = random.pick([[], ["3"], ["4"], ["3", "4"]]);
     const presented = { ...APP, serial: `${id}`, expiresAtMs: id + 1, issuedAfter };

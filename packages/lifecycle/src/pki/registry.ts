@@ -8,12 +8,15 @@
  * Invariants:
  * - A credential that one registry rejects is rejected by every registry that has merged it. A revocation is evicted
  *   ("shed") only when another rule covers its credential: {@link Registry.shedUntilMs}, or the drop of its CA.
+ * - The record of a credential is evicted only when the registry rejects that credential. So a merge can exceed
+ *   {@link ISSUED_MAX}, which issuers enforce (issuance-records.ts).
  * - Records and fields of later releases pass through unchanged.
  *
  * All IDs and fingerprints are lower-case hexadecimal. All times are in milliseconds since 1970.
  */
 import { canonicalJson } from "./canonical-json.ts";
 import { isCaDropped, mergeRotations, type Rotation } from "./rotation.ts";
+import { presentedOf, verdictOf } from "./verdict.ts";
 
 export type CredentialKind = "client" | "observer" | "member" | "joinToken" | "observerToken";
 
@@ -103,14 +106,23 @@ export interface RegistryParts {
 }
 
 /**
- * The maximum number of records of each {@link CredentialKind}. Beyond it, those that expire first are shed. Revoking
- * needs no record, so a full list cannot prevent it.
+ * The maximum number of records of each kind. Beyond it, those of rejected credentials are evicted, the first to expire
+ * first. The limits keep the encoding below REGISTRY_BYTES_MAX, although an observer can make its record 6 kB long.
  */
-export const ISSUED_MAX = 4000;
+export const ISSUED_MAX: Readonly<Record<CredentialKind, number>> = {
+  client: 20_000,
+  observer: 8000,
+  member: 8000,
+  joinToken: 8000,
+  observerToken: 8000,
+};
 
 const NO_PARTS: RegistryParts = { issued: [], revocations: [], shedUntilMs: 0, rotation: null, unknown: {} };
 
-/** An immutable registry. Its lists are sorted, so equal registries have equal encodings. */
+/**
+ * An immutable registry. Its lists are sorted by what they are searched for, so equal registries have equal encodings, and
+ * a change builds no index. A merge shares the records of its inputs, which later merges then compare by identity.
+ */
 export class Registry implements RegistryParts {
   static readonly EMPTY: Registry = new Registry(NO_PARTS);
 
@@ -119,8 +131,8 @@ export class Registry implements RegistryParts {
   readonly shedUntilMs: number;
   readonly rotation: Rotation | null;
   readonly unknown: Readonly<Record<string, unknown>>;
-  #issuedById: Map<string, Issued> | null = null;
-  #liveByTarget: Map<string, Revocation[]> | null = null;
+  /** The results of {@link liveRevocations} for targets that were revoked several times. */
+  readonly #liveByTarget = new Map<string, readonly Revocation[]>();
 
   private constructor({ issued, revocations, shedUntilMs, rotation, unknown }: RegistryParts) {
     this.issued = issued;
@@ -137,15 +149,18 @@ export class Registry implements RegistryParts {
     const isNeeded = ({ kind, expiresAtMs, cas }: Revocation): boolean =>
       (expiresAtMs === undefined || expiresAtMs > shedUntilMs) &&
       (kind === "key" || kind === "address" || cas.length === 0 || !cas.every((ca) => isCaDropped(rotation, ca)));
-    const issued = mergeIssued(this.issued, other.issued);
-    const revocations = mergeRevocations(this.revocations.filter(isNeeded), other.revocations.filter(isNeeded));
+    const hasSameRules = shedUntilMs === this.shedUntilMs && isSameJson(rotation, this.rotation);
+    const kept = hasSameRules ? this.revocations : this.revocations.filter(isNeeded);
+    const revocations = union(kept, other.revocations.filter(isNeeded), orderOfRevocations, compareJson);
+    const issued = union(this.issued, other.issued, orderOfIssued, compareVersions);
     const unknown = mergeUnknown(this.unknown, other.unknown);
-    const isSame =
-      hasSameItems(issued, this.issued) &&
-      hasSameItems(revocations, this.revocations) &&
-      shedUntilMs === this.shedUntilMs &&
-      canonicalJson([rotation, unknown]) === canonicalJson([this.rotation, this.unknown]);
-    return isSame ? this : new Registry({ issued, revocations, shedUntilMs, rotation, unknown });
+    const isRestSame = hasSameRules && revocations === this.revocations && isSameJson(unknown, this.unknown);
+    if (isRestSame && issued === this.issued) return this;
+    const merged = new Registry({ issued, revocations, shedUntilMs, rotation, unknown });
+    const evicted = evictable(merged);
+    if (evicted.size === 0) return merged;
+    const left = issued.filter((each) => !evicted.has(each));
+    return isRestSame && hasSameItems(left, this.issued) ? this : new Registry({ ...merged, issued: left });
   }
 
   /** Merges the given parts. */
@@ -163,19 +178,45 @@ export class Registry implements RegistryParts {
     return this.issued.length === 0 ? this : new Registry({ ...this, issued: [] });
   }
 
+  /**
+   * Returns the part that whoever has merged `earlier` still lacks. It is small if this registry has grown out of
+   * `earlier`, because records are compared by identity.
+   */
+  since(earlier: Registry): Registry {
+    const issued = difference(this.issued, earlier.issued, orderOfIssued);
+    const revocations = difference(this.revocations, earlier.revocations, orderOfRevocations);
+    return new Registry({ ...this, issued, revocations });
+  }
+
+  /** Returns an equal registry that uses the revocation objects of `other` where it can, to compare faster with it. */
+  sharingWith(other: Registry): Registry {
+    const revocations = this.revocations.map((each) => {
+      const twin = other.revocations[firstNotBefore(other.revocations, (at) => orderOfRevocations(at, each) < 0)];
+      return isSameJson(twin, each) ? twin! : each;
+    });
+    return new Registry({ ...this, revocations });
+  }
+
   find(kind: CredentialKind, id: string): Issued | undefined {
-    this.#issuedById ??= new Map(this.issued.map((each) => [`${each.kind} ${each.id}`, each]));
-    return this.#issuedById.get(`${kind} ${id}`);
+    const found = this.issued[firstNotBefore(this.issued, (each) => orderOfIssued(each, { kind, id }) < 0)];
+    return found?.kind === kind && found.id === id ? found : undefined;
+  }
+
+  /** Returns the records of one kind, sorted by ID. */
+  recordsOf(kind: CredentialKind): readonly Issued[] {
+    return rangeOf(this.issued, (each) => compareText(each.kind, kind));
   }
 
   /** Returns the revocations of this target that no other supersedes. */
   liveRevocations(kind: RevocationTarget["kind"], value: string): readonly Revocation[] {
-    if (this.#liveByTarget === null) {
-      const superseded = new Set(this.revocations.flatMap(({ supersedes }) => supersedes ?? []));
-      const live = this.revocations.filter(({ id }) => !superseded.has(id));
-      this.#liveByTarget = groupBy(live, (each) => `${each.kind} ${each.value}`);
-    }
-    return this.#liveByTarget.get(`${kind} ${value}`) ?? [];
+    const known = this.#liveByTarget.size === 0 ? undefined : this.#liveByTarget.get(`${kind} ${value}`);
+    if (known !== undefined) return known;
+    const all = rangeOf(this.revocations, (each) => compareText(each.kind, kind) || compareText(each.value, value));
+    if (all.length <= 1) return all;
+    const superseded = new Set(all.flatMap(({ supersedes }) => supersedes ?? []));
+    const live = all.filter(({ id }) => !superseded.has(id));
+    this.#liveByTarget.set(`${kind} ${value}`, live);
+    return live;
   }
 
   /** Returns the IDs that a new certificate for this client name or observer address must list in order to be valid. */
@@ -184,48 +225,98 @@ export class Registry implements RegistryParts {
   }
 }
 
-function mergeIssued(own: readonly Issued[], others: readonly Issued[]): Issued[] {
-  const compare = (a: Issued, b: Issued): number =>
+/** Returns the records of rejected credentials that must go to bring each kind down to its limit. */
+function evictable(registry: Registry): Set<Issued> {
+  const evicted = new Set<Issued>();
+  for (const [kind, max] of Object.entries(ISSUED_MAX)) {
+    const records = registry.recordsOf(kind as CredentialKind);
+    const sizeMax = evicted.size + records.length - max;
+    if (records.length <= max) continue;
+    for (const record of records.toSorted((a, b) => a.expiresAtMs - b.expiresAtMs)) {
+      if (verdictOf(registry, presentedOf(record)) !== null && evicted.add(record).size === sizeMax) break;
+    }
+  }
+  return evicted;
+}
+
+function orderOfIssued(a: Pick<Issued, "kind" | "id">, b: Pick<Issued, "kind" | "id">): number {
+  return compareText(a.kind, b.kind) || compareText(a.id, b.id);
+}
+
+function orderOfRevocations(a: Revocation, b: Revocation): number {
+  return compareText(a.kind, b.kind) || compareText(a.value, b.value) || compareText(a.id, b.id);
+}
+
+/** Compares two records of one credential. The greater one wins a merge. */
+function compareVersions(a: Issued, b: Issued): number {
+  return (
     a.expiresAtMs - b.expiresAtMs ||
     // A client certificate is immutable, so its issuer's record says more than a later sighting does.
     (a.kind === "client" ? Number(b.isDiscovered === true) - Number(a.isDiscovered === true) : 0) ||
     a.recordedAtMs - b.recordedAtMs ||
-    compareJson(a, b);
-  const all = greatestOfEach([...own, ...others], ({ kind, id }) => `${kind} ${id}`, compare);
-  all.sort((a, b) => compareText(a.kind, b.kind) || a.expiresAtMs - b.expiresAtMs || compareText(a.id, b.id));
-  return [...groupBy(all, ({ kind }) => kind).values()].flatMap((records) => records.slice(-ISSUED_MAX));
-}
-
-function mergeRevocations(own: readonly Revocation[], others: readonly Revocation[]): Revocation[] {
-  return greatestOfEach([...own, ...others], ({ id }) => id, compareJson).sort((a, b) => compareText(a.id, b.id));
+    compareJson(a, b)
+  );
 }
 
 /** This release cannot know how a later one merges its fields, so it keeps the greater encoding of each. */
 function mergeUnknown(own: RegistryParts["unknown"], others: RegistryParts["unknown"]): RegistryParts["unknown"] {
-  const fields = [...Object.entries(own), ...Object.entries(others)];
-  return Object.fromEntries(greatestOfEach(fields, ([name]) => name, compareJson));
+  const byName = (a: [string, unknown], b: [string, unknown]): number => compareText(a[0], b[0]);
+  return Object.fromEntries(union(Object.entries(own).sort(byName), Object.entries(others), byName, compareJson));
 }
 
-/** Keeps the greatest item for each key, and the first of equal items. */
-function greatestOfEach<T>(items: readonly T[], keyOf: (item: T) => string, compare: (a: T, b: T) => number): T[] {
-  const greatest = new Map<string, T>();
-  for (const item of items) {
-    const key = keyOf(item);
-    const known = greatest.get(key);
-    if (known === undefined || (item !== known && compare(item, known) > 0)) greatest.set(key, item);
+type Order<T> = (a: T, b: T) => number;
+
+/**
+ * Merges `others`, in any order, into the sorted list `own`. Of items that are equal by `order`, it keeps the greatest by
+ * `rank`, and the own one in a tie. Returns `own` itself if nothing changes.
+ */
+function union<T>(own: readonly T[], others: readonly T[], order: Order<T>, rank: Order<T>): readonly T[] {
+  if (others.length === 0) return own;
+  const all: T[] = [];
+  let hasChanged = false;
+  let at = 0;
+  for (const item of others.toSorted(order)) {
+    while (at < own.length && (own[at] === item || order(own[at]!, item) <= 0)) all.push(own[at++]!);
+    const last = all.at(-1);
+    if (last === item) continue;
+    if (last === undefined || order(last, item) !== 0) all.push(item);
+    else if (rank(item, last) > 0) all[all.length - 1] = item;
+    else continue;
+    hasChanged = true;
   }
-  return [...greatest.values()];
+  return hasChanged ? all.concat(own.slice(at)) : own;
 }
 
-function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    const key = keyOf(item);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [item]);
-    else group.push(item);
+/** Returns the items of `all` that are not, as objects, in `others`. Both lists are sorted. */
+function difference<T>(all: readonly T[], others: readonly T[], order: Order<T>): T[] {
+  let at = 0;
+  return all.filter((item) => {
+    while (at < others.length && others[at] !== item && order(others[at]!, item) < 0) at++;
+    if (others[at] !== item) return true;
+    at++;
+    return false;
+  });
+}
+
+/** Returns the items of a sorted list for which `position` is 0. It is negative for those before them. */
+function rangeOf<T>(sorted: readonly T[], position: (item: T) => number): readonly T[] {
+  const start = firstNotBefore(sorted, (each) => position(each) < 0);
+  if (start === sorted.length || position(sorted[start]!) > 0) return [];
+  return sorted.slice(
+    start,
+    firstNotBefore(sorted, (each) => position(each) <= 0),
+  );
+}
+
+/** Returns the index of the first item for which `isBefore` is false, by binary search. */
+function firstNotBefore<T>(sorted: readonly T[], isBefore: (item: T) => boolean): number {
+  let low = 0;
+  for (let high = sorted.length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (isBefore(sorted[middle]!)) low = middle + 1;
+    else high = middle;
   }
-  return groups;
+  return low;
 }
 
 function hasSameItems<T>(a: readonly T[], b: readonly T[]): boolean {
@@ -238,7 +329,7 @@ function compareJson(a: unknown, b: unknown): number {
 }
 
 function isSameJson(a: unknown, b: unknown): boolean {
-  if (typeof a !== "object" || typeof b !== "object" || a === null || b === null) return a === b;
+  if (a === b || typeof a !== "object" || typeof b !== "object" || a === null || b === null) return a === b;
   const [left, right] = [a, b] as [Record<string, unknown>, Record<string, unknown>];
   const names = Object.keys(left);
   return (

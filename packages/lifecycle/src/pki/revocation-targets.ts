@@ -61,12 +61,12 @@ const LISTING = '"quorate cluster certificates" lists';
 export function resolveName(name: string, kind: NameKind, view: RegistryView): Resolution {
   if (name === "" || name.length > NAME_LENGTH_MAX)
     throw new RegistryRefusal(`a name has 1 to ${NAME_LENGTH_MAX} characters`);
-  const records = sortedRecords(view.registry);
+  const { registry } = view;
   const found = [
-    ...clientsNamed(name, records, view),
-    ...observersNamed(name, kind === "observer", records, view),
-    ...membersNamed(name, records, view),
-    ...withId(name, records),
+    ...clientsNamed(name, registry.recordsOf("client"), view),
+    ...observersNamed(name, kind === "observer", sortedRecords(registry.recordsOf("observer")), view),
+    ...membersNamed(name, sortedRecords(registry.recordsOf("member")), view),
+    ...withId(name, registry.issued),
   ].filter((each) => kind === "" || each.kind === kind);
   // What was revoked earlier does not make a name ambiguous, but can be revoked again.
   const usable = found.filter((each) => each.records.some((record) => isUsable(record, view)));
@@ -89,7 +89,7 @@ export function resolveCredential(record: Issued, view: RegistryView): Resolutio
 }
 
 function clientsNamed(name: string, all: readonly Issued[], { registry }: RegistryView): Candidate[] {
-  const records = all.filter((each) => each.kind === "client" && each.name === name);
+  const records = all.filter((each) => each.name === name);
   const isKnown = records.length > 0 || registry.liveRevocations("name", name).length > 0;
   return isKnown ? [{ kind: "client", records, target: nameTarget(name) }] : [];
 }
@@ -101,7 +101,7 @@ function clientsNamed(name: string, all: readonly Issued[], { registry }: Regist
  */
 function observersNamed(name: string, takesAll: boolean, all: readonly Issued[], view: RegistryView): Candidate[] {
   const host = hostIn(name);
-  const observers = all.filter((each) => each.kind === "observer" && currentMemberOf(each, view) === undefined);
+  const observers = all.filter((each) => currentMemberOf(each, view) === undefined);
   const isDirect = (each: Issued): boolean => each.name === name || addressOf(each) === host;
   const isIndirect = ({ hosts = [], formerAddresses = [] }: Issued): boolean =>
     formerAddresses.includes(host) || (hosts.includes(host) && !LOCAL_HOSTS.includes(host));
@@ -130,7 +130,7 @@ function membersNamed(name: string, all: readonly Issued[], view: RegistryView):
     return address === hostIn(name) || [each.name || defaultName, memberId].includes(name);
   };
   return all
-    .filter((each) => each.kind === "member" && isNamed(each) && memberWithKey(each, view) === undefined)
+    .filter((each) => isNamed(each) && memberWithKey(each, view) === undefined)
     .map((each) => ({ kind: "member", records: [each] }));
 }
 
@@ -138,7 +138,7 @@ function membersNamed(name: string, all: readonly Issued[], view: RegistryView):
 function withId(name: string, all: readonly Issued[]): Candidate[] {
   const digits = name.toLowerCase().replace(/^(serial=|0x)|:/g, "");
   if (digits.length < ID_DIGITS_MIN || !/^[0-9a-f]+$/.test(digits)) return [];
-  const found = all.filter(({ id, serial }) => id.startsWith(digits) || serial?.startsWith(digits));
+  const found = sortedRecords(all.filter(({ id, serial }) => id.startsWith(digits) || serial?.startsWith(digits)));
   // An earlier release made no record of its tokens, but a machine that joins with one is recorded with the token's ID.
   const joined = found.length === 0 ? all.find(({ token }) => token?.startsWith(digits)) : undefined;
   if (joined !== undefined)
@@ -160,7 +160,7 @@ function unrecorded(name: string, kind: NameKind, view: RegistryView): Candidate
     );
   const [what, flag] = isIP(host) === 0 ? ["a client file", "client"] : ["an observer's certificate", "observer"];
   throw new RegistryRefusal(
-    `${quoted(name)} is not among what ${LISTING}; to revoke ${what} that an earlier release issued, add --kind ${flag}`,
+    `${quoted(name)} is not among what ${LISTING}, so nothing was revoked: check the spelling; to revoke ${what} that is not on record, add --kind ${flag}`,
   );
 }
 
@@ -200,8 +200,8 @@ function resolutionOf(candidates: readonly Candidate[], view: RegistryView): Res
   const tokensUsed = new Set(records.map(({ token }) => token));
   const isRelated = ({ kind, id, name, token = "" }: Issued): boolean =>
     kind === "client" ? clientNames.has(name) : kind === "observer" ? revoked.has(token) : tokensUsed.has(id);
-  const related = sortedRecords(view.registry).filter(
-    (each) => isRelated(each) && !revoked.has(each.id) && isUsable(each, view),
+  const related = sortedRecords(
+    view.registry.issued.filter((each) => isRelated(each) && !revoked.has(each.id) && isUsable(each, view)),
   );
   return { targets, related };
 }
@@ -216,8 +216,8 @@ function targetsOf(record: Issued, view: RegistryView): RevocationTarget[] {
     return [{ kind: "key", value, label }];
   }
   if (isUsedToken(record, view)) throw usedToken(record, view);
-  const pending = view.registry.issued.filter(
-    (each) => each.kind === "member" && each.token === value && memberWithKey(each, view) === undefined,
+  const pending = view.registry.recordsOf("member").filter(
+    (each) => each.token === value && memberWithKey(each, view) === undefined,
   );
   return [{ kind: "token", value, expiresAtMs, label }, ...pending.flatMap((each) => targetsOf(each, view))];
 }

@@ -1,13 +1,19 @@
-/** Adds revocations to the certificate registry, within its limit. */
-import { assert } from "@quorate/platform";
+/**
+ * Adds revocations to the certificate registry. A credential that exists can always be revoked: their number is limited
+ * where they are issued (issuance-records.ts).
+ */
 import type { Registry, Revocation, RevocationTarget } from "./registry.ts";
+import { presentedOf, verdictOf } from "./verdict.ts";
 
 /** The registry cannot do what was asked, and is unchanged. The message is one sentence for the operator. */
 export class RegistryRefusal extends Error {
   readonly kind = "RegistryRefusal";
 }
 
-/** The maximum number of revocations. Voters that revoke at the same moment can exceed it by their last requests. */
+/**
+ * Beyond this number of revocations, those of expired credentials are shed. It is also the limit on revoked names and
+ * addresses beyond which one must have an admitted certificate on record, because anyone can make up more of them.
+ */
 export const REVOCATIONS_MAX = 10_000;
 /** The maximum length of a revocation's value, label and author. */
 const TEXT_MAX = 1024;
@@ -23,7 +29,7 @@ export interface RevocationContext {
 
 /**
  * Returns the registry with the targets revoked, and one revocation for each target. A key, serial number or token that
- * is already revoked keeps its revocation. Throws {@link RegistryRefusal} if there is no room.
+ * is already revoked keeps its revocation. Throws {@link RegistryRefusal} for a name beyond {@link REVOCATIONS_MAX}.
  */
 export function planRevocation(
   registry: Registry,
@@ -37,6 +43,7 @@ export function planRevocation(
     const earlier = registry.liveRevocations(kind, value);
     const isReusable = kind === "name" || kind === "address";
     if (!isReusable && earlier[0] !== undefined) return earlier[0];
+    if (isReusable) requireRoomForName(registry, kind, value);
     return {
       id: newId(),
       kind,
@@ -50,25 +57,30 @@ export function planRevocation(
     };
   });
   const grown = registry.with({ revocations });
-  return { registry: grown === registry ? registry : withinLimit(grown, nowMs), revocations };
+  return { registry: withExpiredShed(grown, grown.revocations.length - registry.revocations.length, nowMs), revocations };
+}
+
+function requireRoomForName(registry: Registry, kind: "name" | "address", value: string): void {
+  if (registry.revocations.length < REVOCATIONS_MAX) return;
+  if (registry.revocations.filter((each) => each.kind === kind).length < REVOCATIONS_MAX) return;
+  const isOnRecord = registry
+    .recordsOf(kind === "name" ? "client" : "observer")
+    .some((each) => (kind === "name" ? each.name : each.hosts?.[0]) === value && verdictOf(registry, presentedOf(each)) === null);
+  if (isOnRecord) return;
+  throw new RegistryRefusal(
+    `nothing was revoked: no valid certificate with this ${kind} is on record, and the list is full (${REVOCATIONS_MAX} revocations by ${kind}). Give the certificate's file, or repeat the command once the certificate has been used`,
+  );
 }
 
 /**
- * Sheds as few revocations of expired credentials as the limit requires. If this machine's clock is fast, the shed
- * credentials stay rejected through {@link Registry.shedUntilMs}. So do all others that expire before them, which is why
- * nothing is shed without need.
+ * Sheds revocations of expired credentials beyond the limit, but no more than were added. If this machine's clock is fast,
+ * the shed credentials stay rejected through {@link Registry.shedUntilMs}. So do all others that expire before them, which
+ * is why nothing is shed without need.
  */
-function withinLimit(registry: Registry, nowMs: number): Registry {
-  const excess = registry.revocations.length - REVOCATIONS_MAX;
+function withExpiredShed(registry: Registry, addedCount: number, nowMs: number): Registry {
+  const excess = Math.min(addedCount, registry.revocations.length - REVOCATIONS_MAX);
   if (excess <= 0) return registry;
-  const expiries = registry.revocations.flatMap(({ expiresAtMs }) => expiresAtMs ?? []).sort((a, b) => a - b);
-  const shedUntilMs = expiries[excess - 1];
-  if (shedUntilMs === undefined || shedUntilMs >= nowMs) {
-    throw new RegistryRefusal(
-      `the list of revocations is full (${REVOCATIONS_MAX} entries): "quorate cluster certificates --rotate-ca --drop-old-clients" sheds those of clients`,
-    );
-  }
-  const shed = registry.with({ shedUntilMs });
-  assert(shed.revocations.length <= REVOCATIONS_MAX, "shedding makes room for the new revocations");
-  return shed;
+  const expired = registry.revocations.map(({ expiresAtMs = nowMs }) => expiresAtMs).filter((each) => each < nowMs);
+  const shedUntilMs = Float64Array.from(expired).sort().slice(0, excess).at(-1);
+  return shedUntilMs === undefined ? registry : registry.with({ shedUntilMs });
 }

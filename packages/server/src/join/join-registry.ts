@@ -3,6 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { addressBytes, addressText } from "@quorate/certificates";
 import type { JoinRegistry } from "@quorate/lifecycle/join/join-service";
 import { presentedToken, tokenIdOf } from "@quorate/lifecycle/join/join-token";
+import { RegistryRefusal } from "@quorate/lifecycle/pki/revocation";
 import { renewalVerdict } from "@quorate/lifecycle/pki/rotation";
 import { observerIssuedAfter, type Presented } from "@quorate/lifecycle/pki/verdict";
 import type { BuiltInCa } from "../pki/built-in-ca.ts";
@@ -30,9 +31,16 @@ export function joinRegistryOf(registry: RegistryController, ca: BuiltInCa): Joi
       const reason = registry.verdict(presented);
       // A request with a join token does not prove that its sender holds the key, so it must not alter that key's record.
       const isUnproven = token !== null && registry.service.current.find(presented.kind, presented.key) !== undefined;
-      if (reason === null && !isUnproven)
-        registry.recordIssued(presented, token === null ? {} : { token: tokenIdOf(token) });
-      return reason;
+      if (reason !== null || isUnproven) return reason;
+      try {
+        if (token !== null) registry.requireRoom(presented.kind);
+      } catch (error) {
+        // A member keeps asking, and this member logs why it has to wait.
+        if (error instanceof RegistryRefusal && presented.kind === "observer") return error.message;
+        throw error;
+      }
+      registry.recordIssued(presented, token === null ? {} : { token: tokenIdOf(token) });
+      return null;
     },
     revocationIdsOf: (host, previous) => {
       // An IPv6 address has several spellings, and the verdict sees the canonical one.

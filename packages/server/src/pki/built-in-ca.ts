@@ -253,16 +253,17 @@ export class BuiltInCa extends CaFiles {
   /**
    * Creates a client key and certificate, and returns them as PEM, followed by the CA certificate. With authentication
    * enabled, the client acts as the user `name`. Throws for the member and observer names, which would grant access to
-   * the peer port, and if the certificate registry is lost. The certificate is recorded in the registry's spool, and
-   * the revocations of `name` that this machine knows do not cover it.
+   * the peer port, and if the certificate registry is lost or full. The certificate is recorded in the registry's spool,
+   * and the revocations of `name` that this machine knows do not cover it.
    */
   identify(name: string, validMs: number, clock: Clock): string {
     if (name === MEMBER_NAME) throw new Error(`${MEMBER_NAME} is the name of all members`);
     if (name === OBSERVER_NAME) throw new Error(`${OBSERVER_NAME} is the name of all observers`);
     const { publicKey, privateKey } = newKeys();
-    const issuedAfter = readRegistry(this.directory).liveRevocationIds("name", name);
+    const registry = readRegistry(this.directory);
+    const issuedAfter = registry.liveRevocationIds("name", name);
     const pem = this.#sign(publicKey, name, [], Math.min(clock.wallMs() + validMs, NEVER_MS), clock, issuedAfter);
-    spoolIssued(this.directory, issuedOf(new X509Certificate(pem), this.fingerprint.toString("hex"), clock.wallMs()));
+    spoolIssued(this.directory, registry, issuedOf(new X509Certificate(pem), this.fingerprint.toString("hex"), clock.wallMs()));
     return pemOf(privateKey) + pem;
   }
 

@@ -4,7 +4,7 @@
  */
 import type { X509Certificate } from "node:crypto";
 import { decodeJoinToken, FOR_OBSERVERS, presentedToken } from "@quorate/lifecycle/join/join-token";
-import { recordFor } from "@quorate/lifecycle/pki/issuance-records";
+import { makeRoom, recordFor } from "@quorate/lifecycle/pki/issuance-records";
 import { type Issued, Registry } from "@quorate/lifecycle/pki/registry";
 import type { Presented } from "@quorate/lifecycle/pki/verdict";
 import { idText } from "@quorate/membership";
@@ -46,13 +46,17 @@ export function issuedTokenOf(token: string, nowMs: number): Issued {
 }
 
 /**
- * Leaves the record of a credential in the `authority` directory's spool. A full or read-only disk does not prevent
- * issuing: a certificate is then recorded when it is first used, and a join token can be revoked by its text.
+ * Leaves the record of a credential that a command has issued in the `authority` directory's spool. `registry` is that
+ * directory's. Throws RegistryRefusal if it has no room, and the credential must then be discarded. A full or read-only disk
+ * does not prevent issuing, because replacing that member takes a join token; the command warns instead.
  */
-export function spoolIssued(directory: string, issued: Issued): void {
+export function spoolIssued(directory: string, registry: Registry, issued: Issued): void {
+  const shedUntilMs = makeRoom(registry, issued.kind, issued.recordedAtMs);
   try {
-    spool(directory, Registry.EMPTY.with({ issued: [issued] }));
+    spool(directory, Registry.EMPTY.with({ issued: [issued], shedUntilMs }));
   } catch (error) {
     throwIfBroken(error);
+    const instead = issued.kind === "client" ? "It is listed once it has been used" : "Revoking it takes its text";
+    process.stderr.write(`Warning: what was issued could not be recorded (${(error as Error).message}). ${instead}.\n`);
   }
 }

@@ -228,9 +228,10 @@ function invitingCa(dataDirectory: string): BuiltInCa {
   throw new Error('the CA is being rotated: try again when "quorate cluster certificates --rotate-ca" has completed');
 }
 
-/** Records a join token in the certificate registry, and returns it. */
+/** Records a join token in the certificate registry, and returns it. Throws a user-facing Error if that is full. */
 function recorded(dataDirectory: string, token: string): string {
-  spoolIssued(`${dataDirectory}/authority`, issuedTokenOf(token, new MachineClock().wallMs()));
+  const ca = new BuiltInCa(`${dataDirectory}/authority`);
+  spoolIssued(ca.directory, ca.lineage().registry, issuedTokenOf(token, new MachineClock().wallMs()));
   return token;
 }
 

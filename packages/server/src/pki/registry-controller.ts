@@ -9,7 +9,7 @@ import { dirname } from "node:path";
 import type { RegistryProblem } from "@quorate/health";
 import { headerOf, type ReceivedHeaders } from "@quorate/lifecycle/identity/compatibility";
 import { formerCasOf } from "@quorate/lifecycle/pki/ca-trust";
-import { type HolderFacts, recordFor, recordIdOf } from "@quorate/lifecycle/pki/issuance-records";
+import { type HolderFacts, makeRoom, recordFor, recordIdOf } from "@quorate/lifecycle/pki/issuance-records";
 import { type Issued, Registry } from "@quorate/lifecycle/pki/registry";
 import type {
   FetchOutcome,
@@ -113,6 +113,11 @@ export class RegistryController {
   /** Returns the reason why the registry rejects a credential, or null. */
   verdict(presented: Presented): string | null {
     return verdictOf(this.service.current, presented);
+  }
+
+  /** Throws RegistryRefusal if no further key of an observer or member may be certified. */
+  requireRoom(kind: Presented["kind"]): void {
+    makeRoom(this.service.current, kind, this.#deps.clock.wallMs());
   }
 
   /** Records a certificate that this member has issued. It is stored within a second. */

@@ -33,14 +33,15 @@ export class RegistryFile implements RegistryStorage {
   load(): StoredRegistry {
     const directory = this.#directory;
     // The member stores a spool file's contents before it deletes the file, so reading in this order misses nothing.
-    let spooled = Registry.EMPTY;
+    const parts: Registry[] = [];
     for (const name of namesIn(directory).filter((each) => SPOOL_FILE.test(each))) {
       try {
-        spooled = spooled.merge(decodeRegistry(readFileSync(`${directory}/${name}`, "utf8")));
+        parts.push(decodeRegistry(readFileSync(`${directory}/${name}`, "utf8")));
       } catch (error) {
         this.#skip(name, error);
       }
     }
+    const spooled = mergeAll(parts);
     const isExpected = existsSync(`${directory}/${MARKER_FILE}`);
     try {
       return { registry: decodeRegistry(readFileSync(`${directory}/${REGISTRY_FILE}`, "utf8")), spooled, loss: null };
@@ -62,10 +63,10 @@ export class RegistryFile implements RegistryStorage {
   async readSpool(): ReturnType<RegistryStorage["readSpool"]> {
     const names = await readdir(this.#directory).catch(() => []);
     const paths: string[] = [];
-    let registry = Registry.EMPTY;
+    const parts: Registry[] = [];
     for (const name of names.filter((each) => SPOOL_FILE.test(each))) {
       try {
-        registry = registry.merge(decodeRegistry(await readFile(`${this.#directory}/${name}`, "utf8")));
+        parts.push(decodeRegistry(await readFile(`${this.#directory}/${name}`, "utf8")));
         paths.push(`${this.#directory}/${name}`);
       } catch (error) {
         this.#skip(name, error);
@@ -73,7 +74,7 @@ export class RegistryFile implements RegistryStorage {
     }
     // A file that stays is merged again, which changes nothing.
     const remove = async (): Promise<void> => void (await Promise.allSettled(paths.map((path) => rm(path))));
-    return paths.length === 0 ? null : { registry, remove };
+    return paths.length === 0 ? null : { registry: mergeAll(parts), remove };
   }
 
   #skip(name: string, error: unknown): void {
@@ -147,6 +148,13 @@ export function acceptLoss(directory: string): void {
 export function discardRegistry(directory: string): void {
   const spooled = namesIn(directory).filter((name) => SPOOL_FILE.test(name));
   for (const name of [MARKER_FILE, REGISTRY_FILE, ...spooled]) rmSync(`${directory}/${name}`, { force: true });
+}
+
+/** Merges by halves, because a stopped member's spool can have thousands of files. */
+function mergeAll(parts: readonly Registry[]): Registry {
+  if (parts.length <= 1) return parts[0] ?? Registry.EMPTY;
+  const half = parts.length >>> 1;
+  return mergeAll(parts.slice(0, half)).merge(mergeAll(parts.slice(half)));
 }
 
 function namesIn(directory: string): string[] {

@@ -8,6 +8,8 @@
  *   404   the member runs a release without a registry
  *
  * With ?majority, the member first merges the registries of a majority of the voters, and a header says that it has.
+ * A caller that sends the header x-quorate-registry-delta may get only the changes since its digest. The same header in
+ * the response then has the digest of the whole registry.
  */
 
 import type { Socket } from "node:net";
@@ -25,6 +27,7 @@ import { ROUTES } from "../peers/routes.ts";
 
 const LOST_HEADER = "x-quorate-registry-lost";
 const MAJORITY_HEADER = "x-quorate-registry-majority";
+const DELTA_HEADER = "x-quorate-registry-delta";
 const MEMBER_HEADER = "x-server-from";
 
 export interface RegistryFetch extends RegistryRequest {
@@ -42,12 +45,12 @@ export interface RegistryFetch extends RegistryRequest {
 export async function fetchRegistry(
   http: HttpClient,
   { id, peerUrls }: { readonly id: string; readonly peerUrls: readonly string[] },
-  { clusterId, selfId, digest, waits, needsMajority, timeoutMs, signal, responded }: RegistryFetch,
+  { clusterId, selfId, digest, waits, needsMajority, acceptsDelta, timeoutMs, signal, responded }: RegistryFetch,
 ): Promise<FetchOutcome> {
   const spec = {
     method: "GET",
     path: `${ROUTES.registry.path}${waits ? "?wait" : needsMajority === true ? "?majority" : ""}`,
-    headers: { "X-Etcd-Cluster-ID": clusterId, [MEMBER_HEADER]: selfId, "If-None-Match": `"${digest}"` },
+    headers: { "X-Etcd-Cluster-ID": clusterId, [MEMBER_HEADER]: selfId, "If-None-Match": `"${digest}"`, ...(acceptsDelta === true ? { [DELTA_HEADER]: "true" } : {}) },
     timeoutMs: timeoutMs + (waits ? HOLD_MS : 0),
     signal,
   } as const;
@@ -75,7 +78,8 @@ function outcomeOf({ status, headers, body }: BufferedResponse, memberId: string
   // Another member may have taken over the address, and must not count twice toward a quorum.
   if ((status !== 200 && status !== 304) || headerOf(headers, MEMBER_HEADER) !== memberId) return null;
   const encoded = status === 304 ? null : body.toString("utf8");
-  return { kind: "registry", encoded, isLost: LOST_HEADER in headers, hasMajority: MAJORITY_HEADER in headers };
+  const delta = DELTA_HEADER in headers ? { wholeDigest: headerOf(headers, DELTA_HEADER) } : {};
+  return { kind: "registry", encoded, ...delta, isLost: LOST_HEADER in headers, hasMajority: MAJORITY_HEADER in headers };
 }
 
 /** Handles a request to the route. `selfId` is this member's ID, in hexadecimal. */
@@ -83,12 +87,13 @@ export function serveRegistry(service: RegistryService, selfId: string, isObserv
   const { request, response, respond } = call;
   const caller = { id: headerOf(request.headers, MEMBER_HEADER).slice(0, 16), isObserver };
   const digest = headerOf(request.headers, "if-none-match").replaceAll('"', "");
-  const asked = { digest, waits: request.url!.endsWith("?wait"), needsMajority: request.url!.endsWith("?majority") };
-  const cancel = service.answer(caller, asked, ({ encoded, isLost, hasMajority }) =>
+  const asked = { digest, waits: request.url!.endsWith("?wait"), needsMajority: request.url!.endsWith("?majority"), acceptsDelta: DELTA_HEADER in request.headers };
+  const cancel = service.answer(caller, asked, ({ encoded, wholeDigest, isLost, hasMajority }) =>
     respond({
       status: encoded === null ? 304 : 200,
       headers: {
         [MEMBER_HEADER]: selfId,
+        ...(wholeDigest === undefined ? {} : { [DELTA_HEADER]: wholeDigest }),
         ...(isLost ? { [LOST_HEADER]: "true" } : {}),
         ...(hasMajority === true ? { [MAJORITY_HEADER]: "true" } : {}),
       },

@@ -21,7 +21,7 @@ export function listedMembers(
   { ownCertificate }: BuiltInCa,
 ): ListedMember[] {
   return members.map(({ id, name, peerUrls }) => {
-    const recorded = registry.issued.findLast(({ kind, memberId }) => kind === "member" && memberId === idText(id));
+    const recorded = registry.recordsOf("member").filter(({ memberId }) => memberId === idText(id)).sort((a, b) => a.expiresAtMs - b.expiresAtMs).at(-1);
     const key = id === selfId && ownCertificate !== null ? keyFingerprintOf(ownCertificate) : (recorded?.id ?? null);
     return { id: idText(id), name, hosts: peerUrls.map((url) => parseUrl(url).host), key };
   });

@@ -11,8 +11,7 @@ export const REVOKE_OPTIONS: OptionTable = {
     type: "string",
     value: "KIND",
     help:
-      "What NAME is: client, observer, member or token. A client's name or an observer's address then need not be on record, " +
-      "as for certificates that an earlier release issued.",
+      "What NAME is: client, observer, member or token. A client's name or an observer's address then need not be on record.",
     choices: KINDS,
   },
   "dry-run": CONFIRMATION_OPTIONS["dry-run"]!,
