@@ -112,7 +112,7 @@ export class RegistryPuller {
 
   async #fetch(request: Omit<RegistryRequest, "digest">, signal?: AbortSignal): Promise<Fetched> {
     const base = this.#held ?? Registry.EMPTY;
-    const asked = { ...request, digest: this.#digest, acceptsDelta: true };
+    const asked = { ...request, digest: this.#digest, acceptsDelta: this.#held !== null };
     return { outcome: await this.#deps.fetch(this.#member, asked, signal), base };
   }
 
