@@ -224,7 +224,9 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
     const { ca, expiresAtMs, recordedAtMs } = readRegistry(authority).issued.find(({ name }) => name === "first")!;
     // With these, the valid ones reach the limit, and "first" expires before them all.
     const registry = readRegistry(authority);
-    const validCount = registry.recordsOf("client").filter((each) => verdictOf(registry, presentedOf(each)) === null).length;
+    const validCount = registry
+      .recordsOf("client")
+      .filter((each) => verdictOf(registry, presentedOf(each)) === null).length;
     const issued = Array.from({ length: ISSUED_MAX.client - validCount }, (_, at): Issued => {
       return { kind: "client", id: `f${at}`, name: `filler${at}`, ca, expiresAtMs: expiresAtMs + 1000, recordedAtMs };
     });

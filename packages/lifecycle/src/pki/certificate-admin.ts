@@ -99,7 +99,9 @@ export class CertificateAdmin implements CertificateOperations {
     const isCovered = (each: Issued): boolean =>
       (values.has(each.id) || values.has(each.name) || values.has(each.key ?? "") || values.has(addressOf(each))) &&
       revocationOf(trial, presentedOf(each)) !== null;
-    const covered = sortedRecords(view.registry.issued.concat(subject ?? []).filter(isCovered)).map((each) => credentialOf(each, view));
+    const covered = sortedRecords(view.registry.issued.concat(subject ?? []).filter(isCovered)).map((each) =>
+      credentialOf(each, view),
+    );
     const plan = { covered, related: related.map((each) => credentialOf(each, view)) };
     if (request.dryRun)
       return { ...plan, revocations: planned.map(listedRevocation), confirmations: [], hasQuorum: false };

@@ -18,8 +18,14 @@ const LISTED = '"quorate cluster certificates" lists them';
 const TOKEN_ADVICE = `wait until some expire, or revoke unused ones with "quorate cluster revoke ID"; ${LISTED}`;
 /** What there is too much of, and what helps. */
 const WHEN_FULL: Readonly<Record<CredentialKind, readonly [string, string]>> = {
-  client: ["valid client certificates", `revoke unused ones with "quorate cluster revoke NAME", and issue with fewer --days; ${LISTED}`],
-  observer: ["observers that can renew their certificates", `revoke those that are gone with "quorate cluster revoke NAME --kind observer"; ${LISTED}`],
+  client: [
+    "valid client certificates",
+    `revoke unused ones with "quorate cluster revoke NAME", and issue with fewer --days; ${LISTED}`,
+  ],
+  observer: [
+    "observers that can renew their certificates",
+    `revoke those that are gone with "quorate cluster revoke NAME --kind observer"; ${LISTED}`,
+  ],
   member: ["keys of members", `revoke the unlisted ones with "quorate cluster revoke ID"; ${LISTED}`],
   joinToken: ["valid join tokens", TOKEN_ADVICE],
   observerToken: ["valid join tokens for observers", TOKEN_ADVICE],
@@ -40,13 +46,17 @@ export function makeRoom(registry: Registry, kind: CredentialKind, nowMs: number
       kind === "client"
         ? '"quorate cluster certificates --rotate-ca --drop-old-clients" discards them'
         : "they are kept for ever, so reuse the data directories of existing observers";
-    throw new RegistryRefusal(`no ${kind} certificate is issued while ${REVOKED_MAX} revocations are in force: ${advice}`);
+    throw new RegistryRefusal(
+      `no ${kind} certificate is issued while ${REVOKED_MAX} revocations are in force: ${advice}`,
+    );
   }
   const records = registry.recordsOf(kind);
   if (records.length < ISSUED_MAX[kind]) return registry.shedUntilMs;
   const admitted = records.filter((each) => verdictOf(registry, presentedOf(each)) === null);
   if (admitted.length < ISSUED_MAX[kind]) return registry.shedUntilMs;
-  const untilMs = Float64Array.from(admitted, ({ expiresAtMs }) => expiresAtMs).sort()[admitted.length - ISSUED_MAX[kind]]!;
+  const untilMs = Float64Array.from(admitted, ({ expiresAtMs }) => expiresAtMs).sort()[
+    admitted.length - ISSUED_MAX[kind]
+  ]!;
   if (untilMs < nowMs && kind !== "observer" && kind !== "member") return untilMs;
   const [what, advice] = WHEN_FULL[kind];
   throw new RegistryRefusal(`the cluster has ${ISSUED_MAX[kind]} ${what}, which is the limit: ${advice}`);

@@ -57,7 +57,11 @@ export function digestIn(encoded: string): string {
 
 /** Decodes a registry. A byte order mark and CRLF line ends are ignored. Throws {@link CorruptRegistry}. */
 export function decodeRegistry(text: string): Registry {
-  const [head = "", json = "", ...rest] = text.trim().split("\n").map((line) => line.trimEnd()).filter((line) => line !== "");
+  const [head = "", json = "", ...rest] = text
+    .trim()
+    .split("\n")
+    .map((line) => line.trimEnd())
+    .filter((line) => line !== "");
   if (!head.startsWith(HEAD)) throw new CorruptRegistry("it is not a certificate registry that this release can read");
   if (head !== HEAD + checksumOf(json) || rest.length > 0) throw new CorruptRegistry("its checksum does not match");
   const { issued, revocations, shedUntilMs, rotation: stored = null, ...unknown } = objectIn(json);

@@ -93,6 +93,9 @@ export class RegistryFeed {
     const wholeDigest = replica.digest(isObserver);
     if (digest === wholeDigest) return { ...response, encoded: null };
     const delta = acceptsDelta === true ? replica.encodedSince(digest, isObserver) : null;
-    return { ...response, ...(delta === null ? { encoded: replica.encoded(isObserver) } : { encoded: delta, wholeDigest }) };
+    return {
+      ...response,
+      ...(delta === null ? { encoded: replica.encoded(isObserver) } : { encoded: delta, wholeDigest }),
+    };
   }
 }

@@ -141,10 +141,18 @@ for (const [kind, max] of Object.entries(ISSUED_MAX) as [Issued["kind"], number]
 }
 
 test("a full list evicts one expired client for a new one, which stays rejected, but no observer that can renew", () => {
-  const full = Registry.EMPTY.with({ issued: [...records("client", ISSUED_MAX.client), ...records("observer", ISSUED_MAX.observer)] });
-  const next = full.with({ issued: records("client", 1, ISSUED_MAX.client), shedUntilMs: makeRoom(full, "client", 1e15) });
+  const full = Registry.EMPTY.with({
+    issued: [...records("client", ISSUED_MAX.client), ...records("observer", ISSUED_MAX.observer)],
+  });
+  const next = full.with({
+    issued: records("client", 1, ISSUED_MAX.client),
+    shedUntilMs: makeRoom(full, "client", 1e15),
+  });
   assert.deepEqual([next.issued.length, next.find("client", "0")], [full.issued.length, undefined]);
-  assert.deepEqual([100, 101].map((expiresAtMs) => isAdmitted(next, { ...APP, expiresAtMs })), [false, true]);
+  assert.deepEqual(
+    [100, 101].map((expiresAtMs) => isAdmitted(next, { ...APP, expiresAtMs })),
+    [false, true],
+  );
   assert.throws(() => makeRoom(full, "observer", 1e15), RegistryRefusal);
 });
 
@@ -162,7 +170,10 @@ test("no number of revocations prevents revoking a certificate; they stop made-u
   const full = Registry.EMPTY.with({ revocations, issued: [recordFor(Registry.EMPTY, APP, {}, 0)!] });
   assert.ok(!isAdmitted(revoked(full, { kind: "name", value: "app" }), APP));
   assert.ok(!isAdmitted(revoked(full, { kind: "serial", value: "99" }), { ...APP, serial: "99" }));
-  assert.throws(() => revoked(full, { kind: "name", value: "made-up" }), /nothing was revoked: .* Give the certificate's file/);
+  assert.throws(
+    () => revoked(full, { kind: "name", value: "made-up" }),
+    /nothing was revoked: .* Give the certificate's file/,
+  );
   assert.throws(() => makeRoom(full, "client", 0), /--drop-old-clients/);
   for (const kind of ["observer", "member", "joinToken"] as const) assert.equal(makeRoom(full, kind, 0), 0);
 });

@@ -216,9 +216,9 @@ function targetsOf(record: Issued, view: RegistryView): RevocationTarget[] {
     return [{ kind: "key", value, label }];
   }
   if (isUsedToken(record, view)) throw usedToken(record, view);
-  const pending = view.registry.recordsOf("member").filter(
-    (each) => each.token === value && memberWithKey(each, view) === undefined,
-  );
+  const pending = view.registry
+    .recordsOf("member")
+    .filter((each) => each.token === value && memberWithKey(each, view) === undefined);
   return [{ kind: "token", value, expiresAtMs, label }, ...pending.flatMap((each) => targetsOf(each, view))];
 }
 

@@ -57,7 +57,10 @@ export function planRevocation(
     };
   });
   const grown = registry.with({ revocations });
-  return { registry: withExpiredShed(grown, grown.revocations.length - registry.revocations.length, nowMs), revocations };
+  return {
+    registry: withExpiredShed(grown, grown.revocations.length - registry.revocations.length, nowMs),
+    revocations,
+  };
 }
 
 function requireRoomForName(registry: Registry, kind: "name" | "address", value: string): void {
@@ -65,7 +68,10 @@ function requireRoomForName(registry: Registry, kind: "name" | "address", value:
   if (registry.revocations.filter((each) => each.kind === kind).length < REVOCATIONS_MAX) return;
   const isOnRecord = registry
     .recordsOf(kind === "name" ? "client" : "observer")
-    .some((each) => (kind === "name" ? each.name : each.hosts?.[0]) === value && verdictOf(registry, presentedOf(each)) === null);
+    .some(
+      (each) =>
+        (kind === "name" ? each.name : each.hosts?.[0]) === value && verdictOf(registry, presentedOf(each)) === null,
+    );
   if (isOnRecord) return;
   throw new RegistryRefusal(
     `nothing was revoked: no valid certificate with this ${kind} is on record, and the list is full (${REVOCATIONS_MAX} revocations by ${kind}). Give the certificate's file, or repeat the command once the certificate has been used`,

@@ -263,7 +263,11 @@ export class BuiltInCa extends CaFiles {
     const registry = readRegistry(this.directory);
     const issuedAfter = registry.liveRevocationIds("name", name);
     const pem = this.#sign(publicKey, name, [], Math.min(clock.wallMs() + validMs, NEVER_MS), clock, issuedAfter);
-    spoolIssued(this.directory, registry, issuedOf(new X509Certificate(pem), this.fingerprint.toString("hex"), clock.wallMs()));
+    spoolIssued(
+      this.directory,
+      registry,
+      issuedOf(new X509Certificate(pem), this.fingerprint.toString("hex"), clock.wallMs()),
+    );
     return pemOf(privateKey) + pem;
   }
 

@@ -50,7 +50,12 @@ export async function fetchRegistry(
   const spec = {
     method: "GET",
     path: `${ROUTES.registry.path}${waits ? "?wait" : needsMajority === true ? "?majority" : ""}`,
-    headers: { "X-Etcd-Cluster-ID": clusterId, [MEMBER_HEADER]: selfId, "If-None-Match": `"${digest}"`, ...(acceptsDelta === true ? { [DELTA_HEADER]: "true" } : {}) },
+    headers: {
+      "X-Etcd-Cluster-ID": clusterId,
+      [MEMBER_HEADER]: selfId,
+      "If-None-Match": `"${digest}"`,
+      ...(acceptsDelta === true ? { [DELTA_HEADER]: "true" } : {}),
+    },
     timeoutMs: timeoutMs + (waits ? HOLD_MS : 0),
     signal,
   } as const;
@@ -79,7 +84,13 @@ function outcomeOf({ status, headers, body }: BufferedResponse, memberId: string
   if ((status !== 200 && status !== 304) || headerOf(headers, MEMBER_HEADER) !== memberId) return null;
   const encoded = status === 304 ? null : body.toString("utf8");
   const delta = DELTA_HEADER in headers ? { wholeDigest: headerOf(headers, DELTA_HEADER) } : {};
-  return { kind: "registry", encoded, ...delta, isLost: LOST_HEADER in headers, hasMajority: MAJORITY_HEADER in headers };
+  return {
+    kind: "registry",
+    encoded,
+    ...delta,
+    isLost: LOST_HEADER in headers,
+    hasMajority: MAJORITY_HEADER in headers,
+  };
 }
 
 /** Handles a request to the route. `selfId` is this member's ID, in hexadecimal. */
@@ -87,7 +98,12 @@ export function serveRegistry(service: RegistryService, selfId: string, isObserv
   const { request, response, respond } = call;
   const caller = { id: headerOf(request.headers, MEMBER_HEADER).slice(0, 16), isObserver };
   const digest = headerOf(request.headers, "if-none-match").replaceAll('"', "");
-  const asked = { digest, waits: request.url!.endsWith("?wait"), needsMajority: request.url!.endsWith("?majority"), acceptsDelta: DELTA_HEADER in request.headers };
+  const asked = {
+    digest,
+    waits: request.url!.endsWith("?wait"),
+    needsMajority: request.url!.endsWith("?majority"),
+    acceptsDelta: DELTA_HEADER in request.headers,
+  };
   const cancel = service.answer(caller, asked, ({ encoded, wholeDigest, isLost, hasMajority }) =>
     respond({
       status: encoded === null ? 304 : 200,

@@ -21,7 +21,11 @@ export function listedMembers(
   { ownCertificate }: BuiltInCa,
 ): ListedMember[] {
   return members.map(({ id, name, peerUrls }) => {
-    const recorded = registry.recordsOf("member").filter(({ memberId }) => memberId === idText(id)).sort((a, b) => a.expiresAtMs - b.expiresAtMs).at(-1);
+    const recorded = registry
+      .recordsOf("member")
+      .filter(({ memberId }) => memberId === idText(id))
+      .sort((a, b) => a.expiresAtMs - b.expiresAtMs)
+      .at(-1);
     const key = id === selfId && ownCertificate !== null ? keyFingerprintOf(ownCertificate) : (recorded?.id ?? null);
     return { id: idText(id), name, hosts: peerUrls.map((url) => parseUrl(url).host), key };
   });

@@ -10,8 +10,7 @@ export const REVOKE_OPTIONS: OptionTable = {
   kind: {
     type: "string",
     value: "KIND",
-    help:
-      "What NAME is: client, observer, member or token. A client's name or an observer's address then need not be on record.",
+    help: "What NAME is: client, observer, member or token. A client's name or an observer's address then need not be on record.",
     choices: KINDS,
   },
   "dry-run": CONFIRMATION_OPTIONS["dry-run"]!,
