@@ -27,6 +27,15 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
   before(async () => {
     [secure, plain] = [`https://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
     peer = `https://127.0.0.1:${await freePort()}`;
+    await startVoter();
+  });
+  after(async () => {
+    await Promise.all([voter.end("SIGKILL"), observer.end("SIGKILL")]);
+    rmSync(directory, { recursive: true });
+  });
+
+  async function startVoter(): Promise<void> {
+    const readyCount = (): number => voter.log.split("ready to serve client").length;
     const own = (name: string): string => join(data, "authority", name);
     serve(voter, [
       // A member with a loopback --address serves its clients without TLS, unless it is given its own certificate.
@@ -36,12 +45,10 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
       ...[`--listen-client-urls=${secure},${plain}`, `--advertise-client-urls=${secure}`],
       ...[`--listen-peer-urls=${peer}`, `--initial-advertise-peer-urls=${peer}`, "--name=m1", `--data-dir=${data}`],
     ]);
-    await untilReady(voter);
-  });
-  after(async () => {
-    await Promise.all([voter.end("SIGKILL"), observer.end("SIGKILL")]);
-    rmSync(directory, { recursive: true });
-  });
+    const earlierCount = readyCount();
+    await until("the voter is ready", () => voter.hasExited || readyCount() > earlierCount);
+    assert.ok(!voter.hasExited, voter.log);
+  }
 
   function serve(member: MemberProcess, flags: readonly string[]): void {
     member.launch({
@@ -231,6 +238,7 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
       return { kind: "client", id: `f${at}`, name: `filler${at}`, ca, expiresAtMs: expiresAtMs + 1000, recordedAtMs };
     });
     spool(authority, Registry.EMPTY.with({ issued }));
+    if (voter.hasExited) await startVoter();
     const refused = await quorate("cluster", "client", "beyond", `--data-dir=${data}`);
     assert.equal(refused.code, 1);
     assert.match(refused.stderr, /has 20000 valid client certificates, .* "quorate cluster revoke NAME"/);
@@ -239,5 +247,7 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
     await using store = connect({ file: first });
     await assert.rejects(store.get("key"), REVOKED);
     await succeeds("cluster", "client", "beyond", `--data-dir=${data}`);
+    const { stdout } = await quorate("cluster", "certificates", `--data-dir=${data}`, `--endpoints=${secure}`);
+    assert.equal(stdout.match(/^client .* valid$/gm)?.length, ISSUED_MAX.client);
   });
 });

@@ -2,8 +2,16 @@
  * Decides whether the certificate registry admits a credential. Every port, both directions of a connection, the join
  * service and the commands ask this one function. The caller has verified the credential's signature.
  */
-import type { CredentialKind, Issued, Registry, Revocation } from "./registry.ts";
-import { rotationVerdict } from "./rotation.ts";
+import type { CredentialKind, Issued, Revocation } from "./registry-records.ts";
+import { type Rotation, rotationVerdict } from "./rotation.ts";
+
+/** The part of a registry (registry.ts) that decides. A merge asks for verdicts too, so this file cannot import it. */
+interface Rules {
+  readonly shedUntilMs: number;
+  readonly rotation: Rotation | null;
+  liveRevocations(kind: Revocation["kind"], value: string): readonly Revocation[];
+  liveRevocationIds(kind: Revocation["kind"], value: string): string[];
+}
 
 /** What a certificate or join token says about itself. Fields that do not apply to its kind are empty. */
 export interface Presented {
@@ -24,7 +32,7 @@ export interface Presented {
 }
 
 /** Returns one sentence that says why the credential is rejected, or null if it is admitted. */
-export function verdictOf(registry: Registry, presented: Presented): string | null {
+export function verdictOf(registry: Rules, presented: Presented): string | null {
   if (revocationOf(registry, presented) !== null) return `${subjectOf(presented)} has been revoked`;
   // Observers renew expired certificates, and members are revoked only by key, so shedding concerns neither.
   const isSheddable = presented.kind !== "observer" && presented.kind !== "member";
@@ -33,7 +41,7 @@ export function verdictOf(registry: Registry, presented: Presented): string | nu
 }
 
 /** Returns a revocation that covers the credential, or null. */
-export function revocationOf(registry: Registry, presented: Presented): Revocation | null {
+export function revocationOf(registry: Rules, presented: Presented): Revocation | null {
   const { kind, serial, key, name, hosts, issuedAfter } = presented;
   if (kind === "joinToken" || kind === "observerToken") return registry.liveRevocations("token", serial)[0] ?? null;
   const covering = [
@@ -54,7 +62,7 @@ export function revocationOf(registry: Registry, presented: Presented): Revocati
  * A renewal for the same address keeps the IDs of `previous`. The issuer may not have heard of those revocations, and
  * every machine that has one would reject a certificate without its ID.
  */
-export function observerIssuedAfter(registry: Registry, address: string, previous: Presented | null): string[] {
+export function observerIssuedAfter(registry: Rules, address: string, previous: Presented | null): string[] {
   const kept = previous?.hosts[0] === address ? previous.issuedAfter : [];
   return [...new Set([...kept, ...registry.liveRevocationIds("address", address)])];
 }
