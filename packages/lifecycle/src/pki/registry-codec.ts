@@ -31,15 +31,26 @@ export function encodeRegistry(
   { issued, revocations, shedUntilMs, rotation, unknown }: Registry,
   texts: WeakMap<object, string> = new WeakMap(),
 ): string {
-  const textOf = (record: object): string => texts.get(record) ?? texts.set(record, asciiJson(record)).get(record)!;
-  const fields = Object.entries({ ...unknown, issued, revocations, shedUntilMs, rotation })
-    .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map(([name, value]) => {
-      const isRecords = value === issued || value === revocations;
-      return `${asciiJson(name)}:${isRecords ? `[${(value as readonly object[]).map(textOf).join()}]` : asciiJson(value)}`;
-    });
-  const json = `{${fields.join()}}`;
+  const fields: Record<string, unknown> = { ...unknown, issued, revocations, shedUntilMs, rotation };
+  // One join for everything, because each further one would copy megabytes.
+  const pieces: string[] = [];
+  for (const name of Object.keys(fields).sort()) {
+    pieces.push(pieces.length === 0 ? "{" : ",", asciiJson(name), ":");
+    if (name === "issued" || name === "revocations") pushList(pieces, name === "issued" ? issued : revocations, texts);
+    else pieces.push(asciiJson(fields[name]));
+  }
+  pieces.push("}");
+  const json = pieces.join("");
   return `${HEAD}${checksumOf(json)}\n${json}\n`;
+}
+
+function pushList(pieces: string[], records: readonly object[], texts: WeakMap<object, string>): void {
+  pieces.push("[");
+  for (const record of records) {
+    if (record !== records[0]) pieces.push(",");
+    pieces.push(texts.get(record) ?? texts.set(record, asciiJson(record)).get(record)!);
+  }
+  pieces.push("]");
 }
 
 function asciiJson(value: unknown): string {

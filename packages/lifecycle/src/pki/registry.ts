@@ -81,8 +81,9 @@ export class Registry implements RegistryParts {
       (kind === "key" || kind === "address" || cas.length === 0 || !cas.every((ca) => isCaDropped(rotation, ca)));
     const hasSameRules = shedUntilMs === this.shedUntilMs && isSameJson(rotation, this.rotation);
     const kept = hasSameRules ? this.revocations : this.revocations.filter(isNeeded);
-    const revocations = union(kept, other.revocations.filter(isNeeded), orderOfRevocations, compareJson);
-    const issued = union(this.issued, other.issued, orderOfIssued, compareVersions);
+    const added = other instanceof Registry ? other.since(this) : other;
+    const revocations = union(kept, added.revocations.filter(isNeeded), orderOfRevocations, compareJson);
+    const issued = union(this.issued, added.issued, orderOfIssued, compareVersions);
     const unknown = mergeUnknown(this.unknown, other.unknown);
     const isRestSame = hasSameRules && revocations === this.revocations && isSameJson(unknown, this.unknown);
     if (isRestSame && issued === this.issued) return this;
@@ -206,9 +207,8 @@ function union<T>(own: readonly T[], others: readonly T[], order: Order<T>, rank
   let hasChanged = false;
   let at = 0;
   for (const item of others.toSorted(order)) {
-    while (at < own.length && (own[at] === item || order(own[at]!, item) <= 0)) all.push(own[at++]!);
+    for (const end = firstNotBefore(own, (each) => order(each, item) <= 0); at < end; at++) all.push(own[at]!);
     const last = all.at(-1);
-    if (last === item) continue;
     if (last === undefined || order(last, item) !== 0) all.push(item);
     else if (rank(item, last) > 0) all[all.length - 1] = item;
     else continue;
@@ -219,9 +219,10 @@ function union<T>(own: readonly T[], others: readonly T[], order: Order<T>, rank
 
 /** Returns the items of `all` that are not, as objects, in `others`. Both lists are sorted. */
 function difference<T>(all: readonly T[], others: readonly T[], order: Order<T>): T[] {
+  if (all === others) return [];
   let at = 0;
   return all.filter((item) => {
-    while (at < others.length && others[at] !== item && order(others[at]!, item) < 0) at++;
+    if (others[at] !== item) at = firstNotBefore(others, (each) => order(each, item) < 0);
     if (others[at] !== item) return true;
     at++;
     return false;
