@@ -33,14 +33,13 @@ export interface StorageCheckOptions {
   readonly electionMs: number;
 }
 
-const RACES = 22;
+const RACES = 20;
+const WRITERS_PER_VOTER = 3;
 /**
- * Each voter starts with one writer, and gets another after each fast race until {@link SLOW_RACES_MAX} were slow. Some
- * storage queues competing writes, such as SeaweedFS for a second each, and many writers would time out there.
+ * After a race that took this long, each voter has one writer. Some storage queues competing writes, such as SeaweedFS
+ * for a second each, and the test would take minutes there.
  */
-const WRITERS_PER_VOTER_MAX = 3;
-const SLOW_RACES_MAX = 2;
-const SLOW_RACE_MS = 900;
+const SLOW_RACE_MS = 2500;
 /** Each voter's latency is the median of this many writes. */
 const TIMED_WRITES = 3;
 const NOT_EXCLUSIVE = "the storage has no atomic compare-and-swap";
@@ -65,8 +64,7 @@ class StorageCheck {
   readonly #record: TestRecord;
   #version: TestVersion = { sequence: 0, writer: 0 };
   #lastWriter = 0;
-  #writersPerVoter = 1;
-  #slowRaceCount = 0;
+  #writersPerVoter = WRITERS_PER_VOTER;
 
   constructor(options: StorageCheckOptions) {
     this.#options = options;
@@ -131,10 +129,7 @@ class StorageCheck {
   async #race(): Promise<void> {
     const { voters } = this.#options;
     const results = await Promise.all(voters.map((voter) => this.#swap(voter, this.#writersPerVoter)));
-    const isSlow = results.some(({ tookMs }) => tookMs > SLOW_RACE_MS);
-    if (isSlow) this.#slowRaceCount++;
-    const mayGrow = !isSlow && this.#slowRaceCount < SLOW_RACES_MAX;
-    this.#writersPerVoter = mayGrow ? Math.min(this.#writersPerVoter + 1, WRITERS_PER_VOTER_MAX) : 1;
+    if (results.some(({ tookMs }) => tookMs > SLOW_RACE_MS)) this.#writersPerVoter = 1;
     const winners = results.flatMap((result) => result.winners);
     if (winners.length > 1) throw new Error(`${NOT_EXCLUSIVE}: ${winners.length} competing writes all succeeded`);
     // Storage may reject every one of the conflicting writes.

@@ -207,15 +207,15 @@ test("a witness is rejected during a downgrade", async () => {
   await assert.rejects(run(admin.set("/share")), /a downgrade is in progress/);
 });
 
-test("storage that queues competing writes for a second each gets few of them at once", async () => {
+test("storage that queues competing writes gets several of them from one voter only once", async () => {
   const { cluster, admin, faults, store, run } = await setUp();
-  let [waitingCount, waitingMax] = [0, 0];
+  let [waitingCount, queuedCount] = [0, 0];
   faults.store.compareAndSwap = async (expected, next) => {
-    waitingMax = Math.max(waitingMax, ++waitingCount);
-    await sleep(cluster.platform, 1 + 1000 * (waitingCount - 1));
+    if (++waitingCount > 1) queuedCount++;
+    await sleep(cluster.platform, 1 + 1500 * (waitingCount - 1));
     waitingCount--;
     return store.compareAndSwap(expected, next);
   };
   assert.equal((await run(admin.set("/share"))).isChanged, true);
-  assert.equal(waitingMax, 2);
+  assert.equal(queuedCount, 2);
 });
