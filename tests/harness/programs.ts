@@ -64,6 +64,7 @@ export type ProgramName =
   | "script"
   | "spin"
   | "tar"
+  | "weed"
   | "zsh";
 
 /** Search rules for programs that are not on PATH under their name, or do not support --version. */
@@ -84,6 +85,7 @@ const SEARCHES: Readonly<Partial<Record<ProgramName, Search>>> = {
   "python3-etcd3gw": { places: PYTHONS, ask: ["-c", "import etcd3gw"] },
   "python3-patroni": { places: PYTHONS, ask: ["-c", "import patroni.dcs.etcd3"] },
   spin: { ask: ["-V"] },
+  weed: { ask: ["version"] },
 };
 
 interface Found {

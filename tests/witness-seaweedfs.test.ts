@@ -1,0 +1,26 @@
+/** SeaweedFS queues competing writes for a second each, so its storage test takes about 20 seconds. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import "../packages/server/src/testing/no-aws.ts";
+import { witnessDirectory } from "../packages/server/src/testing/witness-records.ts";
+import { withCluster } from "./harness/cluster.ts";
+import { runQuorate, until } from "./harness/processes.ts";
+import { without } from "./harness/programs.ts";
+import { startSeaweedFs } from "./harness/seaweedfs.ts";
+
+test("a witness on SeaweedFS is accepted, and lets one member continue", { skip: without("weed") }, async (t) => {
+  const { process: server, environment } = await startSeaweedFs(witnessDirectory(t));
+  try {
+    await withCluster({ size: 2, flags: ["--election-timeout=1000"], environment }, async (cluster) => {
+      const [survivor, leader] = cluster.members;
+      const endpoints = `--endpoints=${survivor!.clientUrl}`;
+      const { code, stderr } = await runQuorate(["cluster", "witness", "s3://vault/site", endpoints]);
+      assert.equal(code, 0, stderr);
+      await cluster.lead(leader!);
+      await leader!.end("SIGKILL");
+      await until("a write succeeds", async () => (await runQuorate(["ctl", "put", "a", "b", endpoints])).code === 0);
+    });
+  } finally {
+    await server.stop();
+  }
+});
