@@ -17,6 +17,7 @@ import {
   TxnRequest,
   WatchRequest,
 } from "@quorate/api/messages";
+import { MessageType } from "@quorate/raft";
 import { Counter } from "../counters/instruments.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../testing/simulated-cluster.ts";
@@ -80,8 +81,11 @@ test("a learner rejects a malformed range like any other member", async () => {
 });
 
 test("a stream rejected by a learner ignores all further messages", async () => {
-  const { learner } = await withLearner();
+  const { cluster, learner } = await withLearner();
   const stream = learner.openStream(WATCH);
+  stream.send(WatchRequest, { createRequest: a });
+  cluster.settle();
+  assert.deepEqual(stream.call.status, LEARNER);
   stream.call.status = null;
   stream.send(WatchRequest, { createRequest: a });
   stream.halfClose();
@@ -98,6 +102,37 @@ test("a promoted learner serves everything", async () => {
   const call = learner.send(PUT, PutRequest, a);
   cluster.settle();
   assert.equal(call.status!.code, 0);
+});
+
+test("a learner rejects no call after its promotion was acknowledged, although it has not heard of it yet", async () => {
+  const cluster = await SimulatedCluster.serving(3, { strictReconfigCheck: false });
+  const { leader } = cluster;
+  leader.send("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, { peerURLs: [peerUrlOf("new")], isLearner: true });
+  cluster.settle();
+  const learner = await cluster.join("new");
+  cluster.advance(2000);
+  cluster.isLost = ({ type, to }) => to === learner.id && type === MessageType.App;
+  const heard: string[] = [];
+  leader.requests!.promote(learner.id, null, ({ kind }) => heard.push(kind));
+  cluster.advance(100);
+  assert.deepEqual([heard, learner.member.isLearner], [["promoted"], true]);
+  const calls = [learner.send(PUT, PutRequest, a), learner.send(RANGE, RangeRequest, a)];
+  const watch = learner.openStream(WATCH);
+  watch.send(WatchRequest, { createRequest: { key: Buffer.from("other") } });
+  cluster.advance(300);
+  cluster.isLost = () => false;
+  cluster.advance(300);
+  for (const call of calls) assert.equal(call.status?.code, 0, call.path);
+  assert.deepEqual([watch.call.status, watch.call.messages.length], [null, 1]);
+});
+
+test("a partitioned learner rejects a call after an election timeout, and the next ones immediately", async () => {
+  const { cluster, learner } = await withLearner();
+  cluster.partition(learner);
+  const first = learner.send(PUT, PutRequest, a);
+  cluster.advance(1100);
+  assert.deepEqual(first.status, LEARNER);
+  assert.deepEqual(learner.send(PUT, PutRequest, a).status, LEARNER);
 });
 
 test("on a partitioned member, calls that require a leader are rejected immediately and other calls wait", async () => {
@@ -177,9 +212,10 @@ test("the leader monitor's timer is off while no stream requires a leader", asyn
 });
 
 test("locks and elections are rejected by a learner and without a leader, like every other call", async () => {
-  const { learner } = await withLearner();
+  const { cluster: learnersCluster, learner } = await withLearner();
   const locking = learner.send("/v3lockpb.Lock/Lock", LockRequest, { name: a.key });
   const observing = learner.send("/v3electionpb.Election/Observe", LeaderRequest, { name: a.key });
+  learnersCluster.settle();
   assert.deepEqual([locking.status, observing.status], [LEARNER, LEARNER]);
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
@@ -205,7 +241,9 @@ test("a client API version that is not UTF-8 is rejected by leader and learner",
     assert.equal(machine.send(RANGE, RangeRequest, local, asking(RANGE, [0x33, 0xc3, 0xa9])).status!.code, 0);
   }
   assert.deepEqual(cluster.leader.openStream(WATCH, asking(WATCH, [0xc3])).call.status, rejection);
-  assert.deepEqual(learner.openStream(WATCH, asking(WATCH, [0xc3])).call.status, LEARNER);
+  const { call } = learner.openStream(WATCH, asking(WATCH, [0xc3]));
+  cluster.settle();
+  assert.deepEqual(call.status, LEARNER);
 });
 
 class Counted {

@@ -3,7 +3,7 @@
  * can miss one:
  *
  * 1. a learner serves only serializable ranges and the few methods marked for it in the method table, such as Status,
- *    unless it was started as an observer;
+ *    unless it was started as an observer. It first makes sure that it has not been promoted (promotion-waits.ts);
  * 2. the metadata `client-api-version` must be valid UTF-8; calls are counted by it ({@link ClientVersions});
  * 3. a call with the metadata `hasleader: true` waits for an election in progress, and is rejected if there is still no
  *    leader (leader-waits.ts). Such a stream also fails later, after three election timeouts without a leader
@@ -25,6 +25,7 @@ import type { MemberView } from "../member-view.ts";
 import { failWith } from "../responses/respond.ts";
 import { AuthInterceptor, REJECTED_STREAM } from "./auth-interceptor.ts";
 import { BoundedReads } from "./bounded-staleness.ts";
+import { PromotionWaits } from "./promotion-waits.ts";
 import { scheduled } from "./unary-method.ts";
 
 const STATUS = "/etcdserverpb.Maintenance/Status";
@@ -88,6 +89,7 @@ type AdmissionMember = Pick<MemberView, "consensus" | "flush" | "isLearner" | "i
 class Admission {
   readonly #member: Pick<MemberView, "consensus" | "isLearner" | "isObserver" | "leaderWaits">;
   readonly #monitor: LeaderMonitor;
+  readonly #promotionWaits: PromotionWaits;
   readonly #clients: ClientVersions;
   readonly #range = new RangeView();
   readonly #isForLearners: boolean;
@@ -97,66 +99,45 @@ class Admission {
     this.#isForLearners = isForLearners;
     this.#clients = new ClientVersions(clientRequests);
     this.#monitor = new LeaderMonitor(member);
+    this.#promotionWaits = new PromotionWaits(member);
   }
 
   guard(path: string, method: Method): Method {
-    switch (method.kind) {
-      case "unary":
-        return {
-          kind: "unary",
-          handle: (call, buffer, start, end) => {
-            if (!this.#admitsUnary(path, call, buffer, start, end)) return;
-            if (this.#lacksLeader(call)) this.#handleLater(method, call, buffer.subarray(start, end));
-            else method.handle(call, buffer, start, end);
-          },
-        };
-      case "serverStream":
-        return {
-          kind: "serverStream",
-          handle: (call, buffer, start, end) => {
-            if (!this.#admitsStream(path, call)) return;
-            if (this.#lacksLeader(call)) this.#handleLater(method, call, buffer.subarray(start, end));
-            else method.handle(call, buffer, start, end);
-          },
-        };
-      case "stream":
-        return {
-          kind: "stream",
-          open: (call) => {
-            if (!this.#admitsStream(path, call)) return REJECTED_STREAM;
-            return this.#lacksLeader(call) ? this.#openLater(method, call) : method.open(call);
-          },
-        };
-      default:
-        return method satisfies never;
+    if (method.kind === "stream") {
+      const open = (call: ServerCall): StreamHandler => {
+        if (!this.#admitsStream(call)) return REJECTED_STREAM;
+        return this.#lacksLeader(call) ? openLater(this.#member.leaderWaits, call, method.open) : method.open(call);
+      };
+      return {
+        kind: "stream",
+        open: (call) => (this.#needsPromotion(path) ? openLater(this.#promotionWaits, call, open) : open(call)),
+      };
     }
+    const isUnary = method.kind === "unary";
+    const handle = (call: ServerCall, buffer: Uint8Array, start: number, end: number): void => {
+      if (!(isUnary ? this.#isCounted(call, "unary") : this.#admitsStream(call))) return;
+      if (this.#lacksLeader(call))
+        handleLater(this.#member.leaderWaits, call, buffer.subarray(start, end), method.handle);
+      else method.handle(call, buffer, start, end);
+    };
+    return {
+      kind: method.kind,
+      handle: (call, buffer, start, end) => {
+        if (this.#needsPromotion(path) && !(path === RANGE && this.#isSerializable(buffer, start, end))) {
+          handleLater(this.#promotionWaits, call, buffer.subarray(start, end), handle);
+        } else handle(call, buffer, start, end);
+      },
+    };
   }
 
-  get #isRestricted(): boolean {
-    return this.#member.isLearner && !this.#member.isObserver && !this.#isForLearners;
-  }
-
-  /**
-   * Returns true if the unary call may proceed. Otherwise rejects the call and returns false. Hot path: a leader skips
-   * the learner check, because a leader cannot be a learner.
-   */
-  #admitsUnary(path: string, call: ServerCall, buffer: Uint8Array, start: number, end: number): boolean {
+  /** True if this member is a learner that may not serve the method. Hot path: a leader cannot be a learner. */
+  #needsPromotion(path: string): boolean {
     const member = this.#member;
-    if (member.consensus.isLeader) return this.#isCounted(call, "unary");
-    if (this.#isRestricted && !isServedByLearners(path)) {
-      if (path !== RANGE || !this.#isSerializable(buffer, start, end)) {
-        failWith(call, "NotSupportedForLearner");
-        return false;
-      }
-    }
-    return this.#isCounted(call, "unary");
+    if (member.consensus.isLeader || !member.isLearner) return false;
+    return !member.isObserver && !this.#isForLearners && !isServedByLearners(path);
   }
 
-  #admitsStream(path: string, call: ServerCall): boolean {
-    if (this.#isRestricted && !isServedByLearners(path)) {
-      failWith(call, "NotSupportedForLearner");
-      return false;
-    }
+  #admitsStream(call: ServerCall): boolean {
     if (!this.#isCounted(call, "stream")) return false;
     if (requiresLeader(call)) this.#monitor.watch(call);
     return true;
@@ -173,27 +154,6 @@ class Admission {
     return this.#member.consensus.leader === NO_NODE && requiresLeader(call);
   }
 
-  #handleLater(method: Exclude<Method, { readonly kind: "stream" }>, call: ServerCall, request: Uint8Array): void {
-    this.#member.leaderWaits.hold(call, request, (copy) => method.handle(call, copy, 0, copy.length));
-  }
-
-  /**
-   * Opens the stream once a leader is known. The client's messages are paused until then, so that they keep their
-   * order.
-   */
-  #openLater(method: Extract<Method, { readonly kind: "stream" }>, call: ServerCall): StreamHandler {
-    let handler = REJECTED_STREAM;
-    call.pauseMessages();
-    this.#member.leaderWaits.hold(call, NO_BYTES, () => {
-      handler = method.open(call);
-      call.resumeMessages();
-    });
-    return {
-      message: (_call, buffer, start, end) => handler.message(call, buffer, start, end),
-      halfClosed: () => handler.halfClosed(call),
-    };
-  }
-
   /** True for a serializable range, and for a malformed request, which the method itself rejects. */
   #isSerializable(buffer: Uint8Array, start: number, end: number): boolean {
     try {
@@ -204,6 +164,32 @@ class Admission {
       throw error;
     }
   }
+}
+
+/** Where calls wait: for a leader, or for this learner's promotion. */
+type Waits = Pick<PromotionWaits, "hold">;
+
+function handleLater(
+  waits: Waits,
+  call: ServerCall,
+  request: Uint8Array,
+  handle: (call: ServerCall, buffer: Buffer, start: number, end: number) => void,
+): void {
+  waits.hold(call, request, (copy) => handle(call, copy, 0, copy.length));
+}
+
+/** Opens the stream when its wait is over. The client's messages are paused until then, so that they keep their order. */
+function openLater(waits: Waits, call: ServerCall, open: (call: ServerCall) => StreamHandler): StreamHandler {
+  let handler = REJECTED_STREAM;
+  call.pauseMessages();
+  waits.hold(call, NO_BYTES, () => {
+    handler = open(call);
+    call.resumeMessages();
+  });
+  return {
+    message: (_call, buffer, start, end) => handler.message(call, buffer, start, end),
+    halfClosed: () => handler.halfClosed(call),
+  };
 }
 
 function isServedByLearners(path: string): boolean {
