@@ -3,11 +3,15 @@ import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import { type Cluster, SharedCluster, withCluster } from "../harness/cluster.ts";
 import { sleep } from "../harness/processes.ts";
+import { throughElections } from "../harness/rpc.ts";
 import { Load } from "./load.ts";
 import { verify, withoutElection } from "./verify.ts";
 
 /** Several of the election timeouts the harness sets. */
 const LONGER_THAN_AN_ELECTION_MS = 2500;
+
+/** More than --raft-read-timeout, after which a member closes a silent stream. */
+const LONGER_THAN_THE_READ_TIMEOUT_MS = 6000;
 
 const shared = new SharedCluster(() => ({ size: 3 }));
 after(() => shared.dispose());
@@ -68,6 +72,19 @@ describe("members that fail", { timeout: 600_000 }, () => {
       follower.resume();
       await load.untilAnswered(500);
       await verify(cluster, load);
+    }));
+
+  it("writes that wait at a member while its peers close their streams to it take effect, once each", () =>
+    withCluster({ size: 3, flags: ["--election-timeout=2000"] }, async (cluster) => {
+      for (const role of ["follower", "leader"] as const) {
+        const member = await cluster[role]();
+        const revision = await throughElections("a write succeeds", (options) => member.calls.put("k", "", options));
+        member.pause();
+        const writes = Promise.all(["a", "b", "c"].map((key) => member.calls.put(key)));
+        await sleep(LONGER_THAN_THE_READ_TIMEOUT_MS);
+        member.resume();
+        assert.equal(Math.max(...(await writes)), revision + 3, role);
+      }
     }));
 
   it("all members killed at once come back with everything they had acknowledged", () =>

@@ -218,17 +218,32 @@ test("a joining member becomes ready promptly although its first proposals were 
   assert.deepEqual([joined.isReady, lost, cluster.leader.member.consensus.term], [true, 3, term]);
 });
 
-test("a client's write that may have reached the leader is not repeated after a broken connection", async () => {
+test("a client's write that may have reached the leader fails soon after a broken connection, and is not repeated", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   let proposals = 0;
   cluster.isLost = ({ type }) => type === MessageType.Prop && ++proposals > 0;
   const put = follower.send(PUT, PutRequest, { key: Buffer.from("k"), value: Buffer.from("v") });
-  cluster.advance(6000);
+  cluster.advance(900);
   assert.deepEqual([codeOf(put), proposals], [null, 1]);
-  cluster.advance(3000);
-  assert.notEqual(codeOf(put), null);
+  cluster.advance(900);
+  assert.equal(put.status?.message, "etcdserver: request timed out, possibly due to connection lost");
+  cluster.advance(9000);
   assert.equal(proposals, 1);
+});
+
+test("a write succeeds if the connection to the leader breaks after it has arrived", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const [follower] = cluster.followers as [ClusterMachine];
+  cluster.isLost = ({ type, to, from }) => type !== MessageType.Prop && (to === follower.id || from === follower.id);
+  const put = follower.send(PUT, PutRequest, { key: Buffer.from("k"), value: Buffer.from("v") });
+  cluster.settle();
+  follower.networkCallbacks!.reportUnreachable(cluster.leader.id);
+  cluster.advance(3000);
+  cluster.isLost = () => false;
+  cluster.advance(1000);
+  assert.equal(codeOf(put), 0);
+  assert.equal(versionOf(cluster, follower, "k"), 1);
 });
 
 test("a write that a leader could not commit before it was deposed is applied once, under the next leader", async () => {

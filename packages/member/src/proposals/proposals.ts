@@ -38,7 +38,10 @@ import { PendingProposal, PendingProposals, type ProposalHandler, ProposalLimite
 export interface ProposalsDeps {
   readonly ids: RequestIds;
   readonly state: Pick<StateMachine, "auth">;
-  readonly consensus: Pick<Consensus, "propose" | "proposeConfChange" | "commitIndex" | "appliedIndex">;
+  readonly consensus: Pick<
+    Consensus,
+    "propose" | "proposeConfChange" | "commitIndex" | "appliedIndex" | "read" | "term"
+  >;
   /** Returns the error for a proposal that was passed to Raft at `startedMs` and timed out. */
   readonly timeoutOf: (startedMs: number) => ErrorKind;
   readonly requestTimeoutMs: number;
@@ -51,6 +54,11 @@ export type ProposalsOptions = Pick<MemberOptions, "clock" | "maxRequestBytes" |
 const APPLY_LAG_MAX = 5000;
 /** Internal proposals run as root, at the current auth revision. */
 const MEMBER_ITSELF: Identity = { user: ROOT, revision: null };
+/**
+ * How long a client's write is still awaited after a message to the leader was lost. If the write has arrived, that is
+ * time to commit it.
+ */
+const LOSS_GRACE_MS = 1000;
 const LOW_48_BITS = 0xffff_ffff_ffffn;
 
 export class Proposals {
@@ -66,6 +74,9 @@ export class Proposals {
   /** Pending membership changes by request ID. They stay pending for as long as their callers wait. */
   readonly #changes = new Map<number, PendingProposal>();
   #mayHaveLost = false;
+  /** When and in which term a message to the leader was last lost. Null once the clients' writes have been checked. */
+  #loss: { readonly atMs: number; readonly term: number } | null = null;
+  #isCheckingLoss = false;
   #isStopped = false;
 
   constructor(deps: ProposalsDeps, options: ProposalsOptions) {
@@ -211,10 +222,11 @@ export class Proposals {
    *
    * The next {@link expire} then fails the member's internal proposals, and their callers retry. Retrying is safe,
    * because those proposals are idempotent: they publish the member's name and URLs, or clear its NOSPACE alarm. Client
-   * proposals keep waiting, because they may have reached the leader after all.
+   * proposals may have reached the leader after all, so they are never sent again; see {@link #checkLoss}.
    */
   leaderUnreachable(): void {
     this.#mayHaveLost = true;
+    this.#loss = { atMs: this.#options.clock.monotonicMs(), term: this.#deps.consensus.term };
   }
 
   /**
@@ -231,6 +243,7 @@ export class Proposals {
   expire(nowMs: number): void {
     const { requestTimeoutMs, counters } = this.#deps;
     if (this.#mayHaveLost) this.#failOwn();
+    this.#checkLoss(nowMs);
     const beforeMs = nowMs - requestTimeoutMs;
     this.#limiter.forget();
     counters.proposalsFailed += this.#pending.expire(beforeMs, this.#timeoutOf);
@@ -277,6 +290,39 @@ export class Proposals {
       pending.isAbandoned = true;
       pending.handler.failed(pending, "TimeoutConnectionLost");
     }
+  }
+
+  /**
+   * Fails the writes that were in transit when the connection to the leader broke, and are still missing after this
+   * member has caught up with the same leader. Their outcome is unknown, as after any timeout, but their clients need
+   * not wait for the request timeout to hear that. If the leader has failed instead, {@link termBegan} proposes them
+   * again.
+   */
+  #checkLoss(nowMs: number): void {
+    const loss = this.#loss;
+    if (loss === null || this.#isCheckingLoss || nowMs < loss.atMs + LOSS_GRACE_MS) return;
+    const { consensus, counters } = this.#deps;
+    const inTransit = (): PendingProposal[] =>
+      consensus.term !== loss.term
+        ? []
+        : [...this.#pending.all()].filter((each) => each.startedMs <= loss.atMs && each.proposedTerm === loss.term);
+    if (inTransit().length === 0) {
+      this.#loss = null;
+      return;
+    }
+    this.#isCheckingLoss = true;
+    consensus.read({
+      readReady: () => {
+        this.#isCheckingLoss = false;
+        for (const pending of inTransit()) {
+          counters.proposalsFailed++;
+          this.#pending.take(pending.idLow)?.handler.failed(pending, "TimeoutConnectionLost");
+        }
+      },
+      readFailed: () => {
+        this.#isCheckingLoss = false;
+      },
+    });
   }
 
   /**

@@ -18,6 +18,14 @@ export function linkHeartbeatMs({ readMs }: LinkTimeouts): number {
   return readMs / 3;
 }
 
+/**
+ * After this long without a write, a stream's writer assumes that the reader has timed out. It is less than the
+ * read timeout, because the next message takes time to arrive.
+ */
+export function linkPauseMs({ readMs }: LinkTimeouts): number {
+  return 0.9 * readMs;
+}
+
 /** The minimum interval between two connection attempts for a peer's Raft message stream. */
 export const DIAL_INTERVAL_MS = 100;
 /**
@@ -53,6 +61,11 @@ export const STREAM_BACKLOG_BYTES: number = 2 * STREAM_WRITE_BYTES;
  */
 export const PIPELINE_QUEUE_MESSAGES = 64;
 export const PIPELINE_CONNECTIONS = 4;
+/**
+ * The queue length up to which a pipeline still takes forwarded proposals and ReadIndex requests, for which clients
+ * wait. After a pause, the responses to the heartbeats that have piled up fill PIPELINE_QUEUE_MESSAGES at once.
+ */
+export const PIPELINE_QUEUE_REQUESTS: number = 4 * PIPELINE_QUEUE_MESSAGES;
 /**
  * The response timeout for a Raft message sent as a POST request. etcd has no such timeout, so in etcd a lost response
  * blocks a connection forever.

@@ -60,9 +60,9 @@ export class Peer {
    */
   send(message: Message): void {
     const isTaken =
-      message.type === MessageType.App && this.appendWriter.isAttached
+      message.type === MessageType.App && this.appendWriter.checkAttached()
         ? this.appendWriter.offer(message)
-        : this.messageWriter.isAttached
+        : this.messageWriter.checkAttached()
           ? this.messageWriter.offer(message)
           : this.pipeline.offer(message);
     if (!isTaken) dropped(message, this.status, this.#deps);

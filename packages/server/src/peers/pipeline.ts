@@ -8,11 +8,16 @@ import type { Agent, ClientRequest } from "node:http";
 import { headerOf, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { ServiceUrl } from "@quorate/membership";
 import { idText } from "@quorate/membership";
-import { encodeMessage, type Message, type NodeId } from "@quorate/raft";
+import { encodeMessage, type Message, MessageType, type NodeId } from "@quorate/raft";
 import type { PeerSeries } from "../metrics/peer-metrics.ts";
 import { readSmallBody } from "./dialer.ts";
 import { LACKED_FEATURES, lackedFeatures } from "./feature-negotiation.ts";
-import { PIPELINE_CONNECTIONS, PIPELINE_QUEUE_MESSAGES, PIPELINE_RESPONSE_TIMEOUT_MS } from "./limits.ts";
+import {
+  PIPELINE_CONNECTIONS,
+  PIPELINE_QUEUE_MESSAGES,
+  PIPELINE_QUEUE_REQUESTS,
+  PIPELINE_RESPONSE_TIMEOUT_MS,
+} from "./limits.ts";
 import { ROUTES } from "./routes.ts";
 import type { PeerStatus, TransportDeps, UrlPicker } from "./transport-deps.ts";
 
@@ -37,8 +42,10 @@ export class Pipeline {
 
   /** Sends or queues the message. Returns false, without queuing it, if the queue is full. */
   offer(message: Message): boolean {
+    const isRequest = message.type === MessageType.Prop || message.type === MessageType.ReadIndex;
     if (this.#inFlight.size < PIPELINE_CONNECTIONS) this.#post(message);
-    else if (this.#queue.length < PIPELINE_QUEUE_MESSAGES) this.#queue.push(message);
+    else if (this.#queue.length < (isRequest ? PIPELINE_QUEUE_REQUESTS : PIPELINE_QUEUE_MESSAGES))
+      this.#queue.push(message);
     else return false;
     return true;
   }

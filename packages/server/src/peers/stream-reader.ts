@@ -168,7 +168,14 @@ export class StreamReader {
         // applies instead.
         this.#watchIdleTime(request, url, isConnecting ? readMs : readMs - idleMs);
       } else {
-        request.destroy(new Error("i/o timeout"));
+        // After a pause of this process, timers run before sockets are read. What the peer has sent meanwhile may include
+        // proposals, which nobody resends, so look again when the sockets have been read.
+        const { timers, clock } = this.#deps;
+        timers.nextTurn(() => {
+          if (this.#request !== request) return;
+          if (clock.monotonicMs() - this.#lastActivityMs < readMs) this.#watchIdleTime(request, url, readMs);
+          else request.destroy(new Error("i/o timeout"));
+        });
       }
     });
   }

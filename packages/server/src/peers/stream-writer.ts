@@ -17,6 +17,7 @@ import { type Message, MessageType, messageSizeBytes, type NodeId } from "@quora
 import type { PeerSeries } from "../metrics/peer-metrics.ts";
 import {
   LARGE_ENTRY_BYTES,
+  linkPauseMs,
   STREAM_BACKLOG_BYTES,
   STREAM_QUEUE_BYTES,
   STREAM_QUEUE_MESSAGES,
@@ -51,6 +52,8 @@ export class StreamWriter {
   readonly #pending: number[] = [];
   #pendingBytes = 0;
   #lastProgressMs = 0;
+  /** When the reader last had reason to keep the stream open: a write began, or one was pending at a heartbeat. */
+  #lastSentMs = 0;
   #onWritten: (error?: Error | null) => void = () => {};
 
   constructor(
@@ -69,8 +72,18 @@ export class StreamWriter {
     this.#encoder = makeEncoder();
   }
 
-  get isAttached(): boolean {
-    return this.#response !== null;
+  /**
+   * Returns true if the stream can carry a message. First closes it if this process was paused for so long that the
+   * reader may have timed out. Node would report the peer's close only some turns after the pause, and what is written
+   * until then is lost. That includes proposals, which nobody resends.
+   */
+  checkAttached(): boolean {
+    const response = this.#response;
+    if (response === null) return false;
+    const { clock, timeouts } = this.#deps;
+    if (this.#pending.length > 0 || clock.monotonicMs() - this.#lastSentMs < linkPauseMs(timeouts)) return true;
+    this.#lost(response, "this member was paused for as long as the read timeout");
+    return false;
   }
 
   /** Switches the stream to this response, whose headers have been sent. Closes the previous connection, if any. */
@@ -82,6 +95,7 @@ export class StreamWriter {
     this.#response = response;
     this.#encoder = this.#makeEncoder();
     this.#lastProgressMs = this.#deps.clock.monotonicMs();
+    this.#lastSentMs = this.#lastProgressMs;
     this.#onWritten = (error) => {
       if (this.#response === response && (error === null || error === undefined)) this.#written();
     };
@@ -128,12 +142,13 @@ export class StreamWriter {
 
   /** Writes a link heartbeat, unless another write is pending. Called at the heartbeat interval. */
   heartbeat(): void {
-    const response = this.#response;
-    if (response === null || this.#pending.length > 0) return;
+    if (!this.checkAttached()) return;
+    this.#lastSentMs = this.#deps.clock.monotonicMs();
+    if (this.#pending.length > 0) return;
     const { linkHeartbeat } = this.#encoder;
     const into = Buffer.allocUnsafe(CHUNK_HEAD_BYTES + linkHeartbeat.length + CHUNK_END_BYTES);
     linkHeartbeat.copy(into, CHUNK_HEAD_BYTES);
-    this.#write(response, chunkOf(into, CHUNK_HEAD_BYTES + linkHeartbeat.length));
+    this.#write(this.#response!, chunkOf(into, CHUNK_HEAD_BYTES + linkHeartbeat.length));
   }
 
   /**
@@ -202,7 +217,8 @@ export class StreamWriter {
   }
 
   #began(chunkBytes: number): void {
-    if (this.#pending.length === 0) this.#lastProgressMs = this.#deps.clock.monotonicMs();
+    this.#lastSentMs = this.#deps.clock.monotonicMs();
+    if (this.#pending.length === 0) this.#lastProgressMs = this.#lastSentMs;
     this.#pending.push(chunkBytes);
     this.#pendingBytes += chunkBytes;
   }

@@ -501,6 +501,44 @@ test("an idle stream times out, and a stream with heartbeats stays open", async 
   mute.close();
 });
 
+/** Blocks the event loop, as if the process were paused. */
+function pause(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+}
+
+function proposal(from: bigint, to: bigint): Message {
+  const message = new Message(MessageType.Prop, to, from);
+  message.entries = [new Entry(EntryType.Normal, 0 as Term, 0 as Index, Buffer.from("write"))];
+  return message;
+}
+
+test("after a pause as long as the read timeout, a proposal is not written to a stream that the peer has closed", async () => {
+  const a = await start({ id: 1n, readTimeoutMs: 1000 });
+  const b = await start({ id: 2n, readTimeoutMs: 60_000 });
+  a.meet(b);
+  b.meet(a);
+  await a.connected(b);
+  b.transport.removePeer(1n);
+  b.meet(a);
+  pause(1000);
+  // The responses to the heartbeats that have piled up come first.
+  a.send(...Array.from({ length: 100 }, () => heartbeat(1n, 2n)), proposal(1n, 2n));
+  await b.until("the proposal arrives", () => b.stepped.some(({ type }) => type === MessageType.Prop));
+});
+
+test("a proposal that arrived during a pause is read, although the stream's idle timer is due", async () => {
+  const a = await start({ id: 1n, readTimeoutMs: 60_000 });
+  const b = await start({ id: 2n, readTimeoutMs: 2000 });
+  a.meet(b);
+  b.meet(a);
+  await a.connected(b);
+  // Timers run after this phase of the event loop, before sockets are read again.
+  await new Promise(setImmediate);
+  a.send(proposal(1n, 2n));
+  pause(2000);
+  await b.until("the proposal arrives", () => b.stepped.length === 1);
+});
+
 test("a peer that stops reading is disconnected, and its queued messages are freed", async () => {
   const a = await start({ id: 1n, ...FAST_CLOCK });
   a.meet({ id: 2n, url: "http://127.0.0.1:1" });
