@@ -1,5 +1,6 @@
 /** A member starts with limited address space, with corruption checks weeks apart, and with IPv6 alongside IPv4. */
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { networkInterfaces } from "node:os";
 import { test } from "node:test";
 import { DefragmentRequest, DefragmentResponse } from "@quorate/api/messages";
@@ -18,6 +19,39 @@ test("a member serves and is defragmented with four gigabytes of address space",
     assert.equal(await calls.get("a"), "a");
   } finally {
     calls.close();
+    await server.dispose();
+  }
+});
+
+test("with two gigabytes of address space, a member accepts or rejects each of a burst of large writes", async (context) => {
+  if (process.platform !== "linux") return context.skip("other systems do not limit it");
+  const server = await ServerProcess.quorate({ addressSpaceKiB: 2_000_000 });
+  const connections = Array.from({ length: 100 }, () => new Calls(server.ports.client));
+  const value = randomBytes(Math.floor(1.4 * 1024 ** 2));
+  const json = Buffer.from(JSON.stringify({ key: btoa("json"), value: value.toString("base64") }));
+  const http = async (method: string, path: string, body: Uint8Array<ArrayBuffer>): Promise<void> => {
+    const response = await fetch(`http://${server.endpoint}${path}`, { method, body });
+    const text = await response.text();
+    if (!response.ok) throw new Error(text);
+  };
+  const frontEnds = [
+    (i: number) => connections[i]!.put(`grpc-${i}`, value),
+    () => http("POST", "/v3/kv/put", json),
+    (i: number) => http("PUT", `/kv/http-${i}`, value),
+  ];
+  try {
+    for (const write of [(i: number) => connections[0]!.put(`k${i}`, value), (i: number) => frontEnds[i % 3]!(i)]) {
+      const outcomes = await Promise.allSettled(connections.map((_, i) => write(i)));
+      assert.ok(!server.hasExited, server.log);
+      assert.ok(outcomes.some(({ status }) => status === "fulfilled"));
+      for (const outcome of outcomes) {
+        if (outcome.status === "rejected")
+          assert.match(outcome.reason.message, /too many|too much|overloaded|timed out/);
+      }
+    }
+    await connections[0]!.put("after", value);
+  } finally {
+    for (const calls of connections) calls.close();
     await server.dispose();
   }
 });

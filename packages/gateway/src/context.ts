@@ -11,6 +11,7 @@ import {
   type ServerPeer,
   type StreamReader,
 } from "@quorate/rpc";
+import type { BodyMemoryLimiter } from "./body-buffers.ts";
 
 export type { CallFailure, StreamReader };
 
@@ -25,6 +26,8 @@ export interface GatewayContext {
   readonly maxMessageBytes: number;
   /** The maximum size of a write, in bytes (--max-request-bytes). */
   readonly maxRequestBytes: number;
+  /** Limits the memory of partially received request bodies. All front ends of a member share it. */
+  readonly bodyMemory: BodyMemoryLimiter;
   /** The user as whom unauthenticated reads under /kv/ run (--anonymous-reader). Default: none. */
   readonly anonymousReader?: string | undefined;
   readonly clock: Clock;

@@ -6,6 +6,7 @@
 export type { CallFailure, CallOrigin, GatewayContext, RunningCall, Services, StreamReader } from "./context.ts";
 export { certificateUserOf, httpStatusOf } from "./context.ts";
 export { JsonApi } from "./json/json-api.ts";
+export { bodyMemoryOf } from "./json/shared-resources.ts";
 export { KeyUrls } from "./keys/kv-router.ts";
 export type { JsonList } from "./keys/list.ts";
 export { operationOf } from "./operation.ts";

@@ -3,6 +3,7 @@
  * narrowed to the methods that they may call. {@link Member} is the only implementation. A service declares what it
  * needs, as in `Pick<MemberView, "state" | "consensus">`, so that its tests need provide no more.
  */
+
 import type { HeaderEncoder } from "@quorate/api";
 import type { SlicedTask } from "@quorate/platform";
 import type { Consensus } from "./consensus/consensus.ts";
@@ -21,6 +22,7 @@ import type { Upstream } from "./observer/upstream.ts";
 import type { AppliedIndexWaiters } from "./proposals/applied-index-waiters.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { SpaceQuota } from "./proposals/space-quota.ts";
+import type { QueueLimits } from "./queue-limits.ts";
 import type { LongReads } from "./responses/long-reads.ts";
 import type { RequestScheduler } from "./responses/request-scheduler.ts";
 import type { ClientSnapshots } from "./snapshots/client-snapshots.ts";
@@ -32,6 +34,7 @@ import type { VolumeMonitor } from "./volumes/volume-monitor.ts";
 export interface MemberView {
   readonly id: bigint;
   readonly options: MemberOptions;
+  readonly limits: QueueLimits;
   /** How long a request may wait for consensus: 5 s + 2 election timeouts, as in etcd. */
   readonly requestTimeoutMs: number;
   /** Encodes the header of every response: cluster ID, member ID, revision and term. */

@@ -24,6 +24,7 @@
  *   that;
  * - after a failed write to the WAL or storage the process exits, and sends no response in between.
  */
+
 import { HeaderEncoder, RaftOp } from "@quorate/api";
 import { type Member as ClusterMember, idText, type Membership, tooOldMessage } from "@quorate/membership";
 import { StorageCorruptError } from "@quorate/mvcc";
@@ -54,6 +55,7 @@ import { PeerManager, Publisher } from "./peer-manager.ts";
 import { AppliedIndexWaiters } from "./proposals/applied-index-waiters.ts";
 import { Proposals } from "./proposals/proposals.ts";
 import { SpaceQuota } from "./proposals/space-quota.ts";
+import type { QueueLimits } from "./queue-limits.ts";
 import { LongReads } from "./responses/long-reads.ts";
 import { RequestScheduler } from "./responses/request-scheduler.ts";
 import type { PeerRequestsMember } from "./services/cluster/peer-request-handlers.ts";
@@ -121,6 +123,7 @@ const FIRST_ELECTION_TICKS = 2;
 export class Member implements MemberView {
   readonly id: bigint;
   readonly options: MemberOptions;
+  readonly limits: QueueLimits;
   readonly requestTimeoutMs: number;
   readonly responseHeader: HeaderEncoder;
   readonly ids: RequestIds;
@@ -183,7 +186,7 @@ export class Member implements MemberView {
    * leadership. A component uses callbacks to reach components that are constructed later.
    */
   constructor(resources: MemberResources, options: MemberOptions, peerDeps: PeerDeps, callbacks: MemberCallbacks) {
-    const { id: memberId, ids, wal, databases, logStorage, indexCheckpoint } = resources;
+    const { id: memberId, ids, wal, databases, logStorage, indexCheckpoint, limits } = resources;
     const { clusterId } = resources.state.membership;
     const { clock, timers } = options;
     const electionMs = options.electionTicks * options.heartbeatMs;
@@ -192,6 +195,7 @@ export class Member implements MemberView {
     const counters = new MemberCounters(clock);
     this.id = memberId;
     this.options = options;
+    this.limits = limits;
     this.requestTimeoutMs = requestTimeoutMs;
     this.responseHeader = new HeaderEncoder({ clusterId, memberId });
     this.ids = ids;
@@ -211,7 +215,7 @@ export class Member implements MemberView {
     const state = new StateMachine(
       resources.state,
       { wal, logStorage, walWriter, databases, indexCheckpoint, counters },
-      options,
+      { ...options, limits },
       this.#stateMachineCallbacks(),
     );
     this.state = state;
@@ -235,6 +239,7 @@ export class Member implements MemberView {
         ids,
         requestTimeoutMs,
         stallMs: electionMs,
+        limits,
         counters,
       },
       state.backend.appliedIndex,
@@ -246,7 +251,7 @@ export class Member implements MemberView {
     this.staleness = new StalenessTracker({ consensus, state, counters, flush }, options);
     this.leaderWaits = new LeaderWaits(consensus, options, flush);
     this.longReads = new LongReads(timers, flush);
-    this.requestScheduler = new RequestScheduler(clock, timers, flush);
+    this.requestScheduler = new RequestScheduler(clock, timers, flush, limits.scheduledBytes);
     this.permissionRecheck = new PermissionRecheck(timers, flush);
     this.watchReplay = new SlicedTask(timers, () => {
       const isMore = state.hub.step();
@@ -331,12 +336,12 @@ export class Member implements MemberView {
     // Proposals from clients and from this member itself.
     const timeoutOf = (startedMs: number): TimeoutReason =>
       this.leadership.timeoutOf(startedMs, this.#peers.connectivity);
-    const proposals = new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, counters }, options);
+    const proposals = new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, limits, counters }, options);
     this.proposals = proposals;
     // Disable the storage limits on an observer (a read replica), which must not block the cluster's writes with a
     // NOSPACE alarm. The observer's writes are checked by the member that relays them, against that member's limits.
-    const limits = resources.isObserver ? { ...options, quotaBytes: -1, historyLimitBytes: -1 } : options;
-    this.spaceQuota = new SpaceQuota({ memberId, state, proposals, volumes, guard: this.#spaceGuard }, limits);
+    const quotas = resources.isObserver ? { ...options, quotaBytes: -1, historyLimitBytes: -1 } : options;
+    this.spaceQuota = new SpaceQuota({ memberId, state, proposals, volumes, guard: this.#spaceGuard }, quotas);
     this.replicationSender = new ReplicationSender(
       { memberId, state, logStorage, consensus, space: this.spaceQuota, network: this.network },
       options,

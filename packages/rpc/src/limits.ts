@@ -57,7 +57,8 @@ export interface RpcLimits {
   /**
    * The memory budget, across all connections, for incomplete messages, messages of paused streams, and large metadata
    * of open calls (http2/connection-set.ts). A call whose message or metadata does not fit fails with UNAVAILABLE. The
-   * connection that holds the most is closed when others need the memory.
+   * connection that holds the most is closed when others need the memory. A message larger than the stream window
+   * displaces only the messages of slow senders.
    */
   readonly maxTornBytes: number;
 
@@ -191,10 +192,12 @@ export function resolveLimits(overrides: Partial<RpcLimits> = {}): RpcLimits {
   // Each memory budget must fit the largest message with its 5-byte prefix; otherwise that message could never be
   // received.
   const largestBytes = limits.maxMessageBytes + 5;
+  const maxTornBytes = Math.max(limits.maxTornBytes, 4 * largestBytes);
   return {
     ...limits,
-    assemblyBudgetBytes: Math.max(limits.assemblyBudgetBytes, largestBytes),
-    maxTornBytes: Math.max(limits.maxTornBytes, 4 * largestBytes),
+    // A connection's large messages wait for window well before it reaches its half of `maxTornBytes`.
+    assemblyBudgetBytes: Math.max(Math.min(limits.assemblyBudgetBytes, Math.floor(maxTornBytes / 4)), largestBytes),
+    maxTornBytes,
   };
 }
 

@@ -10,6 +10,7 @@ import {
 } from "@quorate/api/messages";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import type { CallOwner, Method, RpcHooks, ServerCall } from "@quorate/rpc";
+import { BodyMemoryLimiter } from "../body-buffers.ts";
 import type { GatewayContext, Services } from "../context.ts";
 import { FakeExchange, type FakeRequest } from "../testing/fake-exchange.ts";
 import { JsonApi } from "./json-api.ts";
@@ -67,6 +68,7 @@ class Fixture implements CallOwner {
       services: NO_SERVICES,
       hooks,
       maxMessageBytes,
+      bodyMemory: new BodyMemoryLimiter(512 * 1024 * 1024),
       maxRequestBytes: maxMessageBytes,
       clock: this.world,
       timers: this.world,

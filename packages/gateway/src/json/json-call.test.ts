@@ -2,6 +2,7 @@ import { RangeResponse, WatchResponse } from "@quorate/api/messages";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import type { Method, ServerCall } from "@quorate/rpc";
 import { serverCallSuite } from "../../../rpc/src/testing/server-call-suite.ts";
+import { BodyMemoryLimiter } from "../body-buffers.ts";
 import type { Services } from "../context.ts";
 import { FakeExchange } from "../testing/fake-exchange.ts";
 import { JsonApi } from "./json-api.ts";
@@ -37,6 +38,7 @@ serverCallSuite("a call of the JSON API", (kind) => {
     services: {} as Services,
     hooks: null,
     maxMessageBytes: 1024,
+    bodyMemory: new BodyMemoryLimiter(512 * 1024 * 1024),
     maxRequestBytes: 1024,
     clock: platform,
     timers: platform,

@@ -7,6 +7,15 @@ import { type GatewayContext, turnsOf } from "../context.ts";
 
 const MIB = 1024 * 1024;
 
+function maxTextBytesOf(maxMessageBytes: number): number {
+  return 4 * maxMessageBytes + MIB;
+}
+
+/** Creates {@link GatewayContext.bodyMemory}, with `limitBytes`, or room for two of the largest bodies if that is more. */
+export function bodyMemoryOf(limitBytes: number, maxMessageBytes: number): BodyMemoryLimiter {
+  return new BodyMemoryLimiter(Math.max(limitBytes, 2 * maxTextBytesOf(maxMessageBytes)));
+}
+
 export class SharedResources {
   readonly context: GatewayContext;
   readonly turns: ReadScheduler;
@@ -27,8 +36,8 @@ export class SharedResources {
     this.context = context;
     this.turns = turnsOf(context);
     this.drainPoller = new DrainPoller(context.timers);
-    this.maxTextBytes = 4 * context.maxMessageBytes + MIB;
-    this.bodyMemory = new BodyMemoryLimiter(Math.max(512 * MIB, 4 * this.maxTextBytes));
+    this.maxTextBytes = maxTextBytesOf(context.maxMessageBytes);
+    this.bodyMemory = context.bodyMemory;
   }
 }
 

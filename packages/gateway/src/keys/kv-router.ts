@@ -33,7 +33,7 @@ export class KeyUrls {
       services: new BasicAuthServices(context.services, context.random),
       turns: turnsOf(context),
     };
-    this.#uploads = new Uploads(context.maxRequestBytes);
+    this.#uploads = new Uploads(context.maxRequestBytes, context.bodyMemory);
   }
 
   /** Handles a request whose path is "/kv" or starts with "/kv/". */

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { BodyMemoryLimiter } from "../body-buffers.ts";
 import { FakeExchange } from "../testing/fake-exchange.ts";
 import { Uploads } from "./put-and-delete.ts";
 
@@ -8,7 +9,7 @@ const upload = (headers = {}): FakeExchange => new FakeExchange("PUT", "/kv/a", 
 const unwanted = (): never => assert.fail("nobody gets this body");
 
 test("a body is assembled from its chunks, and then releases its memory", () => {
-  const uploads = new Uploads(10);
+  const uploads = new Uploads(10, new BodyMemoryLimiter(100));
   const bodies: string[] = [];
   const exchange = upload();
   uploads.readBody(exchange, (body) => bodies.push(body.toString()));
@@ -19,7 +20,7 @@ test("a body is assembled from its chunks, and then releases its memory", () => 
 });
 
 test("an oversized body is rejected before it is sent, or as soon as it exceeds the limit", () => {
-  const uploads = new Uploads(10);
+  const uploads = new Uploads(10, new BodyMemoryLimiter(100));
   const announced = upload({ "content-length": "11" });
   uploads.readBody(announced, unwanted);
   assert.deepEqual([announced.status, announced.isBodyWanted], [413, false]);
@@ -32,7 +33,7 @@ test("an oversized body is rejected before it is sent, or as soon as it exceeds 
 });
 
 test("all uploads share a memory limit, and the longest idle one is evicted first", () => {
-  const uploads = new Uploads(10, 20);
+  const uploads = new Uploads(10, new BodyMemoryLimiter(20));
   const exchanges = Array.from({ length: 3 }, () => upload());
   const bodies: string[] = [];
   for (const exchange of exchanges) uploads.readBody(exchange, (body) => bodies.push(body.toString()));

@@ -18,7 +18,7 @@ import {
   PutResponse,
 } from "@quorate/api/messages";
 import type { BodyReader, ExchangeOwner, HttpExchange, HttpRequest } from "@quorate/rpc";
-import { BodyBuffer, BodyMemoryLimiter, type IncomingBody } from "../body-buffers.ts";
+import { BodyBuffer, type BodyMemoryLimiter, type IncomingBody } from "../body-buffers.ts";
 import type { CallFailure, GatewayContext, Services } from "../context.ts";
 import {
   BadRequest,
@@ -58,7 +58,7 @@ const REVOKE = {
 const NO_LEASE = 0n;
 
 /** Handles PUT /kv/KEY. Throws BadRequest. */
-export function write({ services }: GatewayContext, uploads: Uploads, request: KeyRequest): void {
+export function write({ services, bodyMemory }: GatewayContext, uploads: Uploads, request: KeyRequest): void {
   const { exchange, parameters } = request;
   checkBody(exchange.request);
   const ttl = parameters.get("ttl");
@@ -66,7 +66,7 @@ export function write({ services }: GatewayContext, uploads: Uploads, request: K
   const condition = conditionOf(exchange);
   uploads.readBody(exchange, (value) => {
     if (value.length === 0 && !announcesBody(exchange.request)) respondWithProblem(exchange, NO_BODY);
-    else new Write(services, request, condition, value).begin(seconds);
+    else new Write(services, request, condition, value).begin(seconds, bodyMemory);
   });
 }
 
@@ -106,11 +106,12 @@ const NO_BODY: Problem = {
   hint: "to store an empty value: curl -X PUT -d ''",
 };
 
-class Write {
+class Write implements IncomingBody {
   readonly #services: Services;
   readonly #request: KeyRequest;
   readonly #condition: Condition;
-  readonly #value: Buffer;
+  /** Null once the value has been passed on, or evicted. */
+  #value: Buffer | null;
   #lease: bigint = NO_LEASE;
 
   constructor(services: Services, request: KeyRequest, condition: Condition, value: Buffer) {
@@ -120,19 +121,28 @@ class Write {
     this.#value = value;
   }
 
-  begin(ttl: number | null): void {
+  /** While a lease is being granted, the value counts against `memory`. */
+  begin(ttl: number | null, memory: BodyMemoryLimiter): void {
     this.#request.exchange.outlivesClient?.();
     if (ttl === null) return this.#put();
+    memory.grew(this, this.#value!.length);
     this.#services.unary(this.#request, GRANT, { TTL: ttl }, (failure, granted) => {
+      memory.release(this);
       if (failure !== null) return this.#reject(problemOf(failure, this.#request));
       this.#lease = granted!.ID;
       this.#put();
     });
   }
 
+  giveUp(): void {
+    this.#value = null;
+  }
+
   #put(): void {
+    if (this.#value === null) return this.#reject(MEMORY_EXHAUSTED);
     const { key } = this.#request;
     const put = { key, value: this.#value, lease: this.#lease };
+    this.#value = null;
     if (!isConditional(this.#condition)) {
       this.#services.unary(this.#request, PUT, put, (failure, response) => {
         if (failure !== null) this.#fail(failure);
@@ -222,8 +232,6 @@ export function remove({ services }: GatewayContext, request: KeyRequest): void 
 
 const NOTHING = "there was no such key; a DELETE removes one key, not those below it\n";
 
-const UPLOAD_MEMORY_BYTES = 64 * 1024 * 1024;
-
 /**
  * Reads the bodies of PUT requests. An oversized body is rejected by its Content-Length before the client sends it, or
  * else as soon as it exceeds the limit. All uploads in progress share one memory limit.
@@ -232,13 +240,10 @@ export class Uploads {
   readonly #maxBytes: number;
   readonly #memory: BodyMemoryLimiter;
 
-  /**
-   * `maxBytes` is the maximum size of one body. `memoryBytes` is the limit for all bodies together; the default is 64
-   * MiB, or four times `maxBytes` if that is more.
-   */
-  constructor(maxBytes: number, memoryBytes: number = Math.max(UPLOAD_MEMORY_BYTES, 4 * maxBytes)) {
+  /** `maxBytes` is the maximum size of one body. */
+  constructor(maxBytes: number, memory: BodyMemoryLimiter) {
     this.#maxBytes = maxBytes;
-    this.#memory = new BodyMemoryLimiter(memoryBytes);
+    this.#memory = memory;
   }
 
   /** The memory used by uploads in progress, in bytes. */

@@ -21,6 +21,7 @@ import {
   term,
 } from "@quorate/raft";
 import { MemberCounters } from "../counters/member-counters.ts";
+import { FULL_QUEUE_LIMITS } from "../queue-limits.ts";
 import { Consensus } from "./consensus.ts";
 import type { ConsensusCallbacks, Proposal } from "./consensus-callbacks.ts";
 import type { ReadWaiter } from "./read-index-batcher.ts";
@@ -112,6 +113,7 @@ class Fixture implements ConsensusCallbacks, DurableLog {
         log: silentLog,
         ids: new RequestIds(1n, 0),
         requestTimeoutMs: 7000,
+        limits: FULL_QUEUE_LIMITS,
         stallMs: 1000,
         counters: this.counters,
       },

@@ -59,6 +59,7 @@ import {
   type WitnessStatus,
 } from "@quorate/raft";
 import type { MemberCounters } from "../counters/member-counters.ts";
+import type { QueueLimits } from "../queue-limits.ts";
 import { ApplyQueue } from "./apply-queue.ts";
 import type { ConsensusCallbacks, Proposal } from "./consensus-callbacks.ts";
 import { LocalProposals } from "./local-proposals.ts";
@@ -84,6 +85,7 @@ export interface ConsensusOptions {
   readonly requestTimeoutMs: number;
   /** A leader whose WAL has made no progress for this long stops sending heartbeats. Set to the election timeout. */
   readonly stallMs: number;
+  readonly limits: QueueLimits;
   readonly counters: MemberCounters;
 }
 

@@ -18,23 +18,18 @@ import {
   type Term,
   UnknownPeer,
 } from "@quorate/raft";
+import type { QueueLimits } from "../queue-limits.ts";
 import type { ConsensusCallbacks } from "./consensus-callbacks.ts";
 import { withGuardEntries } from "./entry-guard.ts";
 import type { ProposalThrottle } from "./proposal-throttle.ts";
 import { entryBytesOf } from "./wal-writer.ts";
-
-/**
- * The most bytes of forwarded proposals that are buffered while database flushes lag or a long-running entry is
- * applied. The limit is well below Raft's limit for uncommitted entries, so that Raft accepts all buffered proposals
- * afterwards.
- */
-const FORWARDED_BYTES_MAX = 64 * 1024 * 1024;
 
 export interface PeerInboxDeps {
   readonly raft: RawNode;
   readonly log: Log;
   readonly callbacks: Pick<ConsensusCallbacks, "guard">;
   readonly throttle: ProposalThrottle;
+  readonly limits: Pick<QueueLimits, "forwardedBytes">;
 }
 
 export class PeerInbox {
@@ -44,12 +39,14 @@ export class PeerInbox {
   readonly #throttle: ProposalThrottle;
   /**
    * Proposals forwarded by peers, buffered until the backpressure ends. Their total size is at most
-   * {@link FORWARDED_BYTES_MAX}.
+   * `#limitBytes`.
    */
   #forwarded: Message[] = [];
   #forwardedBytes = 0;
+  readonly #limitBytes: number;
 
-  constructor({ raft, log, callbacks, throttle }: PeerInboxDeps) {
+  constructor({ raft, log, callbacks, throttle, limits }: PeerInboxDeps) {
+    this.#limitBytes = limits.forwardedBytes;
     this.#raft = raft;
     this.#log = log;
     this.#callbacks = callbacks;
@@ -73,7 +70,7 @@ export class PeerInbox {
   hold(message: Message): void {
     const sizeBytes = messageSizeBytes(message);
     // The first message is always buffered, whatever its size.
-    if (this.#forwarded.length > 0 && this.#forwardedBytes + sizeBytes > FORWARDED_BYTES_MAX) {
+    if (this.#forwarded.length > 0 && this.#forwardedBytes + sizeBytes > this.#limitBytes) {
       this.#log.debug("storage is lagging, dropped a proposal from a peer", { from: message.from.toString(16) });
       return;
     }

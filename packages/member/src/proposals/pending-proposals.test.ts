@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { RequestIds } from "../consensus/request-ids.ts";
 import { rememberCaller } from "../interceptors/caller-identity.ts";
+import { FULL_QUEUE_LIMITS } from "../queue-limits.ts";
 import { ApplyResult } from "../state-machine/apply-result.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { PendingProposal, PendingProposals, type ProposalHandler, ProposalLimiter } from "./pending-proposals.ts";
@@ -135,7 +136,7 @@ const MIB = 1024 * 1024;
 
 class Fixture {
   readonly pending = new PendingProposals();
-  readonly places = new ProposalLimiter(this.pending);
+  readonly places = new ProposalLimiter(this.pending, FULL_QUEUE_LIMITS.pendingBytes);
   readonly #failed = { applied: () => {}, failed: () => {} };
   #id = 0;
 

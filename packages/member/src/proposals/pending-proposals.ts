@@ -1,9 +1,11 @@
 /** Tracks the proposals whose callers are waiting for a result, and limits their number. */
+
 import type { ErrorKind } from "@quorate/api";
 import { assert, NO_BYTES, UsageTally } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
 import type { Proposal } from "../consensus/consensus-callbacks.ts";
 import { clientOf } from "../interceptors/caller-identity.ts";
+import { FULL_QUEUE_LIMITS } from "../queue-limits.ts";
 import type { ApplyResult } from "../state-machine/apply-result.ts";
 
 /** Responds to the caller of a proposal. One handler per RPC method serves all its proposals. */
@@ -152,24 +154,15 @@ function slotOf(idLow: number, slots: readonly unknown[]): number {
   return idLow & (slots.length - 1);
 }
 
+/** The limit on the number of pending writes, at the largest limit in bytes. */
 const WRITES_MAX = 200_000;
-/**
- * The limit on the total size of all pending proposals. It is below Raft's limit for uncommitted entries
- * (startup/open-member.ts), so that a client gets an error instead of waiting. The limit also bounds what a follower
- * buffers for its connection to the leader.
- */
-const BYTES_MAX = 192 * 1024 * 1024;
 /**
  * Every pending write counts as at least this many bytes, so that a limit in bytes also enforces the limit on the
  * number of writes.
  */
-const SLOT_BYTES = BYTES_MAX / WRITES_MAX;
-/**
- * The number of pending writes below which new writes are admitted without checking each client's share. The next
- * constant is the same threshold in bytes.
- */
-const UNRESERVED_WRITES = (WRITES_MAX / 8) * 7;
-const UNRESERVED_BYTES = (BYTES_MAX / 8) * 7;
+const SLOT_BYTES = FULL_QUEUE_LIMITS.pendingBytes / WRITES_MAX;
+/** Below this part of the limits, new writes are admitted without checking each client's share. */
+const UNRESERVED = 7 / 8;
 /**
  * When the queue is nearly full, one client's pending writes may use at most the free capacity divided by this number.
  */
@@ -190,17 +183,23 @@ const SHARE = 8;
  */
 export class ProposalLimiter {
   readonly #pending: PendingProposals;
+  readonly #bytesMax: number;
+  readonly #writesMax: number;
   /** The bytes of pending writes per client. Null until the queue is nearly full and the totals are needed. */
   #held: UsageTally | null = null;
 
-  constructor(pending: PendingProposals) {
+  /** `bytesMax` is the limit on the total size of all pending proposals. */
+  constructor(pending: PendingProposals, bytesMax: number) {
+    this.#bytesMax = bytesMax;
+    this.#writesMax = Math.round(bytesMax / SLOT_BYTES);
     this.#pending = pending;
   }
 
   /** True if a client's write may be queued. A write into an empty queue may have any size. Hot path. */
   admits(call: ServerCall, entryBytes: number): boolean {
     const { count, sizeBytes } = this.#pending;
-    if (count < UNRESERVED_WRITES && (sizeBytes === 0 || sizeBytes + entryBytes <= UNRESERVED_BYTES)) return true;
+    const fits = sizeBytes === 0 || sizeBytes + entryBytes <= UNRESERVED * this.#bytesMax;
+    if (fits && count < UNRESERVED * this.#writesMax) return true;
     return this.#admitsToReserve(call, entryBytes);
   }
 
@@ -213,7 +212,7 @@ export class ProposalLimiter {
     const { count, sizeBytes } = this.#pending;
     const client = clientOf(call);
     const roomBytes = Math.max(entryBytes, SLOT_BYTES);
-    const freeBytes = Math.min((WRITES_MAX - count) * SLOT_BYTES, BYTES_MAX - sizeBytes);
+    const freeBytes = Math.min((this.#writesMax - count) * SLOT_BYTES, this.#bytesMax - sizeBytes);
     this.#held ??= this.#counted();
     if (this.#held.of(client) + roomBytes > freeBytes / SHARE) return false;
     this.#held.change(client, roomBytes);

@@ -2,6 +2,7 @@
  * Tests when proposals are rejected before they reach Raft, and what happens to a write in transit when its leader
  * fails.
  */
+
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
@@ -18,6 +19,7 @@ import { ManualPlatform } from "@quorate/platform/simulated";
 import { MessageType } from "@quorate/raft";
 import { RequestIds } from "../consensus/request-ids.ts";
 import { MemberCounters } from "../counters/member-counters.ts";
+import { FULL_QUEUE_LIMITS } from "../queue-limits.ts";
 import { ApplyResult } from "../state-machine/apply-result.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../testing/simulated-cluster.ts";
@@ -54,6 +56,7 @@ class Fixture {
         consensus: this.consensus as never,
         timeoutOf: () => "Timeout",
         requestTimeoutMs: 7000,
+        limits: FULL_QUEUE_LIMITS,
         counters: new MemberCounters(new ManualPlatform()),
       },
       { prioritisesRevocations, maxRequestBytes: 1000, clock: new ManualPlatform() },

@@ -31,6 +31,7 @@ import type { RequestIds } from "../consensus/request-ids.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import { addressOf, callerOf } from "../interceptors/caller-identity.ts";
 import type { MemberOptions } from "../member-options.ts";
+import type { QueueLimits } from "../queue-limits.ts";
 import type { ApplyResult } from "../state-machine/apply-result.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { PendingProposal, PendingProposals, type ProposalHandler, ProposalLimiter } from "./pending-proposals.ts";
@@ -45,6 +46,7 @@ export interface ProposalsDeps {
   /** Returns the error for a proposal that was passed to Raft at `startedMs` and timed out. */
   readonly timeoutOf: (startedMs: number) => ErrorKind;
   readonly requestTimeoutMs: number;
+  readonly limits: Pick<QueueLimits, "pendingBytes">;
   readonly counters: MemberCounters;
 }
 
@@ -70,7 +72,7 @@ export class Proposals {
    */
   readonly #limitBytes: number;
   readonly #pending = new PendingProposals();
-  readonly #limiter = new ProposalLimiter(this.#pending);
+  readonly #limiter: ProposalLimiter;
   /** Pending membership changes by request ID. They stay pending for as long as their callers wait. */
   readonly #changes = new Map<number, PendingProposal>();
   #mayHaveLost = false;
@@ -82,6 +84,7 @@ export class Proposals {
   constructor(deps: ProposalsDeps, options: ProposalsOptions) {
     this.#deps = deps;
     this.#options = options;
+    this.#limiter = new ProposalLimiter(this.#pending, deps.limits.pendingBytes);
     this.#limitBytes = Math.min(options.maxRequestBytes, ENTRY_BYTES);
   }
 

@@ -44,11 +44,6 @@ const MS_PER_TURN_MAX = 15;
  * requests from sockets and sending their responses counts as other work.
  */
 const MS_PER_OTHER_MS = 1.5;
-/**
- * The memory limit for all queued requests together. A request is rejected if its client's queued bytes, including that
- * request, would exceed the part of this limit that is currently free.
- */
-const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 /** A queue's array is compacted when half of its entries, and at least this many, are served or cancelled. */
 const FINISHED_MIN = 64;
 
@@ -71,6 +66,7 @@ export class RequestScheduler implements CallOwner {
   /** The clients with queued requests, in round-robin order from `#nextClient` on. */
   #clients: ServerPeer[] = [];
   #nextClient = 0;
+  readonly #limitBytes: number;
   #sizeBytes = 0;
   /** The monotonic time at which the current one-millisecond budget began. */
   #sinceMs = Number.NEGATIVE_INFINITY;
@@ -79,7 +75,12 @@ export class RequestScheduler implements CallOwner {
   #isServing = false;
   #isStopped = false;
 
-  constructor(clock: Clock, timers: Timers, flush: () => void) {
+  /**
+   * `limitBytes` is the memory limit for all queued requests together. A request is rejected if its client's queued
+   * bytes, including that request, would exceed the part of this limit that is currently free.
+   */
+  constructor(clock: Clock, timers: Timers, flush: () => void, limitBytes: number) {
+    this.#limitBytes = limitBytes;
     this.#clock = clock;
     this.#slices = new SlicedTask(timers, () => this.#turn());
     this.#flush = flush;
@@ -116,7 +117,7 @@ export class RequestScheduler implements CallOwner {
     const client = call.connection;
     let queue = this.#queues.get(client);
     // The memory limit does not apply if the queue is empty, so a single request of any size is accepted.
-    if (this.#sizeBytes > 0 && (queue?.sizeBytes ?? 0) + sizeBytes > WAITING_BYTES_MAX - this.#sizeBytes) {
+    if (this.#sizeBytes > 0 && (queue?.sizeBytes ?? 0) + sizeBytes > this.#limitBytes - this.#sizeBytes) {
       return failWith(call, "TooManyRequests");
     }
     if (queue === undefined) {

@@ -13,6 +13,7 @@
  * - a WAL that belongs to a different member than the database is rejected, and nothing on disk is changed;
  * - the saved key index is only a cache: the member still opens if that file is missing or corrupt.
  */
+
 import { type Member as ClusterMember, idText, tooOldMessage, VERSIONS, type Witness } from "@quorate/membership";
 import { Backend, type Storage } from "@quorate/mvcc";
 import type { Clock, Disk, Log, Random, Timers } from "@quorate/platform";
@@ -21,6 +22,7 @@ import { type Replay, Wal, WalSnapshotMissingError } from "@quorate/wal";
 import { entriesOf, RaftLogStorage } from "../consensus/raft-log-storage.ts";
 import { RequestIds } from "../consensus/request-ids.ts";
 import type { MemberSettings, RecordMemory } from "../member-options.ts";
+import { type QueueLimits, queueLimitsFor } from "../queue-limits.ts";
 import { AppliedState } from "../state-machine/applied-state.ts";
 import type { Databases } from "../state-machine/databases.ts";
 import { IndexCheckpoint, type IndexCheckpointOptions } from "../state-machine/index-checkpoint.ts";
@@ -52,6 +54,8 @@ export interface Platform {
   readonly raftLog: Log;
   /** The size of new WAL segments. For the default, see packages/wal. */
   readonly segmentBytes?: number;
+  /** The memory that the member may use, by which it sizes its queues. Default: unlimited. */
+  readonly memoryBytes?: number | undefined;
   /**
    * Overrides Raft's limits on message size and in-flight data. The simulator sets tiny limits, so that they are
    * reached constantly.
@@ -88,6 +92,7 @@ export interface MemberResources {
   readonly volumePaths: VolumePaths;
   readonly ids: RequestIds;
   readonly indexCheckpoint: IndexCheckpoint;
+  readonly limits: QueueLimits;
   /**
    * The Raft index of the WAL's newest snapshot marker, or 0 if there is no marker. A snapshot marker is a WAL record
    * that states up to which index the database is durable.
@@ -136,13 +141,6 @@ export interface OpenOptions {
 
 const MESSAGE_BYTES_MAX = 1024 * 1024;
 const INFLIGHT_MESSAGES_MAX = 512;
-/**
- * The most bytes in flight to one follower: enough to saturate a fast network, and little enough to resend after a
- * disconnect.
- */
-const INFLIGHT_BYTES_MAX = 64 * 1024 * 1024;
-/** Raft drops proposals while this many bytes of entries are uncommitted. */
-const UNCOMMITTED_BYTES_MAX = 256 * 1024 * 1024;
 const SMALL_VOLUME_BYTES = 1024 ** 3;
 const SMALL_SEGMENT_BYTES = 4 * 1024 * 1024;
 const IDENTITY_BYTES = 16;
@@ -305,6 +303,7 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     const forced = { replay, wal, state, memberId, maxLearners, marker, findSurvivors, onForcing, log };
     logStorage.restore(settings.forceNewCluster ? await forceNewCluster(forced) : replay, flushedIndex);
   }
+  const limits = queueLimitsFor(platform.memoryBytes ?? Number.POSITIVE_INFINITY);
   const raft = new RawNode({
     id: memberId,
     electionTicks: settings.electionTicks,
@@ -313,9 +312,9 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
     applied: index(flushedIndex),
     maxSizePerMessageBytes: MESSAGE_BYTES_MAX,
     maxCommittedSizePerReadyBytes: 0,
-    maxUncommittedSizeBytes: UNCOMMITTED_BYTES_MAX,
+    maxUncommittedSizeBytes: limits.uncommittedBytes,
     maxInflightMessages: INFLIGHT_MESSAGES_MAX,
-    maxInflightBytes: INFLIGHT_BYTES_MAX,
+    maxInflightBytes: limits.inflightBytes,
     ...platform.raftLimits,
     checkQuorum: true,
     preVote: settings.preVote,
@@ -343,6 +342,7 @@ async function openTracked(options: OpenOptions, resources: OpenResources): Prom
       ? RequestIds.ofObserver(memberId, clock.wallMs(), random)
       : new RequestIds(memberId, clock.wallMs()),
     indexCheckpoint,
+    limits,
     markerIndex: replay.snapshotMark?.index ?? 0,
     isInitialized: replay.lastIndex > 0,
     hasBootstrapped: replay.lastIndex === 0 && identity.kind === "new",

@@ -6,6 +6,7 @@ import { ManualPlatform } from "@quorate/platform/simulated";
 import { EMPTY_CONF_STATE, type HardState } from "@quorate/raft";
 import { configOf } from "../../../server/src/config/config.ts";
 import { CompactionTimes } from "../counters/member-counters.ts";
+import { FULL_QUEUE_LIMITS } from "../queue-limits.ts";
 import { CompactionDriver } from "./compaction-driver.ts";
 import { WriteBehind, type WriteBehindDeps } from "./write-behind.ts";
 
@@ -35,7 +36,7 @@ beforeEach(() => {
   const options = { flushIntervalMs, flushOperations, snapshotCount: 1e6, snapshotCatchupEntries: 5000 };
   writeBehind = new WriteBehind(
     deps as unknown as WriteBehindDeps,
-    { ...options, clock: platform, timers: platform },
+    { ...options, limits: FULL_QUEUE_LIMITS, clock: platform, timers: platform },
     {
       confState: () => EMPTY_CONF_STATE,
       hardStateForMarker: (): HardState => assert.fail("nothing is marked here"),

@@ -30,13 +30,14 @@ import {
 import type { SnapshotMark, Wal } from "@quorate/wal";
 import type { WalWriter } from "../consensus/wal-writer.ts";
 import type { MemberOptions } from "../member-options.ts";
+import type { QueueLimits } from "../queue-limits.ts";
 import { confStateJson } from "./applied-state.ts";
 import type { IndexCheckpointWriter } from "./index-checkpoint.ts";
 
 export type WriteBehindOptions = Pick<
   MemberOptions,
   "clock" | "flushIntervalMs" | "flushOperations" | "snapshotCatchupEntries" | "snapshotCount" | "timers"
->;
+> & { readonly limits: Pick<QueueLimits, "catchUpBytes" | "neededBytes" | "unflushedBytes"> };
 
 export interface WriteBehindDeps {
   readonly backend: Backend;
@@ -76,15 +77,15 @@ export interface WriteBehindCallbacks {
   failed(error: Error): void;
 }
 
-/** A flush starts immediately when this much state is unflushed. */
+/** A flush starts immediately when this much state is unflushed, or half the limit if that is less. */
 const FLUSH_BYTES = 16 * 1024 * 1024;
 /**
- * The limits on state that is applied but not yet flushed. Beyond these limits, no entries are appended until a flush
+ * The limits on state that is applied but not yet flushed, besides `QueueLimits.unflushedBytes`.
+ * Beyond these limits, no entries are appended until a flush
  * completes, and compactions pause. The limits restrict memory use, the WAL's size, and how long a database commit
  * blocks the event loop. A commit blocks the event loop twice. First it passes the compacted records and the changed
  * rows of small tables to storage. Later it enters them into storage's catalog.
  */
-const LAG_BYTES = 64 * 1024 * 1024;
 const LAG_CHANGES = 24_000;
 const LAG_DROPS = 48_000;
 /**
@@ -108,13 +109,6 @@ const MARKER_BYTES = 8 * 1024 * 1024;
  * send them to a slightly lagging follower instead of a snapshot.
  */
 const TAIL_BYTES = 8 * 1024 * 1024;
-/** The bytes of entries that a leader keeps in memory while a follower is inactive. */
-const CATCH_UP_BYTES = 64 * 1024 * 1024;
-/**
- * The maximum size of the entries that are kept in memory for followers. A follower that needs more entries gets a
- * snapshot.
- */
-const NEEDED_BYTES = 256 * 1024 * 1024;
 /** Trimming the in-memory Raft log moves the remaining entries, so at least this many are removed at a time. */
 const COMPACT_LOG_ENTRIES = 2500;
 
@@ -171,7 +165,7 @@ export class WriteBehind {
     const { unflushedBytes, largeEntryBytes, unflushedChanges } = this.#deps.backend;
     if (this.#isFull) return unflushedBytes > FULL_LAG_BYTES;
     if (this.#accumulatedBytes + this.#flushingBytes > LAG_WINDOWS * this.#callbacks.windowBytes()) return true;
-    return unflushedBytes - largeEntryBytes > LAG_BYTES || unflushedChanges > LAG_CHANGES;
+    return unflushedBytes - largeEntryBytes > this.#options.limits.unflushedBytes || unflushedChanges > LAG_CHANGES;
   }
 
   /**
@@ -190,7 +184,9 @@ export class WriteBehind {
     const { backend } = this.#deps;
     this.#unmarkedBytes += entryBytes;
     this.#accumulatedBytes += entryBytes;
-    const isMuch = backend.unflushedCount >= this.#options.flushOperations || backend.unflushedBytes >= FLUSH_BYTES;
+    const { flushOperations, limits } = this.#options;
+    const flushBytes = Math.min(FLUSH_BYTES, limits.unflushedBytes / 2);
+    const isMuch = backend.unflushedCount >= flushOperations || backend.unflushedBytes >= flushBytes;
     if (!this.#isFull && (isMuch || this.#hasWindow())) this.#flush();
     else this.#flushLater();
   }
@@ -400,11 +396,12 @@ export class WriteBehind {
   #trimMemoryLog(): void {
     const { backend, logStorage } = this.#deps;
     let keepFrom = backend.flushedIndex - this.#options.snapshotCatchupEntries;
-    const keptBytes = this.#callbacks.isFollowerInactive() ? CATCH_UP_BYTES : TAIL_BYTES;
+    const keptBytes = this.#callbacks.isFollowerInactive() ? this.#options.limits.catchUpBytes : TAIL_BYTES;
     if (logStorage.sizeBytes > keptBytes) {
       keepFrom = Math.max(keepFrom, Math.min(backend.flushedIndex, logStorage.indexBefore(keptBytes / 2)));
     }
-    if (logStorage.sizeBytes <= NEEDED_BYTES) keepFrom = Math.min(keepFrom, this.#callbacks.neededIndex());
+    if (logStorage.sizeBytes <= this.#options.limits.neededBytes)
+      keepFrom = Math.min(keepFrom, this.#callbacks.neededIndex());
     const count = keepFrom - logStorage.firstIndex();
     const due = Math.max(1, Math.min(COMPACT_LOG_ENTRIES, this.#options.snapshotCatchupEntries));
     if (count >= due || (count > 0 && logStorage.sizeBytes > keptBytes)) {

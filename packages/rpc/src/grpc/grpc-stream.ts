@@ -19,6 +19,7 @@ import { quoted } from "./headers.ts";
 import { StatusCode } from "./status.ts";
 
 export const MESSAGE_PREFIX_BYTES = 5;
+export const TOO_MANY_INCOMPLETE = "grpc: too many incomplete messages are buffered";
 
 /** A partially received message. */
 interface PartialMessage {
@@ -61,6 +62,10 @@ export abstract class GrpcStream extends Stream {
 
   override gone(): void {
     this.dropPartial();
+  }
+
+  override shed(): void {
+    if (this.#partial !== null) this.#reject(StatusCode.Unavailable, TOO_MANY_INCOMPLETE);
   }
 
   receive(buffer: Buffer, start: number, end: number): void {
@@ -142,7 +147,7 @@ export abstract class GrpcStream extends Stream {
   #keep(buffer: Buffer, start: number, end: number, whole: number): void {
     const filled = end - start;
     const size = Math.min(Math.max(whole, MESSAGE_PREFIX_BYTES), Math.max(filled * 2, FIRST_PARTIAL_BYTES));
-    const bytes = this.#allocate(Math.max(size, filled), 0);
+    const bytes = this.#allocate(Math.max(size, filled), 0, whole);
     if (bytes === null) return;
     buffer.copy(bytes, 0, start, end);
     this.#partial = { bytes, filled, whole };
@@ -150,17 +155,26 @@ export abstract class GrpcStream extends Stream {
   }
 
   /**
-   * Allocates a buffer of `bytes` for a partially received message, to replace a buffer of `oldBytes`. If the memory
-   * limit for incomplete messages is reached, fails the call and returns null.
+   * Allocates a buffer of `bytes` for a partially received message of `wholeBytes`, to replace a buffer of `oldBytes`.
+   * Returns null if {@link reserve} fails.
    */
-  #allocate(bytes: number, oldBytes: number): Buffer | null {
-    const { torn } = this.connection;
-    if (!torn.ensureCapacity(bytes - oldBytes)) {
-      this.#reject(StatusCode.Unavailable, "grpc: too many incomplete messages are buffered");
-      return null;
+  #allocate(bytes: number, oldBytes: number, wholeBytes: number): Buffer | null {
+    return this.reserve(bytes - oldBytes, wholeBytes) ? Buffer.allocUnsafeSlow(bytes) : null;
+  }
+
+  /**
+   * Counts `bytes` more of a message of `wholeBytes` against the memory limit for incomplete messages. If that limit is
+   * reached, fails the call and returns false.
+   */
+  protected reserve(bytes: number, wholeBytes: number): boolean {
+    const { torn, limits } = this.connection;
+    const isLarge = wholeBytes > limits.streamWindowBytes;
+    if (!(isLarge ? torn.ensureCapacityForLarge(bytes, wholeBytes) : torn.ensureCapacity(bytes))) {
+      this.#reject(StatusCode.Unavailable, TOO_MANY_INCOMPLETE);
+      return false;
     }
-    torn.change(bytes - oldBytes);
-    return Buffer.allocUnsafeSlow(bytes);
+    torn.change(bytes);
+    return true;
   }
 
   /** Appends received bytes to the partial message. Returns the offset of the next message. */
@@ -180,7 +194,7 @@ export abstract class GrpcStream extends Stream {
     const filled = partial.filled + take;
     if (filled > partial.bytes.length) {
       const size = Math.min(partial.whole, Math.max(filled, partial.bytes.length * 2));
-      const grown = this.#allocate(size, partial.bytes.length);
+      const grown = this.#allocate(size, partial.bytes.length, partial.whole);
       if (grown === null) return end;
       partial.bytes.copy(grown, 0, 0, partial.filled);
       partial.bytes = grown;

@@ -21,6 +21,8 @@ const SWEEP_INTERVAL_MS = 1000;
  * paused, so that check enforces no timeouts.
  */
 const LATEST_SWEEP_MS = 3 * SWEEP_INTERVAL_MS;
+/** A connection that has held memory through this many sweeps, two to three seconds, counts as a slow sender. */
+const SLOW_SWEEPS = 3;
 /**
  * The maximum number of streams to abort in one event-loop turn after their connections have closed. The time per turn
  * is limited too, because the cost of an abort depends on the stream's service. The clock is checked every
@@ -144,6 +146,7 @@ export class ConnectionSet<C extends ManagedConnection> {
     // Skip the timeout checks after a process pause. Timers run before sockets are read, so the peers' responses may
     // have arrived but still be unread.
     if (sinceMs >= LATEST_SWEEP_MS) return;
+    this.torn.sweeps++;
     for (const connection of this.members) connection.sweep(nowMs);
     this.flush();
   };
@@ -165,6 +168,8 @@ export class MemoryBudget {
    * little is free, larger connections are closed to make room for it.
    */
   readonly littleBytes: number;
+  /** The number of seconds, roughly, for which the budget has been in use. Its owner increments it. */
+  sweeps = 0;
   readonly #maxBytes: number;
   #heldBytes = 0;
   /** The memory counters of all connections that currently use part of this memory budget. */
@@ -183,7 +188,10 @@ export class MemoryBudget {
   change(share: BudgetShare, bytes: number): void {
     this.#heldBytes += bytes;
     if (share.heldBytes === 0) this.#holders.delete(share);
-    else if (share.heldBytes === bytes) this.#holders.add(share);
+    else if (share.heldBytes === bytes) {
+      share.sinceSweep = this.sweeps;
+      this.#holders.add(share);
+    }
   }
 
   /**
@@ -192,22 +200,53 @@ export class MemoryBudget {
    */
   evictFor(bytes: number): boolean {
     while (this.freeBytes < bytes) {
-      let largest: BudgetShare | null = null;
-      for (const holder of this.#holders) {
-        if (holder.heldBytes > (largest?.heldBytes ?? bytes)) largest = holder;
-      }
+      const largest = this.#largest((holder) => holder.heldBytes > bytes);
       if (largest === null) return false;
-      this.#holders.delete(largest);
-      this.#heldBytes -= largest.heldBytes;
-      largest.giveUp();
+      this.#evict(largest);
     }
     return true;
+  }
+
+  /**
+   * Frees `bytes` of memory for `share` at the cost of slow senders, largest first: other connections that have held
+   * memory for some seconds. Their incomplete messages are rejected, and a large one is evicted if that frees nothing.
+   * Returns false if not enough memory could be freed.
+   */
+  shedSlowFor(bytes: number, share: BudgetShare): boolean {
+    while (this.freeBytes < bytes) {
+      const largest = this.#largest((holder) => holder !== share && this.sweeps - holder.sinceSweep >= SLOW_SWEEPS);
+      if (largest === null) return false;
+      const { heldBytes } = largest;
+      largest.shed();
+      if (largest.heldBytes < heldBytes) continue;
+      if (heldBytes <= this.littleBytes) return false;
+      this.#evict(largest);
+    }
+    return true;
+  }
+
+  #largest(isEligible: (holder: BudgetShare) => boolean): BudgetShare | null {
+    let largest: BudgetShare | null = null;
+    for (const holder of this.#holders) {
+      if (holder.heldBytes > (largest?.heldBytes ?? 0) && isEligible(holder)) largest = holder;
+    }
+    return largest;
+  }
+
+  #evict(holder: BudgetShare): void {
+    this.#holders.delete(holder);
+    this.#heldBytes -= holder.heldBytes;
+    holder.giveUp();
   }
 }
 
 /** Counts the memory that one connection holds against a {@link MemoryBudget}, the limit that all connections share. */
 export class BudgetShare {
   heldBytes = 0;
+  /** {@link MemoryBudget.sweeps} when this connection last held nothing. */
+  sinceSweep = 0;
+  /** Rejects the connection's incomplete messages, which frees their memory at once. */
+  readonly shed: () => void;
   readonly #budget: MemoryBudget;
   readonly #onEvicted: () => void;
   #isEvicted = false;
@@ -217,7 +256,8 @@ export class BudgetShare {
    * immediately stops counting that memory, so the callback must release it soon. The release must not be synchronous,
    * because the callback runs in the middle of another connection's work.
    */
-  constructor(budget: MemoryBudget, onEvicted: () => void) {
+  constructor(budget: MemoryBudget, onEvicted: () => void, shed: () => void = () => {}) {
+    this.shed = shed;
     this.#budget = budget;
     this.#onEvicted = onEvicted;
   }
@@ -239,6 +279,17 @@ export class BudgetShare {
     if (this.mayHold(bytes)) return true;
     if (this.#isEvicted || this.heldBytes > this.#budget.littleBytes) return false;
     return this.#budget.evictFor(this.heldBytes + bytes);
+  }
+
+  /**
+   * Like {@link ensureCapacity}, for a part of a large message of `wholeBytes`. Only slow senders make room. In a burst
+   * of large messages, the later ones are thus rejected and the earlier ones complete. Otherwise each newcomer would
+   * close a connection whose message is nearly complete.
+   */
+  ensureCapacityForLarge(bytes: number, wholeBytes: number): boolean {
+    if (this.mayHold(bytes)) return true;
+    if (this.#isEvicted || this.heldBytes > Math.max(this.#budget.littleBytes, wholeBytes)) return false;
+    return this.#budget.shedSlowFor(this.heldBytes + bytes, this);
   }
 
   /** Records that this connection holds `bytes` more of memory, or less if negative. The limit is not checked. */

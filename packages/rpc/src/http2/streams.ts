@@ -71,6 +71,9 @@ export abstract class Stream {
    * work.
    */
   gone(): void {}
+
+  /** Rejects the stream's incomplete message, if it has one, because other connections need the memory. */
+  shed(): void {}
   /**
    * True if a client may finish sending its request after the response is complete. Otherwise the server resets the
    * stream.

@@ -155,7 +155,9 @@ export abstract class Transport implements SchedulerOwner {
     this.openedMs = nowMs;
     this.#lastReceivedMs = nowMs;
     this.idleSinceMs = nowMs;
-    this.torn = new BudgetShare(owner.torn, this.#giveUp);
+    this.torn = new BudgetShare(owner.torn, this.#giveUp, () => {
+      for (const stream of this.streams.all()) stream.shed();
+    });
     this.scheduler = new SendScheduler(
       this.output,
       this,

@@ -920,6 +920,40 @@ test("the memory for incomplete messages is limited", () => {
   fixture.end();
 });
 
+test("a burst of large messages displaces no other, but those of slow senders are rejected to make room", () => {
+  const fixture = new Scene({ maxMessageBytes: 100_000, maxTornBytes: 1_000_000 });
+  const begun = frame(FrameType.Data, 0, 1, Buffer.concat([Buffer.from([0, 0, 1, 0x80, 0]), Buffer.alloc(16_000)]));
+  const begin = (): WirePeer => {
+    const peer = new WirePeer(fixture.server, fixture.platform);
+    peer.send(peer.headers(1, requestFields("/t.Test/Echo")), begun);
+    return peer;
+  };
+  const peers = Array.from({ length: 33 }, begin);
+  const verdicts = peers.map((peer) => peer.verdict());
+  assert.deepEqual(verdicts.slice(0, 31), new Array(31).fill(""));
+  for (const verdict of verdicts.slice(31)) assert.match(verdict, /status 1 14/);
+  fixture.platform.pass(3000);
+  const late = begin();
+  assert.equal(late.verdict(), "");
+  assert.match(peers[0]!.verdict(), /status 1 14/);
+  assert.equal(fixture.server.connectionCount, 35, "no connection was closed");
+  for (const peer of [...peers, late]) peer.socket.destroy();
+  fixture.end();
+});
+
+test("complete messages whose streams are never ended count as incomplete", () => {
+  const fixture = new Scene({ maxMessageBytes: 100_000, maxTornBytes: 1_000_000 });
+  const { peer } = fixture;
+  for (let id = 1; id < 200; id += 2) {
+    peer.send(fixture.head(id, "/t.Test/Echo"), frame(FrameType.Data, 0, id, message(Buffer.alloc(10_000))));
+  }
+  assert.equal(peer.verdict().match(/status \d+ 14/g)?.length, 50);
+  for (let id = 1; id < 100; id += 2)
+    peer.send(id < 50 ? reset(id) : frame(FrameType.Data, EndStream, id, Buffer.alloc(0)));
+  assert.equal(peer.connection.torn.heldBytes, 0);
+  fixture.end();
+});
+
 test("a decompression bomb is stopped at the limit; corrupt gzip and unknown encodings are rejected", () => {
   // covers: GR-01
   const fixture = new Scene();

@@ -9,7 +9,7 @@
  */
 import { assert, copyBytes } from "@quorate/platform";
 import type { Timed } from "../grpc/deadlines.ts";
-import { GrpcStream, MESSAGE_PREFIX_BYTES } from "../grpc/grpc-stream.ts";
+import { GrpcStream, MESSAGE_PREFIX_BYTES, TOO_MANY_INCOMPLETE } from "../grpc/grpc-stream.ts";
 import { decodeBinaryValue, firstValue } from "../grpc/headers.ts";
 import { StatusCode } from "../grpc/status.ts";
 import { ErrorCode, FRAME_HEADER_BYTES, FrameType, writeFrameHeader, writeUint32 } from "../http2/frames.ts";
@@ -50,7 +50,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
   readonly #method: Method;
   /** The buffer for messages streamed by the client. Null unless the method is client-streaming or bidirectional. */
   #inbox: Inbox | null = null;
-  /** A copy of a unary call's message that arrived before END_STREAM. */
+  /** A copy of a unary call's message that arrived before END_STREAM. Unless small, it counts as incomplete. */
   #held: Buffer | null = null;
   #messages = 0;
   #headersSent = false;
@@ -124,7 +124,21 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
         "cardinality violation: received multiple request messages for non-client-streaming RPC",
       );
     } else if (isLast) method.handle(this, buffer, start, end);
-    else this.#held = Buffer.from(buffer.subarray(start, end));
+    else if (end - start <= SMALL_MESSAGE_BYTES || this.reserve(end - start, end - start)) {
+      this.#held = Buffer.from(buffer.subarray(start, end));
+    }
+  }
+
+  override shed(): void {
+    super.shed();
+    if (this.#held !== null) this.messageRejected(StatusCode.Unavailable, TOO_MANY_INCOMPLETE);
+  }
+
+  #dropHeld(): void {
+    const held = this.#held;
+    if (held === null) return;
+    this.#held = null;
+    if (held.length > SMALL_MESSAGE_BYTES) this.connection.torn.change(-held.length);
   }
 
   /**
@@ -155,14 +169,14 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
       );
     } else if (this.#held !== null) {
       const held = this.#held;
-      this.#held = null;
+      this.#dropHeld();
       method.handle(this, held, 0, held.length);
     }
   }
 
   aborted(reason: AbortReason): void {
     this.dropPartial();
-    this.#held = null;
+    this.#dropHeld();
     if (this.#hasResponded) return;
     this.#answered(StatusCode.Canceled);
     this.owner?.cancelled(this, reason);
@@ -377,7 +391,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
 
   #answered(code: number, message = ""): void {
     this.#hasResponded = true;
-    this.#held = null;
+    this.#dropHeld();
     this.#inbox?.close();
     this.connection.deadlines.remove(this);
     this.connection.hooks?.callEnded?.(this, code, message);
@@ -396,7 +410,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed,
 const TOO_MANY_UNREAD = "grpc: too many responses are waiting to be read";
 /**
  * Responses up to this size are sent even if the memory limit for unread responses is reached, because an error would
- * hardly be shorter.
+ * hardly be shorter. Requests up to this size are held without being counted, because their calls are as large.
  */
 const SMALL_MESSAGE_BYTES = 1024;
 /** The bytes of headers, frame header and trailers around the message in a fast-path response. */

@@ -132,6 +132,7 @@ export function servicesOf(deps: ServiceDeps): Services {
             innerMethods,
             hooks: callHooks,
             maxMessageBytes,
+            bodyMemoryBytes: member.limits.incompleteBytes,
             reports,
             platform,
           });
@@ -146,6 +147,7 @@ export function servicesOf(deps: ServiceDeps): Services {
     methods: new Map(methods),
     limits: {
       maxMessageBytes,
+      maxTornBytes: member.limits.incompleteBytes,
       maxConcurrentStreams: config.maxConcurrentStreams,
       keepaliveMinTimeMs: config.keepaliveMinTimeMs,
       keepaliveIntervalMs: orNever(config.keepaliveIntervalMs),

@@ -13,7 +13,7 @@ import { recordMemoryFor } from "../system/cache-sizes.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import type { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk, openingWith } from "../system/disk.ts";
-import { descriptorLimit, memoryLimit } from "../system/process-stats.ts";
+import { descriptorLimit, usableMemoryBytes } from "../system/process-stats.ts";
 import { MachineRandom } from "../system/random.ts";
 import type { CertificateGate } from "../tls/certificate-gate.ts";
 import { Credentials, type PortCredentials } from "../tls/credentials.ts";
@@ -37,13 +37,15 @@ export function processResourcesOf(
   const { isSynced } = config;
   const clock = new MachineClock();
   const limiters = createLimiters(descriptorLimit(), config.maxClientConnections, clock, log.for("http/door"));
+  const memoryBytes = usableMemoryBytes();
   const platform: Platform = {
     disk: new NodeDisk({
       openFile: openingWith(() => limiters.client.evictOne()),
       ...(isSynced ? {} : { durableWriteMethod: "none" }),
     }),
     ...(isSynced ? {} : { segmentBytes: UNSYNCED_SEGMENT_BYTES }),
-    recordMemory: recordMemoryFor(memoryLimit().limit),
+    memoryBytes,
+    recordMemory: recordMemoryFor(memoryBytes),
     clock,
     timers: new MachineTimers(),
     random: new MachineRandom(),

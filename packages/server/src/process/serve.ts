@@ -16,10 +16,11 @@ import { redactedArguments } from "../config/secret-redaction.ts";
 import { ConfigError, HelpRequested, isTrue, type Settings, UsageError } from "../config/settings.ts";
 import { openLog } from "../log/outputs.ts";
 import { ZapLog } from "../log/zap-log.ts";
+import { conserveAddressSpace } from "../system/address-space.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { paceGarbageCollection, V8Heap } from "../system/garbage-collection.ts";
 import { hardenProcess } from "../system/process-hardening.ts";
-import { memoryLimit } from "../system/process-stats.ts";
+import { usableMemoryBytes } from "../system/process-stats.ts";
 import { ServiceManager } from "../system/systemd-notify.ts";
 import { disableV8HelperThreads } from "../system/v8-thread-flags.ts";
 import { removeUnpackedScripts } from "../system/worker-scripts.ts";
@@ -81,8 +82,9 @@ export async function serve(args: readonly string[], hooks: ServerHooks = {}, is
 
 async function run(config: Config, args: readonly string[], log: ZapLog, hooks: ServerHooks): Promise<number> {
   disableV8HelperThreads();
+  await conserveAddressSpace();
   const heap = new V8Heap();
-  paceGarbageCollection(heap, memoryLimit().limit);
+  paceGarbageCollection(heap, usableMemoryBytes());
   log.for("main").info("Running: ", { args: ["quorate", "serve", ...redactedArguments(args)] });
   if (config.name === "default") {
     log.warn(

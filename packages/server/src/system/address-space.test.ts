@@ -21,8 +21,8 @@ test("free address space is the largest gap between mappings, or what a limit le
 
 test("a thread without enough address space fails with a hint, because V8 would abort the process", () => {
   checkThreadSpace(GIB);
-  assert.throws(() => checkThreadSpace(GIB / 8), {
+  assert.throws(() => checkThreadSpace(GIB / 16), {
     code: "ENOMEM",
-    message: 'no address space left: a thread needs 256 MiB, free are 128 MiB; see "ulimit -v"',
+    message: 'no address space left: a thread needs 128 MiB, free are 64 MiB; see "ulimit -v"',
   });
 });

@@ -3,6 +3,7 @@
  * thread's memory. Space is short only under `ulimit -v`, or on small boards with 39-bit addresses.
  */
 import { readFileSync } from "node:fs";
+import { virtualMemoryLimitBytes } from "./process-stats.ts";
 
 /**
  * Below this much free address space, {@link codeRangeLimit} caps a thread's reservation for compiled code at
@@ -11,7 +12,9 @@ import { readFileSync } from "node:fs";
 const SHORT_BYTES = 16 * 1024 ** 3;
 const CODE_RANGE_MB = 32;
 /** The total address space that a thread needs when its reservation for compiled code is capped at CODE_RANGE_MB. */
-const THREAD_LEAST_BYTES = 256 * 1024 ** 2;
+const THREAD_LEAST_BYTES = 128 * 1024 ** 2;
+/** Below this `ulimit -v`, {@link conserveAddressSpace} takes effect. */
+const FRUGAL_BYTES = 6 * 1024 ** 3;
 /** Addresses at or above this one belong to the kernel, and are too large to be exact as numbers. */
 const USER_SPACE_END = 2 ** 52;
 
@@ -70,4 +73,13 @@ export function checkThreadSpace(freeBytes: number = freeAddressBytes()): void {
   if (freeBytes >= THREAD_LEAST_BYTES) return;
   const need = `a thread needs ${THREAD_LEAST_BYTES / 1024 ** 2} MiB, free are ${Math.ceil(freeBytes / 1024 ** 2)} MiB`;
   throw Object.assign(new Error(`no address space left: ${need}; see "ulimit -v"`), { code: "ENOMEM" });
+}
+
+/**
+ * Under a low `ulimit -v`, keeps the C library from reserving address space that it does not use, which would leave too
+ * little for requests. Call it before the member starts its threads. Does nothing without `koffi` or glibc.
+ */
+export async function conserveAddressSpace(): Promise<void> {
+  if (!(virtualMemoryLimitBytes() < FRUGAL_BYTES)) return;
+  await import("./libc.ts").then(({ makeMallocFrugal }) => makeMallocFrugal()).catch(() => {});
 }

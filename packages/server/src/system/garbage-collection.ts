@@ -81,6 +81,10 @@ export class V8Heap implements PacedHeap {
     withoutWarnings(() => measureMemory({ execution: "eager" })).then(done, done);
   }
 
+  collectAll(): void {
+    this.#collector()();
+  }
+
   allowGrowth(isAllowed: boolean): void {
     setFixedGrowth(isAllowed);
   }

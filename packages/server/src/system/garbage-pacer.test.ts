@@ -31,6 +31,11 @@ class FakeHeap implements PacedHeap {
     done();
   }
 
+  collectAll(): void {
+    this.youngBytes = 0;
+    this.oldGarbageBytes = 0;
+  }
+
   allowGrowth(isAllowed: boolean): void {
     this.mayGrow = isAllowed;
   }
@@ -133,4 +138,9 @@ test("a small heap is left alone, and a quiet one is checked less often", () => 
   assert.ok(pacer.check() > activeMs);
   heap.youngBytes += MIB;
   assert.equal(pacer.check(), activeMs);
+});
+
+test("garbage stays within a small memory limit, although an incremental collection never finishes", () => {
+  const heap = heapWith({ busy: 0.9, startFullCollection: () => {} }).run(1, 300 * MIB);
+  assert.ok(heap.peakGarbageBytes <= 45 * MIB, String(heap.peakGarbageBytes));
 });

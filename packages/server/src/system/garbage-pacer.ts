@@ -8,6 +8,8 @@
  * - A full collection also frees the buffers that outlived two young collections. It pauses the event loop for several
  *   milliseconds, so it is started only while the loop has time to spare, at the beginning of a burst of load, or when
  *   memory is short.
+ * - An incremental collection can fall behind a burst of large requests. Before that exhausts a small memory limit, a
+ *   full collection blocks the event loop.
  * - After an idle period, V8 keeps the heap small, and runs several full collections a second under load. So once the
  *   load has outlasted a burst, the heap may triple between two of them, unless memory is short.
  * - When a busy period is over, one more full collection frees what it left behind, even if a few writes continue.
@@ -28,6 +30,8 @@ export interface PacedHeap {
   collectYoung(): void;
   /** Starts an incremental collection of the whole heap, and calls `done` when it has finished. */
   startFullCollection(done: () => void): void;
+  /** Collects the whole heap in one pause. */
+  collectAll(): void;
   /** Lets the heap triple between two of V8's full collections, or leaves that limit to V8 again. */
   allowGrowth(isAllowed: boolean): void;
   /** Starts returning the C library's free pages to the operating system. */
@@ -59,6 +63,12 @@ const SUSTAINED_COLLECTIONS = 16;
 const TRIM_EVERY_COLLECTIONS = 3;
 /** Memory is short when old buffers have grown by this share of the memory limit. A heap of that size may not triple. */
 const LIMIT_SHARE = 1 / 8;
+/**
+ * A blocking collection runs when buffers have grown by this share of the memory limit, unless the heap has so many
+ * objects that the pause would be long.
+ */
+const URGENT_LIMIT_SHARE = 1 / 7;
+const URGENT_OBJECT_BYTES_MAX = 128 * MIB;
 
 /** A busy period is over when the event loop has had time to spare for this long. */
 const BUSY_PERIOD_END_MS = 10_000;
@@ -106,7 +116,11 @@ export class GarbagePacer {
     this.#liveBufferBytes = Math.min(this.#liveBufferBytes, bufferBytes);
     const totalBytes = objectBytes + bufferBytes;
     const youngBytes = Math.max(objectBytes - this.#oldObjectBytes, bufferBytes - this.#oldBufferBytes);
-    if (totalBytes >= PACED_BYTES_MIN && youngBytes >= (this.#isBusy ? BUSY_YOUNG_BYTES : YOUNG_BYTES)) {
+    const isUrgent = bufferBytes - this.#liveBufferBytes >= this.#limitBytes * URGENT_LIMIT_SHARE;
+    if (isUrgent && objectBytes <= URGENT_OBJECT_BYTES_MAX) {
+      this.#heap.collectAll();
+      this.#liveBufferBytes = Number.POSITIVE_INFINITY;
+    } else if (totalBytes >= PACED_BYTES_MIN && youngBytes >= (this.#isBusy ? BUSY_YOUNG_BYTES : YOUNG_BYTES)) {
       this.#collect();
     }
     this.#quietChecks = Math.abs(totalBytes - this.#lastTotalBytes) > QUIET_BYTES ? 0 : this.#quietChecks + 1;

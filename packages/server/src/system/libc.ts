@@ -51,6 +51,23 @@ export function memoryTrimmer(): () => Promise<unknown> {
   return () => mallocTrim(0);
 }
 
+const M_MMAP_THRESHOLD = -3;
+const M_ARENA_MAX = -8;
+/** glibc's initial threshold. Setting it keeps glibc from raising it. */
+const MMAP_THRESHOLD_BYTES = 128 * 1024;
+
+/**
+ * Makes malloc trade speed for address space. New threads share the arenas that exist, instead of reserving 64 MiB
+ * each. A large block gets a mapping of its own, so that freeing it returns its address space.
+ *
+ * @throws Error if the C library lacks mallopt.
+ */
+export function makeMallocFrugal(): void {
+  const mallopt = libc.func("int mallopt(int parameter, int value)");
+  mallopt(M_ARENA_MAX, 1);
+  mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
+}
+
 const AF_UNIX = 1;
 const SOCK_DGRAM = 2;
 const SOCK_CLOEXEC = 0o2000000;

@@ -55,6 +55,20 @@ export function memoryLimit(): { readonly limit: number; readonly limitedBy: "ma
     : { limit: total, limitedBy: "machine" };
 }
 
+/**
+ * The address space that Node reserves for a member before any request: for compiled code, thread stacks and the C
+ * library's arenas. Little of it is ever resident, but all of it counts against `ulimit -v`.
+ */
+const RESERVED_ADDRESS_BYTES = 1.5 * 1024 ** 3;
+const USABLE_BYTES_MIN = 128 * 1024 ** 2;
+
+/** Returns the memory that a member can fill, in bytes: {@link memoryLimit}, or what `ulimit -v` leaves if that is less. */
+export function usableMemoryBytes(): number {
+  const { limit } = memoryLimit();
+  const addressableBytes = Math.max(virtualMemoryLimitBytes() - RESERVED_ADDRESS_BYTES, USABLE_BYTES_MIN);
+  return Number.isNaN(addressableBytes) ? limit : Math.min(addressableBytes, limit);
+}
+
 /** The process's memory usage. All values are in bytes. */
 export interface MemoryUse {
   /** Objects and buffers, including garbage that is not collected yet. */

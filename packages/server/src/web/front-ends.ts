@@ -14,6 +14,8 @@ export interface FrontEndDeps {
   readonly innerMethods: readonly [string, Method][];
   readonly hooks: RpcHooks | null;
   readonly maxMessageBytes: number;
+  /** The memory limit for the partially received request bodies of all front ends. */
+  readonly bodyMemoryBytes: number;
   readonly reports: ClusterReportSources;
   readonly platform: Pick<Platform, "clock" | "timers" | "random">;
 }
@@ -24,15 +26,15 @@ export async function loadFrontEnds(
     servesConsole,
     maxRequestBytes,
   }: Pick<Config, "anonymousReader" | "maxRequestBytes" | "servesConsole">,
-  { methods, innerMethods, hooks, maxMessageBytes, reports, platform }: FrontEndDeps,
+  { methods, innerMethods, hooks, maxMessageBytes, bodyMemoryBytes, reports, platform }: FrontEndDeps,
 ): Promise<FrontEnds> {
-  const { JsonApi, KeyUrls } = await import("@quorate/gateway");
+  const { bodyMemoryOf, JsonApi, KeyUrls } = await import("@quorate/gateway");
   const { clock, timers, random } = platform;
   const all = [...methods, ...innerMethods];
   const services = new LocalMethods(all, timers);
   // In the metrics, a /kv/ request counts as the RPCs that it makes.
   const counted = new LocalMethods(all, timers, hooks === null ? null : { hooks, clock });
-  const limits = { maxMessageBytes, maxRequestBytes };
+  const limits = { maxMessageBytes, maxRequestBytes, bodyMemory: bodyMemoryOf(bodyMemoryBytes, maxMessageBytes) };
   const context = { methods: new Map(methods), services, hooks, ...limits, clock, timers, random };
   const json = new JsonApi(context);
   const keys = new KeyUrls({ ...context, services: counted, anonymousReader });

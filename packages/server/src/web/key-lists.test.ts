@@ -11,7 +11,7 @@ import {
   PutRequest,
   TxnRequest,
 } from "@quorate/api/messages";
-import { type JsonList, KeyUrls, type Services } from "@quorate/gateway";
+import { bodyMemoryOf, type JsonList, KeyUrls, type Services } from "@quorate/gateway";
 import { FakeExchange } from "@quorate/gateway/testing";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
@@ -36,6 +36,7 @@ class Client {
       methods,
       services: this.#counted(services),
       hooks: null,
+      bodyMemory: bodyMemoryOf(512 * 1024 * 1024, 0),
       maxMessageBytes: 2_000_000,
       maxRequestBytes: 1_500_000,
       clock: platform,

@@ -16,7 +16,7 @@ import {
   RangeRequest,
   RangeResponse,
 } from "@quorate/api/messages";
-import { KeyUrls } from "@quorate/gateway";
+import { bodyMemoryOf, KeyUrls } from "@quorate/gateway";
 import { FakeExchange, type FakeRequest } from "@quorate/gateway/testing";
 import { property } from "@quorate/platform/testing";
 import { MessageType } from "@quorate/raft";
@@ -43,6 +43,7 @@ class Client {
       methods: machine.methods,
       services: new LocalMethods([...machine.methods, ...gatewayMethods(machine.member)], platform),
       hooks: null,
+      bodyMemory: bodyMemoryOf(512 * 1024 * 1024, 0),
       maxMessageBytes: 2 * REQUEST_BYTES_MAX,
       maxRequestBytes: REQUEST_BYTES_MAX,
       clock: platform,

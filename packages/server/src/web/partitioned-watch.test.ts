@@ -1,7 +1,7 @@
 /** Tests what a /kv/ watch reports while its member is partitioned from the cluster. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { KeyUrls } from "@quorate/gateway";
+import { bodyMemoryOf, KeyUrls } from "@quorate/gateway";
 import { FakeExchange } from "@quorate/gateway/testing";
 import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
 import { SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
@@ -18,6 +18,7 @@ test("an event stream and a long poll close when their member loses the leader, 
     methods,
     services: new LocalMethods([...methods], platform),
     hooks: null,
+    bodyMemory: bodyMemoryOf(512 * 1024 * 1024, 0),
     maxMessageBytes: 2_000_000,
     maxRequestBytes: 1_500_000,
     clock: platform,

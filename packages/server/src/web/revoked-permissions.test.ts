@@ -20,7 +20,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import { KeyUrls } from "@quorate/gateway";
+import { bodyMemoryOf, KeyUrls } from "@quorate/gateway";
 import { FakeExchange } from "@quorate/gateway/testing";
 import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
@@ -43,7 +43,11 @@ class Scene {
     for (const machine of cluster.machines) {
       const { methods, member } = machine;
       const services = new LocalMethods([...methods, ...gatewayMethods(member)], platform);
-      const limits = { maxMessageBytes: 2_000_000, maxRequestBytes: 1_500_000 };
+      const limits = {
+        bodyMemory: bodyMemoryOf(512 * 1024 * 1024, 0),
+        maxMessageBytes: 2_000_000,
+        maxRequestBytes: 1_500_000,
+      };
       const surroundings = { clock: platform, timers: platform, random: { below: () => 7 } };
       this.#urls.set(machine, new KeyUrls({ methods, services, hooks: null, ...limits, ...surroundings }));
     }

@@ -38,9 +38,13 @@ import { checkRead, checkReadTxn } from "../../state-machine/key-permissions.ts"
 import { respondRange, respondTxn } from "./kv-responses.ts";
 import { streamRange } from "./range-stream.ts";
 
+/** A request up to this size takes no more memory than its call, so the limit on open calls bounds it. */
+const SMALL_READ_BYTES = 1024;
+
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<
   MemberView,
+  | "limits"
   | "consensus"
   | "counters"
   | "flush"
@@ -63,6 +67,8 @@ export class KvReads {
   readonly #authenticator: Authenticator;
   readonly #rangeView = new RangeView();
   readonly #span = new RecordSpan();
+  /** The total size of the requests above {@link SMALL_READ_BYTES} that wait for a ReadIndex round. */
+  #confirmingBytes = 0;
 
   constructor(member: ServedMember) {
     this.#member = member;
@@ -77,7 +83,7 @@ export class KvReads {
       if (rejection !== null) {
         failWith(call, rejection);
       } else if (!view.serializable && !this.#member.consensus.mayReadNow) {
-        this.#member.consensus.read(this.#waiting(call, buffer, start, end, this.#retryRange));
+        this.#confirm(this.#waiting(call, buffer, start, end, this.#retryRange));
       } else if (!this.#isFetching(call, view, buffer, start, end) && !this.#serveRange(call, view)) {
         this.#member.requestScheduler.wait(this.#waiting(call, buffer, start, end, this.#retryRange));
       }
@@ -94,7 +100,7 @@ export class KvReads {
       if (rejection !== null) {
         failWith(call, rejection);
       } else if (!view.serializable && !this.#member.consensus.mayReadNow) {
-        this.#member.consensus.read(this.#waiting(call, buffer, start, end, this.#retryRangeStream));
+        this.#confirm(this.#waiting(call, buffer, start, end, this.#retryRangeStream));
       } else if (!this.#streamRange(call, view)) {
         this.#member.requestScheduler.wait(this.#waiting(call, buffer, start, end, this.#retryRangeStream));
       }
@@ -108,7 +114,7 @@ export class KvReads {
     const { requestScheduler } = this.#member;
     call.isRead = true;
     if (!isSerializableTxn(txn) && !this.#member.consensus.mayReadNow) {
-      this.#member.consensus.read(this.#waiting(call, buffer, start, end, this.#retryTxn));
+      this.#confirm(this.#waiting(call, buffer, start, end, this.#retryTxn));
     } else if (requestScheduler.mayBegin()) {
       this.#serveReadOnlyTxn(call, txn, buffer, start, end);
     } else requestScheduler.wait(this.#waiting(call, buffer, start, end, this.#retryTxn));
@@ -136,6 +142,25 @@ export class KvReads {
     this.#serveReadOnlyTxn(call, txn, request, 0, request.length);
     return true;
   };
+
+  /** Lets a read wait for a ReadIndex round, or rejects it if large reads already wait with too many bytes. */
+  #confirm(read: WaitingRead): void {
+    const { consensus, limits } = this.#member;
+    const { sizeBytes } = read;
+    if (sizeBytes <= SMALL_READ_BYTES) return consensus.read(read);
+    if (this.#confirmingBytes > limits.confirmingBytes) return failWith(read.call, "TooManyRequests");
+    this.#confirmingBytes += sizeBytes;
+    consensus.read({
+      readReady: () => {
+        this.#confirmingBytes -= sizeBytes;
+        read.readReady();
+      },
+      readFailed: (reason) => {
+        this.#confirmingBytes -= sizeBytes;
+        read.readFailed(reason);
+      },
+    });
+  }
 
   #waiting(call: ServerCall, buffer: Uint8Array, start: number, end: number, answer: ReadHandler): WaitingRead {
     return new WaitingRead(this.#member, this.#authenticator, call, Buffer.from(buffer.subarray(start, end)), answer);

@@ -45,6 +45,7 @@ import { respondAppliedTxn, respondDeleted } from "./kv-responses.ts";
 
 type KvServiceMember = Pick<
   MemberView,
+  | "limits"
   | "consensus"
   | "counters"
   | "flush"
