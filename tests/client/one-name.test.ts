@@ -56,11 +56,18 @@ test("the client and the commands get past a partitioned or paused member, and v
     const saved = JSON.parse(await run("utl snapshot status saved.db -w json"));
     assert.equal(saved.revision, (await store.get("from")).revision);
 
+    const { stdout } = await runQuorate(["cluster", "status"], { environment, cwd: directory });
+    assert.match(stdout, new RegExp(`${NAME} .*\\| (leader|follower) `));
+    assert.doesNotMatch(stdout, new RegExp(`${first.name} .*${NAME}`));
+
     await using misled = connect(`https://${NAME}`, { tls: { ca, serverName: "elsewhere.test" } });
     await assert.rejects(misled.get("from"), { retryable: false, message: /certificate is for another name/ });
 
     first.pause();
     assert.equal(await run("ctl put from ctl"), "OK\n");
+    const status = await run("cluster status", 1);
+    assert.match(status, /^Degraded: m\d at .* does not answer/m);
+    assert.doesNotMatch(status, /The endpoint/);
     using proxy = new RunningCommand(NODE, [MAIN, "console"], { env: { ...process.env, ...environment } });
     await proxy.untilLineStartsWith(`Connected to ${NAME}`);
   });

@@ -15,6 +15,13 @@ const HEAD_START_MS = 250;
 /** How long the choice may take. The rest of a call's timeout, which is two seconds or more, is left for the call. */
 const CHOICE_MS = 750;
 
+/**
+ * The address last chosen for each `host:port`, which is asked first the next time. It is kept for the whole process:
+ * a command learns which member an endpoint leads to, and then calls that member with another client, while resolvers
+ * rotate their addresses.
+ */
+const CHOSEN: Map<string, string> = new Map();
+
 /** The option of `net.connect` that decides which addresses it tries for a name. TLS still verifies the name. */
 export interface Lookup {
   readonly lookup: LookupFunction;
@@ -57,9 +64,10 @@ function lookupBy(resolve: (host: string) => Promise<readonly string[]>): Lookup
 async function bestFirst(
   host: string,
   probeOf: (ip: string) => RpcClient,
-  { clock, timers }: Pick<RpcClientOptions, "clock" | "timers">,
+  { authority, clock, timers }: Omit<RpcClientOptions, "connect">,
 ): Promise<readonly string[]> {
-  const ips = await ipsOf(host);
+  const last = CHOSEN.get(authority);
+  const ips = (await ipsOf(host)).sort((one, other) => Number(other === last) - Number(one === last));
   if (ips.length === 1) return ips;
   const deadlineMs = clock.monotonicMs() + CHOICE_MS;
   const probes: RpcClient[] = [];
@@ -87,6 +95,7 @@ async function bestFirst(
     void ask(ips[0]!);
   });
   for (const probe of probes) probe.close();
+  if (best !== null) CHOSEN.set(authority, best);
   return [...new Set([...(best === null ? responding : [best]), ...ips])];
 }
 

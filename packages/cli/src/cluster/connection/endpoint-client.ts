@@ -9,8 +9,9 @@ import { CERTIFICATE_REFUSED } from "@quorate/api";
 import { AuthenticateRequest, AuthenticateResponse, type Init, type MessageType } from "@quorate/api/messages";
 import { CLIENT_PORT_CLOSED } from "@quorate/health";
 import type { Clock, Timers } from "@quorate/platform";
-import { type Metadata, RpcClient } from "@quorate/rpc";
+import type { Metadata, RpcClient } from "@quorate/rpc";
 import type { ClientTls } from "@quorate/server/client-tls";
+import { clientOfBestAddress } from "./address-choice.ts";
 
 export interface Address {
   readonly host: string;
@@ -150,23 +151,20 @@ export class Endpoint {
     this.#user = credentials.user;
     this.#timeoutMs = timeoutMs;
     const { host, port, isTls } = address;
-    this.#client = new RpcClient({
-      connect: () => {
-        this.connectionCount++;
-        const socket = isTls ? credentials.tls.connect({ host, port }) : connect({ host, port, noDelay: true });
-        socket.prependOnceListener("secureConnect", () => {
-          this.certificateUntilMs = Date.parse((socket as TLSSocket).getPeerCertificate().valid_to) || null;
-        });
-        socket.on("error", (error) => {
-          this.#connectProblem = problemOf(error);
-        });
-        return socket;
-      },
-      authority: this.text,
-      userAgent: "quorate cluster",
-      scheme: isTls ? "https" : "http",
-      clock,
-      timers,
+    const scheme = isTls ? "https" : "http";
+    const options = { authority: this.text, userAgent: "quorate cluster", scheme, clock, timers } as const;
+    this.#client = clientOfBestAddress(options, (lookup, isProbe) => {
+      const to = { host, port, noDelay: true, ...lookup };
+      const socket = isTls ? credentials.tls.connect(to) : connect(to);
+      if (isProbe) return socket;
+      this.connectionCount++;
+      socket.prependOnceListener("secureConnect", () => {
+        this.certificateUntilMs = Date.parse((socket as TLSSocket).getPeerCertificate().valid_to) || null;
+      });
+      socket.on("error", (error) => {
+        this.#connectProblem = problemOf(error);
+      });
+      return socket;
     });
   }
 
