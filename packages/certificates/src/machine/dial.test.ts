@@ -1,13 +1,15 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { get } from "node:http";
-import { type AddressInfo, connect } from "node:net";
+import { type AddressInfo, connect, type LookupFunction } from "node:net";
 import { describe, test } from "node:test";
 import { createServer, type TLSSocket } from "node:tls";
 import { CaPool } from "../ca-pool.ts";
 import { readCertificate } from "../certificate.ts";
 import { certificatesIn } from "../pem.ts";
 import { alternativeNames, type BuiltCertificate, buildCertificate } from "../testing/certificate-builder.ts";
-import { clientContext, connectAsClient } from "./dial.ts";
+import { clientContext, connectAsClient, transportTo } from "./dial.ts";
+import { inspectCertificates } from "./inspect-certificates.ts";
 
 const LOCAL = [alternativeNames("IP:7f000001")];
 const good = buildCertificate({ name: "good", extensions: LOCAL });
@@ -51,10 +53,11 @@ async function heard(
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const { port } = server.address() as AddressInfo;
-  // A session of the first connection could be resumed by the second.
+  // A session of the first connection could be resumed by the second, which dials a name.
   for (let i = 0; i < 2; i++) {
     const isOver = new Promise((resolve) => server.once("connection", (socket) => socket.once("close", resolve)));
-    const secure = connectAsClient({ socket: connect(port, "127.0.0.1"), context, host: "127.0.0.1" }, trust);
+    const socket = transportTo({ port, host: i === 0 ? "127.0.0.1" : "localhost" });
+    const secure = connectAsClient({ socket, context, host: "127.0.0.1" }, trust);
     secure.on("error", () => {});
     speak(secure);
     await isOver;
@@ -73,4 +76,25 @@ describe("a rejected server receives no data, even from a client that writes imm
       });
     }
   }
+});
+
+test("TLS reaches the second address of a name when the first refuses, and verifies the certificate", async (t) => {
+  const server = createServer({ cert: good.pem, key: good.keyPem, ALPNProtocols: ["h2"] }, (socket) => socket.end());
+  t.after(() => server.close());
+  await once(server.on("tlsClientError", () => {}).listen(0, "127.0.0.1"), "listening");
+  const addresses = [
+    { address: "::1", family: 6 },
+    { address: "127.0.0.1", family: 4 },
+  ];
+  const lookup: LookupFunction = (_host, _options, found) => setImmediate(found, null, addresses);
+  const to = { host: "a.test", port: (server.address() as AddressInfo).port, lookup };
+  const dial = (host: string): TLSSocket =>
+    connectAsClient({ socket: transportTo(to), context, host, protocols: ["h2"] }, trust);
+
+  const secure = dial("127.0.0.1");
+  await once(secure, "secureConnect");
+  assert.equal(secure.alpnProtocol, "h2");
+  secure.destroy();
+  assert.equal((await once(dial("a.test"), "error"))[0].code, "ERR_TLS_CERT_ALTNAME_INVALID");
+  assert.equal((await inspectCertificates(connect(to), "a.test")).length, 1);
 });

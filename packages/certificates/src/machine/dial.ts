@@ -8,8 +8,7 @@
  * Every connection is verified: sessions are never resumed, because a resumed session exposes only part of the chain.
  */
 import type { X509Certificate } from "node:crypto";
-import type { Socket } from "node:net";
-import { isIP } from "node:net";
+import { connect, isIP, type NetConnectOpts, Socket, type TcpNetConnectOpts } from "node:net";
 import type { DetailedPeerCertificate, SecureContext, SecureContextOptions, TLSSocket } from "node:tls";
 import type { CaPool } from "../ca-pool.ts";
 import type { Refusal } from "../verify.ts";
@@ -32,9 +31,20 @@ const MIN_DH_BITS = 2048;
  */
 const CHAIN_LENGTH_MAX = 100;
 
+/** The socket under a TLS connection, or the options with which the TLS connection opens its own. */
+export type Transport = Socket | TcpNetConnectOpts;
+
+/**
+ * Starts to connect to an IP address or a socket file. For a name, returns the options instead: Node replaces a socket's
+ * handle when it tries the name's next address, and crashes with a segmentation fault if TLS has wrapped the old one.
+ */
+export function transportTo(to: NetConnectOpts): Transport {
+  return "port" in to && isIP(to.host ?? "localhost") === 0 ? to : connect(to);
+}
+
 export interface DialTarget {
-  /** The underlying socket, possibly still connecting. The TLS connection takes ownership of it. */
-  readonly socket: Socket;
+  /** A connected socket, or the result of {@link transportTo}. The TLS connection takes ownership of it. */
+  readonly socket: Transport;
   readonly context: SecureContext;
   /** The host name or address that the certificate must be valid for. */
   readonly host: string;
@@ -101,7 +111,7 @@ export function connectVerified(
   refusalOf: (presented: readonly X509Certificate[]) => Refusal | null,
 ): TLSSocket {
   const secure = process.getBuiltinModule("node:tls").connect({
-    socket,
+    ...(socket instanceof Socket ? { socket } : socket),
     secureContext: context,
     ...(protocols.length === 0 ? {} : { ALPNProtocols: [...protocols] }),
     // SNI must not contain an IP address.

@@ -8,6 +8,8 @@ export {
   peerCertificates,
   RefusedCertificate,
   SECURITY_LEVEL,
+  type Transport,
+  transportTo,
 } from "./dial.ts";
 export { inspectCertificates } from "./inspect-certificates.ts";
 export { SystemTrust } from "./system-trust.ts";

@@ -1,5 +1,6 @@
 /** Fetches the certificates that a server presents, without verifying them. Sends nothing but the handshake. */
 import type { X509Certificate } from "node:crypto";
+import { once } from "node:events";
 import type { Socket } from "node:net";
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { clientContext, connectVerified } from "./dial.ts";
@@ -15,7 +16,9 @@ const CHAIN_LENGTH_MAX = 100;
  * `socket`, which may still be connecting; the caller can cancel by destroying it with an error. Rejects if no
  * certificate was presented.
  */
-export function inspectCertificates(socket: Socket, host: string): Promise<readonly X509Certificate[]> {
+export async function inspectCertificates(socket: Socket, host: string): Promise<readonly X509Certificate[]> {
+  // TLS must not wrap a socket that may still move on to another address of its name; see `transportTo`.
+  if (socket.connecting) await once(socket, "connect");
   return new Promise((resolve, reject) => {
     let early: readonly X509Certificate[] = [];
     const secure = connectVerified({ socket, context: clientContext({}), host }, (presented) => {

@@ -4,10 +4,10 @@
  */
 
 import { readFileSync } from "node:fs";
-import { connect, type NetConnectOpts } from "node:net";
+import type { NetConnectOpts } from "node:net";
 import type { SecureContext, TLSSocket } from "node:tls";
 import { type CaPool, caPoolFromPem, pemText } from "@quorate/certificates";
-import { clientContext, connectAsClient, SystemTrust } from "@quorate/certificates/machine";
+import { clientContext, connectAsClient, SystemTrust, transportTo } from "@quorate/certificates/machine";
 import { isBytes } from "../realms.ts";
 import { realWallMs } from "./real-timers.ts";
 
@@ -91,7 +91,7 @@ export class TlsDialer {
     const context = this.read();
     const { serverName = host, insecureSkipVerify } = this.#options;
     return connectAsClient(
-      { socket: connect(to), context, host: serverName, protocols },
+      { socket: transportTo(to), context, host: serverName, protocols },
       {
         authorities: () => this.#trusted?.authorities ?? this.#system.dialling,
         checksServer: insecureSkipVerify !== true,

@@ -7,13 +7,13 @@
  * (http/listener.ts).
  */
 import type { Agent, ClientRequest, IncomingMessage, OutgoingHttpHeaders, RequestOptions } from "node:http";
-import { connect, type OnReadOpts, type Socket } from "node:net";
+import { connect, type OnReadOpts, Socket } from "node:net";
 import { FEATURES, FEATURES_HEADER, OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import type { Timer, Timers } from "@quorate/platform";
 import { KEEP_ALIVE_MS, keepAlive } from "../system/sockets.ts";
 import type { Credentials } from "../tls/credentials.ts";
-import { dialAnonymously, dialMember, type ServerCheck } from "../tls/dial.ts";
+import { dialAnonymously, dialMember, type ServerCheck, transportTo } from "../tls/dial.ts";
 import { FeatureNegotiation } from "./feature-negotiation.ts";
 import { DIAL_EXTRA_MS, IDLE_CONNECTION_MS, SMALL_BODY_BYTES, TLS_HANDSHAKE_MS } from "./limits.ts";
 import type { RequestTracker } from "./request-hooks.ts";
@@ -122,12 +122,12 @@ export class Dialer {
       this.#limit(socket, "connect", this.#dialMs);
       return socket;
     }
-    const raw = connect({ ...target, noDelay: true });
-    keepAlive(raw);
+    const raw = transportTo({ ...target, noDelay: true });
     socket =
       typeof this.#tls === "function"
         ? dialAnonymously(this.#tls, hostOf(url), raw)
         : dialMember(this.#tls, hostOf(url), raw, this.#isObserver ? ["http/1.1", OBSERVER_MARK] : []);
+    keepAlive(raw instanceof Socket ? raw : socket);
     this.#limit(socket, "secureConnect", this.#dialMs + TLS_HANDSHAKE_MS);
     return socket;
   }

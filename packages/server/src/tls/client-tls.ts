@@ -1,7 +1,12 @@
 /** Opens TLS connections to a cluster as a client. The certificate files are read once. */
-import { connect as connectTcp } from "node:net";
 import type { SecureContext, TLSSocket } from "node:tls";
-import { type ClientTrust, clientContext, connectAsClient, SystemTrust } from "@quorate/certificates/machine";
+import {
+  type ClientTrust,
+  clientContext,
+  connectAsClient,
+  SystemTrust,
+  transportTo,
+} from "@quorate/certificates/machine";
 import { readPair, readTrustedByClient } from "./pem-files.ts";
 
 export interface ClientTlsOptions {
@@ -37,7 +42,7 @@ export class ClientTls {
    */
   connect(to: ServerAddress, name?: string): TLSSocket {
     const host = name ?? ("host" in to ? to.host : "localhost");
-    const socket = connectTcp({ ...to, noDelay: true });
+    const socket = transportTo({ ...to, noDelay: true });
     return connectAsClient({ socket, context: this.#context, host, protocols: ["h2"] }, this.#trust);
   }
 }

@@ -1,19 +1,18 @@
 /** Opens TLS connections to other members. */
-import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { clientContext, connectVerified } from "@quorate/certificates/machine";
+import { clientContext, connectVerified, type Transport } from "@quorate/certificates/machine";
 import { verifyDialedServer } from "./certificate-verification.ts";
 import type { Credentials } from "./credentials.ts";
 
 /**
- * Opens a TLS connection to a member over `raw`, which may still be connecting. If the member's certificate is
+ * Opens a TLS connection to a member over `raw`, which comes from `transportTo`. If the member's certificate is
  * rejected, the socket fails with the reason before any application data is sent. `protocols` are offered by ALPN;
  * default: none.
  */
 export function dialMember(
   credentials: Credentials,
   host: string,
-  raw: Socket,
+  raw: Transport,
   protocols: readonly string[] = [],
 ): TLSSocket {
   const files = credentials.current();
@@ -25,10 +24,12 @@ export function dialMember(
   return secure;
 }
 
+export { transportTo } from "@quorate/certificates/machine";
+
 /** Verifies the certificate chain that a server presents, leaf first. Returns null to accept it. */
 export type ServerCheck = Parameters<typeof connectVerified>[1];
 
 /** Like {@link dialMember}, but without a client certificate. */
-export function dialAnonymously(check: ServerCheck, host: string, raw: Socket): TLSSocket {
+export function dialAnonymously(check: ServerCheck, host: string, raw: Transport): TLSSocket {
   return connectVerified({ socket: raw, context: clientContext({}), host }, check);
 }
