@@ -54,6 +54,7 @@ export {
   type RequestOp,
   TxnRequest,
 } from "./fast-codecs/txn.ts";
+export { decodeV2Request, v2AttributesRequest, v3FormOf, withV2Request } from "./fast-codecs/v2-request.ts";
 export * from "./key-ranges.ts";
 export * from "./methods.ts";
 export * from "./staleness-bounds.ts";

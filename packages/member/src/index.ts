@@ -116,7 +116,14 @@ export {
   type StartupSettings,
   usableWitnessOf,
 } from "./startup/open-member.ts";
-export { AppliedState, CONF_STATE_KEY, confStateJson } from "./state-machine/applied-state.ts";
+export {
+  AppliedState,
+  CONF_STATE_KEY,
+  confStateIn,
+  confStateJson,
+  correctionsOf,
+  membershipIn,
+} from "./state-machine/applied-state.ts";
 export { corruptionMessage, MemberHalted } from "./state-machine/corruption-tracker.ts";
 export type { Databases, OutgoingFile, WitnessMarker } from "./state-machine/databases.ts";
 export { Traffic } from "./traffic/traffic-accounting.ts";

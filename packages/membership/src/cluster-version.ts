@@ -78,6 +78,11 @@ export function isDowngradeDone(target: string, servers: readonly (string | null
   });
 }
 
+/** True if the cluster version is undecided, or lower than `version`. */
+export function isBefore(clusterVersion: string | null, version: string): boolean {
+  return clusterVersion === null || isOlderThanCluster(clusterVersion, version);
+}
+
 /**
  * True if a server is older than the cluster version. Such a server must not run, because the Raft log may have entries
  * that the server cannot apply.

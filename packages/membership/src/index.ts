@@ -17,6 +17,7 @@ export {
   clusterVersionText,
   compareVersions,
   decideClusterVersion,
+  isBefore,
   isDowngradeDone,
   isDowngradeOf,
   MalformedDowngrade,
@@ -32,12 +33,22 @@ export {
   decodeMembers,
   encodeMember,
   encodePromotion,
-  encodeV2Store,
   MalformedMember,
   type Member,
-  type MembershipView,
+  type MemberList,
 } from "./member-json.ts";
 export { type ChangeRefusal, Membership, type MembershipTables } from "./membership.ts";
+export {
+  correctingRows,
+  MembershipConflict,
+  type MembershipEvent,
+  membersOfDirectory,
+  membersOfSnapshot,
+  type Roles,
+  rolesOf,
+  rolesText,
+  usesV2Store,
+} from "./reconciliation.ts";
 export {
   advertiseProblem,
   isTls,
@@ -47,5 +58,6 @@ export {
   type ServiceUrl,
   urlListProblem,
 } from "./urls.ts";
+export { decodeV2Store, encodeV2Store, type MembershipView } from "./v2-store.ts";
 export { COMMIT, VERSIONS } from "./versions.ts";
 export { decodeWitness, mentionsWitness, type Witness } from "./witness.ts";

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { property } from "@quorate/platform/testing";
-import { decodeMember, encodeMember, encodeV2Store, MalformedMember } from "./member-json.ts";
+import { decodeMember, encodeMember, MalformedMember } from "./member-json.ts";
 import { Membership } from "./membership.ts";
 import { FakeTables } from "./testing/fake-tables.ts";
+import { encodeV2Store } from "./v2-store.ts";
 
 const empty = { isLearner: false, name: "", clientUrls: [] };
 

@@ -4,7 +4,6 @@
  * order, omitted fields and escapes match Go's encoder, because all members of a mixed cluster must write the same
  * bytes.
  */
-import { ascending, idText } from "./member-id.ts";
 
 export interface Member {
   readonly id: bigint;
@@ -13,6 +12,12 @@ export interface Member {
   /** The member's name; empty until the member has started and published its name. */
   readonly name: string;
   readonly clientUrls: readonly string[];
+}
+
+/** The contents of the tables `members` and `members_removed`, without a witness. */
+export interface MemberList {
+  readonly members: readonly Member[];
+  readonly removedIds: readonly bigint[];
 }
 
 /**
@@ -29,12 +34,12 @@ export function encodeMember(member: Member): string {
 }
 
 /** Encodes the fields that configuration changes set: the peer URLs and the learner flag. */
-function encodeRaftAttributes(member: Member): string {
+export function encodeRaftAttributes(member: Member): string {
   return `{${raftAttributes(member)}}`;
 }
 
 /** Encodes the fields that a member publishes itself: its name and client URLs. */
-function encodeOwnAttributes(member: Member): string {
+export function encodeOwnAttributes(member: Member): string {
   return `{${encodeAttributes(member, "")}}`;
 }
 
@@ -137,76 +142,4 @@ function stringsOf(value: unknown): string[] {
 
 function excerpt(text: string): string {
   return text.slice(0, 200);
-}
-
-/**
- * The membership data that {@link encodeV2Store} encodes in the format of etcd's retired v2 store. That format is still
- * the payload of a Raft snapshot. etcd 3.6 panics if it cannot parse the payload. etcd 3.7 and Quorate write the
- * payload but do not read it.
- *
- *   /0/members/<hex>/raftAttributes  {"peerURLs":[..],"isLearner":true}
- *   /0/members/<hex>/attributes      {"name":"..","clientURLs":[..]}       of started members only
- *   /0/removed_members/<hex>         empty
- *   /0/version                       3.7.0                                 once decided
- *   /1                               where users' keys once were; always empty
- */
-export interface MembershipView {
-  members(): readonly Member[];
-  removedIds(): readonly bigint[];
-  readonly clusterVersion: string | null;
-}
-
-interface Node {
-  readonly Path: string;
-  readonly CreatedIndex: number;
-  readonly ModifiedIndex: number;
-  /** Go's zero time, which in etcd's v2 store means that the node never expires. */
-  readonly ExpireTime: "0001-01-01T00:00:00Z";
-  readonly Value: string;
-  /** The children of a directory node; null for a leaf node. */
-  readonly Children: Record<string, Node> | null;
-}
-
-/** Returns the encoded v2 store. Equal memberships give equal bytes. */
-export function encodeV2Store(membership: MembershipView): Uint8Array {
-  // etcd's v2 store gave each change an index. Assign the indexes that an empty v2 store would assign if its nodes were
-  // created in this order.
-  let lastIndex = 0;
-  const file = (path: string, value: string): Node => {
-    lastIndex++;
-    return node(path, lastIndex, value, null);
-  };
-  const members: Record<string, Node> = {};
-  for (const member of [...membership.members()].sort((a, b) => ascending(a.id, b.id))) {
-    const path = `/0/members/${idText(member.id)}`;
-    const children: Record<string, Node> = {};
-    const raftAttributes = file(`${path}/raftAttributes`, encodeRaftAttributes(member));
-    if (member.clientUrls.length > 0) children.attributes = file(`${path}/attributes`, encodeOwnAttributes(member));
-    children.raftAttributes = raftAttributes;
-    members[idText(member.id)] = node(path, raftAttributes.CreatedIndex, "", children);
-  }
-  const removed: Record<string, Node> = {};
-  for (const id of membership.removedIds()) {
-    removed[idText(id)] = file(`/0/removed_members/${idText(id)}`, "");
-  }
-  const cluster: Record<string, Node> = {};
-  if (Object.keys(members).length > 0) cluster.members = node("/0/members", 1, "", members);
-  const firstRemoved = Object.values(removed)[0];
-  if (firstRemoved !== undefined) {
-    cluster.removed_members = node("/0/removed_members", firstRemoved.CreatedIndex, "", removed);
-  }
-  if (membership.clusterVersion !== null) cluster.version = file("/0/version", membership.clusterVersion);
-  const root = node("/", 0, "", { "0": node("/0", 0, "", cluster), "1": node("/1", 0, "", {}) });
-  return Buffer.from(JSON.stringify({ Root: root, CurrentIndex: lastIndex, CurrentVersion: 2 }));
-}
-
-function node(path: string, index: number, value: string, children: Record<string, Node> | null): Node {
-  return {
-    Path: path,
-    CreatedIndex: index,
-    ModifiedIndex: index,
-    ExpireTime: "0001-01-01T00:00:00Z",
-    Value: value,
-    Children: children,
-  };
 }

@@ -20,7 +20,7 @@ import type { MembershipChange } from "./change.ts";
 import { subjectOf } from "./change.ts";
 import { decodeDowngrade, encodeDowngrade } from "./cluster-version.ts";
 import { ascending, idText } from "./member-id.ts";
-import { decodeMember, encodeMember, type Member } from "./member-json.ts";
+import { decodeMember, encodeMember, type Member, type MemberList } from "./member-json.ts";
 import { decodeWitness, encodeWitness, type Witness } from "./witness.ts";
 
 /** The database tables that store the membership. A null value deletes the row. */
@@ -54,6 +54,14 @@ export class Membership {
   constructor(clusterId: bigint, tables: MembershipTables) {
     this.clusterId = clusterId;
     this.#tables = tables;
+  }
+
+  /** Returns a membership that has no tables and no cluster ID. */
+  static inMemory({ members, removedIds }: MemberList): Membership {
+    const membership = new Membership(0n, { put: () => {}, scan: () => {} });
+    for (const member of members) membership.#members.set(member.id, member);
+    for (const id of removedIds) membership.#removed.add(id);
+    return membership;
   }
 
   /**
@@ -128,6 +136,10 @@ export class Membership {
     return [...this.#removed].sort(ascending);
   }
 
+  list(): MemberList {
+    return { members: this.members(), removedIds: this.removedIds() };
+  }
+
   /**
    * Validates a committed change. Returns null if it may be applied, or the error for which it must be ignored. All
    * members get the same result, provided that they have the same `maxLearners`.
@@ -175,9 +187,7 @@ export class Membership {
     changes: readonly MembershipChange[],
     maxLearners: number,
   ): Pick<Membership, "members" | "isRemoved" | "witness"> {
-    const future = new Membership(this.clusterId, { put: () => {}, scan: () => {} });
-    for (const [id, member] of this.#members) future.#members.set(id, member);
-    for (const id of this.#removed) future.#removed.add(id);
+    const future = Membership.inMemory(this.list());
     future.#witness = this.#witness;
     for (const change of changes) if (future.validate(change, maxLearners) === null) future.apply(change);
     return future;

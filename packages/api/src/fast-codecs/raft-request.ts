@@ -24,6 +24,7 @@ import {
   writeVarint,
   writeVarintHalves,
 } from "@quorate/protobuf";
+import { decodeV2Request, V2_TAG, v3FormOf } from "./v2-request.ts";
 
 /** Field numbers of InternalRaftRequest's operations. */
 export const RaftOp = {
@@ -156,9 +157,10 @@ export function encodeRaftRequest(
 
 /**
  * A decoded InternalRaftRequest that holds offsets into the Raft entry's buffer. The object is reused for each entry,
- * and is valid as long as the buffer is unchanged.
+ * and is valid as long as the buffer is unchanged. An entry of etcd's v2 store appears as the operation that has its effect.
  */
 export class RaftRequestView {
+  /** The entry's buffer, except for an entry of the v2 store. */
   buffer: Uint8Array = NO_BYTES;
   /**
    * The entry's operation. RaftOp.None means that the entry has no operation that this release knows. A member must not
@@ -211,6 +213,8 @@ export class RaftRequestView {
         this.op = (tag >>> 3) as RaftOp;
         this.start = reader.position;
         this.end = reader.position += length;
+      } else if (tag === V2_TAG && this.#decodeV2(buffer.subarray(start, end))) {
+        break;
       } else {
         reader.skip(tag);
       }
@@ -226,6 +230,18 @@ export class RaftRequestView {
       this.usernameStart,
       this.usernameEnd,
     );
+  }
+
+  /** Returns false if the entry is not a request of the v2 store. */
+  #decodeV2(data: Uint8Array): boolean {
+    const request = decodeV2Request(data);
+    if (request === null) return false;
+    const { op, bytes } = v3FormOf(request);
+    this.op = RaftOp[op];
+    this.buffer = bytes;
+    this.start = this.usernameStart = this.usernameEnd = this.addressStart = this.addressEnd = 0;
+    this.end = bytes.length;
+    return true;
   }
 
   #header(reader: Reader): void {

@@ -57,7 +57,7 @@ function checkOperation(data: Uint8Array): void {
   if (data.length === 0) return;
   try {
     request.decode(data, 0, data.length);
-    decodeOperation(request.op, data, request.start, request.end);
+    decodeOperation(request.op, request.buffer, request.start, request.end);
   } catch (cause) {
     if (!(cause instanceof MalformedWire)) throw cause;
     throw new MalformedMessage("an operation that no member could apply", { cause });

@@ -18,9 +18,17 @@
  * - after `stop`, nothing is accepted and nothing is pending.
  */
 
-import { type ErrorKind, encodeRaftRequest, RaftOp, raftRequestSize, STAMP_BYTES_MAX } from "@quorate/api";
+import {
+  type ErrorKind,
+  encodeRaftRequest,
+  RaftOp,
+  raftRequestSize,
+  STAMP_BYTES_MAX,
+  v2AttributesRequest,
+  withV2Request,
+} from "@quorate/api";
 import { type Identity, ROOT } from "@quorate/auth";
-import { encodeChange, type MembershipChange } from "@quorate/membership";
+import { encodeChange, isBefore, type MembershipChange } from "@quorate/membership";
 import { NO_BYTES } from "@quorate/platform";
 import type { ConfChange } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
@@ -38,7 +46,7 @@ import { PendingProposal, PendingProposals, type ProposalHandler, ProposalLimite
 
 export interface ProposalsDeps {
   readonly ids: RequestIds;
-  readonly state: Pick<StateMachine, "auth">;
+  readonly state: Pick<StateMachine, "auth" | "membership">;
   readonly consensus: Pick<
     Consensus,
     "propose" | "proposeConfChange" | "commitIndex" | "appliedIndex" | "read" | "term"
@@ -141,8 +149,23 @@ export class Proposals {
     const timeMs = isStamped ? Math.floor(this.#options.clock.wallMs()) : 0;
     const address = isStamped && call !== null ? addressOf(call).bytes : NO_BYTES;
     pending.data = encodeRaftRequest(ids.high, idLow, username, authRevision, op, bytes, start, end, timeMs, address);
+    if (op > RaftOp.Authenticate) pending.data = this.#readableByEtcd34(pending.data, op, bytes.subarray(start, end));
     this.#pending.add(pending);
     consensus.propose(pending);
+  }
+
+  /**
+   * etcd 3.4 crashes on the operations that 3.5 introduced, again at every start. While it may be in the cluster, their
+   * entries also carry a v2 request, which it applies instead. A member that joins does not know the version yet.
+   */
+  #readableByEtcd34(data: Uint8Array, op: RaftOp, bytes: Uint8Array): Uint8Array {
+    const { clusterVersion } = this.#deps.state.membership;
+    if (op === RaftOp.ClusterMemberAttrSet && isBefore(clusterVersion, "3.5.0")) {
+      return withV2Request(data, v2AttributesRequest(bytes, 0, bytes.length));
+    }
+    // etcd 3.6 in turn crashes on this v2 request.
+    const isRead = op === RaftOp.AuthStatus && clusterVersion === "3.4.0";
+    return isRead ? withV2Request(data, { method: "QGET", path: "/1", value: "" }) : data;
   }
 
   /** Proposes an internal operation of this member. */

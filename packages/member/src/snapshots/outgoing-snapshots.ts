@@ -13,7 +13,7 @@
  *
  * See snapshot-installation.ts for the follower's side, and client-snapshots.ts for snapshots that clients download.
  */
-import { encodeV2Store } from "@quorate/membership";
+import { encodeV2Store, usesV2Store } from "@quorate/membership";
 import type { SnapshotForm, SnapshotInfo } from "@quorate/mvcc";
 import { Backoff, type Clock, type Timer, type Timers } from "@quorate/platform";
 import { type ConfState, EMPTY_CONF_STATE, index, Message, MessageType, NO_NODE, type Term } from "@quorate/raft";
@@ -47,7 +47,7 @@ export interface OutgoingSnapshotsOptions {
 }
 
 /** The parts of the state machine from which a snapshot is created. */
-type OutgoingState = Pick<StateMachine, "backend" | "membership" | "whenFlushed">;
+type OutgoingState = Pick<StateMachine, "backend" | "confIndex" | "membership" | "whenFlushed">;
 
 type OpenDone = (error: Error | null, snapshot: OutgoingSnapshot | null) => void;
 
@@ -125,7 +125,7 @@ export class OutgoingSnapshots {
         file.waiters.push({ message, done, form });
         return;
       }
-      if (fits(file.cut, message)) {
+      if (this.#isCurrent(file.cut) && fits(file.cut, message)) {
         this.#serve(file, file.cut, message, done);
         return;
       }
@@ -161,7 +161,8 @@ export class OutgoingSnapshots {
       file.users++;
       const late: Waiter[] = [];
       for (const each of waiters) {
-        if (each === waiter || fits(cut, each.message)) this.#serve(file, cut, each.message, each.done);
+        if (this.#isCurrent(cut) && (each === waiter || fits(cut, each.message)))
+          this.#serve(file, cut, each.message, each.done);
         else late.push(each);
       }
       this.#release(file);
@@ -171,6 +172,14 @@ export class OutgoingSnapshots {
       if (this.#isStopped) written(null, null);
       else this.#state.backend.storage.writeSnapshot(path, written, { lifetime: "process", form });
     });
+  }
+
+  /**
+   * False if a follower could take wrong members from this file's message. The message carries the present members as a
+   * v2 store, and etcd before 3.6 takes those to be the members at the file's index.
+   */
+  #isCurrent({ appliedIndex }: SnapshotInfo): boolean {
+    return appliedIndex >= this.#state.confIndex || !usesV2Store(this.#state.membership.clusterVersion);
   }
 
   #backOff(cause: Error): SnapshotNotWritten {

@@ -6,7 +6,7 @@
  *
  *  1. server/src/peers/snapshot-receiver.ts writes the incoming data to a file and, once it is complete, calls {@link receive}.
  *  2. The file becomes a second database, next to the one in use (state-machine/databases.ts). It is rejected unless its
- *     index and members are exactly those that the message announces.
+ *     index and members are exactly those that the message announces. The member tables of an old etcd are corrected first.
  *  3. The key index, leases, users and the rest are loaded from it, about a millisecond per event-loop turn. Meanwhile the
  *     old state keeps serving, and an unusable file changes nothing. The key index is begun during step 2 (early-index.ts).
  *  4. The message is passed to Raft. Raft accepts the snapshot unless its log has reached that index meanwhile, in which case
@@ -20,8 +20,14 @@
  * the WAL determines which database is used (startup/open-member.ts).
  */
 
-import { ascending, type Membership } from "@quorate/membership";
-import type { IndexRestore } from "@quorate/mvcc";
+import {
+  decodeV2Store,
+  type MemberList,
+  type Membership,
+  MembershipConflict,
+  membersOfSnapshot,
+} from "@quorate/membership";
+import type { IndexRestore, Storage, TableChange } from "@quorate/mvcc";
 import { assert, throwIfBroken } from "@quorate/platform";
 import {
   type HardState,
@@ -35,7 +41,13 @@ import type { Consensus } from "../consensus/consensus.ts";
 import type { WalWriter } from "../consensus/wal-writer.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";
-import { AppliedState, type AppliedStateOptions, confStateJson } from "../state-machine/applied-state.ts";
+import {
+  AppliedState,
+  type AppliedStateOptions,
+  confStateJson,
+  correctionsOf,
+  membershipIn,
+} from "../state-machine/applied-state.ts";
 import type { Databases } from "../state-machine/databases.ts";
 import { readerOver } from "../state-machine/index-checkpoint.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
@@ -149,15 +161,21 @@ export class SnapshotInstallation {
       const restore = this.#earlyIndex?.finish();
       this.#earlyIndex = null;
       if (error !== null || storage === null) return this.#reject(error!, done);
-      let state: AppliedState;
-      try {
-        state = this.#stateOver(storage, metadata, checkpoint, restore);
-      } catch (cause) {
+      const fail = (cause: unknown): void => {
         throwIfBroken(cause);
         databases.discard(storage);
-        return this.#reject(cause as Error, done);
-      }
-      this.#restore(state, message, done);
+        this.#reject(cause as Error, done);
+      };
+      this.#correct(storage, message.snapshot!, (failure) => {
+        if (failure !== null) return fail(failure);
+        let state: AppliedState;
+        try {
+          state = this.#stateOver(storage, metadata, checkpoint, restore);
+        } catch (cause) {
+          return fail(cause);
+        }
+        this.#restore(state, message, done);
+      });
     });
   }
 
@@ -199,11 +217,28 @@ export class SnapshotInstallation {
   }
 
   /**
+   * Checks the received database's members against the message, and durably corrects what etcd has stored wrongly.
+   * Calls `done` synchronously unless it has to write.
+   */
+  #correct(storage: Storage, snapshot: Snapshot, done: (error: unknown) => void): void {
+    let changes: TableChange[];
+    try {
+      const { confState, term } = snapshot.metadata;
+      changes = correctionsOf(storage, membersIn(storage, snapshot), confState, term);
+    } catch (cause) {
+      return done(cause);
+    }
+    if (changes.length === 0) return done(null);
+    this.#options.log.info("correcting the membership in the leader's snapshot", { rows: changes.length });
+    storage.commit({ regions: [], recordCount: 0, drops: new Float64Array(0), changes }, done);
+  }
+
+  /**
    * Creates the state for the received database, without loading its keys yet. Throws if the database does not match
    * `metadata`, which the leader's snapshot message announced.
    */
   #stateOver(
-    storage: AppliedState["backend"]["storage"],
+    storage: Storage,
     metadata: SnapshotMetadata,
     checkpoint?: Uint8Array,
     restore?: IndexRestore,
@@ -217,14 +252,6 @@ export class SnapshotInstallation {
       throw new UselessSnapshot(
         `the message announces index ${metadata.index} of term ${metadata.term}, its database is at ${appliedIndex} of term ${appliedTerm}`,
       );
-    }
-    const { witness } = state.membership;
-    const listed = [...state.membership.members(), ...(witness === null ? [] : [witness])]
-      .map(({ id }) => id)
-      .sort(ascending);
-    const configured = [...metadata.confState.voters, ...metadata.confState.learners].sort(ascending);
-    if (listed.length !== configured.length || listed.some((id, i) => id !== configured[i])) {
-      throw new UselessSnapshot("the database lists different members than the message: it belongs to another cluster");
     }
     return state;
   }
@@ -304,5 +331,25 @@ export class SnapshotInstallation {
     this.#received = null;
     this.#isInProgress = false;
     this.#deps.databases.discard(state.backend.storage);
+  }
+}
+
+/** Returns the members at the snapshot's index. Throws UselessSnapshot, or the errors of `Membership.load`. */
+function membersIn(storage: Storage, { data, metadata: { confState } }: Snapshot): MemberList {
+  const tables = membershipIn(storage);
+  const { clusterVersion, witness } = tables;
+  const v2Store = data.length === 0 ? null : decodeV2Store(data);
+  if (v2Store !== null && v2Store.userPaths.length > 0) {
+    throw new UselessSnapshot("the leader has keys, users or roles of etcd's v2 API, which would be lost: delete them");
+  }
+  const voters = confState.voters.filter((id) => id !== witness?.id);
+  try {
+    if (witness !== null && voters.length === confState.voters.length) {
+      throw new MembershipConflict("Raft does not know the witness");
+    }
+    return membersOfSnapshot({ tables: tables.list(), clusterVersion, snapshot: { ...confState, voters }, v2Store });
+  } catch (cause) {
+    if (!(cause instanceof MembershipConflict)) throw cause;
+    throw new UselessSnapshot(`the database lists different members than the message: ${cause.message}`);
   }
 }

@@ -6,7 +6,16 @@
 
 import { AuthStore, type AuthTable } from "@quorate/auth";
 import { Lessor } from "@quorate/lease";
-import { compareVersions, Membership, parseVersion, VERSIONS, type Version } from "@quorate/membership";
+import {
+  compareVersions,
+  correctingRows,
+  type MemberList,
+  Membership,
+  parseVersion,
+  rolesText,
+  VERSIONS,
+  type Version,
+} from "@quorate/membership";
 import {
   Backend,
   type CheckpointReader,
@@ -16,6 +25,7 @@ import {
   Store,
   type StoreOpening,
   type Table,
+  type TableChange,
 } from "@quorate/mvcc";
 import type { Log } from "@quorate/platform";
 import { type ConfState, EMPTY_CONF_STATE } from "@quorate/raft";
@@ -40,6 +50,8 @@ export class AppliedState {
   readonly opening: StoreOpening;
   /** The Raft configuration at the applied index; empty before the first change is applied. Set by the applier. */
   confState: ConfState;
+  /** No configuration change was applied after this index. It may be later than the last change. Set by the applier. */
+  confIndex: number;
 
   /**
    * Loads the whole state from `storage` synchronously. `checkpoint` is a saved copy of the key index; if it matches
@@ -79,8 +91,8 @@ export class AppliedState {
       ...(options.leaseCheckpointMs === null ? {} : { checkpointIntervalMs: options.leaseCheckpointMs }),
     });
     this.lessor.load((visit) => storage.scan("lease", visit));
-    const stored = storage.get("meta", CONF_STATE_KEY);
-    this.confState = stored === undefined ? EMPTY_CONF_STATE : parseConfState(Buffer.from(stored).toString());
+    this.confState = confStateIn(storage) ?? EMPTY_CONF_STATE;
+    this.confIndex = backend.appliedIndex;
     this.opening = Store.startOpening({
       backend,
       leases: this.lessor,
@@ -186,4 +198,36 @@ export function parseConfState(text: string): ConfState {
     learnersNext: ids("learners_next"),
     autoLeave: parsed.auto_leave === true,
   };
+}
+
+/** Loads the membership from a database, read-only. Throws like `Membership.load`. */
+export function membershipIn(storage: Pick<Storage, "scan">): Membership {
+  const membership = new Membership(0n, { put: () => {}, scan: (table, visit) => storage.scan(table, visit) });
+  membership.load();
+  return membership;
+}
+
+/** Returns the Raft configuration that a database has stored, or null. Throws SyntaxError. */
+export function confStateIn(storage: Pick<Storage, "get">): ConfState | null {
+  const stored = storage.get("meta", CONF_STATE_KEY);
+  return stored === undefined ? null : parseConfState(Buffer.from(stored).toString());
+}
+
+const TERM_KEY: Uint8Array = Buffer.from("term");
+
+/**
+ * Returns the rows that correct a database of etcd: its members, its Raft configuration, and the term of its last
+ * applied entry, which etcd 3.4 does not store. All three are read at every start. Returns none if they are right.
+ */
+export function correctionsOf(storage: Storage, list: MemberList, confState: ConfState, term: number): TableChange[] {
+  const rows: TableChange[] = correctingRows(membershipIn(storage).list(), list);
+  if (rolesText(confStateIn(storage) ?? EMPTY_CONF_STATE) !== rolesText(confState)) {
+    rows.push({ table: "meta", key: CONF_STATE_KEY, value: Buffer.from(confStateJson(confState)) });
+  }
+  if (term > 0 && (storage.get("meta", TERM_KEY)?.every((byte) => byte === 0) ?? true)) {
+    const value = Buffer.alloc(8);
+    value.writeBigUInt64BE(BigInt(term));
+    rows.push({ table: "meta", key: TERM_KEY, value });
+  }
+  return rows;
 }

@@ -452,6 +452,7 @@ export class Applier {
     if (rejection === null) membership.apply(change);
     const confState = this.#callbacks.applyConfChange(rejection === null ? wire : { ...wire, nodeId: NO_NODE });
     this.#state.confState = confState;
+    this.#state.confIndex = entry.index;
     backend.put("meta", CONF_STATE_KEY, Buffer.from(confStateJson(confState)));
     backend.applied(entry.index, entry.term);
     if (rejection === null) this.#callbacks.membershipChanged(change);

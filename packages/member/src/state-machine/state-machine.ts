@@ -199,6 +199,11 @@ export class StateMachine {
     return this.#state.confState;
   }
 
+  /** No configuration change was applied after this index. */
+  get confIndex(): number {
+    return this.#state.confIndex;
+  }
+
   /** The term of the last entry applied since the start, for response headers. */
   get appliedTerm(): number {
     return this.#applier.term;

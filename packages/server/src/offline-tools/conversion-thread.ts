@@ -8,10 +8,14 @@ import { Worker } from "node:worker_threads";
 import type { MemberPaths } from "@quorate/lifecycle";
 import type { Log, LogFields } from "@quorate/platform";
 
-export interface ConversionRequest extends MemberPaths {
-  /** "import" converts etcd's files; "finish" completes or rolls back an interrupted conversion. */
-  readonly kind: "import" | "finish";
+export interface ImportSettings extends MemberPaths {
+  readonly maxLearners: number;
 }
+
+/** "import" converts etcd's files; "finish" completes or rolls back an interrupted conversion. */
+export type ConversionRequest =
+  | ({ readonly kind: "import" } & ImportSettings)
+  | ({ readonly kind: "finish" } & MemberPaths);
 
 export type ConversionReport =
   | {

@@ -10,7 +10,7 @@ import { encodeRaftRequest, RaftOp } from "@quorate/api";
 import { PutRequest } from "@quorate/api/messages";
 import { BboltWriter } from "@quorate/bbolt";
 import { readEtcdLog, readSnapFile, snapFileName, writeEtcdLog, writeSnapFile } from "@quorate/etcd-wal";
-import { encodeMember, type Member } from "@quorate/membership";
+import { encodeMember, encodeV2Store, type Member, rolesOf } from "@quorate/membership";
 import { TABLES, type Table } from "@quorate/mvcc";
 import { NO_BYTES, silentLog } from "@quorate/platform";
 import { EMPTY_CONF_STATE, Entry, EntryType, type HardState, index, term } from "@quorate/raft";
@@ -59,6 +59,9 @@ interface Made {
   readonly appliedIndex?: number;
   readonly appliedTerm?: number | null;
   readonly members?: readonly Member[];
+  /** The members table. Default: `members`, which the snapshot has. */
+  readonly table?: readonly Member[];
+  readonly version?: string;
   readonly removed?: readonly bigint[];
 }
 
@@ -71,8 +74,10 @@ function etcdDirectory(staging: Made = {}): string {
   const snapDirectory = `${directory}/member/snap`;
   mkdirSync(snapDirectory, { recursive: true });
   mkdirSync(`${directory}/member/wal`);
-  const metadata = { index: index(startIndex), term: term(startIndex === 0 ? 0 : 3), confState: EMPTY_CONF_STATE };
-  if (startIndex > 0) writeSnapFile(disk, snapDirectory, { data: Buffer.from("{}"), metadata });
+  const confState = { ...EMPTY_CONF_STATE, ...rolesOf(startIndex === 0 ? [] : members) };
+  const metadata = { index: index(startIndex), term: term(startIndex === 0 ? 0 : 3), confState };
+  const data = encodeV2Store({ members: () => members, removedIds: () => staging.removed ?? [], clusterVersion: null });
+  if (startIndex > 0) writeSnapFile(disk, snapDirectory, { data, metadata });
   writeEtcdLog({
     disk,
     directory: `${directory}/member/wal`,
@@ -83,7 +88,9 @@ function etcdDirectory(staging: Made = {}): string {
   });
   const rows: Row[] = [{ table: "meta", key: "consistent_index", value: eight(appliedIndex) }];
   if (appliedTerm !== null) rows.push({ table: "meta", key: "term", value: eight(appliedTerm) });
-  for (const each of members) {
+  if (staging.version !== undefined)
+    rows.push({ table: "cluster", key: "clusterVersion", value: Buffer.from(staging.version) });
+  for (const each of staging.table ?? members) {
     rows.push({ table: "members", key: each.id.toString(16), value: Buffer.from(encodeMember(each)) });
   }
   for (const id of staging.removed ?? []) {
@@ -191,9 +198,11 @@ test("a WAL that ends with its snapshot marker is imported without entries", asy
   });
 });
 
-test("the configuration comes from the members table, whatever the WAL and other tables contain", async () => {
+test("the members and the configuration come from the snapshot, whatever the table of an etcd before 3.6 contains", async () => {
   const members = [member(IDENTITY.memberId), member(OTHER), member(0x77n, true)];
-  await imported(etcdDirectory({ members }), ({ state, logStorage }) => {
+  const table = [member(IDENTITY.memberId), member(OTHER, true), member(0x99n)];
+  await imported(etcdDirectory({ members, table, version: "3.5.0" }), ({ state, logStorage }) => {
+    assert.deepEqual(state.membership.members(), members.toReversed());
     const expected = { ...EMPTY_CONF_STATE, voters: [OTHER, IDENTITY.memberId], learners: [0x77n] };
     assert.deepEqual(state.confState, expected);
     assert.deepEqual(logStorage.initialState().confState, expected);
@@ -219,8 +228,9 @@ test("applied unknown entries are dropped, together with all earlier entries", a
 
 // covers: SN-01
 test("a database received from the leader is used if etcd crashed before installing it", async () => {
-  const directory = etcdDirectory();
-  const received = etcdDirectory({ appliedIndex: 2, members: [member(IDENTITY.memberId), member(OTHER)] });
+  const members = [member(IDENTITY.memberId), member(OTHER)];
+  const directory = etcdDirectory({ members });
+  const received = etcdDirectory({ appliedIndex: 2, members });
   database(`${directory}/member/snap/old`, [{ table: "meta", key: "consistent_index", value: eight(1) }]);
   renameSync(`${directory}/member/snap/old`, `${directory}/member/snap/db`);
   await refused(directory, /begins after entry 2, and no database in .* has applied that entry/);
@@ -244,6 +254,17 @@ test("a database and a WAL that do not match are rejected", async () => {
   writeSnapFile(disk, `${directory}/member/snap`, { data: NO_BYTES, metadata: { ...metadata, index: index(1) } });
   renameSync(`${directory}/member/snap/${snapFileName({ ...metadata, index: 1 })}`, path);
   await refused(directory, /\.snap is damaged at offset 0: it is of entry 1 of term 3/);
+});
+
+test("a .snap file and a WAL that disagree on the voters are rejected", async () => {
+  const [directory, other] = [etcdDirectory(), etcdDirectory({ members: [member(OTHER)] })];
+  const name = `member/snap/${snapFileName({ index: index(2), term: term(3) })}`;
+  renameSync(join(other, name), join(directory, name));
+  await refused(directory, /the \.snap file has voters \[1234\] .* but the WAL has voters \[8e9e05c52164694d\]/);
+});
+
+test("a directory of a newer cluster version is rejected", async () => {
+  await refused(etcdDirectory({ version: "3.8.0" }), /the cluster runs at 3\.8\.0/);
 });
 
 test("a removed member, and a member that never ran, are rejected", async () => {

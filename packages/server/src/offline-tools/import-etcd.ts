@@ -3,7 +3,7 @@
  * entries and state. Called by `quorate utl import-etcd` while neither is running, and by in-place-conversion.ts.
  * etcd's directory is never modified.
  *
- *   member/snap/db, at its consistent_index        ─▶ member/db      the applied state, unchanged
+ *   member/snap/db, at its consistent_index        ─▶ member/db      the applied state, with the member tables corrected
  *   member/wal, from etcd's last snapshot marker   ─▶ member/wal     the entries, applied or not, and the hard state
  *
  * Invariants:
@@ -12,9 +12,8 @@
  * - nothing that etcd made durable is lost: the Raft log reaches at least the indexes in the database and the hard
  *   state;
  * - the imported member refuses to start if its WAL exists but its database is missing;
- * - the cluster configuration is taken from the members table, as etcd 3.7 does at startup. The configuration stored
- *   elsewhere in the database or the WAL may belong to another cluster (after `etcdutl snapshot restore`), or be
- *   missing (etcd 3.4).
+ * - the members are those that etcd ran with, whatever its tables say, or the directory is rejected
+ *   (import-etcd-membership.ts).
  */
 import { existsSync, readdirSync } from "node:fs";
 import { BboltDamagedError, BboltReader } from "@quorate/bbolt";
@@ -22,17 +21,35 @@ import { type EtcdLog, EtcdLogDamagedError, readEtcdLog, readSnapFile, snapFileN
 import { FENCE_NAME } from "@quorate/lifecycle";
 import { closeDatabase, commitRows, databaseFromSnapshot } from "@quorate/lifecycle/disaster-recovery/database-steps";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
-import { AppliedState, CONF_STATE_KEY, confStateJson, createWal, type Platform } from "@quorate/member";
-import { ascending, idText } from "@quorate/membership";
-import type { TableChange } from "@quorate/mvcc";
+import {
+  AppliedState,
+  confStateIn,
+  confStateJson,
+  correctionsOf,
+  createWal,
+  membershipIn,
+  type Platform,
+} from "@quorate/member";
+import { type MemberList, rolesOf, rolesText } from "@quorate/membership";
+import { BboltStorage } from "@quorate/mvcc";
 import { type Disk, type Log, silentLog } from "@quorate/platform";
-import { type ConfState, type Entry, type HardState, type Index, index, type Term } from "@quorate/raft";
+import {
+  type ConfState,
+  EMPTY_CONF_STATE,
+  type Entry,
+  type HardState,
+  type Index,
+  index,
+  type Snapshot,
+  type Term,
+} from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
 import { retryWhileBusy } from "./defrag-and-migrate.ts";
 import { EtcdRunningError, withSystemErrors } from "./errors.ts";
-import { lastUnknownIndex, withoutLegacy } from "./etcd-entry-conversion.ts";
+import { lastUnknownIndex } from "./etcd-entries.ts";
+import { checkedMembers, type EtcdRecords } from "./import-etcd-membership.ts";
 import { configOfDirectory, machinePlatform, stagingDirectory } from "./staging-directory.ts";
 
 interface ImportOptions {
@@ -99,8 +116,8 @@ export async function writeMember(
   walDirectory: string,
   platform: Platform,
 ): Promise<MigrationSummary> {
-  const { revision, confState } = await importDatabase(source, `${memberDirectory}/db`, platform);
-  await importLog(source, confState, walDirectory, platform);
+  const revision = await importDatabase(source, `${memberDirectory}/db`, platform);
+  await importLog(source, walDirectory, platform);
   const { memberId, clusterId } = source.log.identity;
   return { memberId, clusterId, revision, appliedIndex: source.appliedIndex, lastIndex: source.lastIndex };
 }
@@ -111,6 +128,9 @@ interface Source {
   /** Index of the last entry that the database has applied. */
   readonly appliedIndex: number;
   readonly appliedTerm: Term;
+  /** The members and the Raft configuration at the applied index. */
+  readonly list: MemberList;
+  readonly confState: ConfState;
   readonly log: EtcdLog;
   /** The imported Raft log starts after this entry, and consists of `entries`. */
   readonly start: { readonly index: Index; readonly term: Term };
@@ -119,8 +139,16 @@ interface Source {
   readonly lastIndex: number;
 }
 
-/** Reads and validates etcd's WAL and database. Throws the errors of {@link importEtcd}. */
-export function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Source {
+/**
+ * Reads and validates etcd's WAL and database. `maxLearners` is the member's --max-learners, if it is known. Throws the
+ * errors of {@link importEtcd}.
+ */
+export function readSource(
+  etcd: EtcdDirectory,
+  disk: Disk,
+  log: Log,
+  maxLearners: number = Number.POSITIVE_INFINITY,
+): Source {
   const fence = `${etcd.walDirectory}/${FENCE_NAME}`;
   if (existsSync(fence)) {
     throw new RefusedError(
@@ -128,15 +156,15 @@ export function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Source {
     );
   }
   const etcdLog = readEtcdLog({ disk, directory: etcd.walDirectory });
-  const { start, hardState, torn } = etcdLog;
-  const entries = etcdLog.entries.map(withoutLegacy);
+  const { start, entries, hardState, torn } = etcdLog;
   if (torn !== null) log.warn("the last WAL record was torn by a crash: it is left out, as etcd does", { ...torn });
   const lastIndex = start.index + entries.length;
   if (lastIndex === 0) {
     throw new RefusedError(`${etcd.walDirectory} has no entries: this member has never run, start a new one instead`);
   }
-  checkSnapFile(etcd, etcdLog, disk);
-  const { path, appliedIndex, appliedTerm } = chooseDatabase(etcd, start.index, disk);
+  const snapFile = snapFileOf(etcd, etcdLog, disk);
+  const database = chooseDatabase(etcd, start.index, disk);
+  const { path, appliedIndex, appliedTerm } = database;
   if (appliedIndex > lastIndex) {
     throw new RefusedError(
       `${path} has applied entries up to ${appliedIndex}, but the WAL in ${etcd.walDirectory} ends at ${lastIndex}`,
@@ -148,6 +176,15 @@ export function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Source {
       `${path} has applied entry ${appliedIndex} of term ${appliedTerm}, but in the WAL that entry has term ${term}: they do not belong together`,
     );
   }
+  const list = checkedMembers({ ...database, dataDirectory: etcd.dataDirectory, log: etcdLog, snapFile, maxLearners });
+  const [listed, roles] = [rolesOf(database.tables.members()), rolesOf(list.members)];
+  if (rolesText(listed) !== rolesText(roles)) {
+    log.info("etcd's members table does not match its Raft log, and is corrected", {
+      table: rolesText(listed),
+      raft: rolesText(roles),
+      "applied-index": appliedIndex,
+    });
+  }
   // If etcd has applied any entry, drop at least entry 1 from the imported Raft log. If the log began at entry 1 and
   // the database were lost, startup could mistake the member for a new member that only has to replay its log.
   const ourStart = Math.max(start.index, Math.min(1, appliedIndex), lastUnknownIndex(entries, appliedIndex));
@@ -155,6 +192,8 @@ export function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Source {
     databasePath: path,
     appliedIndex,
     appliedTerm: term,
+    list,
+    confState: { ...EMPTY_CONF_STATE, ...roles },
     log: etcdLog,
     start: { index: index(ourStart), term: termAt(etcdLog, ourStart) },
     entries: entries.slice(ourStart - start.index),
@@ -172,42 +211,40 @@ function termAt({ start, entries }: EtcdLog, at: number): Term {
   return at === start.index ? start.term : entries[at - start.index - 1]!.term;
 }
 
-/**
- * Validates the .snap file at the start of etcd's Raft log, if that file exists. etcd versions before 3.7 load this
- * file at startup.
- */
-function checkSnapFile({ snapDirectory }: EtcdDirectory, { start }: EtcdLog, disk: Disk): void {
+/** Reads and validates the .snap file at the start of etcd's Raft log. Returns null if there is none. */
+function snapFileOf({ snapDirectory }: EtcdDirectory, { start }: EtcdLog, disk: Disk): Snapshot | null {
   const path = `${snapDirectory}/${snapFileName(start)}`;
-  if (start.index === 0 || !existsSync(path)) return;
-  const { metadata } = readSnapFile(disk, path);
-  if (metadata.index === start.index && metadata.term === start.term) return;
+  if (start.index === 0 || !existsSync(path)) return null;
+  const snapshot = readSnapFile(disk, path);
+  const { metadata } = snapshot;
+  if (metadata.index === start.index && metadata.term === start.term) return snapshot;
   throw new EtcdLogDamagedError(path, 0, `it is of entry ${metadata.index} of term ${metadata.term}`);
+}
+
+/** What the import reads from etcd's database before it writes anything. */
+interface EtcdDatabase extends Pick<EtcdRecords, "appliedIndex" | "stored" | "tables"> {
+  readonly path: string;
+  /** 0 if the database does not store it. */
+  readonly appliedTerm: number;
 }
 
 /**
  * Selects the etcd database to import: the member's own, or the snapshot received from the leader if etcd crashed
  * before installing that snapshot.
  */
-function chooseDatabase(
-  etcd: EtcdDirectory,
-  startIndex: number,
-  disk: Disk,
-): { path: string; appliedIndex: number; appliedTerm: number } {
+function chooseDatabase(etcd: EtcdDirectory, startIndex: number, disk: Disk): EtcdDatabase {
   for (const path of [etcd.databasePath, receivedDatabasePath(etcd, startIndex)]) {
     if (!existsSync(path)) continue;
-    const position = positionOf(path, disk);
-    if (position.appliedIndex >= startIndex) return { path, ...position };
+    const database = readDatabase(path, disk);
+    if (database.appliedIndex >= startIndex) return database;
   }
   throw new RefusedError(
     `the WAL in ${etcd.walDirectory} begins after entry ${startIndex}, and no database in ${etcd.snapDirectory} has applied that entry`,
   );
 }
 
-/**
- * Returns the index and term of the last entry that the database has applied. Also validates the structure of the
- * entire file.
- */
-function positionOf(path: string, disk: Disk): { appliedIndex: number; appliedTerm: number } {
+/** Also validates the structure of the entire file. */
+function readDatabase(path: string, disk: Disk): EtcdDatabase {
   const file = disk.open(path, "read");
   try {
     const reader = new BboltReader(file);
@@ -219,7 +256,14 @@ function positionOf(path: string, disk: Disk): { appliedIndex: number; appliedTe
       if (!Number.isSafeInteger(number)) throw new RefusedError(`${path} is corrupt: its ${key} is no number`);
       return number;
     };
-    return { appliedIndex: numberOf("consistent_index"), appliedTerm: numberOf("term") };
+    const storage = new BboltStorage(path, file);
+    return {
+      path,
+      appliedIndex: numberOf("consistent_index"),
+      appliedTerm: numberOf("term"),
+      tables: membershipIn(storage),
+      stored: confStateIn(storage),
+    };
   } catch (error) {
     if (!(error instanceof BboltDamagedError)) throw error;
     throw new RefusedError(`${path} is corrupt at page ${error.page}, offset ${error.offset}: ${error.detail}`, {
@@ -230,48 +274,25 @@ function positionOf(path: string, disk: Disk): { appliedIndex: number; appliedTe
   }
 }
 
-interface ImportedDatabase {
-  readonly revision: number;
-  readonly confState: ConfState;
-}
-
-async function importDatabase(source: Source, directory: string, platform: Platform): Promise<ImportedDatabase> {
+/** Returns the database's latest revision. */
+async function importDatabase(source: Source, directory: string, platform: Platform): Promise<number> {
   const storage = await databaseFromSnapshot(source.databasePath, directory, storageMachine());
   try {
-    const { memberId, clusterId } = source.log.identity;
+    await commitRows(storage, correctionsOf(storage, source.list, source.confState, source.appliedTerm));
+    const { clusterId } = source.log.identity;
     const options = { ...configOfDirectory(directory), clusterId, clock: platform.clock, log: platform.log };
     // Open the state as startup does, so that unreadable rows are detected during the import.
-    const { membership, store, storageVersion } = AppliedState.open(storage, options);
+    const { store, storageVersion } = AppliedState.open(storage, options);
     if (!storageVersion.isSupported)
       throw new RefusedError(`${source.databasePath}: ${storageVersion.unsupportedReason}`);
-    if (membership.isRemoved(memberId)) {
-      throw new RefusedError(`member ${idText(memberId)} was removed from its cluster: it cannot rejoin`);
-    }
-    const confState = confStateOf(membership.voters(), membership.learners());
-    const rows: TableChange[] = [{ table: "meta", key: CONF_STATE_KEY, value: Buffer.from(confStateJson(confState)) }];
-    if (source.appliedIndex > 0) rows.push({ table: "meta", key: TERM_KEY, value: numberBytes(source.appliedTerm) });
-    await commitRows(storage, rows);
-    return { revision: store.revision, confState };
+    return store.revision;
   } finally {
     await closeDatabase(storage);
   }
 }
 
-const TERM_KEY: Uint8Array = Buffer.from("term");
-
-function confStateOf(voters: readonly { id: bigint }[], learners: readonly { id: bigint }[]): ConfState {
-  const ids = (members: readonly { id: bigint }[]): bigint[] => members.map(({ id }) => id).sort(ascending);
-  return { voters: ids(voters), learners: ids(learners), votersOutgoing: [], learnersNext: [], autoLeave: false };
-}
-
-function numberBytes(value: number): Uint8Array {
-  const bytes = Buffer.alloc(8);
-  bytes.writeBigUInt64BE(BigInt(value));
-  return bytes;
-}
-
-async function importLog(source: Source, confState: ConfState, directory: string, platform: Platform): Promise<void> {
-  const { start, entries, hardState, log } = source;
+async function importLog(source: Source, directory: string, platform: Platform): Promise<void> {
+  const { start, entries, hardState, confState, log } = source;
   createWal({ kind: "new", ...log.identity, members: [], token: "" }, directory, platform);
   const { disk, segmentBytes } = platform;
   const { wal } = Wal.open({

@@ -27,7 +27,7 @@ import type { Config } from "../config/config.ts";
 import { etcdLeftover } from "../data-directory/open-data-directory.ts";
 import { filesOf } from "../data-directory/staging-and-quarantine.ts";
 import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
-import { convertInThread } from "./conversion-thread.ts";
+import { convertInThread, type ImportSettings } from "./conversion-thread.ts";
 import { isInUse, retryWhileBusy } from "./defrag-and-migrate.ts";
 import { EtcdRunningError, withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import { closeFiles, openForExport, writeEtcdMember } from "./export-etcd.ts";
@@ -55,7 +55,11 @@ export function checkImport(config: Config, log: Log): void {
  * Converts etcd's files to Quorate's format, in a worker thread. `onProgress` receives a status line at the start and
  * every few seconds. Rejects with the messages of `importEtcd`, or with DirectoryLockError.
  */
-export async function importInPlace(paths: MemberPaths, log: Log, onProgress: (text: string) => void): Promise<void> {
+export async function importInPlace(
+  paths: ImportSettings,
+  log: Log,
+  onProgress: (text: string) => void,
+): Promise<void> {
   const platform = machinePlatform(log);
   const { dataDirectory, walDirectory } = paths;
   const etcd = etcdDirectoryOf(dataDirectory, walDirectory);
@@ -81,12 +85,14 @@ export async function importInPlace(paths: MemberPaths, log: Log, onProgress: (t
       log.info("converting etcd's database", { "db-size": size, written, took: took() });
       onProgress(`converting etcd's database of ${size}: ${written} written`);
     });
-    await convertInThread({ kind: "import", dataDirectory, walDirectory }, log).finally(() => reports.stop());
+    await convertInThread({ kind: "import", dataDirectory, walDirectory, maxLearners: paths.maxLearners }, log).finally(
+      () => reports.stop(),
+    );
   });
 }
 
 /** The part of {@link importInPlace} that runs in its thread. The process holds the lock. Rejects as `importEtcd` does. */
-export async function importLocked(paths: MemberPaths, log: Log): Promise<void> {
+export async function importLocked(paths: ImportSettings, log: Log): Promise<void> {
   const platform = machinePlatform(log);
   const { dataDirectory, walDirectory } = paths;
   const etcd = etcdDirectoryOf(dataDirectory, walDirectory);
@@ -95,7 +101,7 @@ export async function importLocked(paths: MemberPaths, log: Log): Promise<void> 
   const took = stopwatch(platform);
   const { summary, aside } = await convert(paths, "etcd", filesOf(platform), {
     async build(directory) {
-      const source = readSource(etcd, platform.disk, log);
+      const source = readSource(etcd, platform.disk, log, paths.maxLearners);
       log.info("checked etcd's WAL and database", { "last-index": source.lastIndex, took: took() });
       return writeMember(source, directory, `${directory}/wal`, platform);
     },
