@@ -12,6 +12,7 @@ import { certificateFindings } from "./findings/certificates.ts";
 import { clusterSetupFindings } from "./findings/cluster-setup.ts";
 import { alarmFinding, corruptionFindings, revisionMismatchFindings } from "./findings/data-integrity.ts";
 import { quotaFindings } from "./findings/database-quota.ts";
+import { differingVotersFindings } from "./findings/differing-voters.ts";
 import { diskSpaceFindings } from "./findings/disk-space.ts";
 import { withDivergence } from "./findings/divergence.ts";
 import { type Finding, failures, isReachable } from "./findings/finding.ts";
@@ -79,6 +80,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
   const found = [
     // What a rescue would lose comes before the advice to run one.
     ...witnessFindings(members),
+    ...differingVotersFindings(members),
     ...quorumFindings(report, quorum),
     ...unreachableFindings(report, quorum),
     ...leaderFindings(members, quorum),

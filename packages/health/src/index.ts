@@ -52,6 +52,7 @@ export {
   backupSettingsOf,
   type Certificate,
   type ClusterReport,
+  type ConfigurationReport,
   compareLogEnds,
   corruptionIn,
   entriesBehind,

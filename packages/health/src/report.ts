@@ -68,6 +68,10 @@ export interface SelfReport {
   readonly revision?: number;
   /** The last entry of the member's Raft log, committed or not. Absent if the member runs an older Quorate release. */
   readonly lastEntry?: LogEnd;
+  /** Absent for etcd, and if the member runs an older Quorate release. */
+  readonly configuration?: ConfigurationReport;
+  /** The member's role by its own account, from the Status RPC. Only `quorate cluster status` sets it. */
+  readonly isLearner?: boolean;
   readonly databaseBytes: number;
   /** The size that the database would have after a defragmentation. */
   readonly databaseBytesInUse: number;
@@ -171,6 +175,17 @@ export interface SelfReport {
    * old cluster's Raft log at which that happened. Absent otherwise.
    */
   readonly rescuedFrom?: RescuePoint | undefined;
+}
+
+/** The Raft configuration of a member. The IDs are sorted, and a witness is among the voters. */
+export interface ConfigurationReport {
+  readonly voters: readonly string[];
+  readonly learners: readonly string[];
+  /** The configuration is in force at least from this applied index to `toIndex`, both inclusive. */
+  readonly fromIndex: number;
+  readonly toIndex: number;
+  /** Present if the member's own member list has other voters. */
+  readonly isListedOtherwise?: true;
 }
 
 /**

@@ -57,6 +57,8 @@ export interface MemberView {
     | "appliedTerm"
     | "auth"
     | "backend"
+    | "confIndex"
+    | "confState"
     | "corruption"
     | "flushingSinceMs"
     | "hub"

@@ -350,6 +350,7 @@ function statusFieldsOf(status: StatusResponse): Omit<SelfReport, keyof Fallback
     term: status.raftTerm,
     committedIndex: status.raftIndex,
     appliedIndex: status.raftAppliedIndex,
+    isLearner: status.isLearner,
     ...(status.header === undefined ? {} : { revision: status.header.revision }),
     databaseBytes: status.dbSize,
     databaseBytesInUse: status.dbSizeInUse,

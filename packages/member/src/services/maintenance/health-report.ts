@@ -4,7 +4,14 @@
  * field must be cheap to compute.
  */
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
-import { type ClusterReport, corruptionIn, reportText, type SelfReport, type WitnessReport } from "@quorate/health";
+import {
+  type ClusterReport,
+  type ConfigurationReport,
+  corruptionIn,
+  reportText,
+  type SelfReport,
+  type WitnessReport,
+} from "@quorate/health";
 import { idText, VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import type { Method } from "@quorate/rpc";
@@ -49,6 +56,7 @@ export function selfReportOf(member: SelfReportMember, ofProcess: ProcessReport 
     appliedIndex,
     revision: state.store.revision,
     lastEntry: consensus.lastEntry,
+    configuration: configurationOf(state),
     databaseBytes: state.backend.sizeBytes(),
     databaseBytesInUse: state.backend.sizeInUseBytes(),
     quotaBytes: member.upstream === null ? options.quotaBytes : 0,
@@ -73,6 +81,19 @@ export function selfReportOf(member: SelfReportMember, ofProcess: ProcessReport 
     greedyClients: options.traffic?.heavyHitters ?? [],
     ...observerReportOf(member),
     ...ofProcess,
+  };
+}
+
+function configurationOf({ backend, confIndex, confState, membership }: MemberView["state"]): ConfigurationReport {
+  const voters = confState.voters.map(idText).sort();
+  const { witness } = membership;
+  const listed = [...membership.voters(), ...(witness === null ? [] : [witness])].map(({ id }) => idText(id)).sort();
+  return {
+    voters,
+    learners: confState.learners.map(idText).sort(),
+    fromIndex: confIndex,
+    toIndex: backend.appliedIndex,
+    ...(listed.join() === voters.join() ? {} : { isListedOtherwise: true }),
   };
 }
 
