@@ -1,0 +1,458 @@
+/**
+ * Members of every supported etcd version are swapped for Quorate, in clusters whose members were promoted, moved, removed
+ * and restored. etcd's own bugs leave wrong member tables in such clusters. All programs are real processes.
+ */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, type TestContext, test } from "node:test";
+import {
+  AuthStatusRequest,
+  AuthStatusResponse,
+  AuthUserChangePasswordRequest,
+  AuthUserChangePasswordResponse,
+  MemberAddRequest,
+  MemberAddResponse,
+  MemberListRequest,
+  MemberListResponse,
+  MemberPromoteRequest,
+  MemberPromoteResponse,
+  MemberRemoveRequest,
+  MemberRemoveResponse,
+  MemberUpdateRequest,
+  MemberUpdateResponse,
+  MoveLeaderRequest,
+  MoveLeaderResponse,
+  StatusRequest,
+  StatusResponse,
+} from "@quorate/api/messages";
+import { freePorts, type Ports, runQuorate, ServerProcess, type StartOptions, until } from "./harness/processes.ts";
+import { type ProgramName, pathOf, without } from "./harness/programs.ts";
+import { Calls, throughElections } from "./harness/rpc.ts";
+import { release, withoutReleases } from "./upgrades/release-builder.ts";
+
+/** Without the strict check, a member need not have been connected for five seconds before the next change. */
+const FLAGS = ["--heartbeat-interval=30", "--election-timeout=500", "--strict-reconfig-check=false"];
+const SNAPSHOTS = "--snapshot-count=1";
+
+type Program = ProgramName | "quorate";
+
+/** One member, which keeps its directory and ports while its program changes. */
+class Seat {
+  readonly name: string;
+  readonly ports: Ports;
+  readonly directory: string = mkdtempSync(join(tmpdir(), "older-etcd-"));
+  readonly data: string = join(this.directory, "data");
+  readonly flags: string[] = [...FLAGS];
+  cluster: readonly Seat[] = [this];
+  id = 0n;
+  server: ServerProcess | undefined;
+  calls!: Calls;
+
+  private constructor(name: string, ports: Ports) {
+    this.name = name;
+    this.ports = ports;
+  }
+
+  static async make(context: TestContext, name: string): Promise<Seat> {
+    const seat = new Seat(name, await freePorts());
+    context.after(async () => {
+      await seat.stop();
+      rmSync(seat.directory, { recursive: true });
+    });
+    return seat;
+  }
+
+  get peerUrl(): string {
+    return `http://127.0.0.1:${this.ports.peer}`;
+  }
+
+  get endpoint(): string {
+    return `127.0.0.1:${this.ports.client}`;
+  }
+
+  async launch(program: Program, options: StartOptions = {}): Promise<ServerProcess> {
+    await this.stop();
+    const { name, directory, ports, cluster } = this;
+    const flags = [...this.flags, ...(options.flags ?? [])];
+    const common = { name, directory, ports, cluster, waitUntilReady: false, ...options };
+    this.server = await (program === "quorate"
+      ? ServerProcess.quorate({ ...common, flags: [...flags, "--import-etcd"] })
+      : ServerProcess.etcd({ ...common, flags, program: pathOf(program) }));
+    this.calls = new Calls(ports.client);
+    return this.server;
+  }
+
+  /** Starts the program, and waits until it has published its name. A learner is never healthy. */
+  async start(program: Program, options: StartOptions = {}): Promise<void> {
+    const server = await this.launch(program, options);
+    await until(`${this.name} is ready`, () => server.hasExited || /ready to serve client requests/.test(server.log));
+    assert.equal(server.hasExited, false, server.log);
+    this.id = (await this.status()).header!.memberId;
+  }
+
+  async stop(signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
+    this.calls?.close();
+    await this.server?.kill(signal);
+  }
+
+  /** Returns the log of a conversion that must be refused without changing a file. */
+  async refusal(...flags: string[]): Promise<string> {
+    await this.stop("SIGTERM");
+    const files = (): string[] =>
+      readdirSync(this.data, { recursive: true }).map((name) => {
+        const status = statSync(join(this.data, String(name)));
+        return `${name} ${status.isFile() && status.mtimeMs}`;
+      });
+    const before = files();
+    const server = await this.launch("quorate", { flags });
+    await until("the start fails", () => server.hasExited);
+    assert.deepEqual(files(), before);
+    return server.log;
+  }
+
+  status(): Promise<StatusResponse> {
+    return throughElections("it has a status", (options) =>
+      this.calls.unary("etcdserverpb.Maintenance/Status", StatusRequest, StatusResponse, {}, options),
+    );
+  }
+
+  async put(key: string): Promise<void> {
+    await throughElections(`${key} is written`, (options) => this.calls.put(key, key, options));
+  }
+
+  async has(...keys: string[]): Promise<void> {
+    for (const key of keys) {
+      assert.equal(await throughElections(`${key} is read`, (options) => this.calls.get(key, options)), key);
+    }
+  }
+
+  /** The member list, once this member has applied everything committed so far. */
+  async members(): Promise<MemberListResponse["members"]> {
+    await throughElections("it has caught up", (options) => this.calls.get("any", options));
+    return (await this.calls.unary("etcdserverpb.Cluster/MemberList", MemberListRequest, MemberListResponse, {}))
+      .members;
+  }
+
+  async addLearner(peerUrl: string): Promise<bigint> {
+    const request = { peerURLs: [peerUrl], isLearner: true };
+    return (await this.calls.unary("etcdserverpb.Cluster/MemberAdd", MemberAddRequest, MemberAddResponse, request))
+      .member!.ID;
+  }
+
+  async remove(ID: bigint): Promise<void> {
+    await this.calls.unary("etcdserverpb.Cluster/MemberRemove", MemberRemoveRequest, MemberRemoveResponse, { ID });
+  }
+
+  /** Joins the cluster as kubeadm does: as a learner that is then promoted. */
+  async join(others: readonly Seat[], program: Program): Promise<void> {
+    const { calls } = others[0]!;
+    const ID = await others[0]!.addLearner(this.peerUrl);
+    for (const other of others) await other.members();
+    this.cluster = [...others, this];
+    this.flags.push("--initial-cluster-state=existing");
+    await this.start(program);
+    await until("the learner is promoted", () =>
+      calls
+        .unary("etcdserverpb.Cluster/MemberPromote", MemberPromoteRequest, MemberPromoteResponse, { ID })
+        .catch(() => null),
+    );
+    await until("it knows that it votes", async () => !(await this.status()).isLearner);
+  }
+
+  async lead(seats: readonly Seat[]): Promise<void> {
+    await until(`${this.name} leads`, async () => {
+      const { leader } = await this.status();
+      const { calls } = seats.find(({ id }) => id === leader) ?? this;
+      const request = { targetID: this.id };
+      if (leader === this.id) return true;
+      await calls
+        .unary("etcdserverpb.Maintenance/MoveLeader", MoveLeaderRequest, MoveLeaderResponse, request)
+        .catch(() => null);
+      return false;
+    });
+  }
+
+  /** Replaces the directory with one that `tool` restores from a snapshot of the member `from`. */
+  async restore(from: Seat, tool: ProgramName): Promise<void> {
+    const snapshot = join(this.directory, "snapshot.db");
+    await ctl(from, "snapshot", "save", snapshot);
+    await from.stop();
+    run(tool, ["snapshot", "restore", snapshot, ...this.restoreFlags()]);
+  }
+
+  restoreFlags(): string[] {
+    const { name, data, peerUrl } = this;
+    return [
+      `--data-dir=${data}`,
+      `--name=${name}`,
+      `--initial-cluster=${name}=${peerUrl}`,
+      `--initial-advertise-peer-urls=${peerUrl}`,
+    ];
+  }
+}
+
+function run(program: ProgramName, args: readonly string[], api = "3"): void {
+  execFileSync(pathOf(program), args, { stdio: "pipe", env: { ...process.env, ETCDCTL_API: api } });
+}
+
+async function ctl(seat: Seat, ...words: string[]): Promise<void> {
+  const { code, stderr } = await runQuorate(["ctl", `--endpoints=${seat.endpoint}`, ...words]);
+  assert.equal(code, 0, stderr);
+}
+
+async function statusOf(seats: readonly Seat[]): Promise<string> {
+  const { stdout } = await runQuorate(["cluster", "status", `--endpoints=${seats.map(({ endpoint }) => endpoint)}`]);
+  return stdout.replaceAll(/\s+/g, " ");
+}
+
+/** Three voters, of which two were learners. The first has no snapshot, and the third has one after every change. */
+async function grown(context: TestContext, etcd: ProgramName): Promise<[Seat, Seat, Seat]> {
+  const [m1, m2, m3] = [await Seat.make(context, "m1"), await Seat.make(context, "m2"), await Seat.make(context, "m3")];
+  m3.flags.push(SNAPSHOTS);
+  await m1.start(etcd);
+  await m1.put("before");
+  await m2.join([m1], etcd);
+  await m3.join([m1, m2], etcd);
+  return [m1, m2, m3];
+}
+
+/** A running member whose directory `tool` has restored from the snapshot of a cluster at other addresses. */
+async function restored(context: TestContext, etcd: ProgramName, tool: ProgramName): Promise<Seat> {
+  const [old, m1] = [await Seat.make(context, "old"), await Seat.make(context, "m1")];
+  await old.start(etcd);
+  await old.remove(await old.addLearner(m1.peerUrl));
+  await old.put("before");
+  await m1.restore(old, tool);
+  await m1.start(etcd);
+  return m1;
+}
+
+const VERSIONS: readonly (readonly [etcd: ProgramName, restoredBy: ProgramName])[] = [
+  ["etcd-3.4", "etcdctl-3.4"],
+  ["etcd-3.5.16", "etcdctl-3.4"],
+  ["etcd-3.5.36", "etcdctl-3.4"],
+  ["etcd-3.6.17", "etcdutl"],
+  ["etcd", "etcdutl"],
+];
+
+describe("a migration", { concurrency: 2 }, () => {
+  for (const [etcd, tool] of VERSIONS) {
+    const skip = etcd === "etcd" ? without("etcd 3.7", tool) : without(etcd, tool);
+
+    test(`from ${etcd} keeps the voters, and the writes during each swap`, { skip }, async (context) => {
+      const seats = await grown(context, etcd);
+      const [m1, m2, m3] = seats;
+      const [gone, rejected, moved] = await Promise.all(
+        [1, 2, 3].map(async () => `http://127.0.0.1:${(await freePorts()).peer}`),
+      );
+      const learner = await m1.addLearner(gone!);
+      await assert.rejects(m1.addLearner(rejected!), /too many learner/);
+      await m1.remove(learner);
+      const update = { ID: m2.id, peerURLs: [m2.peerUrl, moved!].sort() };
+      await m1.calls.unary("etcdserverpb.Cluster/MemberUpdate", MemberUpdateRequest, MemberUpdateResponse, update);
+      const members = await m1.members();
+      const keys = ["before"];
+      for (const [seat, other] of [
+        [m1, m2],
+        [m3, m2],
+        [m2, m1],
+      ] as const) {
+        await seat.members();
+        await seat.stop();
+        keys.push(`without ${seat.name}`);
+        await other.put(keys.at(-1)!);
+        await seat.start("quorate");
+        await seat.has(...keys);
+        assert.deepEqual(await seat.members(), members);
+        if (seat !== m1) continue;
+        // etcd before 3.6 publishes its name by a v2 request, and 3.4 does not know the request for the auth status.
+        await m1.lead(seats);
+        await m1.calls.unary("etcdserverpb.Auth/AuthStatus", AuthStatusRequest, AuthStatusResponse, {});
+        await m2.start(etcd);
+        await m1.put("mixed");
+        for (const each of seats) await each.has("mixed");
+        assert.doesNotMatch(await statusOf(seats), /voters differ/);
+      }
+      assert.match(await statusOf(seats), /leads 3 voting members/);
+    });
+
+    test(`from a restored ${etcd} serves, by its leader's snapshot and by its directory`, { skip }, async (context) => {
+      const m1 = await restored(context, etcd, tool);
+      const [m2, m3] = [await Seat.make(context, "m2"), await Seat.make(context, "m3")];
+      await m2.join([m1], etcd);
+      // A restored log does not begin at the first entry, so the leader sends a snapshot.
+      await m3.join([m1, m2], "quorate");
+      assert.match(m3.server!.log, /applied snapshot/);
+      const members = await m1.members();
+      assert.deepEqual(members.map(({ name, isLearner }) => `${name} ${isLearner}`).sort(), [
+        "m1 false",
+        "m2 false",
+        "m3 false",
+      ]);
+      for (const [seat, other] of [
+        [m3, m1],
+        [m1, m2],
+        [m2, m3],
+      ] as const) {
+        await seat.stop();
+        await other.put(seat.name);
+        await seat.start("quorate");
+        await seat.has("before", seat.name);
+        assert.deepEqual(await seat.members(), members);
+      }
+      assert.doesNotMatch(await statusOf([m1, m2, m3]), /voters differ/);
+    });
+  }
+
+  const WITH_34 = { skip: without("etcd-3.4", "etcdctl-3.4") };
+  const WITH_35 = { skip: without("etcd-3.5.16", "etcdctl-3.4") };
+
+  test("of a copy of a restored etcd-3.4 keeps what its applied index does not cover", WITH_34, async (context) => {
+    const m1 = await restored(context, "etcd-3.4", "etcdctl-3.4");
+    await ctl(m1, "user", "add", "root:first");
+    await ctl(m1, "user", "grant-role", "root", "root");
+    await m1.addLearner(`http://127.0.0.1:${(await freePorts()).peer}`);
+    const members = await m1.members();
+    const change = { name: "root", password: "second" };
+    await m1.calls.unary(
+      "etcdserverpb.Auth/UserChangePassword",
+      AuthUserChangePasswordRequest,
+      AuthUserChangePasswordResponse,
+      change,
+    );
+    await ctl(m1, "auth", "enable");
+    await m1.stop("SIGTERM");
+    const copy = join(m1.directory, "copy");
+    const { code, stderr } = await runQuorate(["utl", "import-etcd", m1.data, `--data-dir=${copy}`]);
+    assert.equal(code, 0, stderr);
+    await (await m1.launch("quorate", { flags: [`--data-dir=${copy}`] })).untilReady();
+    await ctl(m1, "--user=root:second", "put", "after", "after");
+    const { stdout } = await runQuorate(["ctl", `--endpoints=${m1.endpoint}`, "--user=root:second", "member", "list"]);
+    assert.deepEqual(
+      stdout.match(/^\w+/gm),
+      members.map(({ ID }) => ID.toString(16)),
+    );
+  });
+
+  for (const [place, flags] of [
+    ["the WAL", []],
+    ["a snapshot", [SNAPSHOTS]],
+  ] as const) {
+    test(`is refused with v2 keys in ${place}, until they are deleted as advised`, WITH_35, async (context) => {
+      const m1 = await Seat.make(context, "m1");
+      const v2 = (...words: string[]): void => run("etcdctl-3.4", [`--endpoints=http://${m1.endpoint}`, ...words], "2");
+      const start = async (...more: string[]): Promise<void> => {
+        await m1.start("etcd-3.5.16", { flags: ["--enable-v2", ...more] });
+        for (const key of ["a", "b", "c"]) await m1.put(key);
+      };
+      await start();
+      v2("set", "/flannel/config", "value");
+      await start(...flags);
+      assert.match(
+        await m1.refusal(),
+        /data of etcd's v2 API, such as \W+flannel.*etcdctl rm --recursive KEY.*--snapshot-count=1/,
+      );
+      await start();
+      v2("rm", "--recursive", "/flannel");
+      await m1.stop("SIGTERM");
+      await m1.start("etcd-3.5.16", { flags: [SNAPSHOTS] });
+      await m1.stop("SIGTERM");
+      await m1.start("quorate");
+      await m1.has("a");
+    });
+  }
+
+  test("is refused while etcd 3.6 lists a member that Raft does not know, until it is removed as advised", {
+    skip: WITH_35.skip || without("etcd-3.6.17"),
+  }, async (context) => {
+    const m1 = await restored(context, "etcd-3.5.16", "etcdctl-3.4");
+    await m1.stop("SIGTERM");
+    await m1.start("etcd-3.6.17", { flags: [SNAPSHOTS] });
+    for (const key of ["a", "b", "c"]) await m1.put(key);
+    const [, id] = /records of the members conflict.*etcdctl member remove (\w+)/.exec(await m1.refusal())!;
+    await m1.start("etcd-3.6.17");
+    await ctl(m1, "member", "remove", id!);
+    await m1.stop("SIGTERM");
+    await m1.start("quorate");
+    await m1.has("before", "c");
+    assert.equal((await m1.members()).length, 1);
+  });
+
+  test(
+    "is refused without the .snap file of etcd 3.5, and the advised restore ignores the wrong tables",
+    WITH_35,
+    async (context) => {
+      const m1 = await restored(context, "etcd-3.5.16", "etcdctl-3.4");
+      await m1.start("etcd-3.5.16", { flags: [SNAPSHOTS] });
+      for (const key of ["a", "b", "c"]) await m1.put(key);
+      await m1.stop("SIGTERM");
+      const snap = join(m1.data, "member/snap");
+      rmSync(
+        join(
+          snap,
+          readdirSync(snap)
+            .filter((name) => name.endsWith(".snap"))
+            .sort()
+            .at(-1)!,
+        ),
+      );
+      assert.match(
+        await m1.refusal(),
+        /\.snap file.* is missing.*etcdctl snapshot save FILE.*quorate utl snapshot restore FILE/,
+      );
+      await m1.start("etcd-3.5.16");
+      const [next, file] = [await Seat.make(context, "next"), join(m1.directory, "saved.db")];
+      await ctl(m1, "snapshot", "save", file);
+      assert.equal((await runQuorate(["utl", "snapshot", "restore", file, ...next.restoreFlags()])).code, 0);
+      await next.start("quorate");
+      await next.has("before", "c");
+      assert.equal((await next.members()).length, 1);
+    },
+  );
+
+  test("is refused with fewer --max-learners than the cluster has", {
+    skip: without("etcd-3.6.17"),
+  }, async (context) => {
+    const m1 = await Seat.make(context, "m1");
+    await m1.start("etcd-3.6.17", { flags: ["--max-learners=2"] });
+    for (const _ of [1, 2]) await m1.addLearner(`http://127.0.0.1:${(await freePorts()).peer}`);
+    assert.match(await m1.refusal(), /has 2 learners: give the same --max-learners/);
+    await m1.start("quorate", { flags: ["--max-learners=2"] });
+    assert.equal((await m1.members()).length, 3);
+  });
+
+  test("with --force-new-cluster removes the promoted members of etcd 3.5", WITH_35, async (context) => {
+    const seats = await grown(context, "etcd-3.5.16");
+    await seats[1].put("last");
+    for (const seat of seats) await seat.stop();
+    await seats[1].start("quorate", { flags: ["--force-new-cluster"] });
+    await seats[1].has("last");
+    assert.deepEqual(
+      (await seats[1].members()).map(({ name }) => name),
+      ["m2"],
+    );
+  });
+
+  const WRONG_RELEASE = "c7e63da5";
+  test("that 1.0.0 made with wrong voters is exposed by status, until the member is replaced as advised", {
+    skip: WITH_35.skip || withoutReleases(WRONG_RELEASE),
+  }, async (context) => {
+    const seats = await grown(context, "etcd-3.5.16");
+    const [m1, m2, m3] = seats;
+    await m1.stop("SIGTERM");
+    await m2.put("during");
+    await m1.start("quorate", { main: release(WRONG_RELEASE) });
+    await m1.start("quorate");
+    await until("status exposes it", async () => /lists of voters differ: m1 has m1, but/.test(await statusOf(seats)));
+    await m1.stop();
+    await m2.put("after");
+    await m2.remove(m1.id);
+    rmSync(m1.data, { recursive: true });
+    await m1.join([m2, m3], "quorate");
+    await m1.has("during", "after");
+    assert.doesNotMatch(await statusOf(seats), /voters differ/);
+  });
+});
