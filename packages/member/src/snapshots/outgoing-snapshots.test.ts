@@ -16,6 +16,7 @@ class Fixture {
   readonly given: { readonly index: number; readonly snapshot: OutgoingSnapshot }[] = [];
   readonly failures: string[] = [];
   flushedIndex = 0;
+  confIndex = 0;
   readonly snapshots: OutgoingSnapshots;
   flush = (done: () => void): void => done();
   #count = 0;
@@ -30,18 +31,17 @@ class Fixture {
     const backend = { storage, flushedIndex: 0 };
     Object.defineProperty(backend, "flushedIndex", { get: () => this.flushedIndex });
     const membership = { members: () => [], removedIds: () => [], clusterVersion: null };
-    this.snapshots = new OutgoingSnapshots(
-      { backend, membership, whenFlushed: (done: () => void) => this.flush(done) } as never,
-      {
-        databases: {
-          outgoingPath: () => `file-${++this.#count}`,
-          removeFile: (path) => this.removed.push(path),
-        },
-        clock: this.platform,
-        timers: this.platform,
-        sentSeconds: new Histogram([1]),
+    const state = { backend, membership, whenFlushed: (done: () => void) => this.flush(done) };
+    Object.defineProperty(state, "confIndex", { get: () => this.confIndex });
+    this.snapshots = new OutgoingSnapshots(state as never, {
+      databases: {
+        outgoingPath: () => `file-${++this.#count}`,
+        removeFile: (path) => this.removed.push(path),
       },
-    );
+      clock: this.platform,
+      timers: this.platform,
+      sentSeconds: new Histogram([1]),
+    });
   }
 
   open(to: bigint, atIndex: number): void {
@@ -87,6 +87,18 @@ test("one file serves every follower that it is recent enough for, and is remove
     snapshot.release();
   }
   assert.deepEqual(fixture.removed, ["file-1"]);
+});
+
+test("while etcd before 3.6 may receive it, no file is sent that is older than the members in its message", () => {
+  const fixture = new Fixture();
+  fixture.open(2n, 5);
+  fixture.confIndex = 8;
+  fixture.written(7);
+  fixture.written(8);
+  fixture.confIndex = 9;
+  fixture.open(3n, 5);
+  fixture.written(9);
+  assert.deepEqual([fixture.paths, fixture.removed], [["file-2", "file-3"], ["file-1"]]);
 });
 
 test("a newly added member gets a file that lists it, written after a flush", () => {
