@@ -130,7 +130,7 @@ test("a v2 store decodes to the members that were encoded, and names what the v2
   const text = Buffer.from(
     encodeV2Store({ members: () => members, removedIds: () => [7n], clusterVersion: null }),
   ).toString();
-  assert.deepEqual(decodeV2Store(Buffer.from(text)), { members, removedIds: [7n], userPaths: [] });
+  assert.deepEqual(decodeV2Store(Buffer.from(text)), { members, removedIds: [7n], userPaths: [], isByEtcd: false });
   const store = JSON.parse(text);
   const users = { Path: "/2/users", Children: {} };
   store.Root.Children["2"] = { Children: { enabled: { Path: "/2/enabled", Children: null }, users } };

@@ -99,9 +99,7 @@ export function membersOfSnapshot(
   records: Pick<MembershipRecords, "clusterVersion" | "snapshot" | "tables" | "v2Store">,
 ): MemberList {
   const { tables, clusterVersion, snapshot, v2Store } = records;
-  // Quorate 1.0 sends the v2 store of a later moment than its database, and its tables are right.
-  const isV2StoreRight = usesV2Store(clusterVersion) && v2Store !== null && hasSameIds(v2Store, snapshot);
-  return withRoles(isV2StoreRight ? v2Store : tables, snapshot);
+  return withRoles(usesV2Store(clusterVersion) ? (v2Store ?? tables) : tables, snapshot);
 }
 
 /** Repeats etcd's decisions on the changes after a snapshot. The log also holds the changes that etcd has rejected. */
@@ -156,8 +154,8 @@ function requireListed({ v2Store, snapshot, applied }: MembershipRecords, { memb
 /** Returns the list with Raft's roles. Throws unless both name the same members. */
 function withRoles(list: MemberList, roles: Roles): MemberList {
   const ids = idsOf(roles);
-  if (!hasSameIds(list, roles)) {
-    const listedIds = list.members.map(({ id }) => id);
+  const listedIds = list.members.map(({ id }) => id);
+  if (idsText(listedIds) !== idsText(ids)) {
     const surplusIds = ids.every((id) => listedIds.includes(id)) ? listedIds.filter((id) => !ids.includes(id)) : [];
     throw new MembershipConflict(
       `the member list has ${idsText(listedIds)}, but Raft has ${rolesText(roles)}`,
@@ -168,10 +166,6 @@ function withRoles(list: MemberList, roles: Roles): MemberList {
   if (removedId !== undefined) throw new MembershipConflict(`member ${idText(removedId)} is also listed as removed`);
   const members = list.members.map((each) => ({ ...each, isLearner: roles.learners.includes(each.id) }));
   return { members, removedIds: list.removedIds };
-}
-
-function hasSameIds({ members }: MemberList, roles: Roles): boolean {
-  return idsText(members.map(({ id }) => id)) === idsText(idsOf(roles));
 }
 
 function idsOf({ voters, learners }: Roles): bigint[] {

@@ -83,12 +83,14 @@ function node(path: string, index: number, value: string, children: Record<strin
 export interface V2Store extends MemberList {
   /** The paths of the v2 API's top-level keys and directories, and of its users and roles. */
   readonly userPaths: readonly string[];
+  /** False if {@link encodeV2Store} wrote it, which leaves out etcd's statistics. */
+  readonly isByEtcd: boolean;
 }
 
 /** Decodes a v2 store. Throws {@link MalformedMember}. */
 export function decodeV2Store(data: Uint8Array): V2Store {
   try {
-    const { Root: root } = JSON.parse(Buffer.from(data).toString()) as { Root: Node };
+    const { Root: root, Stats: stats } = JSON.parse(Buffer.from(data).toString()) as { Root: Node; Stats?: object };
     const cluster = root.Children?.["0"]?.Children;
     const members = childrenOf(cluster?.members).map(([id, { Children: parts }]) => {
       const fields = { ...JSON.parse(parts!.raftAttributes!.Value), ...JSON.parse(parts!.attributes?.Value ?? "{}") };
@@ -100,7 +102,7 @@ export function decodeV2Store(data: Uint8Array): V2Store {
       if (name === "0") return [];
       return name === "2" ? childrenOf(node).flatMap(([, each]) => childrenOf(each)) : childrenOf(node);
     });
-    return { members, removedIds, userPaths: userNodes.map(([, { Path }]) => Path) };
+    return { members, removedIds, userPaths: userNodes.map(([, { Path }]) => Path), isByEtcd: stats !== undefined };
   } catch (cause) {
     throw new MalformedMember("the v2 store of the snapshot cannot be read", { cause });
   }

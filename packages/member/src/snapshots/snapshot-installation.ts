@@ -347,7 +347,13 @@ function membersIn(storage: Storage, { data, metadata: { confState } }: Snapshot
     if (witness !== null && voters.length === confState.voters.length) {
       throw new MembershipConflict("Raft does not know the witness");
     }
-    return membersOfSnapshot({ tables: tables.list(), clusterVersion, snapshot: { ...confState, voters }, v2Store });
+    return membersOfSnapshot({
+      tables: tables.list(),
+      clusterVersion,
+      snapshot: { ...confState, voters },
+      // Quorate's tables are right, and its v2 store may be of a later moment.
+      v2Store: v2Store?.isByEtcd === true ? v2Store : null,
+    });
   } catch (cause) {
     if (!(cause instanceof MembershipConflict)) throw cause;
     throw new UselessSnapshot(`the database lists different members than the message: ${cause.message}`);
