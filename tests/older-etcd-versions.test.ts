@@ -88,8 +88,9 @@ class Seat {
   /** Starts the program, and waits until it has published its name. A learner is never healthy. */
   async start(program: Program, options: StartOptions = {}): Promise<void> {
     const server = await this.launch(program, options);
-    await until(`${this.name} is ready`, () => server.hasExited || /ready to serve client requests/.test(server.log));
-    assert.equal(server.hasExited, false, server.log);
+    const isReady = (): boolean => server.log.includes("ready to serve client requests");
+    await until(`${this.name} is ready`, () => server.hasExited || isReady()).catch(() => {});
+    assert.ok(isReady() && !server.hasExited, `${this.name} did not become ready; it wrote:\n${server.log}`);
     this.id = (await this.status()).header!.memberId;
   }
 
