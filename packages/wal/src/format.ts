@@ -139,8 +139,8 @@ export function sectorsFor(logicalBytes: number): number {
 }
 
 const SEGMENT_NAME = /^[0-9a-f]{16}\.wal$/;
-/** The name prefix of lock files, which the caller may place in the WAL directory. */
-export const LOCK_PREFIX = "lock";
+/** Matches the names of lock files, which the caller may place in the WAL directory. */
+export const LOCK_NAME: RegExp = /^(lock|\.in-use$)/;
 export const CREATING_SUFFIX = ".creating";
 export const BROKEN_SUFFIX = ".broken";
 

@@ -16,7 +16,7 @@ import {
   chainSeed,
   checkSegmentBytes,
   DEFAULT_SEGMENT_BYTES,
-  LOCK_PREFIX,
+  LOCK_NAME,
   maxConfStateBytes,
   maxMetadataBytes,
   PAGE_BYTES,
@@ -439,5 +439,5 @@ function clear(file: DiskFile, buffer: Buffer, at: number): void {
 
 /** True for files other than segments that are expected in the WAL directory. */
 function isKnown(name: string): boolean {
-  return name.endsWith(BROKEN_SUFFIX) || name.endsWith(CREATING_SUFFIX) || name.startsWith(LOCK_PREFIX);
+  return name.endsWith(BROKEN_SUFFIX) || name.endsWith(CREATING_SUFFIX) || LOCK_NAME.test(name);
 }

@@ -29,6 +29,7 @@ import type { Bootstrap } from "../../../member/src/startup/bootstrap.ts";
 import { createWal, type Platform } from "../../../member/src/startup/open-member.ts";
 import { identityOf } from "../../../member/src/testing/simulated-machine.ts";
 import { type Config, configOf } from "../config/config.ts";
+import { isLockName } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { type OpenedMember, openDataDirectory } from "./open-data-directory.ts";
 
@@ -64,7 +65,7 @@ function configFor(directory: string, settings: Readonly<Record<string, string>>
 /** Lists all files recursively, except for the lock file, which every start recreates. */
 function contentsOf(directory: string): string[] {
   const names = readdirSync(directory, { recursive: true }).map(String);
-  return names.filter((name) => !name.startsWith("lock")).sort();
+  return names.filter((name) => !isLockName(name)).sort();
 }
 
 function configuredIdentity({ name, initialCluster, initialClusterToken }: Config): Bootstrap {
@@ -337,7 +338,7 @@ test("a WAL outside of the data directory is locked too, so two members cannot s
  * compared because assert would take too long to describe a difference between megabytes.
  */
 function bytesOf(directory: string): Map<string, string> {
-  const names = contentsOf(directory).filter((name) => !name.endsWith("lock") && !name.includes("/lock"));
+  const names = contentsOf(directory).filter((name) => !isLockName(name.split("/").at(-1)!));
   const files = names.filter((name) => statSync(join(directory, name)).isFile());
   return new Map(files.map((name) => [name, hashOf(readFileSync(join(directory, name)))]));
 }

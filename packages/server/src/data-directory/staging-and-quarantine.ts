@@ -122,13 +122,17 @@ function bytesIn(directory: string): number {
     }, 0);
 }
 
-async function whileLocked({ dataDirectory }: MemberPaths, platform: FileDeps, work: () => void): Promise<void> {
+async function whileLocked(paths: MemberPaths, platform: FileDeps, work: () => void): Promise<void> {
+  const { dataDirectory, walDirectory } = paths;
   makeDurably(`${dataDirectory}/member`, platform);
-  const lock = await DirectoryLock.acquire(`${dataDirectory}/member`);
+  const locks = [await DirectoryLock.acquire(`${dataDirectory}/member`)];
   try {
+    // A member with another data directory may be running on this --wal-dir.
+    if (lifecycle.hasWalElsewhere(paths) && existsSync(walDirectory))
+      locks.push(await DirectoryLock.acquire(walDirectory));
     work();
   } finally {
-    lock.release();
+    for (const lock of locks) lock.release();
   }
 }
 

@@ -14,7 +14,7 @@ import { Wal } from "@quorate/wal";
 import { DatabaseDirectories } from "../data-directory/database-directories.ts";
 import { etcdObstacle } from "../data-directory/open-data-directory.ts";
 import { salvageAdvice } from "../data-directory/salvage-advice.ts";
-import { DirectoryLock, DirectoryLockError } from "../system/directory-lock.ts";
+import { DirectoryLock, DirectoryLockError, lockPathsIn } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { withSalvageAdvice } from "./errors.ts";
 
@@ -106,7 +106,7 @@ export function isInUse(error: unknown): boolean {
 
 /** Resolves with true if a process holds the data directory's lock. Rejects with file system errors. */
 export async function isRunningIn(dataDirectory: string): Promise<boolean> {
-  if (!existsSync(`${dataDirectory}/member/lock`)) return false;
+  if (!lockPathsIn(`${dataDirectory}/member`).some(existsSync)) return false;
   try {
     (await DirectoryLock.acquire(`${dataDirectory}/member`)).release();
     return false;

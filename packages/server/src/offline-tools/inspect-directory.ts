@@ -14,9 +14,8 @@ import { Tables } from "@quorate/mvcc/salvage";
 import { type Corruption, NO_BYTES, silentLog } from "@quorate/platform";
 import { EntryType } from "@quorate/raft";
 import { salvageAdvice } from "../data-directory/salvage-advice.ts";
-import { DirectoryLockError } from "../system/directory-lock.ts";
+import { DirectoryLock, DirectoryLockError } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
-import { lockedFiles } from "../system/proc-locks.ts";
 import { isInUse, retryWhileBusy } from "./defrag-and-migrate.ts";
 import { withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import { filesOf, type SalvagedCopy, salvageCopy } from "./salvage-directory.ts";
@@ -50,7 +49,7 @@ export class InspectedDirectory {
         );
       }
       await retryWhileBusy(timeoutMs, isInUse, async () => {
-        if (lockedFiles([`${memberDirectory}/lock`])?.length)
+        if (await DirectoryLock.isHeld(memberDirectory))
           throw new DirectoryLockError(memberDirectory, "its member runs: stop it first");
       });
       return withSalvageAdvice(paths, async () => new InspectedDirectory(paths));

@@ -5,6 +5,7 @@
  *
  *   directory ─▶ copied to a scratch directory ─▶ all WAL entries are applied (wal-replay.ts) ─▶ snapshot file
  */
+
 import { cpSync, existsSync, mkdirSync, openSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { NoTokens } from "@quorate/auth";
@@ -20,6 +21,7 @@ import { type Config, memberOptionsOf } from "../config/config.ts";
 import { hasDatabase } from "../data-directory/database-directories.ts";
 import { type OpenedMember, openDataDirectory } from "../data-directory/open-data-directory.ts";
 import { formatAdvice } from "../data-directory/salvage-advice.ts";
+import { isLockName } from "../system/directory-lock.ts";
 import { decryptCa, type ExportedCa } from "./encrypted-snapshot.ts";
 import { withFile } from "./errors.ts";
 import { gunzipTo, isGzipped } from "./gzipped-snapshot.ts";
@@ -158,7 +160,7 @@ export function readSnapshot(
  */
 async function copyAtRest(path: string, walDirectory: string, to: string, { timers }: Platform): Promise<void> {
   const databases = (): string[] => readdirSync(`${path}/member`).filter((name) => /^db(\.|$)/.test(name));
-  const isWanted = (file: string): boolean => !basename(file).startsWith("lock");
+  const isWanted = (file: string): boolean => !isLockName(basename(file));
   const fingerprint = (): string =>
     [walDirectory, ...databases().map((name) => `${path}/member/${name}`)]
       .flatMap((directory) => readdirSync(directory).map((name) => join(directory, name)))

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, wr
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, beforeEach, test } from "node:test";
+import { isLockName } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { StagingDirectory, stagingDirectory } from "./staging-directory.ts";
 
@@ -36,7 +37,7 @@ async function killedBetweenRenames(walTarget: string): Promise<void> {
   // A killed process's lock is released.
   const tempDirectory = isThere ? `${target}/.unfinished` : `${target}.unfinished`;
   for (const each of [tempDirectory, `${walTarget}.unfinished`]) {
-    for (const name of readdirSync(each)) if (name.startsWith("lock")) rmSync(join(each, name));
+    for (const name of readdirSync(each)) if (isLockName(name)) rmSync(join(each, name));
   }
 }
 

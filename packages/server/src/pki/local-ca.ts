@@ -10,6 +10,7 @@ import { markerPath } from "@quorate/lifecycle/directory/layout";
 import { successionOf } from "@quorate/lifecycle/pki/rotation";
 import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import { MachineClock } from "../system/clock.ts";
+import { lockPathsIn } from "../system/directory-lock.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
 import { BuiltInCa, isBuiltInCa, isIssuedByBuiltInCa } from "./built-in-ca.ts";
 import { issuedTokenOf, spoolIssued } from "./certificate-facts.ts";
@@ -38,7 +39,7 @@ export function directoryWithCa(given: string | undefined, workingDirectory: str
   // Behind NAT, a member's certificate lists none of this machine's addresses. So look for the directory that a running
   // member has locked. A mere copy of another member's directory is never locked.
   const running =
-    found.length > 0 ? [] : here.filter((directory) => lockedFiles([`${directory}/member/lock`])?.length === 1);
+    found.length > 0 ? [] : here.filter((directory) => lockedFiles(lockPathsIn(`${directory}/member`))?.length);
   if (running.length === 1) return running[0]!;
   // Prefer a member's directory to that of an observer (a read replica), because only a member can sign certificates.
   return found.find((directory) => !hasObserverState(directory)) ?? found[0] ?? null;

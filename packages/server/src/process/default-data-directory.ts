@@ -15,7 +15,7 @@ import { configFrom, type FoundSettings } from "../config/read-config.ts";
 import { ConfigError } from "../config/settings.ts";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { hasObserverState } from "../data-directory/observer-state-file.ts";
-import { DirectoryLock } from "../system/directory-lock.ts";
+import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
 
 /**
  * Returns `config` with the data directory to use, plus a warning if the working directory contains other members.
@@ -78,7 +78,7 @@ function directoriesHere(): string[] {
 function holdsMember(path: string): boolean {
   if (existsSync(`${path}/authority/has-run`)) return true;
   const names = namesIn(`${path}/member/wal`);
-  return names === null || names.some((name) => !name.startsWith("lock"));
+  return names === null || names.some((name) => !isLockName(name));
 }
 
 /** Lists a directory. Returns null if permission is denied. */

@@ -6,6 +6,7 @@ import os from "node:os";
 import path from "node:path";
 import { after, test } from "node:test";
 import { DirectoryLock, isLockName } from "./directory-lock.ts";
+import { FileLock } from "./file-lock.ts";
 
 const HOLDER = path.join(import.meta.dirname, "testing/lock-holder.ts");
 const root = fs.mkdtempSync(path.join(os.tmpdir(), "quorate-lock-"));
@@ -67,7 +68,7 @@ test("a directory is locked once; after release it can be locked again", async (
   await assert.rejects(DirectoryLock.acquire(directory), { kind: "DirectoryLock" });
   assert.equal(fs.existsSync(`${directory}/lock.999999999999999`), true, "a second release lets nobody in");
   again.release();
-  assert.deepEqual(fs.readdirSync(directory), ["lock"]);
+  assert.deepEqual(fs.readdirSync(directory), [".in-use", "lock"]);
 });
 
 test("a directory with a long path can be locked", async () => {
@@ -98,7 +99,7 @@ test("a missing directory cannot be locked, and stray files with the lock's name
   fs.writeFileSync(`${directory}/lock.own.1.2`, "left over");
   const lock = await DirectoryLock.acquire(directory);
   lock.release();
-  assert.deepEqual(fs.readdirSync(directory), ["lock"]);
+  assert.deepEqual(fs.readdirSync(directory), [".in-use", "lock"]);
 });
 
 test("of several processes that start concurrently exactly one gets the lock, even after a holder was killed", async () => {
@@ -202,4 +203,47 @@ test("links that others have left under the lock's names are not followed", asyn
   const lock = await DirectoryLock.acquire(directory);
   lock.release();
   assert.equal(fs.readFileSync(victim, "utf8"), "precious");
+});
+
+test("a paused process keeps its directory when its lock file is deleted or replaced", async () => {
+  const directory = newDirectory();
+  const holder = start(directory);
+  try {
+    await holder.line();
+    holder.child.stdin!.write("go\n");
+    assert.equal(await holder.line(), "held");
+    holder.child.kill("SIGSTOP");
+    for (const name of fs.readdirSync(directory)) if (name.includes("lock")) fs.rmSync(`${directory}/${name}`);
+    await assert.rejects(DirectoryLock.acquire(directory), /in use by process/);
+    assert.equal(await DirectoryLock.isHeld(directory), true);
+    fs.writeFileSync(`${directory}/lock`, "");
+    await assert.rejects(DirectoryLock.acquire(directory), /in use by process/);
+  } finally {
+    await kill(holder.child);
+  }
+});
+
+test("renewing restores deleted files, so that releases which know only `lock` are excluded again", async () => {
+  const directory = newDirectory();
+  const lock = await DirectoryLock.acquire(directory);
+  const names = fs.readdirSync(directory);
+  assert.deepEqual(await lock.renew(), []);
+  for (const name of names) fs.rmSync(`${directory}/${name}`);
+  assert.deepEqual(await lock.renew(), [`${directory}/.in-use`, `${directory}/lock`]);
+  assert.deepEqual(fs.readdirSync(directory), names);
+  assert.equal(await FileLock.tryAcquire(`${directory}/lock`), null);
+  lock.release();
+  (await DirectoryLock.acquire(directory)).release();
+});
+
+test("a holder learns that an earlier release has taken its deleted lock file, and that release excludes others", async () => {
+  const directory = newDirectory();
+  const lock = await DirectoryLock.acquire(directory);
+  fs.rmSync(`${directory}/lock`);
+  const earlier = await FileLock.tryAcquire(`${directory}/lock`);
+  await assert.rejects(lock.renew(), /lock was deleted, and process \d+ took it/);
+  lock.release();
+  await assert.rejects(DirectoryLock.acquire(directory), /in use by process/);
+  earlier!.release();
+  (await DirectoryLock.acquire(directory)).release();
 });

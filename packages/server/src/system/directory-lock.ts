@@ -2,17 +2,23 @@
  * Prevents two processes from using the same data directory. A process acquires this lock before it touches anything in
  * the directory.
  *
- *   lock                   an empty file that is never removed; the process that has locked it (file-lock.ts) holds the directory
+ *   .in-use, lock          empty files that are never removed; the process that has locked both (file-lock.ts) holds the directory
  *   lock.999999999999999   the PID file, which names that process. It is not the lock, and a killed process leaves it behind
  *
- * Both are regular files, which every file system and every copying tool supports.
+ * A file lock is lost with its file, and people delete a file named `lock` when they take it for stale. `.in-use` still
+ * excludes others then, and no `rm *` or search for lock files finds it. Releases before 1.1.0 know only `lock`, so a
+ * running member restores whichever file is missing ({@link DirectoryLock.renew}).
+ *
+ * All are regular files, which every file system and every copying tool supports.
  */
 import fs from "node:fs";
 import { hostname } from "node:os";
+import { dirname } from "node:path";
 import { FileLock } from "./file-lock.ts";
 import { lockedFiles, writerOf } from "./proc-locks.ts";
 
 const FILE = "lock";
+const FILES: readonly string[] = [".in-use", FILE];
 /**
  * The name of the PID file, which names the process that holds the directory lock. All releases agree on this name:
  * each reads the lock holder from this file, and leaves the file in place when it moves a directory's contents.
@@ -35,32 +41,36 @@ export class DirectoryLockError extends Error {
 
 /** True for the names of the lock's own files. */
 export function isLockName(name: string): boolean {
-  return name === FILE || LEFTOVER.test(name);
+  return FILES.includes(name) || LEFTOVER.test(name);
+}
+
+/** Returns the paths of the files that the holder of the directory has locked, in the order in which it locks them. */
+export function lockPathsIn(directory: string): string[] {
+  return FILES.map((name) => `${directory}/${name}`);
 }
 
 /** An exclusive lock on a directory, held until {@link release} or until the process exits or is killed. */
 export class DirectoryLock {
-  readonly #directory: string;
-  readonly #file: FileLock;
+  readonly directory: string;
+  /** In the order of {@link FILES}; empty once released. */
+  readonly #files: FileLock[] = [];
 
   /** Locks an existing directory. Rejects with {@link DirectoryLockError} if that fails. */
   static async acquire(directory: string): Promise<DirectoryLock> {
-    const path = `${directory}/${FILE}`;
-    let file: FileLock | null = null;
+    const lock = new DirectoryLock(directory);
     try {
-      file = await FileLock.tryAcquire(path);
-      if (file === null) {
-        // /proc/locks omits processes in other containers, so fall back to the PID file.
-        const holder = writerOf(path) ?? holderInPidFile(directory) ?? "unknown";
-        throw new DirectoryLockError(directory, `it is in use by process ${holder}`);
+      for (const path of lockPathsIn(directory)) {
+        const file = await FileLock.tryAcquire(path);
+        if (file === null) throw new DirectoryLockError(directory, `it is in use by process ${holderOf(path)}`);
+        lock.#files.push(file);
       }
       for (const name of fs.readdirSync(directory)) {
         if (LEFTOVER.test(name) && name !== PID_FILE) fs.rmSync(`${directory}/${name}`, { force: true });
       }
       writePidFile(`${directory}/${PID_FILE}`);
-      return new DirectoryLock(directory, file);
+      return lock;
     } catch (error) {
-      file?.release();
+      lock.#unlock();
       if (error instanceof DirectoryLockError) throw error;
       throw new DirectoryLockError(directory, error instanceof Error ? error.message : String(error), error);
     }
@@ -71,36 +81,75 @@ export class DirectoryLock {
    * lock, or if the check fails. Modifies no file.
    */
   static async isHeld(directory: string): Promise<boolean> {
-    const path = `${directory}/${FILE}`;
-    // Testing the lock means taking it briefly, which could make another process's start fail. So test it only if the
-    // PID file exists. Without that file, no process holds the lock.
-    const mayBeHeld = fs.existsSync(`${directory}/${PID_FILE}`) && fs.existsSync(path);
+    const paths = lockPathsIn(directory).filter((path) => fs.existsSync(path));
+    // Testing the lock means taking it briefly, which could make another process's start fail. So do not test it if the
+    // files are as a holder leaves them when it releases the lock: all there, except the PID file.
+    const mayBeHeld = fs.existsSync(`${directory}/${PID_FILE}`) || !paths.includes(`${directory}/${FILE}`);
     try {
-      if (lockedFiles([path])?.length) return true;
-      if (!mayBeHeld) return false;
+      if (lockedFiles(paths)?.length) return true;
       // /proc/locks omits the locks of other containers and other hosts, so try the lock.
-      const file = await FileLock.tryAcquire(path);
-      file?.release();
-      return file === null;
+      for (const path of mayBeHeld ? paths : []) {
+        const file = await FileLock.tryAcquire(path);
+        if (file === null) return true;
+        file.release();
+      }
+      return false;
     } catch {
       return false;
     }
   }
 
-  private constructor(directory: string, file: FileLock) {
-    this.#directory = directory;
-    this.#file = file;
+  private constructor(directory: string) {
+    this.directory = directory;
+  }
+
+  /**
+   * Creates and locks again each of the lock's files that was deleted or replaced, and resolves with their paths. It
+   * blocks the event loop only in that case. One call at a time. A file that cannot be locked now, as on a full volume,
+   * is left to the next call.
+   *
+   * Rejects with {@link DirectoryLockError} if another process has taken the directory in the meantime.
+   */
+  async renew(): Promise<string[]> {
+    const renewed: string[] = [];
+    for (const [at, held] of this.#files.entries()) {
+      if (!(await held.isDisplaced()) || this.#files.length === 0) continue;
+      const file = await FileLock.tryAcquire(held.path).catch(() => undefined);
+      if (this.#files.length === 0) file?.release();
+      else if (file) {
+        this.#files[at] = file;
+        held.release();
+        renewed.push(held.path);
+      } else if (file === null && FILES[at] === FILE) {
+        // A process that has only the first file is about to be refused at this one.
+        throw new DirectoryLockError(
+          this.directory,
+          `${held.path} was deleted, and process ${holderOf(held.path)} took it`,
+        );
+      }
+    }
+    if (renewed.length > 0 && this.#files.length > 0) writePidFile(`${this.directory}/${PID_FILE}`);
+    return renewed;
   }
 
   /** Releases the lock, so that another process can acquire it. */
   release(): void {
     try {
       // If the directory was removed and recreated, the files in it belong to another process.
-      if (this.#file.isInPlace()) fs.rmSync(`${this.#directory}/${PID_FILE}`, { force: true });
+      if (this.#files.at(-1)?.isInPlace()) fs.rmSync(`${this.directory}/${PID_FILE}`, { force: true });
     } finally {
-      this.#file.release();
+      this.#unlock();
     }
   }
+
+  #unlock(): void {
+    for (const file of this.#files.splice(0).reverse()) file.release();
+  }
+}
+
+/** Names the process that has locked the file. /proc/locks omits other containers, so the PID file is the fallback. */
+function holderOf(path: string): string | number {
+  return writerOf(path) ?? holderInPidFile(dirname(path)) ?? "unknown";
 }
 
 const { O_WRONLY, O_CREAT, O_TRUNC, O_NOFOLLOW, O_NONBLOCK } = fs.constants;

@@ -6,7 +6,17 @@
  * system call. The two kinds exclude each other. An embedded member prefers the system call, because the host program
  * might copy the directory, which would drop SQLite's lock.
  */
-import { accessSync, closeSync, constants, fchmodSync, fchownSync, openSync, statSync } from "node:fs";
+import {
+  accessSync,
+  type BigIntStats,
+  closeSync,
+  constants,
+  fchmodSync,
+  fchownSync,
+  openSync,
+  stat,
+  statSync,
+} from "node:fs";
 import { dirname, resolve } from "node:path";
 import type { DatabaseSync } from "node:sqlite";
 import { pathToFileURL } from "node:url";
@@ -25,8 +35,9 @@ const PATH_BYTES_MAX = 511;
 const ATTEMPTS_MAX = 20;
 
 export class FileLock {
-  readonly #path: string;
-  readonly #identity: string | null;
+  readonly path: string;
+  /** The status of the file when it was locked. */
+  readonly #status: BigIntStats | undefined;
   /** Releases the lock. Null once it has been released. */
   #unlock: (() => void) | null;
 
@@ -40,10 +51,10 @@ export class FileLock {
     const lockFile = await locker();
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       createFile(path);
-      const identity = identityOf(path);
+      const status = statusOf(path);
       const unlock = lockFile(path);
       if (unlock === null) return null;
-      const lock = new FileLock(path, unlock, identity);
+      const lock = new FileLock(path, unlock, status);
       // The previous holder may have removed the file after this process opened it.
       if (lock.isInPlace()) return lock;
       lock.release();
@@ -51,10 +62,10 @@ export class FileLock {
     throw new Error(`${path} was removed again and again`);
   }
 
-  private constructor(path: string, unlock: () => void, identity: string | null) {
-    this.#path = path;
+  private constructor(path: string, unlock: () => void, status: BigIntStats | undefined) {
+    this.path = path;
     this.#unlock = unlock;
-    this.#identity = identity;
+    this.#status = status;
   }
 
   /**
@@ -62,9 +73,21 @@ export class FileLock {
    * that path.
    */
   isInPlace(): boolean {
-    if (this.#unlock === null) return false;
-    const identity = identityOf(this.#path);
-    return identity !== null && identity === this.#identity;
+    const [now, then] = [this.#unlock === null ? undefined : statusOf(this.path), this.#status];
+    return now !== undefined && now.dev === then?.dev && now.ino === then.ino;
+  }
+
+  /**
+   * Resolves with true if the file is certainly no longer at its path. Does not block. Some file systems renumber their
+   * inodes, so another number counts only together with another ctime.
+   */
+  isDisplaced(): Promise<boolean> {
+    return new Promise((resolve) => {
+      stat(this.path, { bigint: true }, (error, now) => {
+        if (error !== null) resolve(error.code === "ENOENT");
+        else resolve(now.ino !== this.#status?.ino && now.ctimeNs !== this.#status?.ctimeNs);
+      });
+    });
   }
 
   /** Releasing twice does nothing. */
@@ -83,10 +106,8 @@ async function locker(): Promise<LockFile> {
   return isMainThread ? sqlite : descriptionLocker().catch(() => sqlite);
 }
 
-/** Returns the file's device and inode, which identify it while it is open, or null if it does not exist. */
-function identityOf(path: string): string | null {
-  const status = statSync(path, { bigint: true, throwIfNoEntry: false });
-  return status === undefined ? null : `${status.dev}:${status.ino}`;
+function statusOf(path: string): BigIntStats | undefined {
+  return statSync(path, { bigint: true, throwIfNoEntry: false });
 }
 
 /**
