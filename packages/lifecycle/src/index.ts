@@ -13,7 +13,7 @@ export {
   hasEtcdWal,
   isConversionUnfinished,
 } from "./directory/etcd-conversion.ts";
-export type { Files } from "./directory/file-operations.ts";
+export { asideName, type Files } from "./directory/file-operations.ts";
 export { layoutProblem, needsSwap, quarantineDirectoryOf } from "./directory/in-place-swap.ts";
 export { exportObstacle, type Inspection, inspect } from "./directory/inspect.ts";
 export { hasWalElsewhere, type Marker, type MemberPaths, markerPath, observerFilePath } from "./directory/layout.ts";

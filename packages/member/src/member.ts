@@ -469,7 +469,14 @@ export class Member implements MemberView {
   stop(done: (error: Error | null) => void): void {
     this.#stopWork();
     // Wait for a snapshot installation in progress: it replaces the state, and the new state is what must be closed.
-    this.walWriter.whenIdle(() => (this.#isHalted ? this.state.drop(done) : this.state.close(done)));
+    if (this.#isHalted) this.walWriter.whenIdleOrFailed(() => this.state.drop(done));
+    else this.walWriter.whenIdle(() => this.state.close(done));
+  }
+
+  /** Stops all work now, and makes {@link stop} close the files without a flush, even after a disk error. */
+  halt(): void {
+    this.#isHalted = true;
+    this.#stopWork();
   }
 
   #stopWork(): void {

@@ -25,10 +25,16 @@ import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
  * - "rescued": `cluster rescue` (recovery from quorum loss) built it.
  * - "restored": `cluster restore` built it.
  * - "following": disaster recovery on another machine has created a new cluster, which expects this member to join. The
- *   directory has an empty WAL, with the cluster ID and member ID to join with.
+ *   directory has an empty WAL, with the cluster ID and member ID to join with. A member whose files were
+ *   deleted while it ran also stages its copy of them under this name.
  */
 export type StagedKind = "rescued" | "restored" | "following";
 const STAGED_KINDS: readonly StagedKind[] = ["rescued", "restored", "following"];
+const REPLACED_AS: Readonly<Record<StagedKind, string>> = {
+  rescued: "before-rescue",
+  restored: "before-restore",
+  following: "superseded",
+};
 const UNFINISHED = "member.unfinished";
 
 function stagedPath(dataDirectory: string, kind: StagedKind): string {
@@ -105,9 +111,10 @@ export function stage(directory: string, dataDirectory: string, kind: StagedKind
 /**
  * Replaces the member's files with the staged directory (a prepared replacement for member/). Does nothing if that
  * directory has been removed. If an earlier replacement (in-place-swap.ts) was interrupted, finishes only that one, so
- * a staged directory may remain. The caller has created member/ if it was missing, and holds the member's lock.
+ * a staged directory may remain. The caller has created member/ if it was missing, and holds the member's lock. `why`
+ * names the quarantined files.
  */
-export function adopt(paths: MemberPaths, kind: StagedKind, files: Files): void {
+export function adopt(paths: MemberPaths, kind: StagedKind, files: Files, why: string = REPLACED_AS[kind]): void {
   const { dataDirectory, walDirectory } = paths;
   const { disk } = files;
   const staged = stagedPath(dataDirectory, kind);
@@ -125,7 +132,6 @@ export function adopt(paths: MemberPaths, kind: StagedKind, files: Files): void 
   // files. Otherwise the flag, if left in a systemd unit file, would take effect a second time.
   if (new ForceNewClusterMarker(`${dataDirectory}/member`, files).exists())
     new ForceNewClusterMarker(claimed, files).write();
-  const why = kind === "rescued" ? "before-rescue" : kind === "restored" ? "before-restore" : "superseded";
   if (needsSwap(paths, files)) {
     beginSwap(paths, claimed, asideName(why, files), files);
     withdraw(dataDirectory, "following", files);

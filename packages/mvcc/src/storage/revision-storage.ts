@@ -46,6 +46,7 @@ import { MANIFEST, putNewManifestInPlace, writeNewManifest } from "./manifest.ts
 import { Tables } from "./metadata-tables.ts";
 import { RecordReader } from "./record-reader.ts";
 import {
+  type ManifestState,
   OutOfSpace,
   type SerializedError,
   type StoragePlatform,
@@ -162,6 +163,7 @@ export class RevisionStorage implements Storage {
     const limits = { cacheBytes, openFilesMax, cachedFilesMax: CACHED_FILES_MAX };
     this.#reader = new RecordReader({ disk, directory, catalog, clock, ...limits });
     this.#measure();
+    this.#reportFiles("kept");
   }
 
   /**
@@ -408,6 +410,7 @@ export class RevisionStorage implements Storage {
       retriesCommits: true,
     });
     this.#isBusy = true;
+    if (request.kind === "tidy" || request.kind === "defragment") this.#reportFiles("mayBeReplaced");
     this.#writer.send(request, (response) => {
       if (response.kind === "failed" && this.#detectCorruptManifest(response.problem)) return this.#resume(() => {});
       if (response.kind === "done") this.#applyReport(response, request);
@@ -452,6 +455,7 @@ export class RevisionStorage implements Storage {
     this.#manifestBytes = manifestBytes;
     this.#needsReclaim = isUntidy;
     this.#measure();
+    this.#reportFiles(section === null ? "kept" : "replaced");
     if (obstacle === null || kind === "commit") return;
     this.#report(obstacle);
     if (obstacle.damage !== undefined || this.#isShortageLogged) return;
@@ -485,6 +489,7 @@ export class RevisionStorage implements Storage {
       const edit = catalog.toEdit(catalog.tables.toSection());
       const sizeBytes = unlessFull(() => writeNewManifest(platform.disk, directory, edit));
       putNewManifestInPlace(platform.disk, directory);
+      this.#reportFiles("replaced");
       this.#manifestBytes = sizeBytes;
     } catch (error) {
       const problem = serializeError(error);
@@ -514,6 +519,15 @@ export class RevisionStorage implements Storage {
       });
     } else if (maintenance !== undefined) this.#runWithoutWriter(() => this.#endDefragmentation(shortage));
     else if (this.#closed !== null) this.#close(this.#closed);
+  }
+
+  #reportFiles(manifest: ManifestState): void {
+    const { platform, directory } = this.#options;
+    platform.filesChanged?.(
+      directory,
+      this.#catalog.files.map(({ name }) => name),
+      manifest,
+    );
   }
 
   #measure(): void {

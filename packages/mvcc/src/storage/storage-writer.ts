@@ -463,6 +463,8 @@ class WritableDatabase {
     this.#rewrite = null;
     const { files } = this.#catalog;
     const hasRecords = file.blockCount > 0;
+    // Nobody else holds the new file yet. If another program has deleted it, the sources have the only copy.
+    if (hasRecords) this.#platform.disk.open(`${this.#directory}/${file.name}`, "read").close();
     if (hasRecords) this.#platform.disk.syncDirectory(this.#directory);
     else this.#obsolete.push(file);
     files.splice(files.indexOf(sources[0]!), sources.length, ...(hasRecords ? [file] : []));

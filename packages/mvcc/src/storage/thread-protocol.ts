@@ -41,7 +41,15 @@ export interface StoragePlatform extends StorageDisk {
   fetch(path: string, offset: number, sizeBytes: number, done: () => void): void;
   /** Calls `run` soon, but not synchronously. */
   later(run: () => void): void;
+  /**
+   * Receives the names of a database's revision files when it is opened, and whenever they or its manifest file may
+   * have changed. A revision file is deleted only after a call that omits it.
+   */
+  filesChanged?(directory: string, names: readonly string[], manifest: ManifestState): void;
 }
+
+/** Whether the manifest is the same file as at the last call, a new one, or may become a new one before the next. */
+export type ManifestState = "kept" | "replaced" | "mayBeReplaced";
 
 export interface WriterThread {
   /**

@@ -48,6 +48,7 @@ import {
   type Platform,
   type WalIdentity,
 } from "@quorate/member";
+import type { StoragePlatform } from "@quorate/mvcc";
 import type { Disk, DiskFile, Log } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import type { Config } from "../config/config.ts";
@@ -55,6 +56,7 @@ import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
 import { DatabaseDirectories, hasDatabase } from "./database-directories.ts";
+import type { HeldFiles } from "./held-files.ts";
 import { warnOfMissedRevocations } from "./missed-revocations.ts";
 import { rescueCommandFor } from "./salvage-advice.ts";
 
@@ -84,7 +86,7 @@ export function snapshotDirectoryOf(config: Config): string {
  */
 export async function openDataDirectory(
   config: Config,
-  platform: Platform,
+  platform: Platform & { readonly held?: HeldFiles },
   discover: (stored: WalIdentity | null) => Promise<Bootstrap>,
   findSurvivors: FindSurvivors = () => Promise.resolve([]),
   onConverting: (text: string) => void = () => {},
@@ -97,14 +99,13 @@ export async function openDataDirectory(
   const locks = [await DirectoryLock.acquire(memberDirectory)];
   try {
     freeSpaceForStart(platform.disk, memberDirectory, platform.log);
-    const machine = storageMachine(config.isSynced, platform.disk);
+    const machine: StoragePlatform = {
+      ...storageMachine(config.isSynced, platform.disk),
+      filesChanged: (...change) => platform.held?.databaseChanged(...change),
+    };
     const databases = new DatabaseDirectories(memberDirectory, snapshotDirectoryOf(config), platform.log, machine);
     const hasLog = (): boolean => Wal.exists({ disk: platform.disk, directory: config.walDirectory });
-    if (!hasLog() && databases.hasState()) {
-      throw new DataDirectoryError(
-        `${memberDirectory} has a database but ${config.walDirectory} has no WAL: refusing to start a new member over it; if the WAL is permanently lost and no other member has the data, create its directory if that is missing, and salvage the database: ${rescueCommandFor(config)}`,
-      );
-    }
+    if (!hasLog() && databases.hasState()) throw lostWalError(config);
     // Lock the WAL too: two members with separate data directories could still share it, through --wal-dir or a copied
     // symbolic link.
     makePrivate(config.walDirectory, platform);
@@ -145,6 +146,36 @@ export async function openDataDirectory(
 function ownerOf(walDirectory: string): string | null {
   const above = dirname(realpathSync(walDirectory));
   return existsSync(`${above}/db/version`) ? above : null;
+}
+
+/**
+ * Throws {@link DataDirectoryError} if a member has run here and has lost its WAL, unless this start can only join a
+ * running cluster with an empty directory. Call it before anything contacts a peer or creates a CA, whose errors would
+ * hide the cause.
+ */
+export function rejectLostFiles(config: Config, observes: boolean, { disk, log }: Platform): void {
+  const { dataDirectory, walDirectory } = config;
+  const member = `${dataDirectory}/member`;
+  if (observes || Wal.exists({ disk, directory: walDirectory })) return;
+  if (hasDatabase(member)) throw lostWalError(config);
+  const gone = `a member has run in ${dataDirectory}, but its WAL and database are gone: they were deleted or moved, or their volume is not mounted`;
+  // The built-in CA's own marker keeps such a machine from bootstrapping (lifecycle/src/join/start-plan.ts).
+  if (existsSync(`${dataDirectory}/authority/has-run`)) {
+    if (!existsSync(`${dataDirectory}/authority/invitation`)) log.warn(gone);
+  } else if (existsSync(`${member}/owner`) && config.initialClusterState !== "existing") {
+    throw new DataDirectoryError(
+      `${gone}. Put them back. If they are lost for good, delete ${member}/owner, and replace this member ("quorate cluster replace"), restore a backup ("quorate cluster restore"), or start it as a new, empty one`,
+    );
+  }
+}
+
+function lostWalError(config: Config): DataDirectoryError {
+  const member = `${config.dataDirectory}/member`;
+  return new DataDirectoryError(
+    `${member} has a database but ${config.walDirectory} has no WAL: it was deleted or moved, its volume is not mounted, or --wal-dir is wrong. ` +
+      `If it is lost for good and most other members are healthy, move ${member} away and start again, which says how this member rejoins. ` +
+      `If no other member has the data, create the WAL's directory if that is missing, and salvage the database: ${rescueCommandFor(config)}`,
+  );
 }
 
 /** Throws {@link DataDirectoryError} if the directory contains etcd's data. */

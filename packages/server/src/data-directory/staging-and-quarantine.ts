@@ -67,12 +67,12 @@ export function discardFollower(dataDirectory: string): void {
 }
 
 /**
- * Replaces the member's files with the directory that {@link stage} has prepared, if there is one. Rejects with
- * DirectoryLockError or a file system error.
+ * Replaces the member's files with the directory that {@link stage} has prepared, if there is one. `why` is as for
+ * `lifecycle.adopt`. Rejects with DirectoryLockError or a file system error.
  */
-export async function adoptStaged(paths: MemberPaths, platform: FileDeps): Promise<void> {
+export async function adoptStaged(paths: MemberPaths, platform: FileDeps, why?: string): Promise<void> {
   const kind = stagedIn(paths.dataDirectory);
-  if (kind !== null) await whileLocked(paths, platform, () => lifecycle.adopt(paths, kind, filesOf(platform)));
+  if (kind !== null) await whileLocked(paths, platform, () => lifecycle.adopt(paths, kind, filesOf(platform), why));
 }
 
 /**

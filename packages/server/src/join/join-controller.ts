@@ -145,7 +145,9 @@ export class JoinController {
       );
     } else if (plan.kind === "rejectLostData") {
       throw new BootstrapError(
-        `this machine has been a member, and its data is gone: ${JOIN_TOKEN_ADVICE}. A new cluster begins in another --data-dir`,
+        `this machine has been a member, and its data is gone: ${dirname(config.directory)}/member was deleted or moved, or its volume is not mounted. ` +
+          `If it cannot be put back and most other members are healthy, ${JOIN_TOKEN_ADVICE}. If all have lost their data, run "quorate cluster restore" with a backup. ` +
+          "A new cluster begins in another --data-dir",
       );
     } else if (plan.kind === "redeemToken") {
       await obtainCertificate(plan.token).catch((error: unknown) => {

@@ -39,11 +39,13 @@ import { tokensOf } from "../auth/configured-tokens.ts";
 import { type Passwords, passwordsOf } from "../auth/passwords.ts";
 import type { BackupController } from "../backups/backup-controller.ts";
 import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
+import type { HeldFiles } from "../data-directory/held-files.ts";
 import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import {
   makePrivate,
   openDataDirectory,
   rejectEtcdData,
+  rejectLostFiles,
   snapshotDirectoryOf,
 } from "../data-directory/open-data-directory.ts";
 import { removeMarker } from "../data-directory/staging-and-quarantine.ts";
@@ -87,6 +89,7 @@ export interface OpenedServer {
   readonly log: ZapLog;
   readonly platform: Platform;
   readonly locks: readonly DirectoryLock[];
+  readonly held: HeldFiles;
   readonly listeners: Listeners;
   /** Creates listeners for --listen-metrics-urls only. */
   readonly probeListeners: () => Listeners;
@@ -153,12 +156,13 @@ export async function openServer(
   audit: AuditLog | null,
   listener: OpenedServerListener,
 ): Promise<OpenedServer> {
-  const { platform, limiters } = processResourcesOf(wanted, log);
+  const { platform, limiters, held } = processResourcesOf(wanted, log);
   const { clock } = platform;
   logStart(wanted, log);
   const observes = wanted.observes || hasObserverState(wanted.dataDirectory);
   logTls(observes ? { ...wanted, listenPeerUrls: [] } : wanted, log);
   rejectEtcdData(wanted, platform.disk);
+  rejectLostFiles(wanted, observes, platform);
 
   // Bind the addresses before writing anything, so that a port conflict leaves the disk untouched. Connections wait
   // until the member is ready. Only generated certificates (--auto-tls, --address) are written earlier, because the
@@ -220,8 +224,16 @@ export async function openServer(
       listeners.openToEarlyProbes();
       hooks.converting?.(text);
     };
-    const directory = await openDataDirectory(config, platform, discoverOthers, askSurvivors, converting, fenceWitness);
+    const directory = await openDataDirectory(
+      config,
+      { ...platform, held },
+      discoverOthers,
+      askSurvivors,
+      converting,
+      fenceWitness,
+    );
     locks = directory.locks;
+    await held.start();
     observerController?.adopt(directory.parts);
     if (!directory.parts.isObserver) config = await bind(true);
     const tracing = await tracingOf(config, platform, log);
@@ -417,6 +429,7 @@ export async function openServer(
       log,
       platform,
       locks,
+      held,
       listeners,
       probeListeners: () => probeListenersOf(config, tls, limiters, platform, log),
       handlers,
@@ -443,7 +456,7 @@ export async function openServer(
       listedMembers,
     };
   } catch (error) {
-    releaseResources(listeners, locks);
+    releaseResources(listeners, locks, held);
     throw error;
   }
 }

@@ -6,6 +6,7 @@ import type { Platform } from "@quorate/member";
 import type { Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import type { TlsConfig } from "../config/tls.ts";
+import { HeldFiles } from "../data-directory/held-files.ts";
 import { makePrivate } from "../data-directory/open-data-directory.ts";
 import { type ConnectionLimiters, createLimiters } from "../http/connection-limiter.ts";
 import type { ZapLog } from "../log/zap-log.ts";
@@ -27,20 +28,23 @@ import { Listeners } from "./listeners.ts";
 const UNSYNCED_SEGMENT_BYTES = 4 * 1024 * 1024;
 
 /**
- * Creates the platform (disk, clock, timers, random numbers and logger) and the connection limiters. If opening a file
- * fails for lack of file descriptors, a client connection is closed to free a descriptor.
+ * Creates the platform (disk, clock, timers, random numbers and logger) the connection limiters, and the
+ * holder of the files that this disk opens. If opening a file fails for lack of file descriptors, a client connection is closed to free a descriptor.
  */
 export function processResourcesOf(
   config: Config,
   log: ZapLog,
-): { readonly platform: Platform; readonly limiters: ConnectionLimiters } {
+): { readonly platform: Platform; readonly limiters: ConnectionLimiters; readonly held: HeldFiles } {
   const { isSynced } = config;
   const clock = new MachineClock();
   const limiters = createLimiters(descriptorLimit(), config.maxClientConnections, clock, log.for("http/door"));
   const memoryBytes = usableMemoryBytes();
+  const openFile = openingWith(() => limiters.client.evictOne());
+  const held = new HeldFiles(config, openFile, log.for("recovery"));
   const platform: Platform = {
     disk: new NodeDisk({
-      openFile: openingWith(() => limiters.client.evictOne()),
+      openFile,
+      observer: held,
       ...(isSynced ? {} : { durableWriteMethod: "none" }),
     }),
     ...(isSynced ? {} : { segmentBytes: UNSYNCED_SEGMENT_BYTES }),
@@ -52,7 +56,7 @@ export function processResourcesOf(
     log: log.for("member"),
     raftLog: log.for("raft/raft.ts", "raft"),
   };
-  return { platform, limiters };
+  return { platform, limiters, held };
 }
 
 /** Loads the TLS certificates, generating them first for --auto-tls. Throws if a file is invalid. */
@@ -91,8 +95,9 @@ export async function answerProbesDuring<T>(listeners: Listeners, work: () => Pr
   }
 }
 
-/** Releases the ports and directory locks after a failed start. */
-export function releaseResources(listeners: Listeners, locks: readonly DirectoryLock[]): void {
+/** Releases the ports, held files and directory locks after a failed start. */
+export function releaseResources(listeners: Listeners, locks: readonly DirectoryLock[], held: HeldFiles): void {
   listeners.abandon();
+  held.release();
   for (const lock of locks) lock.release();
 }

@@ -13,13 +13,14 @@ import type { Move } from "@quorate/lifecycle/address/address-change";
 import { CHECK_EVERY_MS } from "@quorate/lifecycle/identity/split-brain-detector";
 import { checkBeforeServing } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
-import { Intervals, sleep } from "@quorate/platform";
+import { Intervals, sleep, throwIfBroken } from "@quorate/platform";
 import type { AuditLog } from "../audit/audit-log.ts";
 import type { Config } from "../config/config.ts";
 import { logInsecureSettings } from "../diagnosis/security-report.ts";
 
 import type { ZapLog } from "../log/zap-log.ts";
 import { RecoveryMonitor } from "../recovery/recovery-monitor.ts";
+import { NodeDisk } from "../system/disk.ts";
 import { watchDescriptors } from "../system/process-stats.ts";
 import { type OpenedServer, openServer } from "./open-server.ts";
 import {
@@ -48,6 +49,8 @@ const CONNECT_MS = 30;
 const LEADER_TRANSFER_MS = 1000;
 const VOTER_POLL_MS = 50;
 const IDENTITY_TICK_MS = 500;
+/** How often the member checks that its files and locks are still in place. */
+const FILE_CHECK_MS = 400;
 
 export interface ServeCallbacks {
   /** Called on a fatal error of the member. The process must exit. */
@@ -70,6 +73,9 @@ export class RunningServer {
    */
   #isStopping = false;
   #hasStarted = false;
+  #isCheckingFiles = false;
+  /** Ends the wait of {@link stop} for the last flush, which never completes if it finds the files deleted. */
+  #abandonFlush: () => void = () => {};
   #keyDeletion: Promise<void> | null = null;
   /** Settles when the member is ready, is stopping, or has failed. */
   readonly #ready: Promise<void>;
@@ -165,7 +171,7 @@ export class RunningServer {
       // are consistent, and then releases them.
       if (this.#isStopping) return false;
       await this.#opened.registry?.stop();
-      releaseResources(this.#opened.listeners, this.#opened.locks);
+      releaseResources(this.#opened.listeners, this.#opened.locks, this.#opened.held);
       throw error;
     }
   }
@@ -186,6 +192,7 @@ export class RunningServer {
     const isMember = member.upstream === null;
     const { identityMonitor, registry } = this.#opened;
     watchDescriptors(this.#intervals, log.for("main"));
+    this.#intervals.every(FILE_CHECK_MS, () => void this.#checkFiles());
     const move = await this.#fenceOldAddress();
     if (this.#isStopping) return false;
     if (config.initialCorruptCheck && this.#opened.isInitialized) await this.#checkBeforeServing();
@@ -346,7 +353,37 @@ export class RunningServer {
     await warmUp({ clock, timers, waitMs: WARM_UP_MS - CONNECT_MS, isIdle, isCatchingUp, log });
   }
 
+  async #checkFiles(): Promise<void> {
+    if (this.#isCheckingFiles) return;
+    const { held, locks, log } = this.#opened;
+    this.#isCheckingFiles = true;
+    try {
+      if (await held.check()) return this.#filesLost();
+      for (const lock of locks) {
+        for (const path of await lock.renew()) log.warn("a lock file in use was deleted, and is restored", { path });
+      }
+    } catch (error) {
+      throwIfBroken(error);
+      this.#failed(error as Error);
+    } finally {
+      this.#isCheckingFiles = false;
+    }
+  }
+
+  /** Stops a member whose files were deleted, moved or replaced, before it promises anything more. */
+  #filesLost(): void {
+    if (this.#isStopping) return;
+    this.#opened.listeners.abandon();
+    this.#opened.member.halt();
+    this.#interrupt({ kind: "filesLost" });
+  }
+
   #failed(error: Error): void {
+    // A deleted file shows up as any disk error or as corruption, and exiting would lose what the process still holds.
+    if (this.#opened.held.findLoss()) {
+      this.#abandonFlush();
+      return this.#filesLost();
+    }
     const interruption = interruptionOf(error, this.#opened.member.upstream !== null);
     if (interruption !== null) {
       // Disconnect all clients: the state may contain a partly applied entry or a diverged history.
@@ -433,10 +470,11 @@ export class RunningServer {
 
   /**
    * Shuts down gracefully, aborting a startup in progress. Resolves when all acknowledged writes are on disk for the
-   * next start.
+   * next start. If the member's files were deleted or replaced, it writes them back first, and keeps trying until
+   * `isExiting` returns true. Rejects if that fails, or if they were moved away.
    */
-  async stop(): Promise<void> {
-    const { config, log, locks, listeners, tracing, member, corruption, passwords, rpc } = this.#opened;
+  async stop(isExiting: () => boolean = () => true): Promise<void> {
+    const { config, log, held, locks, listeners, tracing, member, corruption, passwords, rpc } = this.#opened;
     this.#isStopping = true;
     this.#becameReady();
     this.#intervals.stop();
@@ -455,10 +493,28 @@ export class RunningServer {
     passwords.stop();
     await this.#opened.registry?.stop();
     await tracing?.stop();
-    await new Promise<void>((resolve, reject) => {
-      member.stop((error) => (error === null ? resolve() : reject(error)));
+    if (held.findLoss()) member.halt();
+    const error = await new Promise<Error | null>((resolve) => {
+      if (held.lostPath === null) this.#abandonFlush = () => resolve(null);
+      member.stop(resolve);
     });
+    if (!held.findLoss() && error !== null) throw error;
     for (const lock of locks) lock.release();
+    try {
+      if (held.lostPath !== null) await this.#saveFiles(isExiting);
+    } finally {
+      held.release();
+    }
     log.info("closed etcd server", { name: config.name, "data-dir": config.dataDirectory });
+  }
+
+  async #saveFiles(isExiting: () => boolean): Promise<void> {
+    const { config, held, member, platform } = this.#opened;
+    const log = this.#opened.log.for("recovery");
+    const { saveHeldFiles } = await import("../data-directory/save-held-files.ts");
+    const saved = saveHeldFiles(held, member.id, config, { ...platform, log, disk: new NodeDisk() }, isExiting);
+    // A failed liveness probe would get the process killed. But the files matter more than a port that cannot be bound.
+    await Promise.allSettled([saved, this.answeringProbes(() => saved)]);
+    await saved;
   }
 }

@@ -60,6 +60,7 @@ export class SupervisedServer implements Host {
   #closed: Promise<void> | null = null;
   /** Null without --audit-log, and until the first member is opened. */
   #audit: AuditLog | null = null;
+  #isExiting = false;
 
   constructor(config: Config, log: ZapLog, hooks: ServerHooks, listener: ServerListener) {
     this.#config = config;
@@ -111,6 +112,7 @@ export class SupervisedServer implements Host {
    * For `isUrgent`, see {@link RunningServer.prepareStop}.
    */
   async stop(isUrgent: () => boolean = () => true): Promise<void> {
+    this.#isExiting = true;
     this.#supervisor.stop();
     await this.#wait.end();
     await this.#server?.prepareStop(isUrgent);
@@ -205,7 +207,7 @@ export class SupervisedServer implements Host {
 
   #close(): Promise<void> {
     if (this.#server === null) return Promise.resolve();
-    this.#closed ??= this.#server.stop();
+    this.#closed ??= this.#server.stop(() => this.#isExiting);
     return this.#closed;
   }
 

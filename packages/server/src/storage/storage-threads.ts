@@ -18,17 +18,11 @@ import {
 import { type Disk, throwIfBroken } from "@quorate/platform";
 import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "../system/address-space.ts";
 import { MachineClock } from "../system/clock.ts";
-import { descriptorLimit, extraDatabaseFiles } from "../system/process-stats.ts";
+import { databaseFilesMax, descriptorLimit } from "../system/process-stats.ts";
 import { workerScript } from "../system/worker-scripts.ts";
 import { FilePrefetcher } from "./file-prefetcher.ts";
 import { storageDisk } from "./storage-disk.ts";
 import type { StorageWorkerData } from "./storage-worker.ts";
-
-/**
- * The lower bound on the number of files that the database may keep open. This many fit within the file descriptors
- * that every member reserves (http/connection-limiter.ts).
- */
-const OPEN_FILES_MIN = 16;
 
 /**
  * Returns the platform on which the storage engine runs, with the real disk and worker threads.
@@ -38,7 +32,7 @@ export function storageMachine(isSynced = true, disk?: Disk): StoragePlatform {
   const own = storageDisk(isSynced);
   const prefetcher = new FilePrefetcher();
   return {
-    openFilesMax: OPEN_FILES_MIN + extraDatabaseFiles(descriptorLimit()),
+    openFilesMax: databaseFilesMax(descriptorLimit()),
     clock: new MachineClock(),
     fetch: (path, offset, sizeBytes, done) => prefetcher.add(path, offset, sizeBytes, done),
     disk: disk ?? own.disk,

@@ -26,6 +26,16 @@ interface NodeDiskOptions {
   readonly durableWriteMethod?: DurableWriteMethod;
   /** Default: fs.openSync. */
   readonly openFile?: OpenFile;
+  /** Default: none. */
+  readonly observer?: FileObserver;
+}
+
+/** Learns of the changes that a disk makes to directories, to tell them from those of other programs. */
+export interface FileObserver {
+  /** A file was opened for writing. The descriptor is borrowed until return. */
+  opened(path: string, descriptor: number): void;
+  /** The file at this path, if any, is about to be removed, renamed or replaced. */
+  leaving(path: string): void;
 }
 
 const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
@@ -35,8 +45,10 @@ const FILE_MODE = 0o600;
 export class NodeDisk implements Disk {
   readonly #method: DurableWriteMethod;
   readonly #openFile: OpenFile;
+  readonly #observer: FileObserver | undefined;
 
   constructor(options: NodeDiskOptions = {}) {
+    this.#observer = options.observer;
     this.#openFile = options.openFile ?? fs.openSync;
     this.#method = options.durableWriteMethod ?? (process.platform === "linux" ? "dsync" : "fdatasync");
   }
@@ -56,6 +68,7 @@ export class NodeDisk implements Disk {
 
   /** Replaces `to` if it exists. */
   rename(from: string, to: string): void {
+    for (const path of [from, to]) this.#observer?.leaving(path);
     try {
       fs.renameSync(from, to);
     } catch (error) {
@@ -64,16 +77,19 @@ export class NodeDisk implements Disk {
   }
 
   renameInBackground(from: string, to: string, done: (error: Error | null) => void): void {
+    for (const path of [from, to]) this.#observer?.leaving(path);
     fs.rename(from, to, (error) => done(error === null ? null : withQuotaCode(error)));
   }
 
   /** Removes a file or an empty directory. */
   remove(path: string): void {
+    this.#observer?.leaving(path);
     if (fs.lstatSync(path).isDirectory()) fs.rmdirSync(path);
     else fs.unlinkSync(path);
   }
 
   removeInBackground(path: string, done: (error: Error | null) => void): void {
+    this.#observer?.leaving(path);
     fs.unlink(path, done);
   }
 
@@ -107,7 +123,9 @@ export class NodeDisk implements Disk {
 
   open(path: string, mode: "read" | "write" | "create"): DiskFile {
     try {
-      return new NodeDiskFile(path, this.#openFile(path, OPEN_FLAGS[mode], FILE_MODE), this.#method, this.#openFile);
+      const descriptor = this.#openFile(path, OPEN_FLAGS[mode], FILE_MODE);
+      if (mode !== "read") this.#observer?.opened(path, descriptor);
+      return new NodeDiskFile(path, descriptor, this.#method, this.#openFile);
     } catch (error) {
       throw withQuotaCode(error as Error);
     }
@@ -116,7 +134,10 @@ export class NodeDisk implements Disk {
   /** Uses the `openFile` option only if file descriptors have run out, because that function can free one. */
   createInBackground(path: string, done: (error: Error | null, file: DiskFile | null) => void): void {
     fs.open(path, OPEN_FLAGS.create, FILE_MODE, (error, descriptor) => {
-      if (error === null) return done(null, new NodeDiskFile(path, descriptor, this.#method, this.#openFile));
+      if (error === null) {
+        this.#observer?.opened(path, descriptor);
+        return done(null, new NodeDiskFile(path, descriptor, this.#method, this.#openFile));
+      }
       if (!isOutOfDescriptors(error)) return done(withQuotaCode(error), null);
       let file: DiskFile;
       try {
@@ -208,7 +229,7 @@ class NodeDiskFile implements DiskFile {
   ): void {
     if (this.#done !== null) throw new Error(`a durable write to ${this.path} is under way already`);
     if (this.#method === "dsync" && this.#syncedDescriptor < 0) {
-      this.#syncedDescriptor = this.#openFile(this.path, fs.constants.O_RDWR | fs.constants.O_DSYNC);
+      this.#syncedDescriptor = reopen(this.#descriptor, this.path, O_RDWR | fs.constants.O_DSYNC, this.#openFile);
     }
     this.#from = from;
     this.#start = start;
@@ -287,6 +308,18 @@ export function openingWith(freeDescriptor: () => boolean): OpenFile {
       }
     }
   };
+}
+
+/**
+ * Opens an open file once more, even if `path` has since been deleted or names another file. Without /proc it opens
+ * `path`. Throws system errors.
+ */
+export function reopen(descriptor: number, path: string, flags: number, openFile: OpenFile): number {
+  try {
+    return openFile(process.platform === "linux" ? `/proc/self/fd/${descriptor}` : path, flags);
+  } catch {
+    return openFile(path, flags);
+  }
 }
 
 function isOutOfDescriptors({ code }: NodeJS.ErrnoException): boolean {

@@ -9,7 +9,7 @@ import { dirname } from "node:path";
  * Replaces the file atomically and durably. `owner` is the user and group to give it to; default: this process's. Throws
  * system errors.
  */
-export function writePrivateFile(path: string, text: string, owner?: { uid: number; gid: number }): void {
+export function writePrivateFile(path: string, text: string | Uint8Array, owner?: { uid: number; gid: number }): void {
   const file = openSync(`${path}.new`, "w", 0o600);
   try {
     if (owner !== undefined) fchownSync(file, owner.uid, owner.gid);

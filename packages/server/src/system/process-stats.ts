@@ -152,3 +152,11 @@ function textOf(path: string): string {
 export function extraDatabaseFiles(limit: number): number {
   return limit < 2048 ? 0 : Math.min(Math.floor(limit / 16), 1024);
 }
+
+/** This many database files fit within the file descriptors that every member reserves (http/connection-limiter.ts). */
+const DATABASE_FILES_MIN = 16;
+
+/** Returns how many files the database's reader may keep open, and data-directory/held-files.ts likewise. */
+export function databaseFilesMax(limit: number): number {
+  return DATABASE_FILES_MIN + Math.floor(extraDatabaseFiles(limit) / 2);
+}

@@ -1,0 +1,236 @@
+/**
+ * Notices when the files of a running member are deleted, moved or replaced, and keeps their bytes until
+ * save-held-files.ts has written them back. Writes to an unlinked file succeed, so nothing else would notice.
+ *
+ *   WAL segments, database files     held open, which keeps the bytes of an unlinked file
+ *   member/ and the WAL's directory  held open, which tells a moved or unmounted directory from a deleted one
+ *   identity, markers, authority/    small files that many places rewrite: their contents are kept in memory
+ *
+ * Invariant: the member's own changes raise no alarm. The disk reports a file before it renames or removes it, and the
+ * database reports what its writer thread changes. Only {@link HeldFiles.findLoss} decides, on the event loop, where
+ * those reports cannot be out of date.
+ */
+import { type BigIntStats, closeSync, constants, existsSync, fstatSync, readdirSync, stat, statSync } from "node:fs";
+import { readdir, readFile } from "node:fs/promises";
+import { basename } from "node:path";
+import { type MemberPaths, markerPath } from "@quorate/lifecycle";
+import { WITNESS_MARKER_DIRECTORY } from "@quorate/member";
+import type { ManifestState } from "@quorate/mvcc";
+import type { Log } from "@quorate/platform";
+import { type FileObserver, type OpenFile, reopen } from "../system/disk.ts";
+import { databaseFilesMax, descriptorLimit } from "../system/process-stats.ts";
+
+export interface HeldFile {
+  /** A read-only descriptor. Null if the file could not be opened, so that only its absence is noticed. */
+  readonly descriptor: number | null;
+  /** The status of the descriptor; null without one. */
+  status: BigIntStats | null;
+  /** True while the database's writer may rename a new file over this one. */
+  mayBeReplaced: boolean;
+}
+
+export interface SmallFile {
+  readonly contents: Buffer;
+  /** True if the last listing lacked the file. It is forgotten at the next, unless the member's files are lost by then. */
+  isMissing: boolean;
+}
+
+export class HeldFiles implements FileObserver {
+  /** The WAL's segments and the files of the open databases, by path. */
+  readonly files: Map<string, HeldFile> = new Map();
+  /** member/ and the WAL's directory, by path. */
+  readonly directories: Map<string, HeldFile> = new Map();
+  readonly smallFiles: Map<string, SmallFile> = new Map();
+  /** The path that was first found deleted, moved or replaced, or null. */
+  lostPath: string | null = null;
+  readonly #paths: MemberPaths;
+  readonly #openFile: OpenFile;
+  readonly #log: Log;
+  /** The directories of the small files, each with the pattern of their names. */
+  readonly #listed: ReadonlyMap<string, RegExp>;
+  /** The mtime of each of those directories at the last two listings. */
+  readonly #listedAt = new Map<string, readonly [bigint | undefined, bigint | undefined]>();
+  /** The small files that the member never removes, and cannot recreate. */
+  readonly #required: readonly string[];
+  readonly #databaseFilesMax: number = databaseFilesMax(descriptorLimit());
+  #isFrozen = false;
+
+  constructor(paths: MemberPaths, openFile: OpenFile, log: Log) {
+    this.#log = log;
+    const data = paths.dataDirectory;
+    this.#paths = paths;
+    this.#openFile = openFile;
+    this.#listed = new Map([
+      [data, /^(observer|unmerged|dismissed)\.json$/],
+      [`${data}/authority`, /^(?!.*\.(new|spool)$)/],
+      // The marker `damaged` is left out, because a deleted file may be its cause.
+      [
+        `${data}/member`,
+        /^(owner|identity|forced|roster\.json|superseded|removed|forgetful|diverged(-peers)?|merged)$/,
+      ],
+      [`${data}/member/${WITNESS_MARKER_DIRECTORY}`, /^version$/],
+    ]);
+    this.#required = [markerPath(data, "identity"), `${data}/authority/authority.pem`];
+  }
+
+  /** Holds what the opened member has not reported. Call once. Throws system errors. */
+  async start(): Promise<void> {
+    const { dataDirectory, walDirectory } = this.#paths;
+    for (const path of [`${dataDirectory}/member`, walDirectory]) this.directories.set(path, this.#open(path));
+    for (const name of readdirSync(walDirectory)) {
+      const path = `${walDirectory}/${name}`;
+      if (name.endsWith(".wal") && !this.files.has(path)) this.files.set(path, this.#open(path));
+    }
+    await this.readSmallFiles();
+  }
+
+  opened(path: string, descriptor: number): void {
+    if (this.#isFrozen || !path.endsWith(".wal") || !path.startsWith(this.#paths.walDirectory)) return;
+    this.leaving(path);
+    this.files.set(path, this.#open(path, descriptor));
+  }
+
+  leaving(path: string): void {
+    if (this.#isFrozen) return;
+    close(this.files.get(path));
+    this.files.delete(path);
+  }
+
+  /** Implements `StoragePlatform.filesChanged`. */
+  databaseChanged(directory: string, names: readonly string[], manifest: ManifestState): void {
+    if (this.#isFrozen) return;
+    const manifestPath = `${directory}/manifest`;
+    const paths = new Set([manifestPath, `${directory}/version`, ...names.map((name) => `${directory}/${name}`)]);
+    let openCount = 0;
+    for (const [path, { descriptor }] of this.files) {
+      if (!path.startsWith(`${directory}/`)) continue;
+      if (!paths.has(path)) this.leaving(path);
+      else if (descriptor !== null) openCount++;
+    }
+    if (manifest === "replaced") {
+      const replacement = this.#open(manifestPath);
+      // If the new manifest is already deleted, keep the old one, which describes the same contents.
+      if (replacement.descriptor !== null || existsSync(manifestPath)) {
+        this.leaving(manifestPath);
+        this.files.set(manifestPath, replacement);
+      }
+    }
+    for (const path of paths) {
+      if (this.files.has(path)) continue;
+      this.files.set(path, openCount++ < this.#databaseFilesMax ? this.#open(path) : unopened());
+    }
+    this.files.get(manifestPath)!.mayBeReplaced = manifest === "mayBeReplaced";
+  }
+
+  /**
+   * Like {@link findLoss}, but blocks the event loop only if something looks wrong. The calls run one after another, so
+   * that they leave the thread pool to the WAL. One call at a time.
+   */
+  async check(): Promise<boolean> {
+    await this.readSmallFiles();
+    let isSuspect = this.#required.some((path) => this.smallFiles.get(path)?.isMissing);
+    for (const [path, { status }] of [...this.directories, ...this.files]) {
+      const now = await statusInBackground(path);
+      isSuspect ||= now === undefined || (status !== null && !isSame(now, status));
+    }
+    if (isSuspect) return this.findLoss();
+    return this.lostPath !== null;
+  }
+
+  /** Returns true if a file has been deleted, moved or replaced. The first time, it logs and sets {@link lostPath}. */
+  findLoss(): boolean {
+    if (this.#isFrozen || this.lostPath !== null) return this.lostPath !== null;
+    this.lostPath =
+      [...this.directories, ...this.files].find(([path, file]) => !isInPlace(path, file))?.[0] ??
+      this.#required.find((path) => this.smallFiles.has(path) && !isInPlace(path, unopened())) ??
+      null;
+    if (this.lostPath !== null) this.#log.error("a file in use was deleted, moved or replaced", { path: this.lostPath });
+    return this.lostPath !== null;
+  }
+
+  /** Reads the small files of each directory that has changed. Never rejects. */
+  async readSmallFiles(): Promise<void> {
+    // A directory that took the place of ours holds another member's files, or old ones.
+    for (const [path, { status }] of this.directories) {
+      const now = await statusInBackground(path);
+      if (now === undefined || (status !== null && !isSame(now, status) && this.findLoss())) return;
+    }
+    for (const [directory, pattern] of this.#listed) {
+      const mtime = (await statusInBackground(directory))?.mtimeNs;
+      const earlier = this.#listedAt.get(directory) ?? [-1n, -1n];
+      // List it twice after a change, because a further change within the clock's resolution leaves the same mtime.
+      if (earlier.every((each) => each === mtime)) continue;
+      this.#listedAt.set(directory, [earlier[1], mtime]);
+      const found = new Map<string, SmallFile>();
+      for (const name of await readdir(directory).catch(() => [])) {
+        const contents = pattern.test(name) ? await readFile(`${directory}/${name}`).catch(() => null) : null;
+        if (contents !== null) found.set(`${directory}/${name}`, { contents, isMissing: false });
+      }
+      for (const [path, file] of this.smallFiles) {
+        if (path !== `${directory}/${basename(path)}` || found.has(path)) continue;
+        if (file.isMissing && this.lostPath === null) this.smallFiles.delete(path);
+        file.isMissing = true;
+      }
+      for (const [path, file] of found) this.smallFiles.set(path, file);
+    }
+  }
+
+  /** Ignores all further reports, so that the files can be copied. The member must be closed. */
+  freeze(): void {
+    this.#isFrozen = true;
+  }
+
+  /** Closes all descriptors, which frees the space of unlinked files. Releasing twice does nothing. */
+  release(): void {
+    this.freeze();
+    for (const held of [this.files, this.directories]) {
+      for (const file of held.values()) close(file);
+      held.clear();
+    }
+    this.smallFiles.clear();
+  }
+
+  #open(path: string, like: number | null = null): HeldFile {
+    try {
+      const { O_RDONLY } = constants;
+      const descriptor = like === null ? this.#openFile(path, O_RDONLY) : reopen(like, path, O_RDONLY, this.#openFile);
+      return { descriptor, status: fstatSync(descriptor, { bigint: true }), mayBeReplaced: false };
+    } catch {
+      return unopened();
+    }
+  }
+}
+
+/** False only if the path is certainly missing, or certainly names another file than the descriptor does. */
+export function isInPlace(path: string, file: HeldFile): boolean {
+  try {
+    // Some file systems renumber an open file, so compare with the descriptor's present numbers. The second round
+    // covers a renumbering between the two calls.
+    for (let round = 0; round < 2; round++) {
+      const now = statSync(path, { bigint: true });
+      if (file.descriptor === null || file.mayBeReplaced) return true;
+      file.status = fstatSync(file.descriptor, { bigint: true });
+      if (isSame(now, file.status)) return true;
+    }
+    return false;
+  } catch (error) {
+    // Other errors prove no deletion. If the disk has failed, the next write says so.
+    return !["ENOENT", "ENOTDIR"].includes((error as NodeJS.ErrnoException).code ?? "");
+  }
+}
+
+function isSame(one: BigIntStats, other: BigIntStats): boolean {
+  return one.ino === other.ino && one.dev === other.dev;
+}
+
+function statusInBackground(path: string): Promise<BigIntStats | undefined> {
+  return new Promise((resolve) => stat(path, { bigint: true }, (_, status) => resolve(status)));
+}
+
+function unopened(): HeldFile {
+  return { descriptor: null, status: null, mayBeReplaced: false };
+}
+
+function close(file: HeldFile | undefined): void {
+  if (typeof file?.descriptor === "number") closeSync(file.descriptor);
+}

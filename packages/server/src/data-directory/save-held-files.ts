@@ -1,0 +1,169 @@
+/**
+ * Handles a closed member whose files were deleted, moved or replaced while it ran (held-files.ts).
+ *
+ * If a whole directory was moved, or its volume is gone, the files are intact elsewhere and the member must exit: with
+ * a copy it would go on in the wrong place, and make the original an old copy. Otherwise the held bytes become a staged
+ * directory, which replaces what is left, as after a restore. The result is the member as a crash would have left it.
+ */
+import { createReadStream, createWriteStream, existsSync, fstatSync, read, readlinkSync, rmSync } from "node:fs";
+import { basename, dirname, relative, resolve } from "node:path";
+import { pipeline } from "node:stream/promises";
+import { promisify } from "node:util";
+import { shellQuote } from "@quorate/health";
+import { asideName, type MemberPaths } from "@quorate/lifecycle";
+import { DataDirectoryError, MemberIdFile, type Platform } from "@quorate/member";
+import { sleep, throwIfBroken } from "@quorate/platform";
+import { Wal } from "@quorate/wal";
+import { DirectoryLock } from "../system/directory-lock.ts";
+import { writePrivateFile } from "../system/private-file.ts";
+import { type HeldFile, type HeldFiles, isInPlace } from "./held-files.ts";
+import { makeDurably } from "./open-data-directory.ts";
+import { adoptStaged, stage, stagedIn } from "./staging-and-quarantine.ts";
+
+const RETRY_MS = 2000;
+const CHUNK_BYTES = 1024 * 1024;
+const readAt = promisify(read);
+
+/**
+ * Puts the held files back into the data directory. While that fails, as on a full volume, it logs why and tries again,
+ * until `isStopping` returns true: the bytes are lost when the process exits.
+ *
+ * Rejects with DataDirectoryError if the member must not be opened again. The message says where its data is.
+ */
+export async function saveHeldFiles(
+  held: HeldFiles,
+  memberId: bigint,
+  paths: MemberPaths,
+  platform: Platform,
+  isStopping: () => boolean,
+): Promise<void> {
+  const { dataDirectory, walDirectory } = paths;
+  const { disk, log, timers } = platform;
+  const member = `${dataDirectory}/member`;
+  const ownerFile = new MemberIdFile({ disk, directory: member, log });
+  held.freeze();
+  await held.readSmallFiles();
+  const isIntact = [...held.files.values()].every((file) => file.descriptor === null || isLinked(file));
+  for (const [path, directory] of isIntact ? held.directories : []) {
+    if (isInPlace(path, directory) || !isLinked(directory)) continue;
+    const hasCopy = path === member ? ownerFile.read() === memberId : Wal.exists({ disk, directory: walDirectory });
+    if (hasCopy) continue;
+    const advice = adviceFor(resolve(path), directory, resolve(member));
+    // Without a trace of the member, the next start would begin an empty cluster here. A returning volume hides it.
+    if (path === member && ownerFile.read() === null) leaveOwnerFile(member, memberId, platform);
+    throw new DataDirectoryError(`${path} ${advice}`);
+  }
+  const copy = `${dataDirectory}/member.unfinished`;
+  for (let logged = ""; ; await sleep(timers, RETRY_MS)) {
+    try {
+      await writeCopy(held, copy, paths, platform);
+      break;
+    } catch (error) {
+      throwIfBroken(error);
+      if (existsSync(copy)) rmSync(copy, { recursive: true, force: true });
+      const problem = `${held.lostPath} was deleted or replaced, and this member cannot write its files back: ${(error as Error).message}`;
+      if (isStopping()) throw new DataDirectoryError(problem, { cause: error });
+      if (problem !== logged)
+        log.error(
+          `${problem}. Keep it running, because only this process has them: it tries again until there is space and permission`,
+        );
+      logged = problem;
+    }
+  }
+  const isTaken = (ownerFile.read() ?? memberId) !== memberId || (await DirectoryLock.isHeld(member));
+  if (isTaken || stagedIn(dataDirectory) !== null) {
+    const kept = `${dataDirectory}/aside/${asideName("saved", platform)}`;
+    makeDurably(kept, platform);
+    disk.rename(copy, `${kept}/member`);
+    disk.syncDirectory(kept);
+    log.warn("other data has taken this member's place, so its own files are saved beside it", { directory: kept });
+    if (!isTaken) return;
+    throw new DataDirectoryError(`${member} now belongs to another member or process; this one's files are in ${kept}`);
+  }
+  stage(copy, dataDirectory, "following", platform);
+  await adoptStaged(paths, platform, "damaged");
+  log.warn("the member's files are written back", { "data-dir": dataDirectory });
+}
+
+/** Durably writes a complete member directory, and the small files outside of member/ that are missing. */
+async function writeCopy(held: HeldFiles, copy: string, paths: MemberPaths, platform: Platform): Promise<void> {
+  const member = `${paths.dataDirectory}/member`;
+  const directories = new Set<string>();
+  const placeFor = (path: string): string => {
+    makeDurably(dirname(path), platform);
+    directories.add(dirname(path));
+    return path;
+  };
+  rmSync(copy, { recursive: true, force: true });
+  for (const [path, { contents }] of held.smallFiles) {
+    if (path.startsWith(`${member}/`)) writePrivateFile(placeFor(`${copy}/${relative(member, path)}`), contents);
+    else if (!existsSync(path)) writePrivateFile(placeFor(path), contents);
+  }
+  for (const [path, { descriptor }] of held.files) {
+    // A database file that was never held and is gone leaves a corrupt database, which the next start repairs.
+    if (descriptor === null && !existsSync(path)) continue;
+    const to = placeFor(`${copy}/${path.endsWith(".wal") ? `wal/${basename(path)}` : relative(member, path)}`);
+    // A stream closes its descriptor when it is destroyed, but a failed attempt must leave the file held.
+    const source = descriptor === null ? createReadStream(path) : chunksOf(descriptor);
+    await pipeline(source, createWriteStream(to, { flags: "wx", mode: 0o600, flush: true }));
+  }
+  for (const directory of directories) platform.disk.syncDirectory(directory);
+}
+
+async function* chunksOf(descriptor: number): AsyncGenerator<Buffer> {
+  for (let position = 0; ; ) {
+    const { bytesRead, buffer } = await readAt(descriptor, Buffer.allocUnsafe(CHUNK_BYTES), 0, CHUNK_BYTES, position);
+    if (bytesRead === 0) return;
+    position += bytesRead;
+    yield buffer.subarray(0, bytesRead);
+  }
+}
+
+/** False if the file or directory was deleted, or if that is unknown. */
+function isLinked({ descriptor }: HeldFile): boolean {
+  try {
+    return descriptor !== null && fstatSync(descriptor).nlink > 0;
+  } catch {
+    return false;
+  }
+}
+
+/** Says what happened to a directory that is intact but not at `path`, and how to get it back. */
+function adviceFor(path: string, directory: HeldFile, member: string): string {
+  const intact = "Its files are intact, and this member has stopped";
+  let to = placeOf(directory);
+  if (to === null) {
+    return `was moved, or its volume was unmounted or covered by another. ${intact}: put it back, and start the member again`;
+  }
+  const moved = `was moved to ${to}. ${intact}. Before you start it again, put them back`;
+  if (existsSync(path)) return moved;
+  // Find the directory that was renamed, which may be one above.
+  const emptied = [path];
+  while (!existsSync(dirname(emptied.at(-1)!)) && basename(emptied.at(-1)!) === basename(to)) {
+    emptied.push(dirname(emptied.at(-1)!));
+    to = dirname(to);
+  }
+  const clear =
+    path === member ? `rm ${shellQuote(`${member}/owner`)} && rmdir ${emptied.map(shellQuote).join(" ")} && ` : "";
+  return `${moved}: ${clear}mv ${shellQuote(to)} ${shellQuote(emptied.at(-1)!)}`;
+}
+
+/** Returns the path at which a held directory can be reached now, or null if there is none or it is unknown. */
+function placeOf(directory: HeldFile): string | null {
+  try {
+    const path = readlinkSync(`/proc/self/fd/${directory.descriptor}`);
+    return existsSync(path) && isInPlace(path, directory) ? path : null;
+  } catch {
+    return null;
+  }
+}
+
+function leaveOwnerFile(member: string, memberId: bigint, platform: Platform): void {
+  try {
+    makeDurably(member, platform);
+    new MemberIdFile({ ...platform, directory: member }).write(memberId);
+  } catch (error) {
+    // A start cannot create the directory either.
+    throwIfBroken(error);
+  }
+}

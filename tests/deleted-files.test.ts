@@ -1,0 +1,246 @@
+/** Files are deleted, moved and replaced under running members, with the commands that people type. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { freePort } from "@quorate/local-cluster/free-ports";
+import { type Cluster, type ClusterMember, SharedCluster, withCluster, withoutMounts } from "./harness/cluster.ts";
+import { MAIN, NODE, runQuorate, sleep, until } from "./harness/processes.ts";
+import { LAST_RELEASE, release, withoutReleases } from "./upgrades/release-builder.ts";
+
+const NOTICED = /a file in use was deleted, moved or replaced/g;
+const WRITTEN_BACK = /the member's files are written back/g;
+const WITH_FSYNC = "--unsafe-no-fsync=false";
+
+const single = new SharedCluster(() => ({ size: 1, flags: [WITH_FSYNC] }));
+after(() => single.dispose());
+
+function shell({ directory }: ClusterMember, line: string): void {
+  execFileSync("sh", ["-c", line], { cwd: directory, stdio: "pipe" });
+}
+
+function countOf({ log }: ClusterMember, line: RegExp): number {
+  return log.match(line)?.length ?? 0;
+}
+
+/** Runs the command while the members are paused, so that it is complete when they notice it. */
+function whilePaused(members: readonly ClusterMember[], line: string): void {
+  for (const member of members) member.pause();
+  for (const member of members) shell(member, line);
+  for (const member of members) member.resume();
+}
+
+async function untilWrittenBack(members: readonly ClusterMember[], damage: () => void): Promise<void> {
+  const before = members.map((member) => countOf(member, WRITTEN_BACK));
+  damage();
+  await until("the files are written back", () => {
+    assert.ok(!members.some(({ hasExited }) => hasExited), "no member exits");
+    return members.every((member, at) => countOf(member, WRITTEN_BACK) > before[at]!);
+  });
+}
+
+let keyCount = 0;
+
+/** Writes during `work`, then kills and restarts all members, and asserts that each has every acknowledged key. */
+async function losesNoWrite(cluster: Cluster, work: () => Promise<void>): Promise<void> {
+  const { members } = cluster;
+  const ids = await Promise.all(members.map((member) => member.id()));
+  const acknowledged: string[] = [];
+  let isWriting = true;
+  const writing = members.map(async ({ calls }) => {
+    while (isWriting) {
+      const key = `key/${keyCount++}`;
+      await calls.put(key, key, { deadlineMs: performance.now() + 2000 }).then(
+        () => acknowledged.push(key),
+        () => {},
+      );
+      await sleep(10);
+    }
+  });
+  const untilWritten = (goal = acknowledged.length + 5): Promise<boolean> =>
+    until("writes are acknowledged", () => acknowledged.length >= goal);
+  try {
+    await untilWritten();
+    await work();
+    await untilWritten();
+  } finally {
+    isWriting = false;
+    await Promise.all(writing);
+  }
+  await Promise.all(members.map((member) => member.end("SIGKILL")));
+  await Promise.all(members.map((member) => member.start()));
+  await cluster.untilHealthy();
+  for (const [at, member] of members.entries()) {
+    assert.equal((await member.status()).header!.memberId, ids[at]);
+    assert.deepEqual(await Promise.all(acknowledged.map((key) => member.calls.get(key))), acknowledged);
+  }
+}
+
+function untilFlushed({ directory }: ClusterMember): Promise<boolean> {
+  return until("the database has a revision file", () =>
+    readdirSync(join(directory, "data/member"), { recursive: true }).some((name) => String(name).endsWith(".rev")),
+  );
+}
+
+async function refusalOf(member: ClusterMember): Promise<string> {
+  await member.start();
+  await member.ended();
+  return member.exitReason;
+}
+
+test("a member writes back its files after each way of deleting or replacing them", () =>
+  single.with((cluster) =>
+    losesNoWrite(cluster, async () => {
+      const member = cluster.members[0]!;
+      await untilFlushed(member);
+      for (const line of [
+        "rm data/member/wal/*.wal",
+        "rm data/member/db/*.rev",
+        "rm data/member/db/manifest",
+        "mv data/member/db/manifest .",
+        "cp data/member/db/manifest . && mv manifest data/member/db",
+        "cp data/member/wal/*1.wal copy && mv copy data/member/wal/0000000000000001.wal",
+        "cp -a data/member copy && mv data/member old && mv copy data/member",
+        "rm -rf data/member",
+        "rm -rf data",
+      ]) {
+        await untilWrittenBack([member], () => whilePaused([member], line));
+        await member.untilHealthy();
+      }
+    }),
+  ));
+
+test("a member that is stopped right after the deletion writes its files back before it exits", () =>
+  single.with(async ({ members: [member] }) => {
+    await member!.calls.put("last", "words");
+    member!.pause();
+    shell(member!, "rm -rf data/member");
+    process.kill(member!.pid!, "SIGTERM");
+    member!.resume();
+    await member!.ended();
+    await member!.start();
+    await member!.untilHealthy();
+    assert.equal(await member!.calls.get("last"), "words");
+  }));
+
+test("a member whose directory is moved exits, does not start empty, and prints the command that brings it back", () =>
+  single.with(async ({ members: [member] }) => {
+    for (const line of ["mv data/member data/moved", "mv data moved", "mv data/member/wal moved"]) {
+      await member!.calls.put("moved", line);
+      shell(member!, line);
+      await member!.ended();
+      const reason = member!.exitReason;
+      const command = /was moved to .*put them back: (.*mv \S+ [^\s"]+)/.exec(reason)?.[1];
+      assert.ok(command !== undefined, reason);
+      assert.match(await refusalOf(member!), /deleted or moved/);
+      shell(member!, command);
+      await member!.start();
+      await member!.untilHealthy();
+      assert.equal(await member!.calls.get("moved"), line);
+    }
+  }));
+
+test(
+  "a member whose volume is covered or unmounted exits, and starts only when the volume is back",
+  {
+    skip: withoutMounts(),
+  },
+  () =>
+    single.with(async ({ members: [member] }) => {
+      await member!.stop();
+      shell(member!, "mv data volume && mkdir data && mount --bind volume data");
+      try {
+        for (const [away, back] of [
+          ["mount -t tmpfs tmpfs data", "umount data"],
+          ["umount --lazy data", "mount --bind volume data"],
+        ] as const) {
+          await member!.start();
+          await member!.untilHealthy();
+          await member!.calls.put("volume", away);
+          shell(member!, away);
+          await member!.ended();
+          assert.match(await refusalOf(member!), /their volume is not mounted/);
+          shell(member!, back);
+          await member!.start();
+          await member!.untilHealthy();
+          assert.equal(await member!.calls.get("volume"), away);
+          await member!.stop();
+        }
+      } finally {
+        await member!.end("SIGKILL");
+        shell(member!, "while umount --lazy data; do :; done; rm -r data && mv volume data");
+      }
+    }),
+);
+
+test("a member that cannot write its files back keeps them until it can", () =>
+  single.with((cluster) =>
+    losesNoWrite(cluster, async () => {
+      const member = cluster.members[0]!;
+      whilePaused([member], "rm -rf data && touch data");
+      await until("it says why it waits", () => /cannot write its files back.*Keep it running/.test(member.log));
+      await untilWrittenBack([member], () => shell(member, "rm data"));
+    }),
+  ));
+
+test(
+  "deleted lock files let in neither a second member nor a tool, of this or the last release",
+  {
+    skip: withoutReleases(LAST_RELEASE),
+  },
+  () =>
+    single.with(async ({ members: [member] }) => {
+      const data = join(member!.directory, "data");
+      const [client, peer] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
+      const serve = ["serve", `--data-dir=${data}`, `--listen-peer-urls=${peer}`, `--listen-client-urls=${client}`];
+      serve.push(`--advertise-client-urls=${client}`);
+      const assertRefused = (main: string): void =>
+        assert.throws(
+          () => execFileSync(NODE, [main, ...serve], { stdio: "pipe", timeout: 60_000 }),
+          /in use by process/,
+        );
+      member!.pause();
+      shell(member!, "find data -name '*lock*' -delete");
+      assertRefused(MAIN);
+      assert.match(
+        (await runQuorate(["utl", "verify", `--data-dir=${data}`, "--timeout=1ms"])).stderr,
+        /its member runs/,
+      );
+      member!.resume();
+      await until("the lock files are back", () => existsSync(`${data}/member/wal/lock.999999999999999`));
+      assertRefused(release(LAST_RELEASE));
+      await member!.calls.put("still", "served");
+    }),
+);
+
+test("three members that lose all their files at once lose no write, and their own maintenance raises no alarm", () =>
+  withCluster({ size: 3 }, (cluster) =>
+    losesNoWrite(cluster, async () => {
+      const { members } = cluster;
+      const [leader, follower] = [await cluster.leader(), await cluster.follower()];
+      const ctl = (...words: string[]): Promise<unknown> =>
+        runQuorate(["ctl", `--endpoints=${members.map(({ clientUrl }) => clientUrl).join()}`, ...words]);
+      // The follower needs a snapshot, and all recycle WAL segments, rewrite revision files and replace the manifest.
+      await follower.stop();
+      await cluster.leader();
+      let revision = 0;
+      for (let i = 0; i < 250; i++) revision = await leader.calls.put("large", Buffer.alloc(60_000, i));
+      await until("the follower has installed a snapshot", async () => {
+        if (follower.hasExited) await follower.start();
+        return readdirSync(join(follower.directory, "data/member")).some((name) => name.startsWith("db."));
+      });
+      await cluster.untilHealthy();
+      await ctl("compact", "--physical", String(revision));
+      await ctl("defrag");
+      assert.deepEqual(
+        members.map((member) => countOf(member, NOTICED)),
+        [0, 0, 0],
+      );
+      await untilWrittenBack(members, () => whilePaused(members, "rm -rf data/member"));
+      assert.deepEqual(
+        members.map((member) => countOf(member, NOTICED)),
+        [1, 1, 1],
+      );
+    }),
+  ));
