@@ -1,7 +1,8 @@
 /** Files are deleted, moved and replaced under running members, with the commands that people type. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, readdirSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
@@ -213,6 +214,18 @@ test(
       await member!.calls.put("still", "served");
     }),
 );
+
+test("a member with a separate WAL directory writes back its files to both places", async () => {
+  const wal = mkdtempSync(join(tmpdir(), "quorate-wal-"));
+  await withCluster({ size: 1, flags: [`--wal-dir=${wal}/wal`] }, (cluster) =>
+    losesNoWrite(cluster, async () => {
+      for (const line of [`rm -r ${wal}/wal`, "rm -r data/member"]) {
+        await untilWrittenBack(cluster.members, () => whilePaused(cluster.members, line));
+        await cluster.untilHealthy();
+      }
+    }),
+  ).finally(() => rmSync(wal, { recursive: true }));
+});
 
 test("three members that lose all their files at once lose no write, and their own maintenance raises no alarm", () =>
   withCluster({ size: 3 }, (cluster) =>

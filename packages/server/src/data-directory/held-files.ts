@@ -20,6 +20,9 @@ import type { Log } from "@quorate/platform";
 import { type FileObserver, type OpenFile, reopen } from "../system/disk.ts";
 import { databaseFilesMax, descriptorLimit } from "../system/process-stats.ts";
 
+/** Each round of calls takes a turn of the event loop, and a WAL write may have to wait for it in the thread pool. */
+const STATS_AT_ONCE = 16;
+
 export interface HeldFile {
   /** A read-only descriptor. Null if the file could not be opened, so that only its absence is noticed. */
   readonly descriptor: number | null;
@@ -81,7 +84,7 @@ export class HeldFiles implements FileObserver {
       const path = `${walDirectory}/${name}`;
       if (name.endsWith(".wal") && !this.files.has(path)) this.files.set(path, this.#open(path));
     }
-    await this.readSmallFiles();
+    await this.#readSmallFiles();
   }
 
   opened(path: string, descriptor: number): void {
@@ -123,18 +126,15 @@ export class HeldFiles implements FileObserver {
   }
 
   /**
-   * Like {@link findLoss}, but blocks the event loop only if something looks wrong. The calls run one after another, so
-   * that they leave the thread pool to the WAL. One call at a time.
+   * Like {@link findLoss}, but blocks the event loop only if something looks wrong. It also reads the small files that
+   * have changed. One call at a time.
    */
   async check(): Promise<boolean> {
-    await this.readSmallFiles();
-    let isSuspect = this.#required.some((path) => this.smallFiles.get(path)?.isMissing);
-    for (const [path, { status }] of [...this.directories, ...this.files]) {
-      const now = await statusInBackground(path);
-      isSuspect ||= now === undefined || (status !== null && !isSame(now, status));
-    }
-    if (isSuspect) return this.findLoss();
-    return this.lostPath !== null;
+    if ((await looksDisplaced([...this.directories, ...this.files])) && this.findLoss()) return true;
+    await this.#readSmallFiles();
+    return this.#required.some((path) => this.smallFiles.get(path)?.isMissing)
+      ? this.findLoss()
+      : this.lostPath !== null;
   }
 
   /** Returns true if a file has been deleted, moved or replaced. The first time, it logs and sets {@link lostPath}. */
@@ -144,19 +144,16 @@ export class HeldFiles implements FileObserver {
       [...this.directories, ...this.files].find(([path, file]) => !isInPlace(path, file))?.[0] ??
       this.#required.find((path) => this.smallFiles.has(path) && !isInPlace(path, unopened())) ??
       null;
-    if (this.lostPath !== null) this.#log.error("a file in use was deleted, moved or replaced", { path: this.lostPath });
+    if (this.lostPath !== null)
+      this.#log.error("a file in use was deleted, moved or replaced", { path: this.lostPath });
     return this.lostPath !== null;
   }
 
   /** Reads the small files of each directory that has changed. Never rejects. */
-  async readSmallFiles(): Promise<void> {
-    // A directory that took the place of ours holds another member's files, or old ones.
-    for (const [path, { status }] of this.directories) {
-      const now = await statusInBackground(path);
-      if (now === undefined || (status !== null && !isSame(now, status) && this.findLoss())) return;
-    }
+  async #readSmallFiles(): Promise<void> {
+    const statuses = await Promise.all([...this.#listed.keys()].map(statusInBackground));
     for (const [directory, pattern] of this.#listed) {
-      const mtime = (await statusInBackground(directory))?.mtimeNs;
+      const mtime = statuses.shift()?.mtimeNs;
       const earlier = this.#listedAt.get(directory) ?? [-1n, -1n];
       // List it twice after a change, because a further change within the clock's resolution leaves the same mtime.
       if (earlier.every((each) => each === mtime)) continue;
@@ -165,6 +162,10 @@ export class HeldFiles implements FileObserver {
       for (const name of await readdir(directory).catch(() => [])) {
         const contents = pattern.test(name) ? await readFile(`${directory}/${name}`).catch(() => null) : null;
         if (contents !== null) found.set(`${directory}/${name}`, { contents, isMissing: false });
+      }
+      // A directory that has taken the place of ours holds another member's files, or old ones.
+      if (await looksDisplaced([...this.directories])) {
+        if ([...this.directories].some(([path, held]) => !isInPlace(path, held))) return;
       }
       for (const [path, file] of this.smallFiles) {
         if (path !== `${directory}/${basename(path)}` || found.has(path)) continue;
@@ -176,13 +177,14 @@ export class HeldFiles implements FileObserver {
   }
 
   /** Ignores all further reports, so that the files can be copied. The member must be closed. */
-  freeze(): void {
+  async freeze(): Promise<void> {
     this.#isFrozen = true;
+    await this.#readSmallFiles();
   }
 
   /** Closes all descriptors, which frees the space of unlinked files. Releasing twice does nothing. */
   release(): void {
-    this.freeze();
+    this.#isFrozen = true;
     for (const held of [this.files, this.directories]) {
       for (const file of held.values()) close(file);
       held.clear();
@@ -217,6 +219,18 @@ export function isInPlace(path: string, file: HeldFile): boolean {
     // Other errors prove no deletion. If the disk has failed, the next write says so.
     return !["ENOENT", "ENOTDIR"].includes((error as NodeJS.ErrnoException).code ?? "");
   }
+}
+
+/** Resolves with false if all files are in place. True is only a suspicion, because the member's own changes go on. */
+async function looksDisplaced(files: readonly (readonly [string, HeldFile])[]): Promise<boolean> {
+  for (let start = 0; start < files.length; start += STATS_AT_ONCE) {
+    const suspicions = files.slice(start, start + STATS_AT_ONCE).map(async ([path, { status }]) => {
+      const now = await statusInBackground(path);
+      return now === undefined || (status !== null && !isSame(now, status));
+    });
+    if ((await Promise.all(suspicions)).includes(true)) return true;
+  }
+  return false;
 }
 
 function isSame(one: BigIntStats, other: BigIntStats): boolean {

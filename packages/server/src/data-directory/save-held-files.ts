@@ -41,8 +41,7 @@ export async function saveHeldFiles(
   const { disk, log, timers } = platform;
   const member = `${dataDirectory}/member`;
   const ownerFile = new MemberIdFile({ disk, directory: member, log });
-  held.freeze();
-  await held.readSmallFiles();
+  await held.freeze();
   const isIntact = [...held.files.values()].every((file) => file.descriptor === null || isLinked(file));
   for (const [path, directory] of isIntact ? held.directories : []) {
     if (isInPlace(path, directory) || !isLinked(directory)) continue;

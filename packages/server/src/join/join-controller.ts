@@ -16,7 +16,7 @@
 import type { IncomingMessage } from "node:http";
 import { dirname } from "node:path";
 import type { TLSSocket } from "node:tls";
-import { JOIN_TOKEN_ADVICE } from "@quorate/lifecycle/bootstrap/operator-advice";
+import { JOIN_TOKEN_ADVICE, UNREACHABLE_JOINER } from "@quorate/lifecycle/bootstrap/operator-advice";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import type { SplitDetector } from "@quorate/lifecycle/identity/split-brain-detector";
 import { hostOf } from "@quorate/lifecycle/join/join-service";
@@ -127,6 +127,7 @@ export class JoinController {
       makePrivate(config.directory);
       return controller.#joiningMember(token).obtainCertificate(ca);
     };
+    const dataGone = `this machine has been a member, and its data is gone: ${dirname(config.directory)}/member was deleted or moved, or its volume is not mounted`;
     const create = (): void => {
       if (ca.hasKey) return;
       makePrivate(config.directory);
@@ -145,13 +146,19 @@ export class JoinController {
       );
     } else if (plan.kind === "rejectLostData") {
       throw new BootstrapError(
-        `this machine has been a member, and its data is gone: ${dirname(config.directory)}/member was deleted or moved, or its volume is not mounted. ` +
+        `${dataGone}. ` +
           `If it cannot be put back and most other members are healthy, ${JOIN_TOKEN_ADVICE}. If all have lost their data, run "quorate cluster restore" with a backup. ` +
           "A new cluster begins in another --data-dir",
       );
     } else if (plan.kind === "redeemToken") {
       await obtainCertificate(plan.token).catch((error: unknown) => {
-        if (!(error instanceof BootstrapError && plan.hasFallback)) throw error;
+        if (!(error instanceof BootstrapError)) throw error;
+        if (plan.hasFallback) return;
+        // The token is probably the used one, still in the unit file, so its error is not the cause.
+        if (ca.hasRun && !error.message.startsWith(UNREACHABLE_JOINER)) {
+          error.message = `${dataGone}. If all members have lost theirs, run "quorate cluster restore" with a backup. It cannot join anew: ${error.message}`;
+        }
+        throw error;
       });
     } else if (plan.kind === "discover") {
       const { findCluster } = await import("../bootstrap/secret-discovery.ts");

@@ -1,0 +1,75 @@
+import assert from "node:assert/strict";
+import fs from "node:fs";
+import { tmpdir } from "node:os";
+import { type TestContext, test } from "node:test";
+import { silentLog } from "@quorate/platform";
+import { NodeDisk } from "../system/disk.ts";
+import { HeldFiles } from "./held-files.ts";
+
+async function started(t: TestContext): Promise<{ held: HeldFiles; disk: NodeDisk; member: string }> {
+  const dataDirectory = fs.mkdtempSync(`${tmpdir()}/quorate-held-`);
+  const member = `${dataDirectory}/member`;
+  for (const name of ["wal", "db"]) fs.mkdirSync(`${member}/${name}`, { recursive: true });
+  for (const name of ["wal/1.wal", "db/version", "db/manifest", "db/1.rev", "identity", "forced"]) {
+    fs.writeFileSync(`${member}/${name}`, name);
+  }
+  const held = new HeldFiles({ dataDirectory, walDirectory: `${member}/wal` }, fs.openSync, silentLog);
+  t.after(() => {
+    held.release();
+    fs.rmSync(dataDirectory, { recursive: true });
+  });
+  held.databaseChanged(`${member}/db`, ["1.rev"], "kept");
+  await held.start();
+  return { held, disk: new NodeDisk({ observer: held }), member };
+}
+
+function replace(path: string): void {
+  fs.writeFileSync(`${path}.new`, "new");
+  fs.renameSync(`${path}.new`, path);
+}
+
+test("the member's own renames and removals raise no alarm, even in the middle of a check", async (t) => {
+  const { held, disk, member } = await started(t);
+  const checked = held.check();
+  disk.rename(`${member}/wal/1.wal`, `${member}/wal/2.wal`);
+  disk.open(`${member}/wal/2.wal`, "write").close();
+  held.databaseChanged(`${member}/db`, [], "mayBeReplaced");
+  fs.rmSync(`${member}/db/1.rev`);
+  replace(`${member}/db/manifest`);
+  replace(`${member}/identity`);
+  fs.rmSync(`${member}/forced`);
+  assert.deepEqual([await checked, await held.check()], [false, false]);
+  held.databaseChanged(`${member}/db`, [], "replaced");
+  assert.equal(await held.check(), false);
+  assert.deepEqual([...held.smallFiles.keys()], [`${member}/identity`]);
+  assert.equal(String(held.smallFiles.get(`${member}/identity`)!.contents), "new");
+  replace(`${member}/db/manifest`);
+  assert.equal(await held.check(), true);
+});
+
+test("a file system that renumbers its inodes raises no alarm", async (t) => {
+  const { held } = await started(t);
+  for (const { status } of [...held.files.values(), ...held.directories.values()]) status!.ino += 1000n;
+  assert.equal(await held.check(), false);
+});
+
+test("a deleted identity file is a loss, and its contents are kept", async (t) => {
+  const { held, member } = await started(t);
+  fs.rmSync(`${member}/identity`);
+  assert.equal(await held.check(), true);
+  await held.freeze();
+  assert.equal(String(held.smallFiles.get(`${member}/identity`)!.contents), "identity");
+});
+
+test("a durable write goes to the held segment, even if a copy has taken its name", {
+  skip: process.platform !== "linux",
+}, async (t) => {
+  const { held, disk, member } = await started(t);
+  const path = `${member}/wal/2.wal`;
+  const segment = disk.open(path, "create");
+  replace(path);
+  assert.equal(await new Promise((done) => segment.writeDurably(Buffer.from("entry"), 0, 5, 0, done)), null);
+  segment.close();
+  assert.equal(await held.check(), true);
+  assert.equal(fs.readFileSync(held.files.get(path)!.descriptor!, "utf8"), "entry");
+});
