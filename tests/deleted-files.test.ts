@@ -8,6 +8,7 @@ import { after, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { type Cluster, type ClusterMember, SharedCluster, withCluster, withoutMounts } from "./harness/cluster.ts";
 import { MAIN, NODE, runQuorate, sleep, until } from "./harness/processes.ts";
+import { throughElections } from "./harness/rpc.ts";
 import { LAST_RELEASE, release, withoutReleases } from "./upgrades/release-builder.ts";
 
 const NOTICED = /a file in use was deleted, moved or replaced/g;
@@ -74,7 +75,7 @@ async function losesNoWrite(cluster: Cluster, work: () => Promise<void>): Promis
   await cluster.untilHealthy();
   for (const [at, member] of members.entries()) {
     assert.equal((await member.status()).header!.memberId, ids[at]);
-    assert.deepEqual(await Promise.all(acknowledged.map((key) => member.calls.get(key))), acknowledged);
+    assert.deepEqual(await Promise.all(acknowledged.map((key) => throughElections("a read", (options) => member.calls.get(key, options)))), acknowledged);
   }
 }
 
@@ -233,12 +234,14 @@ test("three members that lose all their files at once lose no write, and their o
       const { members } = cluster;
       const [leader, follower] = [await cluster.leader(), await cluster.follower()];
       const ctl = (...words: string[]): Promise<unknown> =>
-        runQuorate(["ctl", `--endpoints=${members.map(({ clientUrl }) => clientUrl).join()}`, ...words]);
+        runQuorate(["ctl", `--endpoints=${members.map(({ clientUrl }) => clientUrl).join()}`, "--command-timeout=60s", ...words]);
       // The follower needs a snapshot, and all recycle WAL segments, rewrite revision files and replace the manifest.
       await follower.stop();
       await cluster.leader();
       let revision = 0;
-      for (let i = 0; i < 250; i++) revision = await leader.calls.put("large", Buffer.alloc(60_000, i));
+      for (let i = 0; i < 250; i++) {
+revision = await throughElections("a write", (options) => leader.calls.put("large", Buffer.alloc(60_000, i), options));
+}
       await until("the follower has installed a snapshot", async () => {
         if (follower.hasExited) await follower.start();
         return readdirSync(join(follower.directory, "data/member")).some((name) => name.startsWith("db."));

@@ -3,7 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -16,7 +16,7 @@ import {
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { Etcd3 } from "etcd3";
 import type * as library from "../packages/library/src/index.ts";
-import { libraryModule, NODE, ServerProcess } from "./harness/processes.ts";
+import { libraryModule, NODE, ServerProcess , until } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
 import { Checkout } from "./manual/terminal.ts";
 
@@ -76,11 +76,21 @@ describe("a member in a program's process", { timeout: 120_000 }, () => {
     }
   });
 
+  it("writes back its deleted directory, and goes on", async () => {
+    const lines: LogEntry[] = [];
+    await using member = await startMember({ dataDir: join(root, "deleted"), log: (entry) => lines.push(entry) });
+    await withClient(member, (client) => client.put("a").value("b"));
+    rmSync(join(root, "deleted"), { recursive: true });
+    const starts = (): number => lines.filter(({ message }) => message === "ready to serve client requests").length;
+    await until("the member serves again", () => starts() === 2);
+    assert.equal(await withClient(member, (client) => client.get("a").string()), "b");
+  });
+
   it("reports a fatal error and stops serving", async () => {
     const lines: LogEntry[] = [];
     await using member = await startMember({ dataDir: join(root, "lost"), log: (entry) => lines.push(entry) });
     assert.ok(lines.some(({ level, message }) => level === "info" && message === "ready to serve client requests"));
-    rmSync(join(root, "lost"), { recursive: true });
+    renameSync(join(root, "lost"), join(root, "moved"));
     const ended = assert.rejects(member.closed, /^Error: the member default cannot go on: /);
     await withClient(member, (client) => client.put("a").value("b")).catch(() => {});
     await ended;

@@ -245,8 +245,8 @@ const REPLICATION: readonly KnownBug[] = [
     edits: [
       {
         file: MEMBER,
-        find: "this.walWriter.whenIdle(() => (this.#isHalted",
-        put: "if (!this.#isHalted) return this.state.close(done);\n    this.walWriter.whenIdle(() => (this.#isHalted",
+        find: "else this.walWriter.whenIdle(() => this.state.close(done));",
+        put: "else this.state.close(done);",
       },
     ],
   },
