@@ -75,7 +75,12 @@ async function losesNoWrite(cluster: Cluster, work: () => Promise<void>): Promis
   await cluster.untilHealthy();
   for (const [at, member] of members.entries()) {
     assert.equal((await member.status()).header!.memberId, ids[at]);
-    assert.deepEqual(await Promise.all(acknowledged.map((key) => throughElections("a read", (options) => member.calls.get(key, options)))), acknowledged);
+    assert.deepEqual(
+      await Promise.all(
+        acknowledged.map((key) => throughElections("a read", (options) => member.calls.get(key, options))),
+      ),
+      acknowledged,
+    );
   }
 }
 
@@ -234,14 +239,21 @@ test("three members that lose all their files at once lose no write, and their o
       const { members } = cluster;
       const [leader, follower] = [await cluster.leader(), await cluster.follower()];
       const ctl = (...words: string[]): Promise<unknown> =>
-        runQuorate(["ctl", `--endpoints=${members.map(({ clientUrl }) => clientUrl).join()}`, "--command-timeout=60s", ...words]);
+        runQuorate([
+          "ctl",
+          `--endpoints=${members.map(({ clientUrl }) => clientUrl).join()}`,
+          "--command-timeout=60s",
+          ...words,
+        ]);
       // The follower needs a snapshot, and all recycle WAL segments, rewrite revision files and replace the manifest.
       await follower.stop();
       await cluster.leader();
       let revision = 0;
       for (let i = 0; i < 250; i++) {
-revision = await throughElections("a write", (options) => leader.calls.put("large", Buffer.alloc(60_000, i), options));
-}
+        revision = await throughElections("a write", (options) =>
+          leader.calls.put("large", Buffer.alloc(60_000, i), options),
+        );
+      }
       await until("the follower has installed a snapshot", async () => {
         if (follower.hasExited) await follower.start();
         return readdirSync(join(follower.directory, "data/member")).some((name) => name.startsWith("db."));

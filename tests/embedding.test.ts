@@ -16,7 +16,7 @@ import {
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { Etcd3 } from "etcd3";
 import type * as library from "../packages/library/src/index.ts";
-import { libraryModule, NODE, ServerProcess , until } from "./harness/processes.ts";
+import { libraryModule, NODE, ServerProcess, until } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
 import { Checkout } from "./manual/terminal.ts";
 

@@ -43,7 +43,13 @@ test("rolling the WAL over, flushing, compacting and checkpointing never block t
   const success = Array.from({ length: 128 }, (_, i) => ({ requestPut: { key: Buffer.from(`k${i}`) } }));
   for (let i = 0; i < 400; i++) await calls.unary("etcdserverpb.KV/Txn", TxnRequest, TxnResponse, { success });
   await until("the checkpoint is written", () => existsSync(join(member, "index")));
-  await until("WAL segments are released", () => readdirSync(join(member, "wal")).sort()[0]! > "0000000000000003");
+  await until(
+    "WAL segments are released",
+    () =>
+      readdirSync(join(member, "wal"))
+        .filter((name) => name.endsWith(".wal"))
+        .sort()[0]! > "0000000000000003",
+  );
 
   assert.ok(atStart > 0, "the calls that create the WAL are reported");
   // These files change only on rare events, which may follow a start at any time.

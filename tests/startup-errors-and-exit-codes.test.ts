@@ -521,7 +521,7 @@ function digest(directory: string): Record<string, string> {
   const found: Record<string, string> = {};
   for (const entry of readdirSync(directory, { recursive: true, withFileTypes: true })) {
     // Skip lock files, which are transient.
-    if (!entry.isFile() || entry.name === "db-lock" || entry.name.startsWith("lock")) continue;
+    if (!entry.isFile() || /^(db-lock$|lock|\.in-use$)/.test(entry.name)) continue;
     const path = join(entry.parentPath, entry.name);
     found[path] = createHash("sha256").update(readFileSync(path)).digest("hex");
   }

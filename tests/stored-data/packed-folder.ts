@@ -8,7 +8,7 @@ import { brotliCompressSync, brotliDecompressSync } from "node:zlib";
 
 const SUFFIX = ".br";
 /** Matches lock files and format 1's reader table, which every start recreates. */
-const NOT_DATA = /(^|\/)lock[^/]*$|db-lock$/;
+const NOT_DATA = /(^|\/)lock[^/]*$|db-lock$|\.in-use$/;
 
 export function packFolder(folder: string, into: string): void {
   for (const name of readdirSync(folder, { recursive: true, encoding: "utf8" })) {
