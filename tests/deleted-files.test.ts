@@ -234,41 +234,41 @@ test("a member with a separate WAL directory writes back its files to both place
 });
 
 test("three members that lose all their files at once lose no write, and their own maintenance raises no alarm", () =>
-  withCluster({ size: 3 }, (cluster) =>
-    losesNoWrite(cluster, async () => {
-      const { members } = cluster;
-      const [leader, follower] = [await cluster.leader(), await cluster.follower()];
-      const ctl = (...words: string[]): Promise<unknown> =>
-        runQuorate([
-          "ctl",
-          `--endpoints=${members.map(({ clientUrl }) => clientUrl).join()}`,
-          "--command-timeout=60s",
-          ...words,
-        ]);
-      // The follower needs a snapshot, and all recycle WAL segments, rewrite revision files and replace the manifest.
-      await follower.stop();
-      await cluster.leader();
-      let revision = 0;
-      for (let i = 0; i < 250; i++) {
-        revision = await throughElections("a write", (options) =>
-          leader.calls.put("large", Buffer.alloc(60_000, i), options),
-        );
-      }
-      await until("the follower has installed a snapshot", async () => {
-        if (follower.hasExited) await follower.start();
-        return readdirSync(join(follower.directory, "data/member")).some((name) => name.startsWith("db."));
-      });
-      await cluster.untilHealthy();
-      await ctl("compact", "--physical", String(revision));
-      await ctl("defrag");
-      assert.deepEqual(
-        members.map((member) => countOf(member, NOTICED)),
-        [0, 0, 0],
+  withCluster({ size: 3 }, async (cluster) => {
+    const { members } = cluster;
+    const [leader, follower] = [await cluster.leader(), await cluster.follower()];
+    const ctl = (...words: string[]): Promise<unknown> =>
+      runQuorate([
+        "ctl",
+        `--endpoints=${members.map(({ clientUrl }) => clientUrl).join()}`,
+        "--command-timeout=60s",
+        ...words,
+      ]);
+    // The follower needs a snapshot, and all recycle WAL segments, rewrite revision files and replace the manifest.
+    await follower.stop();
+    await cluster.leader();
+    let revision = 0;
+    for (let i = 0; i < 100; i++) {
+      revision = await throughElections("a write", (options) =>
+        leader.calls.put("large", Buffer.alloc(150_000, i), options),
       );
+    }
+    await until("the follower has installed a snapshot", async () => {
+      if (follower.hasExited) await follower.start();
+      return readdirSync(join(follower.directory, "data/member")).some((name) => name.startsWith("db."));
+    });
+    await cluster.untilHealthy();
+    await ctl("compact", "--physical", String(revision));
+    await ctl("defrag");
+    assert.deepEqual(
+      members.map((member) => countOf(member, NOTICED)),
+      [0, 0, 0],
+    );
+    await losesNoWrite(cluster, async () => {
       await untilWrittenBack(members, () => whilePaused(members, "rm -rf data/member"));
       assert.deepEqual(
         members.map((member) => countOf(member, NOTICED)),
         [1, 1, 1],
       );
-    }),
-  ));
+    });
+  }));
