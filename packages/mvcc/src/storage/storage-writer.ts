@@ -463,7 +463,7 @@ class WritableDatabase {
     this.#rewrite = null;
     const { files } = this.#catalog;
     const hasRecords = file.blockCount > 0;
-    // Nobody else holds the new file yet. If another program has deleted it, the sources have the only copy.
+    // Fail if another program has deleted the new file, because the sources then have the only copy.
     if (hasRecords) this.#platform.disk.open(`${this.#directory}/${file.name}`, "read").close();
     if (hasRecords) this.#platform.disk.syncDirectory(this.#directory);
     else this.#obsolete.push(file);

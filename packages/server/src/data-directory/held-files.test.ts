@@ -3,6 +3,7 @@ import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { type TestContext, test } from "node:test";
 import { silentLog } from "@quorate/platform";
+import { RecentFiles } from "../storage/recent-files.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { HeldFiles } from "./held-files.ts";
 
@@ -72,4 +73,21 @@ test("a durable write goes to the held segment, even if a copy has taken its nam
   segment.close();
   assert.equal(await held.check(), true);
   assert.equal(fs.readFileSync(held.files.get(path)!.descriptor!, "utf8"), "entry");
+});
+
+test("a database file that is deleted before the writer has reported it is held all the same", {
+  skip: process.platform !== "linux",
+}, async (t) => {
+  const { held, member } = await started(t);
+  const path = `${member}/db/2.rev`;
+  const recent = new RecentFiles();
+  const file = new NodeDisk({ observer: recent }).open(path, "create");
+  file.write(Buffer.from("records"), 0, 7, 0);
+  file.close();
+  fs.rmSync(path);
+  held.borrowed = recent.descriptors;
+  held.databaseChanged(`${member}/db`, ["2.rev"], "kept");
+  recent.close();
+  assert.equal(await held.check(), true);
+  assert.equal(fs.readFileSync(held.files.get(path)!.descriptor!, "utf8"), "records");
 });

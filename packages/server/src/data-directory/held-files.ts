@@ -17,6 +17,7 @@ import { type MemberPaths, markerPath } from "@quorate/lifecycle";
 import { WITNESS_MARKER_DIRECTORY } from "@quorate/member";
 import type { ManifestState } from "@quorate/mvcc";
 import type { Log } from "@quorate/platform";
+import type { DatabaseHolder } from "../storage/storage-threads.ts";
 import { type FileObserver, type OpenFile, reopen } from "../system/disk.ts";
 import { databaseFilesMax, descriptorLimit } from "../system/process-stats.ts";
 
@@ -38,7 +39,8 @@ export interface SmallFile {
   isMissing: boolean;
 }
 
-export class HeldFiles implements FileObserver {
+export class HeldFiles implements FileObserver, DatabaseHolder {
+  borrowed: ReadonlyMap<string, number> | null = null;
   /** The WAL's segments and the files of the open databases, by path. */
   readonly files: Map<string, HeldFile> = new Map();
   /** member/ and the WAL's directory, by path. */
@@ -99,7 +101,6 @@ export class HeldFiles implements FileObserver {
     this.files.delete(path);
   }
 
-  /** Implements `StoragePlatform.filesChanged`. */
   databaseChanged(directory: string, names: readonly string[], manifest: ManifestState): void {
     if (this.#isFrozen) return;
     const manifestPath = `${directory}/manifest`;
@@ -192,7 +193,7 @@ export class HeldFiles implements FileObserver {
     this.smallFiles.clear();
   }
 
-  #open(path: string, like: number | null = null): HeldFile {
+  #open(path: string, like: number | null = this.borrowed?.get(path) ?? null): HeldFile {
     try {
       const { O_RDONLY } = constants;
       const descriptor = like === null ? this.#openFile(path, O_RDONLY) : reopen(like, path, O_RDONLY, this.#openFile);

@@ -48,7 +48,6 @@ import {
   type Platform,
   type WalIdentity,
 } from "@quorate/member";
-import type { StoragePlatform } from "@quorate/mvcc";
 import type { Disk, DiskFile, Log } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import type { Config } from "../config/config.ts";
@@ -99,10 +98,7 @@ export async function openDataDirectory(
   const locks = [await DirectoryLock.acquire(memberDirectory)];
   try {
     freeSpaceForStart(platform.disk, memberDirectory, platform.log);
-    const machine: StoragePlatform = {
-      ...storageMachine(config.isSynced, platform.disk),
-      filesChanged: (...change) => platform.held?.databaseChanged(...change),
-    };
+    const machine = storageMachine(config.isSynced, platform.disk, platform.held);
     const databases = new DatabaseDirectories(memberDirectory, snapshotDirectoryOf(config), platform.log, machine);
     const hasLog = (): boolean => Wal.exists({ disk: platform.disk, directory: config.walDirectory });
     if (!hasLog() && databases.hasState()) throw lostWalError(config);

@@ -4,6 +4,7 @@ import * as nodeModule from "node:module";
 import { dirname } from "node:path";
 import { Worker } from "node:worker_threads";
 import {
+  type ManifestState,
   removeDirectory,
   type SerializedError,
   type SnapshotTask,
@@ -22,13 +23,22 @@ import { databaseFilesMax, descriptorLimit } from "../system/process-stats.ts";
 import { workerScript } from "../system/worker-scripts.ts";
 import { FilePrefetcher } from "./file-prefetcher.ts";
 import { storageDisk } from "./storage-disk.ts";
-import type { StorageWorkerData } from "./storage-worker.ts";
+import type { StorageWorkerData, WriterMessage } from "./storage-worker.ts";
+
+/** Holds the files of open databases (data-directory/held-files.ts). */
+export interface DatabaseHolder {
+  /** Descriptors of the files that a writer has just opened, by path. Valid only while its response is handled. */
+  borrowed: ReadonlyMap<string, number> | null;
+  /** Implements `StoragePlatform.filesChanged`. */
+  databaseChanged(directory: string, names: readonly string[], manifest: ManifestState): void;
+}
 
 /**
  * Returns the platform on which the storage engine runs, with the real disk and worker threads.
  * @param disk The disk for the calling thread. Default: the same kind as the worker threads use.
+ * @param holder Is told which files the databases consist of. Default: nobody is.
  */
-export function storageMachine(isSynced = true, disk?: Disk): StoragePlatform {
+export function storageMachine(isSynced = true, disk?: Disk, holder?: DatabaseHolder): StoragePlatform {
   const own = storageDisk(isSynced);
   const prefetcher = new FilePrefetcher();
   return {
@@ -38,7 +48,8 @@ export function storageMachine(isSynced = true, disk?: Disk): StoragePlatform {
     disk: disk ?? own.disk,
     freeBytes: own.freeBytes,
     later: (run) => queueMicrotask(run),
-    startWriter: (setup) => new Writer(setup, isSynced),
+    startWriter: (setup) => new Writer(setup, isSynced, holder),
+    filesChanged: (...change) => holder?.databaseChanged(...change),
     startTask: (task, done) => startTask(task, isSynced, done),
   };
 }
@@ -51,13 +62,17 @@ class Writer implements WriterThread {
   /** The reason why the thread exited, or null while it is running. */
   #exitProblem: SerializedError | null = null;
 
-  constructor(setup: WriterSetup, isSynced: boolean) {
+  constructor(setup: WriterSetup, isSynced: boolean, holder?: DatabaseHolder) {
     this.#thread = startThread("quorate-storage", { work: { kind: "writer", setup }, isSynced }, (problem) => {
       this.#exitProblem = problem;
       this.#answer({ kind: "failed", problem });
       this.#ended?.();
     });
-    this.#thread?.on("message", (answer: WriterResponse) => this.#answer(answer));
+    this.#thread?.on("message", ({ answer, descriptors }: WriterMessage) => {
+      if (holder !== undefined) holder.borrowed = descriptors;
+      this.#answer(answer);
+      if (holder !== undefined) holder.borrowed = null;
+    });
   }
 
   send(request: WriterRequest, answered: (answer: WriterResponse) => void): void {

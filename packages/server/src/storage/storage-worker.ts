@@ -9,10 +9,12 @@ import {
   serializeError,
   type Task,
   type WriterRequest,
+  type WriterResponse,
   type WriterSetup,
 } from "@quorate/mvcc/storage-thread";
 import { CpuYielder } from "./cpu-yielder.ts";
 import type { ConversionMessage } from "./legacy-format/conversion.ts";
+import { RecentFiles } from "./recent-files.ts";
 import { storageDisk } from "./storage-disk.ts";
 
 export type StorageWork =
@@ -20,6 +22,12 @@ export type StorageWork =
   | { readonly kind: "conversion"; readonly directories: readonly string[] }
   /** `cancelled[0]` becomes nonzero when the task should stop. */
   | { readonly kind: "task"; readonly task: Task; readonly cancelled: Int32Array<SharedArrayBuffer> };
+
+export interface WriterMessage {
+  readonly answer: WriterResponse;
+  /** See {@link RecentFiles.descriptors}. */
+  readonly descriptors: ReadonlyMap<string, number>;
+}
 
 export interface StorageWorkerData {
   readonly work: StorageWork;
@@ -41,7 +49,8 @@ const BEHIND_BYTES = 20 * 1024 * 1024;
 
 const { work, isSynced } = workerData as StorageWorkerData;
 const port = parentPort!;
-const machine = storageDisk(isSynced);
+const recent = new RecentFiles();
+const machine = storageDisk(isSynced, undefined, work.kind === "writer" ? recent : undefined);
 
 if (work.kind === "task") {
   port.postMessage(runTask(machine, work.task, () => Atomics.load(work.cancelled, 0) !== 0));
@@ -65,6 +74,7 @@ if (work.kind === "task") {
   port.on("message", (request: WriterRequest | null) => {
     if (request === null) {
       writer.close();
+      recent.close();
       port.close();
       return;
     }
@@ -76,6 +86,6 @@ if (work.kind === "task") {
     const answer = writer.handle(request);
     const isReclaiming = request.kind === "tidy" || request.kind === "defragment";
     if (isReclaiming) sleep(Math.min(performance.now() - startedMs, PAUSE_MS_MAX));
-    port.postMessage(answer);
+    port.postMessage({ answer, descriptors: recent.descriptors } satisfies WriterMessage);
   });
 }
