@@ -229,7 +229,7 @@ test("a client's write that may have reached the leader fails soon after a broke
   const put = follower.send(PUT, PutRequest, { key: Buffer.from("k"), value: Buffer.from("v") });
   cluster.advance(900);
   assert.deepEqual([codeOf(put), proposals], [null, 1]);
-  cluster.advance(900);
+  cluster.advance(1500);
   assert.equal(put.status?.message, "etcdserver: request timed out, possibly due to connection lost");
   cluster.advance(9000);
   assert.equal(proposals, 1);

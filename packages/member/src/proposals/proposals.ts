@@ -65,8 +65,8 @@ const APPLY_LAG_MAX = 5000;
 /** Internal proposals run as root, at the current auth revision. */
 const MEMBER_ITSELF: Identity = { user: ROOT, revision: null };
 /**
- * How long a client's write is still awaited after a message to the leader was lost. If the write has arrived, that is
- * time to commit it.
+ * How long a client's write is still awaited once the leader responds again after a lost message. If the write has
+ * arrived, that is time to commit it.
  */
 const LOSS_GRACE_MS = 1000;
 const LOW_48_BITS = 0xffff_ffff_ffffn;
@@ -84,8 +84,11 @@ export class Proposals {
   /** Pending membership changes by request ID. They stay pending for as long as their callers wait. */
   readonly #changes = new Map<number, PendingProposal>();
   #mayHaveLost = false;
-  /** When and in which term a message to the leader was last lost. Null once the clients' writes have been checked. */
-  #loss: { readonly atMs: number; readonly term: number } | null = null;
+  /**
+   * When and in which term a message to the leader was last lost, and when the leader first confirmed a read after that.
+   * Null once the clients' writes have been checked.
+   */
+  #loss: { readonly atMs: number; readonly term: number; reachedMs: number | null } | null = null;
   #isCheckingLoss = false;
   #isStopped = false;
 
@@ -252,7 +255,7 @@ export class Proposals {
    */
   leaderUnreachable(): void {
     this.#mayHaveLost = true;
-    this.#loss = { atMs: this.#options.clock.monotonicMs(), term: this.#deps.consensus.term };
+    this.#loss = { atMs: this.#options.clock.monotonicMs(), term: this.#deps.consensus.term, reachedMs: null };
   }
 
   /**
@@ -326,7 +329,8 @@ export class Proposals {
    */
   #checkLoss(nowMs: number): void {
     const loss = this.#loss;
-    if (loss === null || this.#isCheckingLoss || nowMs < loss.atMs + LOSS_GRACE_MS) return;
+    if (loss === null || this.#isCheckingLoss) return;
+    if (loss.reachedMs !== null && nowMs < loss.reachedMs + LOSS_GRACE_MS) return;
     const { consensus, counters } = this.#deps;
     const inTransit = (): PendingProposal[] =>
       consensus.term !== loss.term
@@ -340,6 +344,10 @@ export class Proposals {
     consensus.read({
       readReady: () => {
         this.#isCheckingLoss = false;
+        if (loss.reachedMs === null) {
+          loss.reachedMs = this.#options.clock.monotonicMs();
+          return;
+        }
         for (const pending of inTransit()) {
           counters.proposalsFailed++;
           this.#pending.take(pending.idLow)?.handler.failed(pending, "TimeoutConnectionLost");
