@@ -323,7 +323,6 @@ test("a failed login leaves the health unknown, and is no reason to start, repla
   const cases: readonly (readonly [NonNullable<Played["login"]>, RegExp])[] = [
     [() => "etcdserver: too many requests", /too many requests/],
     [() => "etcdserver: request timed out", /request timed out/],
-    [(_, requiresLeader) => (requiresLeader ? "etcdserver: no leader" : "silence"), /it has no leader/],
   ];
   for (const [login, cause] of cases) {
     const seen = await ask([await playAlone(t, { tokens: [], login })], AS_ROOT);
@@ -333,6 +332,18 @@ test("a failed login leaves the health unknown, and is no reason to start, repla
     assert.match(findings[0]!.title, cause);
     assert.doesNotMatch(JSON.stringify(findings), /down|rescue|replace|majority/);
   }
+});
+
+test("logins that fail for lack of a leader show a cluster that is down, unless another endpoint may have one", async (t) => {
+  const leaderless = await playAlone(t, {
+    tokens: [],
+    login: (_, requiresLeader) => (requiresLeader ? "etcdserver: no leader" : "silence"),
+  });
+  const { health, findings } = diagnoseStatus(await ask([leaderless], AS_ROOT), Date.now());
+  assert.equal(health, "down");
+  assert.match(findings[0]!.advice!, /takes a majority of the members: start those that are down/);
+  const busy = await playAlone(t, { tokens: [], login: () => "etcdserver: too many requests" });
+  assert.equal(diagnoseStatus(await ask([leaderless, busy], AS_ROOT), Date.now()).health, "unknown");
 });
 
 test("members whose logins fail do not count as down beside one that reports", async (t) => {

@@ -400,10 +400,18 @@ function noResponseFinding({
     return { kind: "no-answer", severity: "down", title: "No endpoint returned the member list.", advice };
   }
   const locations = silent.map(({ endpoint, problem }) => `${endpoint} (${problem})`).join(", ");
-  const login = silent.find(({ problem }) => problem.startsWith(LOGIN_INCOMPLETE));
+  const logins = silent.filter(({ problem }) => problem.startsWith(LOGIN_INCOMPLETE));
+  const login = logins.find(({ problem }) => !problem.endsWith("no leader"));
   if (login !== undefined) {
     const title = `No endpoint has logged this client in, so the members and the quorum were not checked: ${locations}.`;
     return { kind: "not-admitted", severity: "unknown", title, advice: `${adviceFor(login.problem)}.` };
+  }
+  // Unlike a timeout, this is the members' own word, and the same evidence as their status would give.
+  if (logins.length > 0) {
+    const title = `No endpoint has a leader, so nothing can be written: ${locations}.`;
+    const advice =
+      "A leader takes a majority of the members: start those that are down, and check that they reach each other.";
+    return { kind: "no-answer", severity: "down", title, advice };
   }
   // A closed connection may mean that the endpoint expects TLS. That advice has the lowest priority, because a member
   // that is shutting down also closes connections.
