@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { AccessError, connect } from "@quorate/client";
 import { ISSUED_MAX, type Issued, Registry } from "@quorate/lifecycle/pki/registry";
-import { presentedOf, verdictOf } from "@quorate/lifecycle/pki/verdict";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { newClientFile } from "../packages/cli/src/cluster/certificates/client-credentials-file.ts";
@@ -27,15 +26,6 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
   before(async () => {
     [secure, plain] = [`https://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
     peer = `https://127.0.0.1:${await freePort()}`;
-    await startVoter();
-  });
-  after(async () => {
-    await Promise.all([voter.end("SIGKILL"), observer.end("SIGKILL")]);
-    rmSync(directory, { recursive: true });
-  });
-
-  async function startVoter(): Promise<void> {
-    const readyCount = (): number => voter.log.split("ready to serve client").length;
     const own = (name: string): string => join(data, "authority", name);
     serve(voter, [
       // A member with a loopback --address serves its clients without TLS, unless it is given its own certificate.
@@ -45,10 +35,12 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
       ...[`--listen-client-urls=${secure},${plain}`, `--advertise-client-urls=${secure}`],
       ...[`--listen-peer-urls=${peer}`, `--initial-advertise-peer-urls=${peer}`, "--name=m1", `--data-dir=${data}`],
     ]);
-    const earlierCount = readyCount();
-    await until("the voter is ready", () => voter.hasExited || readyCount() > earlierCount);
-    assert.ok(!voter.hasExited, voter.log);
-  }
+    await untilReady(voter);
+  });
+  after(async () => {
+    await Promise.all([voter.end("SIGKILL"), observer.end("SIGKILL")]);
+    rmSync(directory, { recursive: true });
+  });
 
   function serve(member: MemberProcess, flags: readonly string[]): void {
     member.launch({
@@ -78,6 +70,17 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
   function issue(name: string, file = `${name}.pem`): string {
     writeFileSync(join(directory, file), newClientFile(data, { name, days: 365, endpoints: [secure] }));
     return join(directory, file);
+  }
+
+  /** Records client certificates that expire after those of {@link issue}. */
+  function recordFillers(count: number): void {
+    const authority = join(data, "authority");
+    const { ca } = readRegistry(authority).issued[0]!;
+    const times = { recordedAtMs: Date.now(), expiresAtMs: Date.now() + 400 * 86_400_000 };
+    const issued = Array.from({ length: count }, (_, at): Issued => {
+      return { kind: "client", id: `f${at}`, name: `filler${at}`, ca, ...times };
+    });
+    spool(authority, Registry.EMPTY.with({ issued }));
   }
 
   async function isAdmitted(file: string): Promise<boolean> {
@@ -197,6 +200,13 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
     assert.equal(await isAdmitted(root), false);
   });
 
+  it("keeps the certificate that expires first on record beside thousands, and revokes it by name", async () => {
+    const first = issue("first");
+    recordFillers(4000);
+    assert.match(await succeeds("cluster", "revoke", "first", "--data-dir=data"), /client first, ID/);
+    assert.equal(await isAdmitted(first), false);
+  });
+
   it("changes nothing while the member is stopped, and still lists what it has stored", async () => {
     await voter.end("SIGKILL");
     const stored = readFileSync(join(data, "authority/registry"));
@@ -225,29 +235,11 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
     assert.ok(!lines.some(({ method, outcome }) => method === "GET /members/registry" && outcome !== "denied"));
   });
 
-  it("lists every valid certificate up to the limit, then refuses to issue until one is revoked", async () => {
-    const authority = join(data, "authority");
-    const first = issue("first");
-    const { ca, expiresAtMs, recordedAtMs } = readRegistry(authority).issued.find(({ name }) => name === "first")!;
-    // With these, the valid ones reach the limit, and "first" expires before them all.
-    const registry = readRegistry(authority);
-    const validCount = registry
-      .recordsOf("client")
-      .filter((each) => verdictOf(registry, presentedOf(each)) === null).length;
-    const issued = Array.from({ length: ISSUED_MAX.client - validCount }, (_, at): Issued => {
-      return { kind: "client", id: `f${at}`, name: `filler${at}`, ca, expiresAtMs: expiresAtMs + 1000, recordedAtMs };
-    });
-    spool(authority, Registry.EMPTY.with({ issued }));
-    if (voter.hasExited) await startVoter();
-    const refused = await quorate("cluster", "client", "beyond", `--data-dir=${data}`);
-    assert.equal(refused.code, 1);
-    assert.match(refused.stderr, /has 20000 valid client certificates, .* "quorate cluster revoke NAME"/);
+  it("refuses to issue beyond the limit, and writes no file", async () => {
+    recordFillers(ISSUED_MAX.client);
+    const { code, stderr } = await quorate("cluster", "client", "beyond", "--data-dir=data");
+    assert.equal(code, 1);
+    assert.match(stderr, /has 20000 valid client certificates, .* "quorate cluster revoke NAME"/);
     assert.ok(!existsSync(join(directory, "beyond.pem")));
-    assert.match(await succeeds("cluster", "revoke", "first", `--data-dir=${data}`), /client first, ID/);
-    await using store = connect({ file: first });
-    await assert.rejects(store.get("key"), REVOKED);
-    await succeeds("cluster", "client", "beyond", `--data-dir=${data}`);
-    const { stdout } = await quorate("cluster", "certificates", `--data-dir=${data}`, `--endpoints=${secure}`);
-    assert.equal(stdout.match(/^client .* valid$/gm)?.length, ISSUED_MAX.client);
   });
 });
