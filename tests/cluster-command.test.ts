@@ -148,6 +148,12 @@ test("members can be stopped by name, restarted one at a time, and stopped toget
     ["m1", "m2", "m3"].map((name) => up.pids(name).length),
     before.map((count) => count + 1),
   );
+  // A member that has only stopped responding is not taken for restarted.
+  const pids = ["m1", "m2", "m3"].map((name) => up.pids(name).at(-1)!);
+  const pause = `${pids.map((pid, i) => `m${i + 1}=${pid}; `).join("")}eval kill -STOP '$'{name}`;
+  const paused = await roll(`--run=${pause}`, "--wait=1s", "--yes", "--no-snapshot");
+  for (const pid of pids) process.kill(pid, "SIGCONT");
+  assert.match(paused.stderr, /the command has not restarted m\d; no further member was touched/);
 
   assert.match((await inDirectory("stop")).stdout, /^(m\d has stopped\n){3}$/);
   assert.equal((await up.end()).code, 0);
