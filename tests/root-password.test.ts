@@ -74,17 +74,22 @@ describe("ETCD_ROOT_PASSWORD", { timeout: 240_000 }, () => {
     assert.ok(await tokenOf(await startGuarded(t, { directory, ports, environment }), PASSWORD));
   });
 
-  it("closes a store that was open, and replaces the password of a root that someone has made", async (t) => {
-    const place = { directory: directoryFor(t), ports: await freePorts() };
-    const open = await ServerProcess.quorate(place);
-    t.after(() => open.dispose());
-    await post(open, "kv/put", { ...KEY, value: "dg==" });
-    await post(open, "auth/user/add", { name: "root", password: "stranger" });
-    await open.kill("SIGTERM");
-    const server = await startGuarded(t, place);
-    assert.equal(await tokenOf(server, "stranger"), undefined);
-    assert.match(await post(server, "kv/range", KEY, await tokenOf(server, PASSWORD)), /"value":"dg=="/);
-  });
+  for (const [how, user] of [
+    ["with another", { password: "stranger" }],
+    ["without one", { options: { no_password: true } }],
+  ] as const) {
+    it(`closes a store that was open, and sets the password of a root that someone has made ${how}`, async (t) => {
+      const place = { directory: directoryFor(t), ports: await freePorts() };
+      const open = await ServerProcess.quorate(place);
+      t.after(() => open.dispose());
+      await post(open, "kv/put", { ...KEY, value: "dg==" });
+      await post(open, "auth/user/add", { name: "root", ...user });
+      await open.kill("SIGTERM");
+      const server = await startGuarded(t, place);
+      assert.equal(await tokenOf(server, "stranger"), undefined);
+      assert.match(await post(server, "kv/range", KEY, await tokenOf(server, PASSWORD)), /"value":"dg=="/);
+    });
+  }
 
   it("changes nothing in a directory of etcd that has authentication on", { skip: without("etcd 3.5") }, async (t) => {
     const place = { directory: directoryFor(t), ports: await freePorts() };
