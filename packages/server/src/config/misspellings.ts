@@ -1,14 +1,15 @@
 /** Finds the setting that an unknown variable or key was probably meant to be. */
 
-/** Returns the meaning of the spelling that is most similar to `name`, or null if none is similar. */
+/** Returns the meaning of the spelling that is most similar to `name`, or null if none is within `typosMax` typos. */
 export function likelyMeaning(
   name: string,
   spellings: Iterable<readonly [spelling: string, meaning: string]>,
+  typosMax = 2,
 ): string | null {
   const given = normalizedKey(name);
   let best: string | null = null;
-  // Allow one typo in a short name and two in a long one.
-  let least = Math.min(2, Math.floor(given.length / 4)) + 1;
+  // Allow fewer typos in a short name.
+  let least = Math.min(typosMax, Math.floor(given.length / 4)) + 1;
   for (const [spelling, meaning] of spellings) {
     const distance = editDistance(given, normalizedKey(spelling), least);
     if (distance >= least) continue;

@@ -37,6 +37,7 @@ const REFUSED: readonly [line: string, error: RegExp, file?: string][] = [
   ["ETCD_CLIENT_CERT_AUHT=true", /rename it to ETCD_CLIENT_CERT_AUTH,/],
   ["ETCD_ROOT_PASSWD=secret", /rename it to ETCD_ROOT_PASSWORD,/],
   ["ETCD_CA_FILE=ca", /rename it to ETCD_TRUSTED_CA_FILE,/],
+  [`ETCD_CERTFILE=c --address=10.0.0.1 ${OPEN}`, /rename it to ETCD_CERT_FILE,/],
   ["ETCD_PEER_CA_FILE=ca", /rename it to ETCD_PEER_TRUSTED_CA_FILE,/],
   ["ETCD_CLIENT_CERT_ALLOWED_CN=a", /set client-transport-security.allowed-cn in a configuration file/],
   ["ETCD_AUDITLOG=stdout", /ETCD_AUDIT_LOG/, "name: a"],
@@ -65,6 +66,8 @@ const ACCEPTED: readonly [line: string, file?: string][] = [
   // Kubernetes sets these for Services named etcd and etcd-client.
   ["ETCD_SERVICE_HOST=a ETCD_PORT=a ETCD_PORT_2379_TCP=a ETCD_CLIENT_PORT=a ETCD_CLIENT_SERVICE_PORT=1"],
   ["ETCD_CERT_DIR=d ETCD_CERT=c ETCD_KEY=k ETCD_CACERT=a ETCD_ENV_FILE=e ETCD_LOG_FILE=l ETCD_PASSWORD=p"],
+  ["ETCD_CLIENT_CA_FILE=a ETCD_CLIENT_CRT_FILE=c ETCD_CLIENT_CERT_PATH=c ETCD_CA_CERT_FILE=a ETCD_CA_KEY_FILE=k"],
+  ["ETCD_CA_FILE=a ETCD_CERTFILE=c ETCD_KEYFILE=k --address=10.0.0.1"],
   ["ETCD_CA_FILE= ETCD_CLIENT_CERT_AUHT=false"],
   ["ETCD_CA_FILE=ca --trusted-ca-file=ca"],
   ["ETCD_ROOT_PASSWORD=p ETCD_AUTO_TLS=false ETCD_CERT_FILE= ETCD_TLS_MIN_VERSION=TLS1.2 --name=b", "name: a"],

@@ -15,7 +15,8 @@ type Environment = Readonly<Record<string, string | undefined>>;
 /** The settings that restrict which certificates a port accepts. They do not make it ask for one. */
 const CLIENT_FILTERS = ["client-crl-file", "client-cert-allowed-cn", "client-cert-allowed-hostname"];
 const PEER_FILTERS = ["peer-crl-file", "peer-cert-allowed-cn", "peer-cert-allowed-hostname"];
-const CLIENT_TLS = ["cert-file", "key-file", "auto-tls", "client-cert-auth", "trusted-ca-file", ...CLIENT_FILTERS];
+const CLIENT_FILES = ["cert-file", "key-file", "trusted-ca-file"];
+const CLIENT_TLS = [...CLIENT_FILES, "auto-tls", "client-cert-auth", ...CLIENT_FILTERS];
 const PROTECTIVE: readonly string[] = [
   ...CLIENT_TLS,
   ...["peer-cert-file", "peer-key-file", "peer-auto-tls", "peer-client-cert-auth", "peer-trusted-ca-file"],
@@ -31,6 +32,7 @@ const SPELLINGS: readonly (readonly [spelling: string, name: string])[] = [
   ...[...PROTECTIVE, ROOT_PASSWORD].map((name) => [name, name] as const),
   ...PROTECTIVE.map((name) => [SETTING_BY_NAME.get(name)!.fileKey ?? name, name] as const),
   ["root-password-file", ROOT_PASSWORD],
+  ["root-passwd", ROOT_PASSWORD],
   // The names of old versions of etcd.
   ["ca-file", "trusted-ca-file"],
   ["peer-ca-file", "peer-trusted-ca-file"],
@@ -50,10 +52,14 @@ function asksFor(name: string, text = ""): boolean {
 /** Rejects a variable that resembles a protective setting. If that setting is given too, the variable is a script's own. */
 export function rejectUnknownVariables(names: readonly string[], environment: Environment, settings: Settings): void {
   const hasPassword = Boolean(environment.ETCD_ROOT_PASSWORD || environment.ETCD_ROOT_PASSWORD_FILE);
+  // With the built-in CA and its URLs, the client port is protected without certificate files.
+  const usesBuiltInCa = (settings.get("address") || settings.get("join")) && !settings.get("listen-client-urls");
   for (const variable of names) {
-    const name = likelyMeaning(variable, SPELLINGS);
+    // Clients share the environment. Their ETCD_CLIENT_CA_FILE is two typos from ETCD_CLIENT_CRL_FILE, and CRT is one.
+    const name = likelyMeaning(variable.replace("_CRT_", "_CERT_"), SPELLINGS, 1);
     if (name === null || /^(|0|false|no|off)$/i.test(environment[variable] ?? "")) continue;
     if (name === ROOT_PASSWORD ? hasPassword : asksFor(name, settings.get(name))) continue;
+    if (usesBuiltInCa && CLIENT_FILES.includes(name)) continue;
     const meant = environmentName(name);
     const remedy =
       meant === variable
