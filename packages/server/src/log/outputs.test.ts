@@ -39,9 +39,10 @@ async function logIn(
   directory: string,
   rotation: Partial<LogRotation> = {},
   errors: string[] = [],
+  clock = CLOCK,
 ): Promise<(line: number) => void> {
   const path = join(directory, "logs/etcd.log");
-  const write = await openOutputs({ outputs: [path], rotation: { ...ROTATION, ...rotation } }, CLOCK, {
+  const write = await openOutputs({ outputs: [path], rotation: { ...ROTATION, ...rotation } }, clock, {
     error: (message) => void errors.push(message),
   });
   return (line) => write(lineOf(line), "info", "server");
@@ -101,26 +102,35 @@ test("old log files are compressed and deleted as asked, also those of an earlie
   assert.equal(gunzipSync(compressed).toString(), lineOf(1) + lineOf(2));
 });
 
-test("the first line after another program's rotation goes to the new file", async (context) => {
+test("a line after another program's rotation goes to the new file, unless the path was just checked", async (context) => {
   for (const rotation of [null, ROTATION]) {
     const directory = directoryFor(context);
     const path = join(directory, "logs/etcd.log");
     mkdirSync(join(directory, "logs"));
-    const write = await openOutputs({ outputs: [path], rotation }, CLOCK, silentLog);
+    let nowMs = 0;
+    const write = await openOutputs({ outputs: [path], rotation }, { wallMs: () => nowMs }, silentLog);
     write("one\n", "info", "server");
     renameSync(path, `${path}.1`);
+    write("soon\n", "info", "server");
+    nowMs += 200;
     write("two\n", "info", "server");
     renameSync(path, `${path}.2`);
     writeFileSync(path, "");
+    nowMs -= 60_000;
     write("three\n", "info", "server");
-    assert.deepEqual(contentsOf(directory), { "etcd.log": "three\n", "etcd.log.1": "one\n", "etcd.log.2": "two\n" });
+    assert.deepEqual(contentsOf(directory), {
+      "etcd.log": "three\n",
+      "etcd.log.1": "one\nsoon\n",
+      "etcd.log.2": "two\n",
+    });
   }
 });
 
 test("while the path cannot be opened again, lines go to the old file, and one error says so", async (context) => {
   const directory = directoryFor(context);
   const errors: string[] = [];
-  const write = await logIn(directory, {}, errors);
+  let nowMs = 0;
+  const write = await logIn(directory, {}, errors, { wallMs: () => (nowMs += 200) });
   renameSync(join(directory, "logs"), join(directory, "moved"));
   for (const line of [1, 2]) write(line);
   assert.equal(readFileSync(join(directory, "moved/etcd.log"), "utf8"), lineOf(1) + lineOf(2));

@@ -24,6 +24,8 @@ import type { LogRotation } from "../config/logging.ts";
 /** The permissions of a new log file with and without rotation, before the umask. They are etcd's. */
 const PRIVATE = 0o600;
 const SHARED = 0o666;
+/** The least time between two checks of the path. On NFS, each one flushes the file and waits for the server. */
+const CHECK_EVERY_MS = 200;
 
 export class RotatingFile {
   readonly #path: string;
@@ -34,6 +36,7 @@ export class RotatingFile {
   /** The open file's status when it was opened. */
   #stats: Stats;
   #sizeBytes: number;
+  #checkedMs = Number.NEGATIVE_INFINITY;
   /** True if the path cannot be opened again, and that has been logged. */
   #isDisplaced = false;
   /**
@@ -61,7 +64,8 @@ export class RotatingFile {
   /** Appends a complete line, rotating first if needed. Throws the system error if the write fails. */
   write(line: string): void {
     const bytes = Buffer.from(line);
-    if (this.#stats.isFile()) this.#followPath();
+    // The wall clock may step back.
+    if (Math.abs(this.#clock.wallMs() - this.#checkedMs) >= CHECK_EVERY_MS) this.#followPath();
     const rotation = this.#rotation;
     if (rotation !== null && this.#isFull(rotation.maxBytes - bytes.length)) this.#rotate(rotation);
     this.#sizeBytes += writeSync(this.#descriptor, bytes);
@@ -69,6 +73,8 @@ export class RotatingFile {
 
   /** Opens the path again if the file was renamed or deleted. While that fails, lines go to the old file. */
   #followPath(): void {
+    this.#checkedMs = this.#clock.wallMs();
+    if (!this.#stats.isFile()) return;
     try {
       const found = statSync(this.#path, { throwIfNoEntry: false });
       if (found?.dev !== this.#stats.dev || found.ino !== this.#stats.ino) this.#reopen();
@@ -102,7 +108,8 @@ export class RotatingFile {
     this.#sizeBytes = 0;
     try {
       const old = fstatSync(this.#descriptor);
-      renameSync(this.#path, this.#freePath(rotation));
+      // Another program may have moved the file since the last check.
+      if (existsSync(this.#path)) renameSync(this.#path, this.#freePath(rotation));
       this.#reopen();
       this.#keepOwner(this.#descriptor, old, this.#path);
     } catch (error) {
