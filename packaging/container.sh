@@ -50,6 +50,7 @@ if [ "$program" = etcd ] || [ "$1" = serve ]; then
   fi
   flags=" "
   for argument; do
+    case $argument in -*) ;; *) continue ;; esac
     name=${argument%%=*}
     name=${name#-}
     flags="$flags${name#-} "

@@ -178,6 +178,7 @@ describe("the standalone archive", { skip: !isPossible || without("tar"), timeou
       refuses({ ETCD_ROOT_PASSWORD: "" }, /ETCD_ROOT_PASSWORD is empty/);
       refuses({ ETCD_ROOT_PASSWORD_FILE: join(volumes, "missing") }, /cannot be read/);
       refuses({ ETCD_CONF_FILE: "/etcd.yaml" }, /Set ETCD_CONFIG_FILE=\/etcd.yaml /);
+      assert.equal(enter(["etcd", "--name", "h"], { ETCD_CONF_FILE: "/etcd.yaml" }).status, 1);
       refuses({ ETCD_CFG_CLIENT_CERT_AUTH: "true" }, /into ETCD_CLIENT_CERT_AUTH instead/);
       refuses({ ETCD_CERT_FILE_FILE: "/secret" }, /into ETCD_CERT_FILE instead/);
       refuses({ ETCD_LISTEN_CLIENT_URLS_FILE: "/urls" }, /into ETCD_LISTEN_CLIENT_URLS instead/);
