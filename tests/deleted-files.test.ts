@@ -181,6 +181,26 @@ test(
     }),
 );
 
+test("a backup that is restored in a running member's place is what the next start serves", () =>
+  withCluster({ size: 1 }, async ({ members: [member] }) => {
+    const [backup, restored] = [join(member!.directory, "backup"), join(member!.directory, "restored")];
+    await member!.calls.put("key", "saved");
+    await runQuorate(["ctl", `--endpoints=${member!.clientUrl}`, "snapshot", "save", backup]);
+    for (const [at, away] of ["mv data/member moved", "rm -rf data/member"].entries()) {
+      await member!.calls.put("key", "later");
+      await runQuorate([
+        ...["utl", "snapshot", "restore", backup, `--data-dir=${restored}${at}`, "--name=m"],
+        ...[`--initial-cluster=m=${member!.peerUrl}`, `--initial-advertise-peer-urls=${member!.peerUrl}`],
+      ]);
+      whilePaused([member!], `${away} && mv ${restored}${at}/member data`);
+      await member!.ended();
+      assert.match(member!.exitReason, /files are in \S+(moved|-saved)/);
+      await member!.start();
+      await member!.untilHealthy();
+      assert.equal(await member!.calls.get("key"), "saved");
+    }
+  }));
+
 test("a member that cannot write its files back keeps them until it can", () =>
   single.with((cluster) =>
     losesNoWrite(cluster, async () => {

@@ -13,7 +13,7 @@ export {
   WalTooLargeError,
   WalVersionError,
 } from "./errors.ts";
-export { ENTRY_BYTES_MAX } from "./format.ts";
+export { ENTRY_BYTES_MAX, walIdentityOf } from "./format.ts";
 export type { SnapshotMark } from "./records.ts";
 export type { Replay } from "./replay.ts";
 export { type CreateOptions, type OpenOptions, type SaveDone, Wal } from "./wal.ts";

@@ -4,16 +4,26 @@
  * If a whole directory was moved, or its volume is gone, the files are intact elsewhere and the member must exit: with
  * a copy it would go on in the wrong place, and make the original an old copy. Otherwise the held bytes become a staged
  * directory, which replaces what is left, as after a restore. The result is the member as a crash would have left it.
+ * Other data that has been put in the member's place, such as a restored backup, is never modified.
  */
-import { createReadStream, createWriteStream, existsSync, fstatSync, read, readlinkSync, rmSync } from "node:fs";
+import {
+  createReadStream,
+  createWriteStream,
+  existsSync,
+  fstatSync,
+  read,
+  readlinkSync,
+  readSync,
+  rmSync,
+} from "node:fs";
 import { basename, dirname, relative, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
 import { shellQuote } from "@quorate/health";
-import { asideName, type MemberPaths } from "@quorate/lifecycle";
+import { asideName, hasEtcdWal, type MemberPaths } from "@quorate/lifecycle";
 import { DataDirectoryError, MemberIdFile, type Platform } from "@quorate/member";
 import { sleep, throwIfBroken } from "@quorate/platform";
-import { Wal } from "@quorate/wal";
+import { Wal, walIdentityOf } from "@quorate/wal";
 import { DirectoryLock } from "../system/directory-lock.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { type HeldFile, type HeldFiles, isInPlace } from "./held-files.ts";
@@ -46,6 +56,12 @@ export async function saveHeldFiles(
   for (const [path, directory] of isIntact ? held.directories : []) {
     if (isInPlace(path, directory) || !isLinked(directory)) continue;
     const hasCopy = path === member ? ownerFile.read() === memberId : Wal.exists({ disk, directory: walDirectory });
+    if (hasOtherWal(held, walDirectory, platform)) {
+      const place = placeOf(directory) ?? "the place to which they were moved";
+      throw new DataDirectoryError(
+        `${path} now holds other data, which the next start uses; this member's files are in ${place}`,
+      );
+    }
     if (hasCopy) continue;
     const advice = adviceFor(resolve(path), directory, resolve(member));
     // Without a trace of the member, the next start would begin an empty cluster here. A returning volume hides it.
@@ -69,7 +85,10 @@ export async function saveHeldFiles(
       logged = problem;
     }
   }
-  const isTaken = (ownerFile.read() ?? memberId) !== memberId || (await DirectoryLock.isHeld(member));
+  const isTaken =
+    (ownerFile.read() ?? memberId) !== memberId ||
+    hasOtherWal(held, walDirectory, platform) ||
+    (await DirectoryLock.isHeld(member));
   if (isTaken || stagedIn(dataDirectory) !== null) {
     const kept = `${dataDirectory}/aside/${asideName("saved", platform)}`;
     makeDurably(kept, platform);
@@ -82,6 +101,37 @@ export async function saveHeldFiles(
   stage(copy, dataDirectory, "following", platform);
   await adoptStaged(paths, platform, "damaged");
   log.warn("the member's files are written back", { "data-dir": dataDirectory });
+}
+
+/**
+ * True if the WAL's directory holds a WAL that is not this member's or a copy of it. The owner file cannot tell: a
+ * restored directory has none, and may get the same member ID.
+ */
+function hasOtherWal(held: HeldFiles, walDirectory: string, { disk }: Platform): boolean {
+  const own = [...held.files].map(([path, { descriptor }]) =>
+    path.endsWith(".wal") && descriptor !== null
+      ? walIdentityOf((into) => readSync(descriptor, into, { position: 0 }))
+      : null,
+  );
+  const isOther = (name: string): boolean => {
+    const file = disk.open(`${walDirectory}/${name}`, "read");
+    try {
+      const identity = walIdentityOf((into) => file.read(into, into.length, 0));
+      return identity !== null && !own.includes(identity);
+    } finally {
+      file.close();
+    }
+  };
+  try {
+    return (
+      hasEtcdWal(disk, walDirectory) ||
+      disk.readDirectory(walDirectory).some((name) => name.endsWith(".wal") && isOther(name))
+    );
+  } catch (error) {
+    // The directory is gone, or is still being deleted.
+    throwIfBroken(error);
+    return false;
+  }
 }
 
 /** Durably writes a complete member directory, and the small files outside of member/ that are missing. */
