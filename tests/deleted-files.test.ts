@@ -1,11 +1,12 @@
 /** Files are deleted, moved and replaced under running members, with the commands that people type. */
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
+import { DirectoryLock } from "../packages/server/src/system/directory-lock.ts";
 import { type Cluster, type ClusterMember, SharedCluster, withCluster, withoutMounts } from "./harness/cluster.ts";
 import { MAIN, NODE, runQuorate, sleep, until } from "./harness/processes.ts";
 import { throughElections } from "./harness/rpc.ts";
@@ -14,6 +15,7 @@ import { LAST_RELEASE, release, withoutReleases } from "./upgrades/release-build
 const NOTICED = /a file in use was deleted, moved or replaced/g;
 const WRITTEN_BACK = /the member's files are written back/g;
 const WITH_FSYNC = "--unsafe-no-fsync=false";
+const withoutPrlimit = spawnSync("prlimit", ["--version"]).status !== 0 && "prlimit is not installed";
 
 const single = new SharedCluster(() => ({ size: 1, flags: [WITH_FSYNC] }));
 after(() => single.dispose());
@@ -210,6 +212,24 @@ test("a member that cannot write its files back keeps them until it can", () =>
       await untilWrittenBack([member], () => shell(member, "rm data"));
     }),
   ));
+
+test("nothing starts from the remains of a member that has not written its files back", { skip: withoutPrlimit }, () =>
+  withCluster({ size: 1 }, async ({ members: [member] }) => {
+    const limitFiles = (bytes: string): string => `prlimit --pid ${member!.pid} --fsize=${bytes}:`;
+    const untilWaiting = (count: number): Promise<boolean> =>
+      until("it waits for space", () => countOf(member!, /Keep it running/g) === count);
+    whilePaused([member!], `${limitFiles("1000000")} && rm data/member/wal/*.wal`);
+    await untilWaiting(1);
+    assert.ok(await DirectoryLock.isHeld(join(member!.directory, "data/member")));
+    await untilWrittenBack([member!], () => shell(member!, limitFiles("unlimited")));
+    await member!.untilHealthy();
+
+    whilePaused([member!], `${limitFiles("1000000")} && rm -rf data`);
+    await untilWaiting(2);
+    await member!.end("SIGKILL");
+    assert.match(await refusalOf(member!), /its WAL and database are gone/);
+  }),
+);
 
 test(
   "deleted lock files let in neither a second member nor a tool, of this or the last release",

@@ -36,12 +36,14 @@ const readAt = promisify(read);
 
 /**
  * Puts the held files back into the data directory. While that fails, as on a full volume, it logs why and tries again,
- * until `isStopping` returns true: the bytes are lost when the process exits.
+ * until `isStopping` returns true: the bytes are lost when the process exits. `locks` are released once the copy is
+ * complete, so that no other process starts from the remains.
  *
  * Rejects with DataDirectoryError if the member must not be opened again. The message says where its data is.
  */
 export async function saveHeldFiles(
   held: HeldFiles,
+  locks: readonly DirectoryLock[],
   memberId: bigint,
   paths: MemberPaths,
   platform: Platform,
@@ -68,6 +70,9 @@ export async function saveHeldFiles(
     if (path === member && ownerFile.read() === null) leaveOwnerFile(member, memberId, platform);
     throw new DataDirectoryError(`${path} ${advice}`);
   }
+  // The process may be killed before the copy is complete, and the locks may have been deleted too.
+  const isMarked = ownerFile.read() === null && !hasOtherWal(held, walDirectory, platform);
+  if (isMarked) leaveOwnerFile(member, memberId, platform);
   const copy = `${dataDirectory}/member.unfinished`;
   for (let logged = ""; ; await sleep(timers, RETRY_MS)) {
     try {
@@ -85,10 +90,10 @@ export async function saveHeldFiles(
       logged = problem;
     }
   }
-  const isTaken =
-    (ownerFile.read() ?? memberId) !== memberId ||
-    hasOtherWal(held, walDirectory, platform) ||
-    (await DirectoryLock.isHeld(member));
+  for (const lock of locks) lock.release();
+  const isReplaced = hasOtherWal(held, walDirectory, platform);
+  if (isReplaced && isMarked && ownerFile.read() === memberId) ownerFile.remove();
+  const isTaken = isReplaced || (ownerFile.read() ?? memberId) !== memberId || (await DirectoryLock.isHeld(member));
   if (isTaken || stagedIn(dataDirectory) !== null) {
     const kept = `${dataDirectory}/aside/${asideName("saved", platform)}`;
     makeDurably(kept, platform);

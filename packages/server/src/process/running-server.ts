@@ -499,20 +499,20 @@ export class RunningServer {
       member.stop(resolve);
     });
     if (!held.findLoss() && error !== null) throw error;
-    for (const lock of locks) lock.release();
     try {
       if (held.lostPath !== null) await this.#saveFiles(isExiting);
     } finally {
       held.release();
+      for (const lock of locks) lock.release();
     }
     log.info("closed etcd server", { name: config.name, "data-dir": config.dataDirectory });
   }
 
   async #saveFiles(isExiting: () => boolean): Promise<void> {
-    const { config, held, member, platform } = this.#opened;
+    const { config, held, locks, member, platform } = this.#opened;
     const log = this.#opened.log.for("recovery");
     const { saveHeldFiles } = await import("../data-directory/save-held-files.ts");
-    const saved = saveHeldFiles(held, member.id, config, { ...platform, log, disk: new NodeDisk() }, isExiting);
+    const saved = saveHeldFiles(held, locks, member.id, config, { ...platform, log, disk: new NodeDisk() }, isExiting);
     // A failed liveness probe would get the process killed. But the files matter more than a port that cannot be bound.
     await Promise.allSettled([saved, this.answeringProbes(() => saved)]);
     await saved;
