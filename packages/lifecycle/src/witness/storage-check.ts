@@ -36,7 +36,7 @@ export interface StorageCheckOptions {
 const RACES = 20;
 const WRITERS_PER_VOTER = 3;
 /**
- * After a race that took this long, each voter has one writer. Some storage queues competing writes, such as SeaweedFS
+ * After a race that took this long, races have fewer writers. Some storage queues competing writes, such as SeaweedFS
  * for a second each, and the test would take minutes there.
  */
 const SLOW_RACE_MS = 2500;
@@ -64,7 +64,7 @@ class StorageCheck {
   readonly #record: TestRecord;
   #version: TestVersion = { sequence: 0, writer: 0 };
   #lastWriter = 0;
-  #writersPerVoter = WRITERS_PER_VOTER;
+  #isSlow = false;
 
   constructor(options: StorageCheckOptions) {
     this.#options = options;
@@ -80,7 +80,7 @@ class StorageCheck {
       slowestMs = Math.max(slowestMs, timesMs.sort((a, b) => a - b)[TIMED_WRITES >> 1]!);
       this.#checkLatency(slowestMs);
     }
-    for (let i = 0; i < RACES; i++) await this.#race();
+    for (let i = 0; i < RACES; i++) await this.#race(i);
     await this.#writeAfterDeletion();
     return slowestMs;
   }
@@ -126,10 +126,15 @@ class StorageCheck {
     return tookMs;
   }
 
-  async #race(): Promise<void> {
+  async #race(round: number): Promise<void> {
     const { voters } = this.#options;
-    const results = await Promise.all(voters.map((voter) => this.#swap(voter, this.#writersPerVoter)));
-    if (results.some(({ tookMs }) => tookMs > SLOW_RACE_MS)) this.#writersPerVoter = 1;
+    // The writes of distant voters may never overlap, so on slow storage every other race is between two of one voter.
+    const results = await Promise.all(
+      this.#isSlow && round % 2 === 1
+        ? [this.#swap(voters[(round >> 1) % voters.length]!, 2)]
+        : voters.map((voter) => this.#swap(voter, this.#isSlow ? 1 : WRITERS_PER_VOTER)),
+    );
+    this.#isSlow ||= results.some(({ tookMs }) => tookMs > SLOW_RACE_MS);
     const winners = results.flatMap((result) => result.winners);
     if (winners.length > 1) throw new Error(`${NOT_EXCLUSIVE}: ${winners.length} competing writes all succeeded`);
     // Storage may reject every one of the conflicting writes.

@@ -207,15 +207,15 @@ test("a witness is rejected during a downgrade", async () => {
   await assert.rejects(run(admin.set("/share")), /a downgrade is in progress/);
 });
 
-test("storage that queues competing writes gets several of them from one voter only once", async () => {
+test("storage that queues competing writes gets more than two of them from one voter only once", async () => {
   const { cluster, admin, faults, store, run } = await setUp();
   let [waitingCount, queuedCount] = [0, 0];
   faults.store.compareAndSwap = async (expected, next) => {
-    if (++waitingCount > 1) queuedCount++;
+    if (++waitingCount > 2) queuedCount++;
     await sleep(cluster.platform, 1 + 1500 * (waitingCount - 1));
     waitingCount--;
     return store.compareAndSwap(expected, next);
   };
   assert.equal((await run(admin.set("/share"))).isChanged, true);
-  assert.equal(queuedCount, 2);
+  assert.equal(queuedCount, 1);
 });
