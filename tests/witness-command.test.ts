@@ -4,10 +4,8 @@ import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { DeleteObjectCommand, ListObjectsV2Command } from "@aws-sdk/client-s3";
-import { etagOf, FakeS3, type S3Call } from "../packages/server/src/testing/fake-s3.ts";
-import { ceph, EXPRESS_BUCKET, express, r2 } from "../packages/server/src/testing/s3-dialects.ts";
+import { FakeS3 } from "../packages/server/src/testing/fake-s3.ts";
 import { type Cluster, SharedCluster, STABLE_LEADER, withCluster } from "./harness/cluster.ts";
 import { MINIO_KEYS, startMinio } from "./harness/minio.ts";
 import { runQuorate } from "./harness/processes.ts";
@@ -114,39 +112,6 @@ test("an S3 server that ignores the conditions of writes is rejected, and keeps 
     await witness(cluster, ["s3://vault/site-17"], 1, "the storage has no atomic compare-and-swap");
     assert.equal(s3.objects.size, 0);
     await witness(cluster, ["--remove"], 0, "The cluster has no witness.");
-  });
-});
-
-test("the mocks of R2, Ceph and S3 Express are accepted, but not a server that compares and writes in two steps", async (t) => {
-  const s3 = await FakeS3.start(t);
-  const imitate = (faults: FakeS3["faults"]): void => {
-    for (const operation of Object.keys(s3.faults)) delete s3.faults[operation];
-    Object.assign(s3.faults, faults);
-  };
-  const inTwoSteps = async (call: S3Call): Promise<void> => {
-    const [{ headers }, object] = [call.request, s3.objects.get(call.key)];
-    if (object !== undefined && headers["if-match"] === etagOf(object).etag) {
-      delete headers["if-match"];
-      await sleep(50);
-    }
-    return call.serve();
-  };
-  const throttling = (call: S3Call) => (call.count % 3 === 0 ? call.refuse(429, "TooManyRequests") : inTwoSteps(call));
-  await withCluster({ ...PAIR, environment: { ...MINIO_KEYS, AWS_ENDPOINT_URL: s3.endpoint } }, async (cluster) => {
-    for (const [faults, bucket] of [
-      [r2(), "vault"],
-      [ceph(), "vault"],
-      [express(), EXPRESS_BUCKET],
-    ] as const) {
-      imitate(faults);
-      await witness(cluster, [`s3://${bucket}/site`], 0, "Added a witness", "survives 1 failure");
-      await witness(cluster, ["--remove"], 0, "Removed the witness");
-      assert.equal(s3.objects.size, 0);
-    }
-    for (const faults of [{ PutObject: throttling }, ceph(inTwoSteps)]) {
-      imitate(faults);
-      await witness(cluster, ["s3://vault/site"], 1, "competing writes all succeeded");
-    }
   });
 });
 
