@@ -73,6 +73,7 @@ describe("a backup volume", { skip, concurrency: true }, () => {
       unmount();
       const listed = await runQuorate(["backup", "list", `--endpoints=${member.endpoint}`]);
       assert.match(listed.stdout + listed.stderr, /volume is no longer mounted/);
+      await untilStatus(member, /Degraded: .*volume is no longer mounted/);
 
       await member.kill("SIGKILL");
       member = await start(destination, { ports: member.ports });
@@ -107,4 +108,28 @@ describe("a backup volume", { skip, concurrency: true }, () => {
     mkdirSync(join(volume, "backups"));
     await untilBackup(member);
   });
+
+  test("under /mnt is missed beside a data volume that is mounted there", { skip: isElsewhere }, async (t) => {
+    const { volume, start, nodeAfter } = bench(t);
+    mkdirSync(join(volume, "data"));
+    const node = nodeAfter(`mount --bind ${volume} /mnt; mount -t tmpfs none /mnt/data`);
+    const member = await start("", { node, flags: ["--data-dir=/mnt/data/member", "--backup-to=/mnt/nas/backups"] });
+    await untilStatus(member, /Degraded: .*no volume is mounted for .mnt.nas.backups/s);
+    assert.deepEqual(readdirSync(volume), ["data"]);
+  });
 });
+
+for (const flag of ["--data-dir", "--wal-dir"]) {
+  test(`no member is created with ${flag} on a missing volume that /etc/fstab lists`, { skip }, async (t) => {
+    const { root, volume, start, nodeAfter } = bench(t);
+    writeFileSync(join(root, "fstab"), `/dev/sdz ${volume} ext4 nofail 0 0\n`);
+    const options = { node: nodeAfter(`mount --bind ${root}/fstab /etc/fstab`), flags: [`${flag}=${volume}/quorate`] };
+    await assert.rejects(
+      start("", options),
+      /volume is not mounted, although .etc.fstab lists it; mount it, or remove/,
+    );
+    assert.deepEqual(readdirSync(volume), []);
+    writeFileSync(join(root, "fstab"), "");
+    await start("", options);
+  });
+}

@@ -26,7 +26,7 @@ import { type BackupListing, fanOut, type MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert, formatDuration, Intervals, type Log, throwIfBroken } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
-import { type Backup, isEncryptedName } from "../config/backup-names.ts";
+import { type Backup, isEncryptedName, parseDestination } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
 import { locationOf } from "../data-directory/directory-location.ts";
 import type { PeerClient, ReportOutcome } from "../peers/peer-client.ts";
@@ -74,6 +74,7 @@ export interface BackupControllerOptions {
 }
 
 const POLL_INTERVAL_MS_MAX = 2000;
+const VOLUME_CHECK_INTERVAL_MS = 60_000;
 const REPORT_TIMEOUT_MS = 2000;
 /** Error messages are truncated to this length, because they are included in every status report. */
 const CAUSE_LENGTH_MAX = 400;
@@ -94,6 +95,8 @@ export class BackupController {
   #removalProblem: string | null = null;
   #withoutCa: BackupsReport["withoutCa"];
   #isOnOwnDisk = false;
+  /** Why the latest check of the destination's volume failed, and since when the checks fail. */
+  #volumeFailure: { readonly cause: string; readonly atMs: number } | null = null;
   /** The latest listing of the destination. */
   #lastListing: { readonly listed: readonly Backup[]; readonly kept: Review["kept"]; readonly atMs: number } | null =
     null;
@@ -174,6 +177,9 @@ export class BackupController {
       if (latest !== null) this.#learn({ ...summaryOf(latest), ageMs: Math.max(0, position.nowMs - latest.timeMs) });
     }).then(() => this.#poll());
     this.#intervals.every(Math.min(POLL_INTERVAL_MS_MAX, config.everyMs / 4), () => void this.#poll());
+    if (parseDestination(config.destination).kind === "folder") {
+      this.#intervals.every(VOLUME_CHECK_INTERVAL_MS, () => this.#recheckVolume());
+    }
   }
 
   /** Aborts any running attempt. Resolves when its temporary files on the member's disk have been removed. */
@@ -188,7 +194,7 @@ export class BackupController {
     const { destination, everyMs, settings } = this.#options.config;
     const nowMs = this.#nowMs();
     const last = this.#last;
-    const failure = this.#failure;
+    const failure = this.#failure ?? this.#volumeFailure;
     const obstacle = this.#obstacle();
     const seen = this.#lastListing;
     const workingSinceMs = this.#workingSinceMs;
@@ -396,7 +402,20 @@ export class BackupController {
 
   async #checkVolume(callWorker: CallWorker): Promise<void> {
     const { config, dataDirectory } = this.#options;
-    this.#isOnOwnDisk = await callWorker(SHORT_TIMEOUT_MS, "checkVolume", config.destination, resolve(dataDirectory));
+    try {
+      this.#isOnOwnDisk = await callWorker(SHORT_TIMEOUT_MS, "checkVolume", config.destination, resolve(dataDirectory));
+      this.#volumeFailure = null;
+    } catch (error) {
+      const cause = (error as Error).message.slice(0, CAUSE_LENGTH_MAX);
+      this.#volumeFailure = { cause, atMs: this.#volumeFailure?.atMs ?? this.#nowMs() };
+      throw error;
+    }
+  }
+
+  /** The next backup may be a day away, and status would vouch until then for backups on a volume that is gone. */
+  #recheckVolume(): void {
+    if (this.#workingSinceMs !== null || (this.#isOnOwnDisk && this.#volumeFailure === null)) return;
+    this.#withWorker(WORKER_BYTES, (callWorker) => this.#checkVolume(callWorker)).catch(throwIfBroken);
   }
 
   #withWorker<Result>(

@@ -7,7 +7,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { parseDestination } from "../config/backup-names.ts";
 import { syncDirectory } from "../system/directory-sync.ts";
-import { checkMounted, expectedMounts, isWithin, placementOf } from "../system/mount-points.ts";
+import { checkMounted, expectedMounts, isMissing, isWithin, placementOf } from "../system/mount-points.ts";
 
 /**
  * Rejects if the destination's volume is known to be missing. Otherwise resolves with true if the destination is on the
@@ -24,12 +24,12 @@ export async function checkVolume(destination: string, dataDirectory: string): P
   const expected = await expectedMounts(place);
   if (remembered !== "") {
     const problem = `${remembered} is no longer mounted; mount it, or delete ${file} if that volume is gone for good`;
-    expected.push({ path: remembered, problem });
+    expected.unshift({ path: remembered, problem });
   }
-  // A directory that holds the member's data is evidently in use as it is.
+  // If the member's data is under the same empty mount point, that is evidently in use as a plain directory.
   checkMounted(
     place,
-    expected.filter(({ path }) => !isWithin(data.path, path)),
+    expected.filter((each) => !isMissing(data, each)),
   );
   const isOnOwnDisk = place.mountPoint === "/" || place.device === data.device;
   if (place.mountPoint !== remembered && !isWithin(data.path, place.mountPoint)) {

@@ -30,7 +30,7 @@
  * modified.
  */
 import { constants, existsSync, mkdirSync, realpathSync, statSync } from "node:fs";
-import { dirname } from "node:path";
+import { dirname, resolve } from "node:path";
 import { BboltDamagedError, BboltReader } from "@quorate/bbolt";
 import { hasEtcdSnapshot, hasEtcdWal, isConversionUnfinished } from "@quorate/lifecycle";
 import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
@@ -53,6 +53,7 @@ import { Wal } from "@quorate/wal";
 import type { Config } from "../config/config.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
+import { isMissing, listedMounts, placementOf } from "../system/mount-points.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
 import { DatabaseDirectories, hasDatabase } from "./database-directories.ts";
 import type { HeldFiles } from "./held-files.ts";
@@ -93,6 +94,7 @@ export async function openDataDirectory(
 ): Promise<OpenedMember> {
   const memberDirectory = `${config.dataDirectory}/member`;
   rejectEtcdData(config, platform.disk);
+  if (!existsSync(memberDirectory)) await rejectMissingVolume(config.dataDirectory);
   makePrivate(config.dataDirectory, platform);
   makePrivate(memberDirectory, platform);
   const locks = [await DirectoryLock.acquire(memberDirectory)];
@@ -101,6 +103,7 @@ export async function openDataDirectory(
     const machine = storageMachine(config.isSynced, platform.disk, platform.held);
     const databases = new DatabaseDirectories(memberDirectory, snapshotDirectoryOf(config), platform.log, machine);
     const hasLog = (): boolean => Wal.exists({ disk: platform.disk, directory: config.walDirectory });
+    if (!hasLog()) await rejectMissingVolume(config.walDirectory);
     if (!hasLog() && databases.hasState()) throw lostWalError(config);
     // Lock the WAL too: two members with separate data directories could still share it, through --wal-dir or a copied
     // symbolic link.
@@ -172,6 +175,17 @@ function lostWalError(config: Config): DataDirectoryError {
       `If it is lost for good and most other members are healthy, move ${member} away and start again, which says how this member rejoins. ` +
       `If no other member has the data, create the WAL's directory if that is missing, and salvage the database: ${rescueCommandFor(config)}`,
   );
+}
+
+/**
+ * Rejects with {@link DataDirectoryError} if /etc/fstab lists a volume for the directory, and that is not mounted. A new
+ * member there would serve an empty store in place of the one on the volume.
+ */
+async function rejectMissingVolume(directory: string): Promise<void> {
+  // Creating the directory reports why a path is unusable.
+  const place = await placementOf(resolve(directory)).catch(() => null);
+  const missing = (await listedMounts()).find((each) => place !== null && isMissing(place, each));
+  if (missing !== undefined) throw new DataDirectoryError(`cannot use ${directory}: ${missing.problem}`);
 }
 
 /** Throws {@link DataDirectoryError} if the directory contains etcd's data. */

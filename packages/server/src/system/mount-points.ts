@@ -3,7 +3,8 @@
  * holds the mount point. So a volume is known to be missing only where something says that one belongs.
  *
  * Mount points are found by device numbers. The mount table would also list the bind mounts of a systemd sandbox, which
- * exist whether or not the volume does. These calls hang on an unresponsive share, so only worker processes make them.
+ * exist whether or not the volume does. These calls hang on an unresponsive share, so a running member leaves them
+ * to worker processes.
  */
 import { readFile, realpath, stat } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
@@ -41,25 +42,34 @@ export async function placementOf(path: string): Promise<Placement> {
   return { path: real, exists: true, mountPoint, device };
 }
 
+/** Returns the mount points of /etc/fstab. */
+export async function listedMounts(): Promise<ExpectedMount[]> {
+  return mountPointsIn(await readFile("/etc/fstab", "utf8").catch(() => "")).map((each) => ({
+    path: each,
+    problem: `${each} is not mounted, although /etc/fstab lists it; mount it, or remove that line if the volume is gone for good`,
+  }));
+}
+
 /**
  * Returns where the system expects volumes: at the mount points of /etc/fstab and, for a path that has yet to be created,
  * under /mnt and /media, which exist only for mounting.
  */
 export async function expectedMounts({ path, exists }: Placement): Promise<ExpectedMount[]> {
-  const listed = mountPointsIn(await readFile("/etc/fstab", "utf8").catch(() => "")).map((each) => ({
-    path: each,
-    problem: `${each} is not mounted, although /etc/fstab lists it`,
-  }));
-  const conventional = ["/mnt", "/media"].map((each) => ({
+  const conventional = (exists ? [] : ["/mnt", "/media"]).map((each) => ({
     path: each,
     problem: `no volume is mounted for ${path}; mount it, or create the directory if it belongs on this disk`,
   }));
-  return exists ? listed : [...listed, ...conventional];
+  return [...(await listedMounts()), ...conventional];
 }
 
-/** Throws the problem of the first expected mount that should hold the path, and does not. */
-export function checkMounted({ path, mountPoint }: Placement, expected: readonly ExpectedMount[]): void {
-  const missing = expected.find((each) => isWithin(path, each.path) && !isWithin(mountPoint, each.path));
+/** True if the expected mount should hold the path, and does not. */
+export function isMissing({ path, mountPoint }: Placement, expected: ExpectedMount): boolean {
+  return isWithin(path, expected.path) && !isWithin(mountPoint, expected.path);
+}
+
+/** Throws the problem of the first expected mount that is missing. */
+export function checkMounted(place: Placement, expected: readonly ExpectedMount[]): void {
+  const missing = expected.find((each) => isMissing(place, each));
   if (missing !== undefined) throw new Error(missing.problem);
 }
 
