@@ -71,8 +71,10 @@ describe("a backup volume", { skip, concurrency: true }, () => {
       member = await start(destination, { ports: member.ports, flags: [`--backup-to=${destination}`] });
       await untilStatus(member, /last good backup/);
       unmount();
-      const listed = await runQuorate(["backup", "list", `--endpoints=${member.endpoint}`]);
-      assert.match(listed.stdout + listed.stderr, /volume is no longer mounted/);
+      await until("the listing misses the volume", async () => {
+        const { stdout, stderr } = await runQuorate(["backup", "list", `--endpoints=${member.endpoint}`]);
+        return /volume is no longer mounted/.test(stdout + stderr);
+      });
       await untilStatus(member, /Degraded: .*volume is no longer mounted/);
 
       await member.kill("SIGKILL");
