@@ -383,6 +383,31 @@ describe("a migration", { concurrency: 2 }, () => {
   });
 
   test(
+    "is refused with an updated learner that etcd 3.5 cannot promote, until it is removed",
+    WITH_35,
+    async (context) => {
+      const [m1, m2] = [await Seat.make(context, "m1"), await Seat.make(context, "m2")];
+      await m1.start("etcd-3.5.16");
+      const ID = await m1.addLearner(m2.peerUrl);
+      m2.cluster = [m1, m2];
+      await m2.start("etcd-3.5.16", { flags: ["--initial-cluster-state=existing"] });
+      const update = { ID, peerURLs: [m2.peerUrl] };
+      await m1.calls.unary("etcdserverpb.Cluster/MemberUpdate", MemberUpdateRequest, MemberUpdateResponse, update);
+      await until("the promotion is in the log, and rejected", () =>
+        m1.calls.unary("etcdserverpb.Cluster/MemberPromote", MemberPromoteRequest, MemberPromoteResponse, { ID }).then(
+          () => false,
+          (error) => /can only promote a learner member$/.test(error.message),
+        ),
+      );
+      const [, id] = /their URLs were updated.*etcdctl member remove (\w+)/.exec(await m1.refusal())!;
+      await m1.start("etcd-3.5.16");
+      await ctl(m1, "member", "remove", id!);
+      await m1.start("quorate");
+      await m1.put("alone");
+    },
+  );
+
+  test(
     "is refused without the .snap file of etcd 3.5, and the advised restore ignores the wrong tables",
     WITH_35,
     async (context) => {

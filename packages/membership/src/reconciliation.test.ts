@@ -101,6 +101,32 @@ test("a listed member that Raft does not know is a conflict until it is removed"
   }
 });
 
+test("a learner whose URLs were updated is a conflict, unless it is gone or the database shows its role", () => {
+  const updated: MembershipEvent[] = [
+    add(learner(2n)),
+    { kind: "updatePeerUrls", id: 2n, peerUrls: ["http://new:2380"] },
+  ];
+  const promoted: MembershipEvent[] = [...updated, { kind: "promote", id: 2n }];
+  const [asLearner, asVoter] = [list([voter(1n), learner(2n)]), list([voter(1n), voter(2n)])];
+  const stored = { voters: [1n], learners: [2n] };
+  const open: readonly Partial<MembershipRecords>[] = [
+    { tables: asLearner, applied: updated, stored },
+    { tables: asLearner, applied: promoted, stored },
+    { tables: asLearner, snapshot: stored, v2Store: asVoter, stored },
+    { clusterVersion: "3.4.0", tables: asVoter, pending: promoted },
+    { clusterVersion: "3.6.0", tables: asVoter, applied: promoted, stored },
+  ];
+  for (const fields of open) assert.throws(() => membersOfDirectory(records(fields)), { surplusIds: [2n] });
+  const roles = (fields: Partial<MembershipRecords>): boolean[] =>
+    membersOfDirectory(records(fields)).members.map(({ isLearner }) => isLearner);
+  assert.deepEqual(roles({ tables: asVoter, applied: promoted, stored: { voters: [1n, 2n], learners: [] } }), [
+    false,
+    false,
+  ]);
+  assert.deepEqual(roles({ clusterVersion: "3.6.0", tables: asLearner, applied: updated, stored }), [false, true]);
+  assert.deepEqual(roles({ applied: [...promoted, { kind: "remove", id: 2n }] }), [false]);
+});
+
 test("records that leave the answer open are a conflict", () => {
   const conflicts: readonly [Partial<MembershipRecords>, RegExp][] = [
     [{ v2Store: null }, /\.snap file.* is missing/],

@@ -51,7 +51,7 @@ export interface MembershipRecords {
 /** The records contradict each other, and which of them is right is not certain. */
 export class MembershipConflict extends Error {
   readonly kind = "MembershipConflict";
-  /** If the only conflict is that etcd lists members that Raft does not know: their IDs. Otherwise empty. */
+  /** The members whose removal ends the conflict. Empty if no removal does. */
   readonly surplusIds: readonly bigint[];
 
   constructor(message: string, surplusIds: readonly bigint[] = []) {
@@ -84,6 +84,7 @@ export function membersOfDirectory(records: MembershipRecords): MemberList {
   if (isStoredAnew && stored !== null && !replay.history.has(rolesText(stored))) {
     throw new MembershipConflict(`the database has stored ${rolesText(stored)}, but the WAL gives ${rolesText(roles)}`);
   }
+  if (isBefore(clusterVersion, "3.7.0")) requireKnownRoles(records, replay.updatedLearners);
   const listed = rolesText(rolesOf(tables.members));
   if (!isBefore(clusterVersion, "3.7.0") && listed !== rolesText(roles)) {
     throw new MembershipConflict(`the member list has ${listed}, but Raft has ${rolesText(roles)}`);
@@ -106,6 +107,8 @@ export function membersOfSnapshot(
 class Replay {
   /** Every Raft configuration so far, as {@link rolesText}. */
   readonly history = new Set<string>();
+  /** The present members whose URLs were updated while they were learners. */
+  readonly updatedLearners: Set<bigint>;
   readonly #membership: Membership;
   readonly #tableIds: ReadonlySet<bigint>;
   readonly #isOld: boolean;
@@ -119,6 +122,9 @@ class Replay {
     this.#membership = Membership.inMemory({ members, removedIds });
     this.#tableIds = new Set([...tables.members.map(({ id }) => id), ...tables.removedIds]);
     this.#isOld = isOld;
+    this.updatedLearners = new Set(
+      rolesOf(v2Store?.members ?? []).voters.filter((id) => snapshot.learners.includes(id)),
+    );
     this.history.add(rolesText(snapshot));
   }
 
@@ -138,9 +144,26 @@ class Replay {
     if (event.kind === "add" && !hasRow && !this.#isOld) return false;
     if (membership.validate(event, hasRow ? Number.POSITIVE_INFINITY : 1) !== null) return false;
     membership.apply(event);
+    if (event.kind === "updatePeerUrls" && membership.member(event.id)!.isLearner) this.updatedLearners.add(event.id);
+    if (event.kind === "remove") this.updatedLearners.delete(event.id);
     this.history.add(rolesText(rolesOf(membership.members())));
     return true;
   }
+}
+
+/**
+ * After a learner's URLs are updated, 3.4 and the early releases of 3.5 and 3.6 list it as a voter, and therefore reject its
+ * promotion, which Quorate would apply. The release is recorded nowhere. Throws unless the database shows, for each such
+ * member, that it was promoted or is still listed as a learner.
+ */
+function requireKnownRoles({ tables, clusterVersion, stored }: MembershipRecords, updated: ReadonlySet<bigint>): void {
+  const learners = usesV2Store(clusterVersion) ? [] : rolesOf(tables.members).learners;
+  const ids = [...updated].filter((id) => !learners.includes(id) && !stored?.voters.includes(id));
+  if (ids.length === 0) return;
+  throw new MembershipConflict(
+    `etcd may list the learners ${idsText(ids)} as voters since their URLs were updated`,
+    ids,
+  );
 }
 
 /** Throws unless the v2 store and Raft agree on the members of the snapshot that are still there. */
