@@ -463,6 +463,22 @@ describe("a migration", { concurrency: 2 }, () => {
   });
 
   const WRONG_RELEASE = "c7e63da5";
+  test("from etcd-3.4 can be rolled back to 1.0.0 before its v2 requests are applied", {
+    skip: WITH_34.skip || withoutReleases(WRONG_RELEASE),
+  }, async (context) => {
+    const m1 = await Seat.make(context, "m1");
+    await m1.start("etcd-3.4");
+    await m1.put("before");
+    // It publishes its name again, after the last write and thus after its stored applied index.
+    await m1.start("etcd-3.4");
+    await m1.stop();
+    const copy = join(m1.directory, "copy");
+    const { code, stderr } = await runQuorate(["utl", "import-etcd", m1.data, `--data-dir=${copy}`]);
+    assert.equal(code, 0, stderr);
+    await m1.start("quorate", { main: release(WRONG_RELEASE), flags: [`--data-dir=${copy}`] });
+    await m1.has("before");
+  });
+
   test("that 1.0.0 made with wrong voters is exposed by status, until the member is replaced as advised", {
     skip: WITH_35.skip || withoutReleases(WRONG_RELEASE),
   }, async (context) => {

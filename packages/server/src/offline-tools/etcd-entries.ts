@@ -5,11 +5,12 @@
  * Unknown entries come from the v2 API, up to etcd 3.5, and from future versions. No etcd version proposes
  * ConfChangeV2, which changes several members at once.
  */
-import { RaftOp, RaftRequestView } from "@quorate/api";
+import { decodeV2Request, encodeRaftRequest, RaftOp, RaftRequestView, withV2Request } from "@quorate/api";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { decodeChange, MalformedMember } from "@quorate/membership";
+import { NO_BYTES } from "@quorate/platform";
 import { MalformedMessage } from "@quorate/protobuf";
-import { decodeConfChange, type Entry, EntryType, MalformedMessage as MalformedRaft } from "@quorate/raft";
+import { decodeConfChange, Entry, EntryType, MalformedMessage as MalformedRaft } from "@quorate/raft";
 
 /**
  * Returns the index of the last entry up to `appliedIndex` whose type Quorate cannot apply, or 0 if there is none.
@@ -52,4 +53,18 @@ export function problemOf({ type, data }: Entry): string | null {
     if (!isMalformed) throw error;
     return error.message;
   }
+}
+
+/**
+ * Adds the v3 form to a request of the v2 store, because etcd 3.7 and Quorate 1.0 crash on the v2 form alone. The entry
+ * must be applicable. Any other entry is returned unchanged.
+ */
+export function inBothForms(entry: Entry): Entry {
+  const { type, term, index, data } = entry;
+  const v2 = type === EntryType.Normal ? decodeV2Request(data) : null;
+  if (v2 === null) return entry;
+  view.decode(data, 0, data.length);
+  // No client waits for this request, so any ID will do.
+  const v3 = encodeRaftRequest(0, 1, NO_BYTES, 0, view.op, view.buffer, view.start, view.end);
+  return new Entry(type, term, index, withV2Request(v3, v2));
 }

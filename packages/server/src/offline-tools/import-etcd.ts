@@ -48,7 +48,7 @@ import { storageMachine } from "../storage/storage-threads.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
 import { retryWhileBusy } from "./defrag-and-migrate.ts";
 import { EtcdRunningError, withSystemErrors } from "./errors.ts";
-import { lastUnknownIndex } from "./etcd-entries.ts";
+import { inBothForms, lastUnknownIndex } from "./etcd-entries.ts";
 import { checkedMembers, type EtcdRecords } from "./import-etcd-membership.ts";
 import { configOfDirectory, machinePlatform, stagingDirectory } from "./staging-directory.ts";
 
@@ -196,7 +196,7 @@ export function readSource(
     confState: { ...EMPTY_CONF_STATE, ...roles },
     log: etcdLog,
     start: { index: index(ourStart), term: termAt(etcdLog, ourStart) },
-    entries: entries.slice(ourStart - start.index),
+    entries: entries.slice(ourStart - start.index).map(inBothForms),
     // Applied entries are committed even if the hard state has a lower commit index, because etcd does not fsync its
     // WAL for a commit index alone.
     hardState: { ...hardState, commit: index(Math.max(hardState.commit, appliedIndex)) },
