@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { get } from "node:http";
-import { type AddressInfo, connect, type LookupFunction } from "node:net";
+import { type AddressInfo, connect, type LookupFunction, Socket } from "node:net";
 import { describe, test } from "node:test";
 import { createServer, type TLSSocket } from "node:tls";
 import { CaPool } from "../ca-pool.ts";
@@ -97,4 +97,11 @@ test("TLS reaches the second address of a name when the first refuses, and verif
   secure.destroy();
   assert.equal((await once(dial("a.test"), "error"))[0].code, "ERR_TLS_CERT_ALTNAME_INVALID");
   assert.equal((await inspectCertificates(connect(to), "a.test")).length, 1);
+});
+
+test("TLS to a name turns Nagle's algorithm off by itself, because Node 20 does not", (t) => {
+  const setNoDelay = t.mock.method(Socket.prototype, "setNoDelay");
+  const socket = transportTo({ host: "a.test", port: 1, noDelay: true, lookup: () => {} });
+  const secure = connectAsClient({ socket, context, host: "a.test" }, trust).destroy();
+  assert.ok(setNoDelay.mock.calls.some((call) => call.this === secure));
 });
