@@ -12,8 +12,8 @@ import { RpcClient, type RpcClientOptions, StatusCode } from "@quorate/rpc";
 
 /** How long the first address is preferred, before the others are asked too. */
 const HEAD_START_MS = 250;
-/** How long the choice may take. The rest of a call's timeout, which is two seconds or more, is left for the call. */
-const CHOICE_MS = 750;
+/** How long the choice may take. Callers add it to their timeouts, because a slow link uses it up. */
+export const CHOICE_MS = 750;
 
 /**
  * The address last chosen for each `host:port`, which is asked first the next time. It is kept for the whole process:

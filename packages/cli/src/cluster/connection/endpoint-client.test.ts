@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { addressText, BadAddress, parseAddress } from "./endpoint-client.ts";
+import { StatusRequest, StatusResponse } from "@quorate/api/messages";
+import { RpcClient } from "@quorate/rpc";
+import { CHOICE_MS } from "./address-choice.ts";
+import { addressText, BadAddress, Endpoint, parseAddress } from "./endpoint-client.ts";
 
 test("endpoints are parsed in the formats that etcdctl accepts", () => {
   const read = (text: string, isTls = false) => {
@@ -23,4 +26,18 @@ test("an invalid endpoint is rejected with a message that quotes it", () => {
   for (const text of ["", ":", "a b", "127.0.0.1:99999", "unix:///tmp/x", "ftp://a:1"]) {
     assert.throws(() => parseAddress(text, false), BadAddress, text);
   }
+});
+
+test("choosing among the addresses of a name does not use up a call's timeout", async (t) => {
+  t.mock.method(performance, "now", () => 0);
+  const unary = t.mock.method(RpcClient.prototype, "unary", () => {});
+  const credentials = { tls: { connect: () => assert.fail() }, user: undefined };
+  const deadlineOf = async (text: string): Promise<number | undefined> => {
+    const endpoint = new Endpoint(parseAddress(text, false), credentials, 2000);
+    void endpoint.call("/Status", StatusRequest, StatusResponse, {});
+    await new Promise(setImmediate);
+    endpoint.close();
+    return unary.mock.calls.at(-1)!.arguments[2]!.deadlineMs;
+  };
+  assert.deepEqual([await deadlineOf("a.test:1"), await deadlineOf("127.0.0.1:1")], [CHOICE_MS + 2000, 2000]);
 });

@@ -3,7 +3,7 @@
  * that it is given or discovers.
  */
 
-import { connect } from "node:net";
+import { connect, isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { CERTIFICATE_REFUSED } from "@quorate/api";
 import { AuthenticateRequest, AuthenticateResponse, type Init, type MessageType } from "@quorate/api/messages";
@@ -11,7 +11,7 @@ import { CLIENT_PORT_CLOSED } from "@quorate/health";
 import type { Clock, Timers } from "@quorate/platform";
 import type { Metadata, RpcClient } from "@quorate/rpc";
 import type { ClientTls } from "@quorate/server/client-tls";
-import { clientOfBestAddress } from "./address-choice.ts";
+import { CHOICE_MS, clientOfBestAddress } from "./address-choice.ts";
 
 export interface Address {
   readonly host: string;
@@ -136,14 +136,15 @@ export class Endpoint {
   readonly #client: RpcClient;
   readonly #user: Credentials["user"];
   readonly #timeoutMs: number;
+  readonly #choiceMs: number;
   #session: Promise<Metadata> | null;
   #hasRetriedLogin = false;
   #connectProblem: string | null = null;
 
   /**
    * Creates the client. The connection is opened by the first call. `timeoutMs` limits each call, including the time to
-   * connect. `session` supplies an auth token from another endpoint of the same cluster; a learner needs that, because
-   * it cannot issue tokens.
+   * connect, but not the time to choose among the addresses of a name. `session` supplies an auth token from another
+   * endpoint of the same cluster; a learner needs that, because it cannot issue tokens.
    */
   constructor(address: Address, credentials: Credentials, timeoutMs: number, session: Promise<Metadata> | null = null) {
     this.#session = session;
@@ -151,6 +152,7 @@ export class Endpoint {
     this.#user = credentials.user;
     this.#timeoutMs = timeoutMs;
     const { host, port, isTls } = address;
+    this.#choiceMs = isIP(host) === 0 ? CHOICE_MS : 0;
     const scheme = isTls ? "https" : "http";
     const options = { authority: this.text, userAgent: "quorate cluster", scheme, clock, timers } as const;
     this.#client = clientOfBestAddress(options, (lookup, isProbe) => {
@@ -239,7 +241,7 @@ export class Endpoint {
     metadata: Metadata,
     timeoutMs: number = this.#timeoutMs,
   ): Promise<Response> {
-    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const deadlineMs = clock.monotonicMs() + this.#choiceMs + timeoutMs;
     return new Promise((resolve, reject) => {
       this.#client.unary(path, requestType.encode(request), { deadlineMs, metadata }, (error, response) => {
         if (error !== null) {
