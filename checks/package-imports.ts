@@ -52,7 +52,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
     "platform @aws-sdk/client-s3 @aws-sdk/credential-provider-http @aws-sdk/credential-provider-node @aws-sdk/lib-storage @smithy/core @smithy/node-http-handler node:*",
   "server/src/witness/s3-": "@aws-sdk/client-s3",
   console: "health preact uplot",
-  client: "platform protobuf api rpc node:stream{Duplex}",
+  client: "platform protobuf api rpc node:buffer{isUtf8} node:stream{Duplex}",
   "client/src/machine": "platform api rpc certificates node:*",
   "etcd3-api": "platform api rpc client node:events",
   sim: "platform api raft wal mvcc membership member lifecycle health node:crypto{createHash}",

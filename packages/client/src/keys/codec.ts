@@ -1,5 +1,6 @@
 /** Codecs convert values to and from bytes. A key's codec determines the type of its value. */
 
+import { isUtf8 } from "node:buffer";
 import { CodecError } from "../errors.ts";
 import { isBytes } from "../realms.ts";
 import { asBuffer } from "./key-space.ts";
@@ -72,15 +73,10 @@ function parseJson(written: string): unknown {
   }
 }
 
-/**
- * Decodes UTF-8, or throws TypeError. Avoids TextDecoder, which Jest's jsdom environment lacks. Buffer decodes invalid
- * bytes as U+FFFD, so only a text with that character needs the second check.
- */
+/** Decodes UTF-8, or throws TypeError. Avoids TextDecoder, which Jest's jsdom environment lacks. */
 function decodeText(stored: Uint8Array): string {
-  const buffer = asBuffer(stored);
-  const decoded = buffer.toString("utf8");
-  if (!decoded.includes("\uFFFD") || Buffer.from(decoded, "utf8").equals(buffer)) return decoded;
-  throw NOT_UTF8;
+  if (!isUtf8(stored)) throw NOT_UTF8;
+  return asBuffer(stored).toString("utf8");
 }
 
 /** One error for all values, because a list may have many binary values, and a stack trace costs more than an entry. */
