@@ -103,6 +103,14 @@ onBothStores({ size: 1 }, (clusters) => {
     assert.deepEqual({ ...item }, { token: item.token });
   });
 
+  testStore("an asynchronous schema check rejects only where its value is read", async (store) => {
+    await store.put("k", "1");
+    const entry = await store.get("k", { codec: json(() => Promise.reject(new RangeError("too small"))) });
+    // Node reports an unhandled rejection at the end of the turn.
+    await new Promise(setImmediate);
+    await assert.rejects(entry.value!, RangeError);
+  });
+
   testStore("a replica is copied and compared as a Map, and cannot be written", async (store) => {
     await store.putAll({ a: "1", b: "2" });
     await using replica = await store.replica("");
@@ -113,6 +121,7 @@ onBothStores({ size: 1 }, (clusters) => {
     await store.delete("b");
     await replica.sync();
     for (const copy of [structuredClone(replica), posted(replica)]) assert.deepEqual(copy, new Map([["a", "1"]]));
+    assert.deepEqual(Reflect.construct(replica.constructor, [replica]), new Map([["a", "1"]]));
     assert.deepEqual(parsed(replica), { a: "1" });
     assert.equal(inspect(replica), inspect(new Map([["a", "1"]])));
     assert.throws(() => Reflect.get(replica, "set").call(replica, "c", "3"), TypeError);

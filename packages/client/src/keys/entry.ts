@@ -75,6 +75,8 @@ export function toEntry<Value>(
 export function setValue<Value>(target: { value: Value }, codec: Codec<Value>, stored: Uint8Array, key: string): void {
   try {
     target.value = codec.decode(stored);
+    // An asynchronous codec or schema check must not end the program over a value that nobody reads.
+    if (target.value instanceof Promise) target.value.catch(() => {});
   } catch {
     Object.defineProperty(target, "value", { enumerable: false, get: () => decodeValue(codec, stored, key) });
   }

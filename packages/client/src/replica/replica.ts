@@ -397,6 +397,8 @@ export class Replica<Value = string> extends MapOfValues implements ReadonlyMap<
 }
 
 Object.defineProperties(Replica.prototype, {
+  // Libraries such as Lodash copy a Map with `new map.constructor()`.
+  constructor: { value: Map },
   set: { value: undefined },
   delete: { value: undefined },
   clear: { value: undefined },
