@@ -247,3 +247,21 @@ test("a holder learns that an earlier release has taken its deleted lock file, a
   earlier!.release();
   (await DirectoryLock.acquire(directory)).release();
 });
+
+test("a visible process keeps its directory when all its lock files are deleted", {
+  skip: !fs.existsSync("/proc/locks"),
+}, async () => {
+  const directory = newDirectory();
+  const holder = start(directory);
+  try {
+    await holder.line();
+    holder.child.stdin!.write("go\n");
+    assert.equal(await holder.line(), "held");
+    for (const name of fs.readdirSync(directory)) fs.rmSync(`${directory}/${name}`);
+    await assert.rejects(DirectoryLock.acquire(directory), new RegExp(`in use by process ${holder.child.pid}`));
+    assert.deepEqual(fs.readdirSync(directory), [], "a second attempt is rejected too");
+  } finally {
+    await kill(holder.child);
+  }
+  (await DirectoryLock.acquire(directory)).release();
+});

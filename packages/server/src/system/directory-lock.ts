@@ -7,7 +7,8 @@
  *
  * A file lock is lost with its file, and people delete a file named `lock` when they take it for stale. `.in-use` still
  * excludes others then, and no `rm *` or search for lock files finds it. Releases before 1.1.0 know only `lock`, so a
- * running member restores whichever file is missing ({@link DirectoryLock.renew}).
+ * running member restores whichever file is missing ({@link DirectoryLock.renew}), and a process that finds `lock`
+ * missing looks for a holder of the deleted file.
  *
  * All are regular files, which every file system and every copying tool supports.
  */
@@ -15,7 +16,7 @@ import fs from "node:fs";
 import { hostname } from "node:os";
 import { dirname } from "node:path";
 import { FileLock } from "./file-lock.ts";
-import { lockedFiles, writerOf } from "./proc-locks.ts";
+import { holderOfDeleted, lockedFiles, writerOf } from "./proc-locks.ts";
 
 const FILE = "lock";
 const FILES: readonly string[] = [".in-use", FILE];
@@ -59,6 +60,11 @@ export class DirectoryLock {
   static async acquire(directory: string): Promise<DirectoryLock> {
     const lock = new DirectoryLock(directory);
     try {
+      if (!fs.existsSync(`${directory}/${FILE}`)) {
+        const holder = holderOfDeleted(`${directory}/${FILE}`, Number(holderInPidFile(directory)));
+        if (holder !== null)
+          throw new DirectoryLockError(directory, `it is in use by process ${holder}, whose lock file was deleted`);
+      }
       for (const path of lockPathsIn(directory)) {
         const file = await FileLock.tryAcquire(path);
         if (file === null) throw new DirectoryLockError(directory, `it is in use by process ${holderOf(path)}`);

@@ -7,7 +7,8 @@
  * Of the locks held in other containers, only OFDLCK locks are listed. etcd uses them on its WAL segments but not on
  * its database, so callers should check both files. Other operating systems have no such list.
  */
-import { readFileSync, statSync } from "node:fs";
+import { readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
 
 /**
  * Matches a line of /proc/locks. Groups: "-> " if the process is waiting, the access type, the PID, the major and minor
@@ -37,14 +38,38 @@ export function writerOf(path: string): number | null {
   return null;
 }
 
+/**
+ * Returns the PID of another process that still has a deleted file open at `path`, or null if none is visible. It looks
+ * at the processes that hold any lock, and at `suspect`, because an OFDLCK lock names no process.
+ */
+export function holderOfDeleted(path: string, suspect: number): number | null {
+  const directory = realpathSync(dirname(path));
+  const target = `${join(directory, basename(path))} (deleted)`;
+  const holders = (readTable() ?? "").split("\n").map((line) => Number(LOCK.exec(line)?.[3]));
+  for (const id of new Set([suspect, ...holders])) {
+    if (!(id > 0) || id === process.pid) continue;
+    for (const name of ifVisible(() => readdirSync(`/proc/${id}/fd`)) ?? []) {
+      const link = `/proc/${id}/fd/${name}`;
+      // In another container, the same path may be on another volume.
+      if (ifVisible(() => readlinkSync(link) === target && statSync(link).dev === statSync(directory).dev)) return id;
+    }
+  }
+  return null;
+}
+
 /** True if the text of /proc/locks lists a lock on this inode. Exported for tests. */
 export function isLocked(table: string, device: bigint, inode: bigint): boolean {
   return locksOn(table, device, inode).length > 0;
 }
 
 function readTable(): string | null {
+  return ifVisible(() => readFileSync("/proc/locks", "utf8"));
+}
+
+/** Returns null if `read` fails: /proc may be missing, and a process may have exited or belong to another user. */
+function ifVisible<T>(read: () => T): T | null {
   try {
-    return readFileSync("/proc/locks", "utf8");
+    return read();
   } catch {
     return null;
   }
