@@ -120,6 +120,35 @@ test("a member writes back its files after each way of deleting or replacing the
     }),
   ));
 
+test("a member loses nothing if its files are deleted again while it writes them back or reopens them", () =>
+  single.with((cluster) =>
+    losesNoWrite(cluster, async () => {
+      const member = cluster.members[0]!;
+      const data = join(member.directory, "data");
+      for (const [sign, line] of [
+        ["member.unfinished/db/manifest", "rm -rf data/member.unfinished"],
+        ["member/db/manifest", "rm -rf data/member"],
+        ["member/db/manifest", "rm data/member/wal/*.wal"],
+      ] as const) {
+        await untilWrittenBack([member], () => {
+          const asideCount = (): number => (existsSync(`${data}/aside`) ? readdirSync(`${data}/aside`).length : 0);
+          const before = asideCount();
+          whilePaused([member], "rm -rf data/member");
+          // Polling without a pause nearly always catches the moment. Any later one must be as harmless.
+          const deadline = performance.now() + 30_000;
+          const isOver = (): boolean => asideCount() > before && existsSync(`${data}/member/db/manifest`);
+          while (!existsSync(`${data}/${sign}`) && !isOver() && performance.now() < deadline);
+          whilePaused([member], line);
+        });
+        await until("the member serves from files that are in place", async () => {
+          assert.ok(!member.hasExited, "it does not exit");
+          const isOpen = existsSync(`${data}/member/wal/lock.999999999999999`);
+          return isOpen && (await member.calls.put("again", line).catch(() => null)) !== null;
+        });
+      }
+    }),
+  ));
+
 test("a member that is stopped right after the deletion writes its files back before it exits", () =>
   single.with(async ({ members: [member] }) => {
     await member!.calls.put("last", "words");

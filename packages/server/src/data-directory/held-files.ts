@@ -46,6 +46,8 @@ export class HeldFiles implements FileObserver, DatabaseHolder {
   /** member/ and the WAL's directory, by path. */
   readonly directories: Map<string, HeldFile> = new Map();
   readonly smallFiles: Map<string, SmallFile> = new Map();
+  /** The segments that the WAL opened before {@link start}, including spare ones that it then removed. */
+  readonly initialSegments: Set<string> = new Set();
   /** The path that was first found deleted, moved or replaced, or null. */
   lostPath: string | null = null;
   readonly #paths: MemberPaths;
@@ -91,6 +93,7 @@ export class HeldFiles implements FileObserver, DatabaseHolder {
 
   opened(path: string, descriptor: number): void {
     if (this.#isFrozen || !path.endsWith(".wal") || !path.startsWith(this.#paths.walDirectory)) return;
+    if (this.directories.size === 0) this.initialSegments.add(path);
     this.leaving(path);
     this.files.set(path, this.#open(path, descriptor));
   }
@@ -183,13 +186,24 @@ export class HeldFiles implements FileObserver, DatabaseHolder {
     await this.#readSmallFiles();
   }
 
+  /** Returns the paths of the files whose bytes are held, and at which there is no file. */
+  missingPaths(): string[] {
+    const kept = [...this.files].filter(([, { descriptor }]) => descriptor !== null);
+    return [...kept, ...this.smallFiles].map(([path]) => path).filter((path) => !existsSync(path));
+  }
+
+  /** Call when the files are written back: the member itself has then moved the held directories aside. */
+  releaseDirectories(): void {
+    for (const directory of this.directories.values()) close(directory);
+    this.directories.clear();
+  }
+
   /** Closes all descriptors, which frees the space of unlinked files. Releasing twice does nothing. */
   release(): void {
     this.#isFrozen = true;
-    for (const held of [this.files, this.directories]) {
-      for (const file of held.values()) close(file);
-      held.clear();
-    }
+    this.releaseDirectories();
+    for (const file of this.files.values()) close(file);
+    this.files.clear();
     this.smallFiles.clear();
   }
 

@@ -15,6 +15,7 @@ import {
   readlinkSync,
   readSync,
   rmSync,
+  statSync,
 } from "node:fs";
 import { basename, dirname, relative, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
@@ -143,9 +144,11 @@ function hasOtherWal(held: HeldFiles, walDirectory: string, { disk }: Platform):
 async function writeCopy(held: HeldFiles, copy: string, paths: MemberPaths, platform: Platform): Promise<void> {
   const member = `${paths.dataDirectory}/member`;
   const directories = new Set<string>();
+  const written: string[] = [];
   const placeFor = (path: string): string => {
     makeDurably(dirname(path), platform);
     directories.add(dirname(path));
+    written.push(path);
     return path;
   };
   rmSync(copy, { recursive: true, force: true });
@@ -162,6 +165,8 @@ async function writeCopy(held: HeldFiles, copy: string, paths: MemberPaths, plat
     await pipeline(source, createWriteStream(to, { flags: "wx", mode: 0o600, flush: true }));
   }
   for (const directory of directories) platform.disk.syncDirectory(directory);
+  // Whatever deleted the files may still be running.
+  for (const path of written) statSync(path);
 }
 
 async function* chunksOf(descriptor: number): AsyncGenerator<Buffer> {

@@ -148,12 +148,16 @@ export interface OpenedServerListener {
   streamRejected(by: bigint, supersession: string): void;
 }
 
-/** Opens the server. If that fails, it releases all ports and directory locks and rejects with the cause. */
+/**
+ * Opens the server. If that fails, it releases all ports and directory locks and rejects with the cause. With
+ * `mustExist`, a missing WAL is a failure instead of the start of a new member.
+ */
 export async function openServer(
   wanted: Config,
   log: ZapLog,
   hooks: ServerHooks,
   audit: AuditLog | null,
+  mustExist: boolean,
   listener: OpenedServerListener,
 ): Promise<OpenedServer> {
   const { platform, limiters, held } = processResourcesOf(wanted, log);
@@ -198,6 +202,7 @@ export async function openServer(
     const tokens = await tokensOf(config, { ...platform, log: log.for("auth/tokens") });
 
     const discoverOthers = async (stored: WalIdentity | null): Promise<Bootstrap> => {
+      if (mustExist && stored === null) throw new Error(`the WAL in ${config.walDirectory} was deleted again`);
       listeners.openToEarlyPeers();
       if (joinController !== null || observes) listeners.openToEarlyProbes();
       if (observerController !== null) return observerController.enter(stored, client, () => bind(true));

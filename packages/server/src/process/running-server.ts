@@ -51,6 +51,8 @@ const VOTER_POLL_MS = 50;
 const IDENTITY_TICK_MS = 500;
 /** How often the member checks that its files and locks are still in place. */
 const FILE_CHECK_MS = 400;
+/** Bounded, because a start that fails for another reason may itself have removed a file that it does not need. */
+const REOPEN_ATTEMPTS_MAX = 5;
 
 export interface ServeCallbacks {
   /** Called on a fatal error of the member. The process must exit. */
@@ -74,6 +76,8 @@ export class RunningServer {
   #isStopping = false;
   #hasStarted = false;
   #isCheckingFiles = false;
+  /** True if {@link stop} has written the files back, and still holds them for {@link reopen}. */
+  #isWrittenBack = false;
   /** Ends the wait of {@link stop} for the last flush, which never completes if it finds the files deleted. */
   #abandonFlush: () => void = () => {};
   #keyDeletion: Promise<void> | null = null;
@@ -89,8 +93,9 @@ export class RunningServer {
     log: ZapLog,
     hooks: ServerHooks = {},
     audit: AuditLog | null = null,
+    mustExist = false,
   ): Promise<RunningServer> {
-    const opened: OpenedServer = await openServer(wanted, log, hooks, audit, {
+    const opened: OpenedServer = await openServer(wanted, log, hooks, audit, mustExist, {
       ready: () => {
         opened.registry?.service.caughtUp();
         server.#becameReady();
@@ -501,11 +506,48 @@ export class RunningServer {
     if (!held.findLoss() && error !== null) throw error;
     try {
       if (held.lostPath !== null) await this.#saveFiles(isExiting);
+      this.#isWrittenBack = held.lostPath !== null;
     } finally {
-      held.release();
+      if (!this.#isWrittenBack) held.release();
       for (const lock of locks) lock.release();
     }
     log.info("closed etcd server", { name: config.name, "data-dir": config.dataDirectory });
+  }
+
+  /**
+   * Opens the successor of this stopped server with `open`. Whatever has deleted this one's files may still be running,
+   * so they are written back again if it strikes before the successor holds them. Rejects like `open` and {@link stop}.
+   */
+  async reopen(open: (mustExist: boolean) => Promise<RunningServer>, isExiting: () => boolean): Promise<RunningServer> {
+    if (!this.#isWrittenBack) return open(false);
+    this.#isWrittenBack = false;
+    const { held } = this.#opened;
+    try {
+      for (let attempt = 1; ; attempt++) {
+        if (attempt > 1 || held.missingPaths().length > 0) await this.#saveFiles(isExiting);
+        const isLast = attempt === REOPEN_ATTEMPTS_MAX;
+        try {
+          const next = await open(true);
+          // A WAL opens even without its last segments.
+          const isMissed = (path: string): boolean =>
+            path.endsWith(".wal") && !next.#opened.held.initialSegments.has(path);
+          if (isLast || !(held.missingPaths().some(isMissed) || next.#opened.held.findLoss())) return next;
+          await next.stop().finally(() => next.releaseFiles());
+        } catch (error) {
+          throwIfBroken(error);
+          const isDeletion = (error as NodeJS.ErrnoException).code === "ENOENT" || held.missingPaths().length > 0;
+          if (!isDeletion || isLast) throw error;
+        }
+      }
+    } finally {
+      held.release();
+    }
+  }
+
+  /** Frees the files that {@link stop} has kept for {@link reopen}, if any. */
+  releaseFiles(): void {
+    if (this.#isWrittenBack) this.#opened.held.release();
+    this.#isWrittenBack = false;
   }
 
   async #saveFiles(isExiting: () => boolean): Promise<void> {
@@ -516,5 +558,6 @@ export class RunningServer {
     // A failed liveness probe would get the process killed. But the files matter more than a port that cannot be bound.
     await Promise.allSettled([saved, this.answeringProbes(() => saved)]);
     await saved;
+    held.releaseDirectories();
   }
 }

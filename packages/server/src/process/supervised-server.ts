@@ -117,12 +117,14 @@ export class SupervisedServer implements Host {
     await this.#wait.end();
     await this.#server?.prepareStop(isUrgent);
     await this.#close().finally(() => this.#audit?.close());
+    this.#server?.releaseFiles();
   }
 
   async perform(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
     const config = this.#config;
     const platform = this.#platform;
     if (!["wait", "rejoin", "announce"].includes(action.kind)) await this.#wait.end();
+    if (action.kind !== "open") this.#server?.releaseFiles();
     switch (action.kind) {
       case "serve":
         return this.#serve(action);
@@ -180,7 +182,9 @@ export class SupervisedServer implements Host {
       const { AuditLog } = await import("../audit/audit-log.ts");
       this.#audit = await AuditLog.open(audit, name, { ...this.#platform, log: this.#log.for("audit") });
     }
-    this.#server = await RunningServer.open(this.#config, this.#log, this.#hooks, this.#audit);
+    const open = (mustExist: boolean): Promise<RunningServer> =>
+      RunningServer.open(this.#config, this.#log, this.#hooks, this.#audit, mustExist);
+    this.#server = await (this.#server?.reopen(open, () => this.#isExiting) ?? open(false));
     this.#config = this.#server.config;
     this.#closed = null;
     this.#listener.opened();
