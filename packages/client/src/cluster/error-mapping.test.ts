@@ -63,6 +63,13 @@ test("an error text that is not etcd's leaves a write's outcome unknown, unless 
   assert.ok(toStoreError(unseen, "", true) instanceof errors.UnavailableError);
 });
 
+test("a write that a member had no memory to receive was not applied, and is retried at that member", () => {
+  const error = new RpcError(StatusCode.Unavailable, "grpc: too many incomplete messages are buffered");
+  const { isNotApplied, isTransient, leaves } = retryDecisionFor(error);
+  assert.deepEqual({ isNotApplied, isTransient, leaves }, { isNotApplied: true, isTransient: true, leaves: false });
+  assert.ok(toStoreError(error, "", true) instanceof errors.UnavailableError);
+});
+
 const CLOSED = new RpcError(StatusCode.Unavailable, "the connection was closed");
 
 function problem(address: string, socketError: Error | null): ConnectionProblem {

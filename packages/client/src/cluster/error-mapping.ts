@@ -105,6 +105,8 @@ const OUTCOME_UNKNOWN_CODES: ReadonlySet<number> = new Set([
 ]);
 /** The prefix of gRPC's error for a request that exceeds the member's size limit. */
 const TOO_LARGE = "grpc: received message larger than max";
+/** The error for a request that a member had no memory to receive. */
+const NOT_RECEIVED = "grpc: too many incomplete messages are buffered";
 
 /** How the client may proceed after a failed attempt. */
 export interface RetryDecision {
@@ -124,7 +126,7 @@ export function retryDecisionFor(error: RpcError): RetryDecision {
   const kind = kindOf(error);
   const needsToken = BAD_TOKEN.has(kind);
   const isHereOnly = RETRY_ELSEWHERE.has(kind);
-  const mayRetrySameMember = RETRY_LATER.has(kind);
+  const mayRetrySameMember = RETRY_LATER.has(kind) || error.message === NOT_RECEIVED;
   const isLost = error.code === StatusCode.Unavailable && !mayRetrySameMember && kind !== "UnhealthyCluster";
   return {
     // An UNKNOWN status does not prove that nothing was applied. The Lock service makes several internal calls, and
@@ -141,7 +143,9 @@ export function retryDecisionFor(error: RpcError): RetryDecision {
 /** True if the error proves that the call was not applied. */
 function isRejection(error: RpcError, kind: ErrorKind | undefined): boolean {
   if (kind !== undefined) return !OUTCOME_UNKNOWN.has(kind) && kind !== "NoSpace";
-  return !OUTCOME_UNKNOWN_CODES.has(error.code) || error.message.startsWith(TOO_LARGE);
+  return (
+    !OUTCOME_UNKNOWN_CODES.has(error.code) || error.message.startsWith(TOO_LARGE) || error.message === NOT_RECEIVED
+  );
 }
 
 /**
