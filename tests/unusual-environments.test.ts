@@ -1,9 +1,10 @@
 /** A member starts with limited address space, with corruption checks weeks apart, and with IPv6 alongside IPv4. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import { connect } from "node:http2";
 import { networkInterfaces } from "node:os";
 import { test } from "node:test";
-import { DefragmentRequest, DefragmentResponse } from "@quorate/api/messages";
+import { DefragmentRequest, DefragmentResponse, RangeRequest } from "@quorate/api/messages";
 import { freePorts, ServerProcess } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
 
@@ -52,6 +53,29 @@ test("with two gigabytes of address space, a member accepts or rejects each of a
     await connections[0]!.put("after", value);
   } finally {
     for (const calls of connections) calls.close();
+    await server.dispose();
+  }
+});
+
+test("with two gigabytes of address space, a member outlives clients that do not read their large responses", async (context) => {
+  if (process.platform !== "linux") return context.skip("other systems do not limit it");
+  const server = await ServerProcess.quorate({ addressSpaceKiB: 2_000_000 });
+  const calls = new Calls(server.ports.client);
+  const sessions = Array.from({ length: 10 }, () => connect(`http://${server.endpoint}`).on("error", () => {}));
+  const range = RangeRequest.encode({ key: Buffer.from("k0"), rangeEnd: Buffer.from("k9") });
+  const headers = { ":method": "POST", ":path": "/etcdserverpb.KV/Range", "content-type": "application/grpc" };
+  try {
+    for (let i = 0; i < 6; i++) await calls.put(`k${i}`, randomBytes(Math.floor(1.4 * 1024 ** 2)));
+    const begun = Array.from({ length: 1000 }, (_, i) => {
+      const stream = sessions[i % sessions.length]!.request(headers).on("error", () => {});
+      stream.end(Buffer.concat([Buffer.from([0, 0, 0, 0, range.length]), range]));
+      return new Promise((resolve) => stream.on("readable", resolve).on("close", resolve));
+    });
+    await Promise.all(begun);
+    await calls.put("after");
+  } finally {
+    for (const session of sessions) session.destroy();
+    calls.close();
     await server.dispose();
   }
 });

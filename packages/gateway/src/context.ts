@@ -28,6 +28,8 @@ export interface GatewayContext {
   readonly maxRequestBytes: number;
   /** Limits the memory of partially received request bodies. All front ends of a member share it. */
   readonly bodyMemory: BodyMemoryLimiter;
+  /** The memory limit for the JSON API's large responses that clients have not read yet. Default: none. */
+  readonly responseMemoryBytes?: number;
   /** The user as whom unauthenticated reads under /kv/ run (--anonymous-reader). Default: none. */
   readonly anonymousReader?: string | undefined;
   readonly clock: Clock;

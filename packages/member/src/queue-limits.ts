@@ -1,6 +1,6 @@
 /**
- * The byte limits of the queues that a write passes through. Each is a share of the member's memory, up to a size
- * beyond which a longer queue gains nothing.
+ * The byte limits of the queues that requests and responses pass through. Each is a share of the member's memory, up to
+ * a size beyond which a longer queue gains nothing.
  *
  *   incomplete ─▶ pending ─▶ (forwarded ─▶) uncommitted ─▶ unflushed ─▶ kept for followers
  *
@@ -34,6 +34,8 @@ export interface QueueLimits {
   readonly catchUpBytes: number;
   /** The entries that a leader keeps in memory for followers that are behind. One that needs more gets a snapshot. */
   readonly neededBytes: number;
+  /** Responses that clients have not read yet. */
+  readonly unsentBytes: number;
 }
 
 const MIB = 1024 * 1024;
@@ -59,6 +61,8 @@ export function queueLimitsFor(memoryBytes: number): QueueLimits {
     unflushedBytes: share(12, 64),
     catchUpBytes: share(8, 64),
     neededBytes: Math.min(4 * pendingBytes, 256 * MIB),
+    // One response may need all of it, so the least memory must leave more than the other queues get.
+    unsentBytes: Math.min(Math.floor(memoryBytes / 4), 1024 * MIB),
   };
 }
 

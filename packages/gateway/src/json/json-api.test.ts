@@ -69,6 +69,7 @@ class Fixture implements CallOwner {
       hooks,
       maxMessageBytes,
       bodyMemory: new BodyMemoryLimiter(512 * 1024 * 1024),
+      responseMemoryBytes: 1024 ** 3,
       maxRequestBytes: maxMessageBytes,
       clock: this.world,
       timers: this.world,
@@ -410,4 +411,14 @@ test("a large response that is aborted or canceled releases its source exactly o
   fixture.post(RANGE, "").leave();
   fixture.call.respondFrom(10, source);
   assert.equal(releases, 2);
+});
+
+test("a large response is rejected while unread ones hold the memory for responses", () => {
+  const fixture = new Fixture();
+  const statuses = [1, 2].map(() => {
+    const exchange = fixture.post("/v3/kv/range", "{}");
+    fixture.call.respondFrom(1_000_000, { heldBytes: 0.75 * 1024 ** 3, read: () => null });
+    return exchange.status;
+  });
+  assert.deepEqual(statuses, [200, 503]);
 });

@@ -25,7 +25,7 @@ export class SharedResources {
   /** Limits the memory of partially received request bodies. */
   readonly bodyMemory: BodyMemoryLimiter;
   /** Limits the memory that large responses hold until their clients have read them. */
-  readonly responseMemory: MemoryBudget = new MemoryBudget(1024 * MIB);
+  readonly responseMemory: MemoryBudget;
   /**
    * The number of calls that are still running although their clients have disconnected: see
    * {@link ServerCall.holdSlot}.
@@ -38,6 +38,7 @@ export class SharedResources {
     this.drainPoller = new DrainPoller(context.timers);
     this.maxTextBytes = maxTextBytesOf(context.maxMessageBytes);
     this.bodyMemory = context.bodyMemory;
+    this.responseMemory = new MemoryBudget(context.responseMemoryBytes ?? Number.POSITIVE_INFINITY);
   }
 }
 

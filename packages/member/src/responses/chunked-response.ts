@@ -126,7 +126,7 @@ export function respondChunked(member: ServedMember, call: ServerCall, writer: C
  * are copied per event-loop turn; the LongReads scheduler then resumes the response in a later turn.
  */
 class ChunkedBody implements BodySource {
-  /** The memory that the record lists use, in bytes. */
+  /** The memory that the record lists and the chunk use, in bytes. */
   readonly heldBytes: number;
   readonly #member: ServedMember;
   readonly #call: ServerCall;
@@ -153,7 +153,10 @@ class ChunkedBody implements BodySource {
     this.#call = call;
     this.#written = written;
     this.#beganMs = member.options.clock.monotonicMs();
-    this.heldBytes = written.lists.reduce((sum, { records }) => sum + records.heldBytes, 0);
+    // A chunk ends with a whole record. The average size stands in for the largest, which would take long to find.
+    const recordBytes = written.lists.reduce((most, list) => Math.max(most, list.sizeBytes / list.records.length), 0);
+    const chunkBytes = CHUNK_BYTES + Math.ceil(recordBytes);
+    this.heldBytes = written.lists.reduce((sum, { records }) => sum + records.heldBytes, chunkBytes);
     // If the client stalls, reset the stream. The response's length was already sent, so an error status cannot replace
     // the rest of the message.
     this.#pin = new ReadPin(member, revision, () => call.cutOff());

@@ -132,7 +132,7 @@ export function servicesOf(deps: ServiceDeps): Services {
             innerMethods,
             hooks: callHooks,
             maxMessageBytes,
-            bodyMemoryBytes: member.limits.incompleteBytes,
+            queueLimits: member.limits,
             reports,
             platform,
           });
@@ -148,6 +148,7 @@ export function servicesOf(deps: ServiceDeps): Services {
     limits: {
       maxMessageBytes,
       maxTornBytes: member.limits.incompleteBytes,
+      maxUnsentBytes: member.limits.unsentBytes,
       maxConcurrentStreams: config.maxConcurrentStreams,
       keepaliveMinTimeMs: config.keepaliveMinTimeMs,
       keepaliveIntervalMs: orNever(config.keepaliveIntervalMs),

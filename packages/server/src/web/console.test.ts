@@ -96,7 +96,7 @@ test("on a learner users can log in to the console and read local keys, while th
       methods: [...learner.methods],
       innerMethods: gatewayMethods(member),
       hooks: null,
-      bodyMemoryBytes: 512 * 1024 * 1024,
+      queueLimits: member.limits,
       maxMessageBytes: 1000,
       reports: {
         member,

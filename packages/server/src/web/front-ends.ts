@@ -1,6 +1,6 @@
 /** Lazily loads the HTTP front ends: the JSON API, the /kv/ API and the web console. */
 
-import type { Platform } from "@quorate/member";
+import type { Member, Platform } from "@quorate/member";
 import { LocalMethods } from "@quorate/member";
 import type { Method, RpcHooks } from "@quorate/rpc";
 import type { Config } from "../config/config.ts";
@@ -14,8 +14,7 @@ export interface FrontEndDeps {
   readonly innerMethods: readonly [string, Method][];
   readonly hooks: RpcHooks | null;
   readonly maxMessageBytes: number;
-  /** The memory limit for the partially received request bodies of all front ends. */
-  readonly bodyMemoryBytes: number;
+  readonly queueLimits: Member["limits"];
   readonly reports: ClusterReportSources;
   readonly platform: Pick<Platform, "clock" | "timers" | "random">;
 }
@@ -26,7 +25,7 @@ export async function loadFrontEnds(
     servesConsole,
     maxRequestBytes,
   }: Pick<Config, "anonymousReader" | "maxRequestBytes" | "servesConsole">,
-  { methods, innerMethods, hooks, maxMessageBytes, bodyMemoryBytes, reports, platform }: FrontEndDeps,
+  { methods, innerMethods, hooks, maxMessageBytes, queueLimits, reports, platform }: FrontEndDeps,
 ): Promise<FrontEnds> {
   const { bodyMemoryOf, JsonApi, KeyUrls } = await import("@quorate/gateway");
   const { clock, timers, random } = platform;
@@ -34,7 +33,12 @@ export async function loadFrontEnds(
   const services = new LocalMethods(all, timers);
   // In the metrics, a /kv/ request counts as the RPCs that it makes.
   const counted = new LocalMethods(all, timers, hooks === null ? null : { hooks, clock });
-  const limits = { maxMessageBytes, maxRequestBytes, bodyMemory: bodyMemoryOf(bodyMemoryBytes, maxMessageBytes) };
+  const limits = {
+    maxMessageBytes,
+    maxRequestBytes,
+    bodyMemory: bodyMemoryOf(queueLimits.incompleteBytes, maxMessageBytes),
+    responseMemoryBytes: queueLimits.unsentBytes,
+  };
   const context = { methods: new Map(methods), services, hooks, ...limits, clock, timers, random };
   const json = new JsonApi(context);
   const keys = new KeyUrls({ ...context, services: counted, anonymousReader });
