@@ -486,10 +486,14 @@ describe("a migration", { concurrency: 2 }, () => {
     const [m1, m2, m3] = seats;
     await m1.stop("SIGTERM");
     await m2.put("during");
+    await m3.has("during");
+    // Without m3, the others elect no leader, whose first message would halt m1 as diverged.
+    await m3.stop("SIGTERM");
     await m1.start("quorate", { main: release(WRONG_RELEASE) });
     await m1.start("quorate");
     await until("status exposes it", async () => /lists of voters differ: m1 has m1, but/.test(await statusOf(seats)));
     await m1.stop();
+    await m3.start("etcd-3.5.16");
     await m2.put("after");
     await m2.remove(m1.id);
     rmSync(m1.data, { recursive: true });
