@@ -1,11 +1,15 @@
 import assert from "node:assert/strict";
 import fs from "node:fs";
 import { tmpdir } from "node:os";
+import { dirname } from "node:path";
 import { type TestContext, test } from "node:test";
+import { markerPath } from "@quorate/lifecycle";
 import { silentLog } from "@quorate/platform";
+import { machinePlatform } from "../offline-tools/staging-directory.ts";
 import { RecentFiles } from "../storage/recent-files.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { HeldFiles } from "./held-files.ts";
+import { saveHeldFiles } from "./save-held-files.ts";
 
 async function started(t: TestContext): Promise<{ held: HeldFiles; disk: NodeDisk; member: string }> {
   const dataDirectory = fs.mkdtempSync(`${tmpdir()}/quorate-held-`);
@@ -90,4 +94,15 @@ test("a database file that is deleted before the writer has reported it is held 
   recent.close();
   assert.equal(await held.check(), true);
   assert.equal(fs.readFileSync(held.files.get(path)!.descriptor!, "utf8"), "records");
+});
+
+test("a member is marked as rolled back if a deleted segment could not be held, but not for a database file", async (t) => {
+  for (const name of ["wal/2.wal", "db/2.rev"]) {
+    const { held, member } = await started(t);
+    held.files.set(`${member}/${name}`, { descriptor: null, status: null, mayBeReplaced: false });
+    assert.equal(await held.check(), true);
+    const paths = { dataDirectory: dirname(member), walDirectory: `${member}/wal` };
+    await saveHeldFiles(held, [], 1n, paths, machinePlatform(silentLog), () => true);
+    assert.equal(fs.existsSync(markerPath(paths.dataDirectory, "rolledBack")), name.endsWith(".wal"));
+  }
 });

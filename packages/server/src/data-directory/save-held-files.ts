@@ -21,7 +21,7 @@ import { basename, dirname, relative, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
 import { shellQuote } from "@quorate/health";
-import { asideName, hasEtcdWal, type MemberPaths } from "@quorate/lifecycle";
+import { asideName, hasEtcdWal, type MemberPaths, markerPath } from "@quorate/lifecycle";
 import { DataDirectoryError, MemberIdFile, type Platform } from "@quorate/member";
 import { sleep, throwIfBroken } from "@quorate/platform";
 import { Wal, walIdentityOf } from "@quorate/wal";
@@ -157,8 +157,14 @@ async function writeCopy(held: HeldFiles, copy: string, paths: MemberPaths, plat
     else if (!existsSync(path)) writePrivateFile(placeFor(path), contents);
   }
   for (const [path, { descriptor }] of held.files) {
-    // A database file that was never held and is gone leaves a corrupt database, which the next start repairs.
-    if (descriptor === null && !existsSync(path)) continue;
+    if (descriptor === null && !existsSync(path)) {
+      // The next start notices a missing database file, and repairs it. But a WAL opens even without its last segments.
+      if (path.endsWith(".wal")) {
+        platform.log.error("a deleted WAL segment was not held open, so its entries are lost", { path });
+        writePrivateFile(placeFor(`${copy}/${basename(markerPath(paths.dataDirectory, "rolledBack"))}`), "");
+      }
+      continue;
+    }
     const to = placeFor(`${copy}/${path.endsWith(".wal") ? `wal/${basename(path)}` : relative(member, path)}`);
     // A stream closes its descriptor when it is destroyed, but a failed attempt must leave the file held.
     const source = descriptor === null ? createReadStream(path) : chunksOf(descriptor);
