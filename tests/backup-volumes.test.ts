@@ -126,8 +126,9 @@ for (const flag of ["--data-dir", "--wal-dir"]) {
     const { root, volume, start, nodeAfter } = bench(t);
     writeFileSync(join(root, "fstab"), `/dev/sdz ${volume} ext4 nofail 0 0\n`);
     const options = { node: nodeAfter(`mount --bind ${root}/fstab /etc/fstab`), flags: [`${flag}=${volume}/quorate`] };
+    // Generated keys are the first files of a start.
     await assert.rejects(
-      start("", options),
+      start("", { ...options, flags: [...options.flags, "--peer-auto-tls"] }),
       /volume is not mounted, although .etc.fstab lists it; mount it, or remove/,
     );
     assert.deepEqual(readdirSync(volume), []);

@@ -94,7 +94,6 @@ export async function openDataDirectory(
 ): Promise<OpenedMember> {
   const memberDirectory = `${config.dataDirectory}/member`;
   rejectEtcdData(config, platform.disk);
-  if (!existsSync(memberDirectory)) await rejectMissingVolume(config.dataDirectory);
   makePrivate(config.dataDirectory, platform);
   makePrivate(memberDirectory, platform);
   const locks = [await DirectoryLock.acquire(memberDirectory)];
@@ -181,7 +180,7 @@ function lostWalError(config: Config): DataDirectoryError {
  * Rejects with {@link DataDirectoryError} if /etc/fstab lists a volume for the directory, and that is not mounted. A new
  * member there would serve an empty store in place of the one on the volume.
  */
-async function rejectMissingVolume(directory: string): Promise<void> {
+export async function rejectMissingVolume(directory: string): Promise<void> {
   // Creating the directory reports why a path is unusable.
   const place = await placementOf(resolve(directory)).catch(() => null);
   const missing = (await listedMounts()).find((each) => place !== null && isMissing(place, each));

@@ -8,6 +8,7 @@
  *                       └─▶ PeerTransport ◀── entries, votes, snapshots ──▶ Member
  */
 
+import { existsSync } from "node:fs";
 import type { RequestListener } from "node:http";
 import { DivergedPeers, type Interruption } from "@quorate/lifecycle";
 import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
@@ -46,6 +47,7 @@ import {
   openDataDirectory,
   rejectEtcdData,
   rejectLostFiles,
+  rejectMissingVolume,
   snapshotDirectoryOf,
 } from "../data-directory/open-data-directory.ts";
 import { removeMarker } from "../data-directory/staging-and-quarantine.ts";
@@ -167,6 +169,7 @@ export async function openServer(
   logTls(observes ? { ...wanted, listenPeerUrls: [] } : wanted, log);
   rejectEtcdData(wanted, platform.disk);
   rejectLostFiles(wanted, observes, platform);
+  if (!existsSync(`${wanted.dataDirectory}/member`)) await rejectMissingVolume(wanted.dataDirectory);
 
   // Bind the addresses before writing anything, so that a port conflict leaves the disk untouched. Connections wait
   // until the member is ready. Only generated certificates (--auto-tls, --address) are written earlier, because the
