@@ -11,7 +11,7 @@ import type { ReportedMember } from "@quorate/health";
 import type { Endpoint } from "../connection/endpoint-client.ts";
 
 /** The etcd version that Quorate 0.1 returns in its Status response. */
-const QUORATE_0_1_API_VERSION = "3.7.1";
+export const QUORATE_0_1_API_VERSION = "3.7.1";
 
 /**
  * Returns a member's release, such as "Quorate 1.0.0". It comes from the member's own status report, or from the etcd

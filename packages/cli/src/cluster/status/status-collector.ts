@@ -31,7 +31,7 @@ import {
   withClosedClientPorts,
   withDisplaced,
 } from "@quorate/health";
-import { idText, VERSIONS } from "@quorate/membership";
+import { idText } from "@quorate/membership";
 import type { Metadata } from "@quorate/rpc";
 import {
   type Address,
@@ -43,7 +43,7 @@ import {
   LOGIN_INCOMPLETE,
   parseAddress,
 } from "../connection/endpoint-client.ts";
-import { probeRelease, reportedRelease } from "./release-detection.ts";
+import { probeRelease, QUORATE_0_1_API_VERSION, reportedRelease } from "./release-detection.ts";
 import type { MemberStatus, StatusReport } from "./status-report.ts";
 import { ownReportAt, relayFindings, reportAt, withObservers } from "./status-via-observer.ts";
 
@@ -333,7 +333,7 @@ type FallbackFields = Pick<SelfReport, "certificates" | "followers" | "isDefragm
  */
 function fallbackReportOf({ version }: StatusResponse, { certificateUntilMs: untilMs }: Endpoint): FallbackFields {
   return {
-    version: `etcd ${version}${version === VERSIONS.etcd ? " or an earlier Quorate" : ""}`,
+    version: `etcd ${version}${version === QUORATE_0_1_API_VERSION ? " or an earlier Quorate" : ""}`,
     isDefragmenting: false,
     certificates: untilMs === null ? [] : [{ shownTo: "clients", untilMs }],
     followers: [],

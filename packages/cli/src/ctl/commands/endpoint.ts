@@ -244,7 +244,6 @@ function statusFields(name: string, status: StatusResponse): string {
     ["Leader", status.leader],
     ["IsLearner", status.isLearner],
     ["RaftIndex", status.raftIndex],
-    ["RaftTerm", status.raftTerm],
     ["RaftAppliedIndex", status.raftAppliedIndex],
     ["Errors", `[${status.errors.join(" ")}]`],
     ["Endpoint", quoted(name)],
