@@ -314,19 +314,20 @@ test("three members that lose all their files at once lose no write, and their o
         ...words,
       ]);
     // The follower needs a snapshot, and all recycle WAL segments, rewrite revision files and replace the manifest.
-    await follower.stop();
-    await cluster.leader();
     let revision = 0;
-    for (let i = 0; i < 100; i++) {
-      revision = await throughElections("a write", (options) =>
-        leader.calls.put("large", Buffer.alloc(150_000, i), options),
-      );
-    }
+    // The leader trims its log only when its database is flushed, so the follower may still catch up without a snapshot.
     await until("the follower has installed a snapshot", async () => {
-      if (follower.hasExited) await follower.start();
+      await follower.stop();
+      await cluster.leader();
+      for (let i = 0; i < 100; i++) {
+        revision = await throughElections("a write", (options) =>
+          leader.calls.put("large", Buffer.alloc(150_000, i), options),
+        );
+      }
+      await follower.start();
+      await cluster.untilHealthy();
       return readdirSync(join(follower.directory, "data/member")).some((name) => name.startsWith("db."));
     });
-    await cluster.untilHealthy();
     await ctl("compact", "--physical", String(revision));
     await ctl("defrag");
     assert.deepEqual(
