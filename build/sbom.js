@@ -134,7 +134,7 @@ function textOf(product, unsorted) {
   const dependencies = [{ ref: product.purl, dependsOn: components.map(({ purl }) => purl) }];
   const content = { metadata: { component: product }, components, dependencies };
   const head = { bomFormat: "CycloneDX", specVersion: "1.6", serialNumber: serialNumberOf(content), version: 1 };
-  return `${JSON.stringify({ ...head, ...content }, null, 2)}\n`;
+  return `${JSON.stringify({ ...head, ...content })}\n`;
 }
 
 /** Returns a name-based UUID (RFC 9562, version 8) from the SHA-256 of the content. */
