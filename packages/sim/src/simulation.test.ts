@@ -30,7 +30,7 @@ const OBSERVED_SECONDS = 10;
 const RUNS_PER_INCIDENT = 2;
 const PKI_SEEDS = [160, 168, 173, 266];
 const PKI_SECONDS = 30;
-const WITNESS_SEEDS = [7, 17, 43, 54, 62, 121, 154];
+const WITNESS_SEEDS = [5, 7, 17, 43, 54, 62, 121, 154];
 const WITNESS_SECONDS = 8;
 
 const textOf = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
