@@ -31,9 +31,16 @@ export async function startSeaweedFs(folder: string): Promise<Pick<Minio, "envir
     credentials: { accessKeyId, secretAccessKey },
   });
   try {
-    await until("SeaweedFS stores an object", async () => {
+    // SeaweedFS 4.18 does not release the lock of an object that is written in the first moments after its start.
+    let attempt = 0;
+    await until("SeaweedFS stores an object twice", async () => {
       await client.send(new CreateBucketCommand({ Bucket: "vault" })).catch(() => {});
-      return client.send(new PutObjectCommand({ Bucket: "vault", Key: "ready", Body: "yes" })).catch(() => null);
+      const object = { Bucket: "vault", Key: `ready-${attempt++}`, Body: "yes" };
+      const put = (): Promise<unknown> =>
+        client.send(new PutObjectCommand(object), { abortSignal: AbortSignal.timeout(2000) });
+      return put()
+        .then(put)
+        .catch(() => null);
     });
   } catch (error) {
     await server.stop();
