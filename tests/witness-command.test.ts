@@ -130,6 +130,8 @@ test("a witness in the backups' bucket has their server-side encryption, also fo
     await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
     const args = ["cluster", "rescue", "--yes", `--data-dir=${cluster.members[0]!.directory}/data`];
     // A read of the record includes a test write, which the bucket's policy applies to.
-    assert.match((await runQuorate(args, { environment })).stderr, /the witness's record shows that it has every/);
+    const { stdout, stderr } = await runQuorate(args, { environment });
+    // Both verdicts come from the record. The second is for a member that was killed before it had used the witness.
+    assert.match(stderr + stdout, /the witness's record shows that it has every|the witness would vote for it/);
   });
 });
