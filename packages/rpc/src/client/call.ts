@@ -41,6 +41,8 @@ interface CallCallbacks {
   callEnded(call: ClientCall): void;
   /** Retries a call that the server did not process. Returns false if a retry is not possible. */
   retry(call: ClientCall): boolean;
+  /** The monotonic time, against which deadlines are measured. */
+  nowMs(): number;
 }
 
 export class ClientCall implements Timed {
@@ -125,7 +127,12 @@ export class ClientCall implements Timed {
   }
 
   deadlinePassed(): void {
-    this.#cut(new RpcError(StatusCode.DeadlineExceeded, "context deadline exceeded"));
+    this.#cut(deadlineExceeded());
+  }
+
+  /** True if the deadline has passed, even if its timer has not fired yet. */
+  get isLate(): boolean {
+    return this.#callbacks.nowMs() >= this.deadlineMs;
   }
 
   /** Called when the connection has opened `stream` for this call. Sends the buffered messages. */
@@ -314,6 +321,9 @@ export class ClientStream extends GrpcStream {
       const { closeMessage, neverConnected } = this.connection;
       const error = new RpcError(StatusCode.Unavailable, closeMessage);
       this.#call.finish(neverConnected ? unseen(error) : error);
+    } else if (code === ErrorCode.Cancel && this.#call.isLate) {
+      // etcd resets a stream at its deadline, and the reset may be read before this side's timer fires.
+      this.#call.finish(deadlineExceeded());
     } else {
       const text = `stream terminated by RST_STREAM with error code: ${code}`;
       const error = new RpcError(statusOfReset(code), text);
@@ -353,4 +363,8 @@ export class ClientStream extends GrpcStream {
     this.connection.resetStream(this, reset);
     this.#call.finish(new RpcError(code, text));
   }
+}
+
+function deadlineExceeded(): RpcError {
+  return new RpcError(StatusCode.DeadlineExceeded, "context deadline exceeded");
 }

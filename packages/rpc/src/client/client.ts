@@ -160,6 +160,7 @@ export class RpcClient {
   }
 
   readonly #callbacks = {
+    nowMs: (): number => this.#options.clock.monotonicMs(),
     callEnded: (call: ClientCall): void => {
       if (this.#waiting.size > 0) this.#waiting.delete(call);
       this.#deadlines.remove(call);
