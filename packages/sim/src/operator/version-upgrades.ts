@@ -6,8 +6,10 @@
  *   upgrade     all members old ──▶ mixed ──▶ all members new: the cluster version rises
  *   downgrade   enabled: the cluster version falls ──▶ mixed ──▶ all members old: the downgrade is done
  */
+
 import { DowngradeAction } from "@quorate/api";
 import { DowngradeRequest } from "@quorate/api/messages";
+import { VERSIONS } from "@quorate/membership";
 import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { type DiskImage, differenceOf, imageOf } from "../cluster/disk-image.ts";
@@ -16,7 +18,7 @@ import type { Prng } from "../engine/prng.ts";
 import type { Violation } from "../oracles/verdict.ts";
 
 const OLD = { server: "3.6.5", cluster: "3.6.0" };
-const NEW = { server: "3.7.1", cluster: "3.7.0" };
+const NEW = { server: VERSIONS.etcd, cluster: VERSIONS.cluster };
 /** Invalid downgrade targets: no simulated cluster is ever exactly one minor version above these. */
 const BAD_TARGETS = ["3.4", "3.7", "3.8", "soon"];
 const TIMEOUT_MS = 3000;
