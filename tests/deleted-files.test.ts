@@ -218,12 +218,13 @@ test("a backup that is restored in a running member's place is what the next sta
     await member!.calls.put("key", "saved");
     await runQuorate(["ctl", `--endpoints=${member!.clientUrl}`, "snapshot", "save", backup]);
     for (const [at, away] of ["mv data/member moved", "rm -rf data/member"].entries()) {
-      await member!.calls.put("key", "later");
       await runQuorate([
         ...["utl", "snapshot", "restore", backup, `--data-dir=${restored}${at}`, "--name=m"],
         ...[`--initial-cluster=m=${member!.peerUrl}`, `--initial-advertise-peer-urls=${member!.peerUrl}`],
       ]);
-      whilePaused([member!], `${away} && mv ${restored}${at}/member data`);
+      await member!.calls.put("key", "later");
+      // When the member resumes, the flush of its database is due before it has checked its files.
+      whilePaused([member!], `${away} && mv ${restored}${at}/member data && sleep 1.1`);
       await member!.ended();
       assert.match(member!.exitReason, /files are in \S+(moved|-saved)/);
       await member!.start();

@@ -3,10 +3,14 @@ import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { type TestContext, test } from "node:test";
+import { promisify } from "node:util";
 import { markerPath } from "@quorate/lifecycle";
+import { RevisionStorage } from "@quorate/mvcc";
+import { batchOf, close, commit } from "@quorate/mvcc/testing";
 import { silentLog } from "@quorate/platform";
 import { machinePlatform } from "../offline-tools/staging-directory.ts";
 import { RecentFiles } from "../storage/recent-files.ts";
+import { storageMachine } from "../storage/storage-threads.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { HeldFiles } from "./held-files.ts";
 import { saveHeldFiles } from "./save-held-files.ts";
@@ -25,7 +29,7 @@ async function started(t: TestContext): Promise<{ held: HeldFiles; disk: NodeDis
   });
   held.databaseChanged(`${member}/db`, ["1.rev"], "kept");
   await held.start();
-  return { held, disk: new NodeDisk({ observer: held }), member };
+  return { held, disk: new NodeDisk({ observer: held, pinned: held.pinned }), member };
 }
 
 function replace(path: string): void {
@@ -105,4 +109,45 @@ test("a member is marked as rolled back if a deleted segment could not be held, 
     await saveHeldFiles(held, [], 1n, paths, machinePlatform(silentLog), () => true);
     assert.equal(fs.existsSync(markerPath(paths.dataDirectory, "rolledBack")), name.endsWith(".wal"));
   }
+});
+
+/** Puts a copy in the directory's place, and returns a function that asserts that the copy is unchanged. */
+function replaceWithCopy(directory: string): () => void {
+  fs.renameSync(directory, `${directory}.moved`);
+  fs.cpSync(`${directory}.moved`, directory, { recursive: true });
+  const contents = (): unknown =>
+    fs
+      .readdirSync(directory, { recursive: true, withFileTypes: true })
+      .map((entry) => [entry.name, entry.isFile() && fs.readFileSync(`${entry.parentPath}/${entry.name}`)]);
+  const before = contents();
+  return () => assert.deepEqual(contents(), before);
+}
+
+test("before a check has noticed it, the disk neither opens nor changes a directory in the member's place", async (t) => {
+  const { disk, member } = await started(t);
+  const assertUnchanged = replaceWithCopy(member);
+  const [old, next] = [`${member}/wal/1.wal`, `${member}/wal/2.wal`];
+  for (const call of [
+    () => disk.open(old, "read"),
+    () => disk.open(old, "write"),
+    () => disk.open(next, "create"),
+    () => disk.makeDirectory(next),
+    () => disk.rename(old, next),
+    () => disk.remove(old),
+    () => promisify(disk.createInBackground).call(disk, next),
+    () => promisify(disk.renameInBackground).call(disk, old, next),
+    () => promisify(disk.removeInBackground).call(disk, old),
+  ]) {
+    await assert.rejects(async () => call(), /was deleted, moved or replaced/);
+  }
+  assertUnchanged();
+});
+
+test("the database's writer commits nothing to a directory that has taken the member's place", async (t) => {
+  const { held, disk, member } = await started(t);
+  const storage = new RevisionStorage({ platform: storageMachine(false, disk, held), directory: `${member}/db.1` });
+  const assertUnchanged = replaceWithCopy(member);
+  await assert.rejects(commit(storage, batchOf([["2/0", "a"]])), /was deleted, moved or replaced/);
+  await close(storage).catch(() => {});
+  assertUnchanged();
 });

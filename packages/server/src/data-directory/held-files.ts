@@ -10,7 +10,7 @@
  * database reports what its writer thread changes. Only {@link HeldFiles.findLoss} decides, on the event loop, where
  * those reports cannot be out of date.
  */
-import { type BigIntStats, closeSync, constants, existsSync, fstatSync, readdirSync, stat, statSync } from "node:fs";
+import { type BigIntStats, closeSync, constants, existsSync, fstatSync, readdirSync, stat } from "node:fs";
 import { readdir, readFile } from "node:fs/promises";
 import { basename } from "node:path";
 import { type MemberPaths, markerPath } from "@quorate/lifecycle";
@@ -18,7 +18,7 @@ import { WITNESS_MARKER_DIRECTORY } from "@quorate/member";
 import type { ManifestState } from "@quorate/mvcc";
 import type { Log } from "@quorate/platform";
 import type { DatabaseHolder } from "../storage/storage-threads.ts";
-import { type FileObserver, type OpenFile, reopen } from "../system/disk.ts";
+import { type FileObserver, isAt, isSameFile, type OpenFile, type PinnedDirectories, reopen } from "../system/disk.ts";
 import { databaseFilesMax, descriptorLimit } from "../system/process-stats.ts";
 
 /** Each round of calls takes a turn of the event loop, and a WAL write may have to wait for it in the thread pool. */
@@ -90,6 +90,12 @@ export class HeldFiles implements FileObserver, DatabaseHolder {
     }
     await this.#readSmallFiles();
   }
+
+  /** The directories in which the member's disks may work. There are none before {@link start} and after {@link freeze}. */
+  readonly pinned = (): PinnedDirectories => {
+    const held = this.#isFrozen ? [] : [...this.directories];
+    return new Map(held.flatMap(([path, { descriptor }]) => (descriptor === null ? [] : [[path, descriptor]])));
+  };
 
   opened(path: string, descriptor: number): void {
     if (this.#isFrozen || !path.endsWith(".wal") || !path.startsWith(this.#paths.walDirectory)) return;
@@ -220,20 +226,14 @@ export class HeldFiles implements FileObserver, DatabaseHolder {
 
 /** False only if the path is certainly missing, or certainly names another file than the descriptor does. */
 export function isInPlace(path: string, file: HeldFile): boolean {
+  if (file.descriptor === null || file.mayBeReplaced) return isAt(path, null);
+  if (!isAt(path, file.descriptor)) return false;
   try {
-    // Some file systems renumber an open file, so compare with the descriptor's present numbers. The second round
-    // covers a renumbering between the two calls.
-    for (let round = 0; round < 2; round++) {
-      const now = statSync(path, { bigint: true });
-      if (file.descriptor === null || file.mayBeReplaced) return true;
-      file.status = fstatSync(file.descriptor, { bigint: true });
-      if (isSame(now, file.status)) return true;
-    }
-    return false;
-  } catch (error) {
-    // Other errors prove no deletion. If the disk has failed, the next write says so.
-    return !["ENOENT", "ENOTDIR"].includes((error as NodeJS.ErrnoException).code ?? "");
+    file.status = fstatSync(file.descriptor, { bigint: true });
+  } catch {
+    // With the old numbers, the next check only asks again.
   }
+  return true;
 }
 
 /** Resolves with false if all files are in place. True is only a suspicion, because the member's own changes go on. */
@@ -241,15 +241,11 @@ async function looksDisplaced(files: readonly (readonly [string, HeldFile])[]): 
   for (let start = 0; start < files.length; start += STATS_AT_ONCE) {
     const suspicions = files.slice(start, start + STATS_AT_ONCE).map(async ([path, { status }]) => {
       const now = await statusInBackground(path);
-      return now === undefined || (status !== null && !isSame(now, status));
+      return now === undefined || (status !== null && !isSameFile(now, status));
     });
     if ((await Promise.all(suspicions)).includes(true)) return true;
   }
   return false;
-}
-
-function isSame(one: BigIntStats, other: BigIntStats): boolean {
-  return one.ino === other.ino && one.dev === other.dev;
 }
 
 function statusInBackground(path: string): Promise<BigIntStats | undefined> {

@@ -45,6 +45,7 @@ export function processResourcesOf(
     disk: new NodeDisk({
       openFile,
       observer: held,
+      pinned: held.pinned,
       ...(isSynced ? {} : { durableWriteMethod: "none" }),
     }),
     ...(isSynced ? {} : { segmentBytes: UNSYNCED_SEGMENT_BYTES }),

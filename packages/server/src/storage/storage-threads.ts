@@ -19,16 +19,19 @@ import {
 import { type Disk, throwIfBroken } from "@quorate/platform";
 import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "../system/address-space.ts";
 import { MachineClock } from "../system/clock.ts";
+import type { PinnedDirectories } from "../system/disk.ts";
 import { databaseFilesMax, descriptorLimit } from "../system/process-stats.ts";
 import { workerScript } from "../system/worker-scripts.ts";
 import { FilePrefetcher } from "./file-prefetcher.ts";
 import { storageDisk } from "./storage-disk.ts";
-import type { StorageWorkerData, WriterMessage } from "./storage-worker.ts";
+import type { StorageWorkerData, WriterCall, WriterMessage } from "./storage-worker.ts";
 
 /** Holds the files of open databases (data-directory/held-files.ts). */
 export interface DatabaseHolder {
   /** Descriptors of the files that a writer has just opened, by path. Valid only while its response is handled. */
   borrowed: ReadonlyMap<string, number> | null;
+  /** The descriptors stay open until the databases are closed. */
+  pinned(): PinnedDirectories;
   /** Implements `StoragePlatform.filesChanged`. */
   databaseChanged(directory: string, names: readonly string[], manifest: ManifestState): void;
 }
@@ -50,19 +53,21 @@ export function storageMachine(isSynced = true, disk?: Disk, holder?: DatabaseHo
     later: (run) => queueMicrotask(run),
     startWriter: (setup) => new Writer(setup, isSynced, holder),
     filesChanged: (...change) => holder?.databaseChanged(...change),
-    startTask: (task, done) => startTask(task, isSynced, done),
+    startTask: (task, done) => startTask(task, isSynced, holder?.pinned(), done),
   };
 }
 
 /** The storage writer's thread. It keeps the process alive only while a request is pending or it is shutting down. */
 class Writer implements WriterThread {
   readonly #thread: Worker | null;
+  readonly #holder: DatabaseHolder | undefined;
   #answered: ((answer: WriterResponse) => void) | null = null;
   #ended: (() => void) | null = null;
   /** The reason why the thread exited, or null while it is running. */
   #exitProblem: SerializedError | null = null;
 
   constructor(setup: WriterSetup, isSynced: boolean, holder?: DatabaseHolder) {
+    this.#holder = holder;
     this.#thread = startThread("quorate-storage", { work: { kind: "writer", setup }, isSynced }, (problem) => {
       this.#exitProblem = problem;
       this.#answer({ kind: "failed", problem });
@@ -90,7 +95,7 @@ class Writer implements WriterThread {
 
   #send(request: WriterRequest | null): void {
     this.#thread?.ref();
-    this.#thread?.postMessage(request);
+    this.#thread?.postMessage({ request, pinned: this.#holder?.pinned() } satisfies WriterCall);
   }
 
   #answer(answer: WriterResponse): void {
@@ -101,14 +106,23 @@ class Writer implements WriterThread {
   }
 }
 
-function startTask(task: Task, isSynced: boolean, done: (outcome: TaskOutcome) => void): SnapshotTask {
+function startTask(
+  task: Task,
+  isSynced: boolean,
+  pinned: PinnedDirectories | undefined,
+  done: (outcome: TaskOutcome) => void,
+): SnapshotTask {
   const cancelled = new Int32Array(new SharedArrayBuffer(4));
   const wasThere = existsSync(task.kind === "write" ? task.path : task.directory);
   let outcome: TaskOutcome | null = null;
-  const thread = startThread("quorate-snapshot", { work: { kind: "task", task, cancelled }, isSynced }, (problem) => {
-    if (outcome === null && !wasThere) removeLeftovers(task, isSynced);
-    done(outcome ?? { kind: "failed", problem });
-  });
+  const thread = startThread(
+    "quorate-snapshot",
+    { work: { kind: "task", task, cancelled }, isSynced, pinned },
+    (problem) => {
+      if (outcome === null && !wasThere) removeLeftovers(task, isSynced);
+      done(outcome ?? { kind: "failed", problem });
+    },
+  );
   thread?.on("message", (message: TaskOutcome) => {
     outcome = message;
   });

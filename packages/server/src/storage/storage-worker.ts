@@ -12,6 +12,7 @@ import {
   type WriterResponse,
   type WriterSetup,
 } from "@quorate/mvcc/storage-thread";
+import type { PinnedDirectories } from "../system/disk.ts";
 import { CpuYielder } from "./cpu-yielder.ts";
 import type { ConversionMessage } from "./legacy-format/conversion.ts";
 import { RecentFiles } from "./recent-files.ts";
@@ -32,6 +33,13 @@ export interface WriterMessage {
 export interface StorageWorkerData {
   readonly work: StorageWork;
   readonly isSynced: boolean;
+  /** Default: none. */
+  readonly pinned?: PinnedDirectories | undefined;
+}
+
+/** A null request closes the writer. A writer may have started before its directory was pinned. */
+export interface WriterCall extends Pick<StorageWorkerData, "pinned"> {
+  readonly request: WriterRequest | null;
 }
 
 /**
@@ -50,7 +58,11 @@ const BEHIND_BYTES = 20 * 1024 * 1024;
 const { work, isSynced } = workerData as StorageWorkerData;
 const port = parentPort!;
 const recent = new RecentFiles();
-const machine = storageDisk(isSynced, undefined, work.kind === "writer" ? recent : undefined);
+let { pinned } = workerData as StorageWorkerData;
+const machine = storageDisk(isSynced, undefined, {
+  ...(work.kind === "writer" && { observer: recent }),
+  pinned: () => pinned ?? new Map(),
+});
 
 if (work.kind === "task") {
   port.postMessage(runTask(machine, work.task, () => Atomics.load(work.cancelled, 0) !== 0));
@@ -71,7 +83,9 @@ if (work.kind === "task") {
   };
   const yielder = new CpuYielder({ monotonicMs: () => performance.now(), yield: () => sleep(YIELD_MS) });
   const writer = new StorageWriter({ ...machine, worked: (sizeBytes) => yielder.worked(sizeBytes) }, work.setup);
-  port.on("message", (request: WriterRequest | null) => {
+  port.on("message", (call: WriterCall) => {
+    const { request } = call;
+    pinned = call.pinned;
     if (request === null) {
       writer.close();
       recent.close();

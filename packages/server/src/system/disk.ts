@@ -21,14 +21,22 @@ import { volumeSpace, volumeSpaceInBackground } from "./volume-space.ts";
  */
 export type DurableWriteMethod = "dsync" | "fdatasync" | "none";
 
-interface NodeDiskOptions {
+export interface NodeDiskOptions {
   /** Default: "dsync" on Linux, "fdatasync" elsewhere. */
   readonly durableWriteMethod?: DurableWriteMethod;
   /** Default: fs.openSync. */
   readonly openFile?: OpenFile;
   /** Default: none. */
   readonly observer?: FileObserver;
+  /** Default: none. */
+  readonly pinned?: () => PinnedDirectories;
 }
+
+/**
+ * Open descriptors of directories, by path. Once such a path names another directory, the disk fails with ENOENT below
+ * it, as if nothing were there: what has taken the place, such as a restored backup, must not be read or changed.
+ */
+export type PinnedDirectories = ReadonlyMap<string, number>;
 
 /** Learns of the changes that a disk makes to directories, to tell them from those of other programs. */
 export interface FileObserver {
@@ -46,15 +54,18 @@ export class NodeDisk implements Disk {
   readonly #method: DurableWriteMethod;
   readonly #openFile: OpenFile;
   readonly #observer: FileObserver | undefined;
+  readonly #pinned: (() => PinnedDirectories) | undefined;
 
   constructor(options: NodeDiskOptions = {}) {
     this.#observer = options.observer;
+    this.#pinned = options.pinned;
     this.#openFile = options.openFile ?? fs.openSync;
     this.#method = options.durableWriteMethod ?? (process.platform === "linux" ? "dsync" : "fdatasync");
   }
 
   /** Creates a directory with mode 0700. The parent must exist, and the directory must not. */
   makeDirectory(path: string): void {
+    this.#checkPlace(path);
     fs.mkdirSync(path, { mode: 0o700 });
   }
 
@@ -68,6 +79,7 @@ export class NodeDisk implements Disk {
 
   /** Replaces `to` if it exists. */
   rename(from: string, to: string): void {
+    for (const path of [from, to]) this.#checkPlace(path);
     for (const path of [from, to]) this.#observer?.leaving(path);
     try {
       fs.renameSync(from, to);
@@ -77,18 +89,23 @@ export class NodeDisk implements Disk {
   }
 
   renameInBackground(from: string, to: string, done: (error: Error | null) => void): void {
+    const refusal = this.#refusalOf(from) ?? this.#refusalOf(to);
+    if (refusal !== null) return process.nextTick(done, refusal);
     for (const path of [from, to]) this.#observer?.leaving(path);
     fs.rename(from, to, (error) => done(error === null ? null : withQuotaCode(error)));
   }
 
   /** Removes a file or an empty directory. */
   remove(path: string): void {
+    this.#checkPlace(path);
     this.#observer?.leaving(path);
     if (fs.lstatSync(path).isDirectory()) fs.rmdirSync(path);
     else fs.unlinkSync(path);
   }
 
   removeInBackground(path: string, done: (error: Error | null) => void): void {
+    const refusal = this.#refusalOf(path);
+    if (refusal !== null) return process.nextTick(done, refusal);
     this.#observer?.leaving(path);
     fs.unlink(path, done);
   }
@@ -123,7 +140,14 @@ export class NodeDisk implements Disk {
 
   open(path: string, mode: "read" | "write" | "create"): DiskFile {
     try {
+      if (mode === "create") this.#checkPlace(path);
       const descriptor = this.#openFile(path, OPEN_FLAGS[mode], FILE_MODE);
+      // Checking after the call leaves no moment at which another directory's file could be opened.
+      const refusal = this.#refusalOf(path);
+      if (refusal !== null) {
+        fs.closeSync(descriptor);
+        throw refusal;
+      }
       if (mode !== "read") this.#observer?.opened(path, descriptor);
       return new NodeDiskFile(path, descriptor, this.#method, this.#openFile);
     } catch (error) {
@@ -133,6 +157,8 @@ export class NodeDisk implements Disk {
 
   /** Uses the `openFile` option only if file descriptors have run out, because that function can free one. */
   createInBackground(path: string, done: (error: Error | null, file: DiskFile | null) => void): void {
+    const refusal = this.#refusalOf(path);
+    if (refusal !== null) return process.nextTick(done, refusal, null);
     fs.open(path, OPEN_FLAGS.create, FILE_MODE, (error, descriptor) => {
       if (error === null) {
         this.#observer?.opened(path, descriptor);
@@ -156,6 +182,42 @@ export class NodeDisk implements Disk {
   spaceInBackground(directory: string, done: (error: Error | null, space: VolumeSpace | null) => void): void {
     volumeSpaceInBackground(directory, done);
   }
+
+  #checkPlace(path: string): void {
+    const refusal = this.#refusalOf(path);
+    if (refusal !== null) throw refusal;
+  }
+
+  #refusalOf(path: string): Error | null {
+    for (const [directory, descriptor] of this.#pinned?.() ?? []) {
+      if (!path.startsWith(`${directory}/`) || isAt(directory, descriptor)) continue;
+      return Object.assign(new Error(`ENOENT: ${directory} was deleted, moved or replaced`), { code: "ENOENT", path });
+    }
+    return null;
+  }
+}
+
+/**
+ * False only if the path is certainly missing, or certainly names another file than the descriptor does. With null, any
+ * file will do.
+ */
+export function isAt(path: string, descriptor: number | null): boolean {
+  try {
+    // Some file systems renumber an open file, so compare with the descriptor's present numbers. The second round
+    // covers a renumbering between the two calls.
+    for (let round = 0; round < 2; round++) {
+      const now = fs.statSync(path, { bigint: true });
+      if (descriptor === null || isSameFile(now, fs.fstatSync(descriptor, { bigint: true }))) return true;
+    }
+    return false;
+  } catch (error) {
+    // Other errors prove no deletion. If the disk has failed, the next write says so.
+    return !["ENOENT", "ENOTDIR"].includes((error as NodeJS.ErrnoException).code ?? "");
+  }
+}
+
+export function isSameFile(one: fs.BigIntStats, other: fs.BigIntStats): boolean {
+  return one.ino === other.ino && one.dev === other.dev;
 }
 
 /**
