@@ -48,11 +48,22 @@ export function backupSettingsIn(json: string): BackupSettings | undefined {
   }
 }
 
-/** Formats the settings as shell-quoted flags, each preceded by a space; "" without settings. */
+/** True if there are both post-quantum and classic age recipients. Quorate 1.0.0 accepts and records such a list. */
+export function mixesKeyKinds(recipients: readonly string[]): boolean {
+  return new Set(recipients.map((each) => each.startsWith("age1pq1"))).size > 1;
+}
+
+/**
+ * Formats the settings as shell-quoted flags, each preceded by a space; "" without settings. The result must end its
+ * line, because a shell comment follows if a member would refuse the recipients.
+ */
 export function backupFlags(settings: BackupSettings | undefined): string {
-  return SETTING_NAMES.map((name) =>
+  const flags = SETTING_NAMES.map((name) =>
     settings?.[name] === undefined ? "" : ` ${FLAG_PREFIXES[name]}${shellQuote(settings[name])}`,
   ).join("");
+  // Only the operator knows whose identities still exist, so no recipient is dropped here.
+  if (!mixesKeyKinds(settings?.encryptTo?.split(",") ?? [])) return flags;
+  return `${flags}  # first remove either the post-quantum (age1pq1...) or the classic recipients: a member refuses a mix`;
 }
 
 export interface BackupsReport {

@@ -6,6 +6,7 @@ export {
   backupSettingsIn,
   type KeptBackups,
   type LastBackup,
+  mixesKeyKinds,
 } from "./backup-reports.ts";
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
 export { backupsText } from "./findings/backups.ts";

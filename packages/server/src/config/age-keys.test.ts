@@ -36,6 +36,12 @@ test("post-quantum and classic recipients cannot be mixed, in flags, a variable 
   for (const settings of sources) assert.throws(() => configOf(settings, false), /cannot mix post-quantum/);
 });
 
+test("printed flags say what to remove from a recorded mix of recipients, and drop none", () => {
+  const printed = (encryptTo: string): string => backupFlags({ to: "/b", encryptTo, ca: "false" });
+  assert.match(printed(`${P},${A}`), new RegExp(`${P},${A} --backup-ca=false  # first remove either the post-quantum`));
+  for (const alike of [`${P},${Q}`, `${A},${B}`]) assert.doesNotMatch(printed(alike), /#/);
+});
+
 test("recipients may be written as people paste them", () => {
   const texts = [
     ` ${A} , ${B},`,

@@ -4,6 +4,7 @@
  * recipient at startup without loading the library. No message quotes a key, because a private key may be given by
  * mistake.
  */
+import { mixesKeyKinds } from "@quorate/health";
 import { ConfigError } from "./settings.ts";
 
 /**
@@ -54,7 +55,7 @@ export function parseRecipients(text: string): string[] {
     throw new ConfigError(`--backup-encrypt-to takes at most ${RECIPIENTS_MAX} recipients`);
   }
   // Every recipient's stanza wraps the same file key, so a file is only as strong as its weakest recipient.
-  if (new Set(recipients.map((each) => each.startsWith("age1pq1"))).size > 1) {
+  if (mixesKeyKinds(recipients)) {
     throw new ConfigError(
       "--backup-encrypt-to cannot mix post-quantum (age1pq1...) and classic recipients, or the backups would be vulnerable to quantum computers: give keys of one kind",
     );
