@@ -80,8 +80,8 @@ export function membersOfDirectory(records: MembershipRecords): MemberList {
   if (isOld) requireListed(records, list);
   for (const event of pending) replay.apply(event);
   // etcd stores the configuration with every change that it applies or replays, not atomically with the applied index.
-  const isStoredAnew = hasChanged && !isBefore(clusterVersion, "3.5.0");
-  if (isStoredAnew && stored !== null && !replay.history.has(rolesText(stored))) {
+  const wasRewritten = hasChanged && !isBefore(clusterVersion, "3.5.0");
+  if (wasRewritten && stored !== null && !replay.history.has(rolesText(stored))) {
     throw new MembershipConflict(`the database has stored ${rolesText(stored)}, but the WAL gives ${rolesText(roles)}`);
   }
   if (isBefore(clusterVersion, "3.7.0")) requireKnownRoles(records, replay.updatedLearners);

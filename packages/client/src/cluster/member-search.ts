@@ -188,8 +188,8 @@ function isUnreached({ reason }: Attempt): boolean {
   return reason instanceof ConnectionProblem && reason.isUnreached;
 }
 
-// Of one endpoint's addresses, those where a server listens tell what is wrong. For example, `localhost` also has the
-// address ::1, on which few members listen.
+// The next two functions judge an endpoint by the addresses that were reached, if any. For example, `localhost` also
+// resolves to ::1, on which few members listen, and that refusal would hide the real cause.
 
 function isHopeless(attempts: readonly Attempt[]): boolean {
   const reached = attempts.filter((attempt) => !isUnreached(attempt));

@@ -70,7 +70,7 @@ export function recordIdOf({ kind, key, serial }: Presented): string {
 /**
  * Returns the record to merge for a certificate, or null if the registry needs none. An earlier record of the same key
  * passes on what the new certificate does not say. A certificate that was only seen on a connection is
- * not recorded in a full list, because whoever has an old CA's key can make any number of them.
+ * not recorded in a full list, because anyone with an old CA's key can make any number of them.
  */
 export function recordFor(registry: Registry, presented: Presented, facts: HolderFacts, nowMs: number): Issued | null {
   const { kind, serial, key, ca, expiresAtMs, issuedAfter } = presented;

@@ -110,8 +110,8 @@ export class Registry implements RegistryParts {
   }
 
   /**
-   * Returns the part that whoever has merged `earlier` still lacks. It is small if this registry has grown out of
-   * `earlier`, because records are compared by identity.
+   * Returns the records that a member still lacks after merging `earlier`. They are few if this registry has grown
+   * out of `earlier`, because records are compared by identity.
    */
   since(earlier: Registry): Registry {
     const issued = difference(this.issued, earlier.issued, orderOfIssued);

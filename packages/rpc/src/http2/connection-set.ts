@@ -283,8 +283,8 @@ export class BudgetShare {
 
   /**
    * Like {@link ensureCapacity}, for a part of a large message of `wholeBytes`. Only slow senders make room. In a burst
-   * of large messages, the later ones are thus rejected and the earlier ones complete. Otherwise each newcomer would
-   * close a connection whose message is nearly complete.
+   * of large messages, the later ones are thus rejected and the earlier ones complete. Otherwise each new message
+   * would close a connection whose message is nearly complete.
    */
   ensureCapacityForLarge(bytes: number, wholeBytes: number): boolean {
     if (this.mayHold(bytes)) return true;
