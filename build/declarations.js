@@ -60,7 +60,9 @@ function inClient(path) {
 function published(name, text, ending) {
   const path = posix.relative(posix.dirname(name), DISPOSABLE);
   const reference = text.includes("[Symbol.asyncDispose]") ? `/// <reference path="${path}" />\n` : "";
-  return Buffer.from(reference + text.replaceAll(IMPORTED, (_, path) => `"${path}${ending}"`));
+  // tsc indents by four spaces. Two are as readable, and make the package smaller.
+  const indented = text.replaceAll(/^(?: {4})+/gm, (spaces) => spaces.slice(spaces.length / 2));
+  return Buffer.from(reference + indented.replaceAll(IMPORTED, (_, path) => `"${path}${ending}"`));
 }
 
 /**
