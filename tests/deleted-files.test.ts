@@ -217,16 +217,26 @@ test("a backup that is restored in a running member's place is what the next sta
     const [backup, restored] = [join(member!.directory, "backup"), join(member!.directory, "restored")];
     await member!.calls.put("key", "saved");
     await runQuorate(["ctl", `--endpoints=${member!.clientUrl}`, "snapshot", "save", backup]);
+    // These fill several database files. After a restart, the first read of one opens it.
+    for (let i = 0; i < 30; i++) await member!.calls.put(`large/${i}`, Buffer.alloc(1_000_000, i));
+    await member!.stop();
+    await member!.start();
+    await member!.untilHealthy();
     for (const [at, away] of ["mv data/member moved", "rm -rf data/member"].entries()) {
       await runQuorate([
         ...["utl", "snapshot", "restore", backup, `--data-dir=${restored}${at}`, "--name=m"],
         ...[`--initial-cluster=m=${member!.peerUrl}`, `--initial-advertise-peer-urls=${member!.peerUrl}`],
       ]);
       await member!.calls.put("key", "later");
-      // When the member resumes, the flush of its database is due before it has checked its files.
+      // When the member resumes, a read and the flush of its database are due before it has checked its files.
+      member!.pause();
+      const read = member!.calls.get("large/15").catch(() => null);
+      await sleep(50);
       whilePaused([member!], `${away} && mv ${restored}${at}/member data && sleep 1.1`);
       await member!.ended();
+      await read;
       assert.match(member!.exitReason, /files are in \S+(moved|-saved)/);
+      assert.ok(!existsSync(join(member!.directory, "data/member/damaged")));
       await member!.start();
       await member!.untilHealthy();
       assert.equal(await member!.calls.get("key"), "saved");

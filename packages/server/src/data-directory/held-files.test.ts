@@ -5,7 +5,7 @@ import { dirname } from "node:path";
 import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { markerPath } from "@quorate/lifecycle";
-import { RevisionStorage } from "@quorate/mvcc";
+import { RevisionStorage, removeDirectory } from "@quorate/mvcc";
 import { batchOf, close, commit } from "@quorate/mvcc/testing";
 import { silentLog } from "@quorate/platform";
 import { machinePlatform } from "../offline-tools/staging-directory.ts";
@@ -140,6 +140,8 @@ test("before a check has noticed it, the disk neither opens nor changes a direct
   ]) {
     await assert.rejects(async () => call(), /was deleted, moved or replaced/);
   }
+  // A member discards a database in a callback, where an error would end the process before the write-back.
+  removeDirectory(disk, `${member}/db`);
   assertUnchanged();
 });
 

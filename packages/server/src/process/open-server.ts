@@ -75,7 +75,6 @@ import { supersededResponse } from "../recovery/old-member-fencing.ts";
 import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
 import { UnmergedWritesFile } from "../recovery/unmerged-writes-file.ts";
 import type { DirectoryLock } from "../system/directory-lock.ts";
-import { NodeDisk } from "../system/disk.ts";
 import { logTls } from "../tls/credentials.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import { WitnessLoader } from "../witness/witness-loader.ts";
@@ -256,7 +255,7 @@ export async function openServer(
     let transport: PeerTransport | null = null;
     const unmerged = new UnmergedWritesFile(config.dataDirectory, log.for("recovery"));
     const diverged = new DivergedPeers(config.dataDirectory, (): Membership => member.state.membership, {
-      disk: new NodeDisk(),
+      disk: platform.disk,
       log: log.for("recovery"),
     });
     const splits = splitDetectorOf(() => member, client, config, { ...platform, log: log.for("recovery") });
@@ -338,10 +337,12 @@ export async function openServer(
       {
         ready: () => listener.ready(),
         failed: (error) => listener.failed(error),
-        corruptionFound: (error) =>
-          isObserver
-            ? listener.corrupted(corruptionMessage(error))
-            : recordCorruption(corruptionMessage(error), config, log.for("recovery")),
+        corruptionFound: (error) => {
+          // A missing file reads as corruption, and the marker could land in a backup that has taken the member's place.
+          if (held.findLoss()) return;
+          if (isObserver) listener.corrupted(corruptionMessage(error));
+          else recordCorruption(corruptionMessage(error), config, log.for("recovery"));
+        },
         corruptionCleared: () => removeMarker(config.dataDirectory, "corrupt", log.for("recovery")),
         removed: () => listener.removed(),
         flush: () => rpc.flush(),

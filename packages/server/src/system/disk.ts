@@ -74,7 +74,7 @@ export class NodeDisk implements Disk {
   }
 
   exists(path: string): boolean {
-    return fs.existsSync(path);
+    return fs.existsSync(path) && this.#refusalOf(path) === null;
   }
 
   /** Replaces `to` if it exists. */
