@@ -1,7 +1,7 @@
 /** The cluster keeps its CA key when the only voter that holds it is removed. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
@@ -23,7 +23,7 @@ function withholdKey(machine: Voter): () => void {
   return () => rmSync(temporaryFile, { recursive: true });
 }
 
-describe("the removal of the CA key's last holder", { skip: withoutNamespaces(), timeout: 150_000 }, () => {
+describe("the removal of the CA key's last holder", { skip: withoutNamespaces(), timeout: 180_000 }, () => {
   let machines: Machines;
   /** The voter whose key the next scenario starts from. */
   let holder: Machine;
@@ -41,6 +41,20 @@ describe("the removal of the CA key's last holder", { skip: withoutNamespaces(),
     await holder.serve(["--address", holder.address]).untilLogged(/ready to serve client requests/);
   });
   after(() => machines.dispose());
+
+  scene("finds the keys in place, because a member writes back deleted ones, also when it stops", async () => {
+    const keys = [keyOf(holder), join(holder.dataDirectory, "authority", "member.key")];
+    const before = keys.map((path) => readFileSync(path));
+    for (const path of keys) rmSync(path);
+    await until("the keys are back", () => keys.every(existsSync));
+    for (const path of keys) rmSync(path);
+    await holder.member.end("SIGTERM");
+    assert.deepEqual(
+      keys.map((path) => readFileSync(path)),
+      before,
+    );
+    await holder.serve(["--address", holder.address]).untilLogged(/ready to serve client requests/);
+  });
 
   scene("waits in `cluster remove` until the remaining voter has fetched the key", async () => {
     const next = await addVoter();
@@ -72,8 +86,9 @@ describe("the removal of the CA key's last holder", { skip: withoutNamespaces(),
     const [, files] = /this removed member keeps the CA key.*"files": ?"([^"]+)"/.exec(log) ?? assert.fail(log);
     assert.doesNotMatch(log, /data-dir used by this member must be removed/);
     assert.match(await next.run("cluster status", 1), /No voter holds the CA key/);
-    release();
     execFileSync("sh", ["-c", `cp ${files} "$0"`, join(next.dataDirectory, "authority")], { cwd: holder.directory });
+    assert.ok(existsSync(keyOf(next)));
+    release();
     holder = next;
     otherVoter = await addVoter();
   });

@@ -498,6 +498,7 @@ export class RunningServer {
     passwords.stop();
     await this.#opened.registry?.stop();
     await tracing?.stop();
+    this.#opened.joinController?.restoreKeys();
     if (held.findLoss()) member.halt();
     const error = await new Promise<Error | null>((resolve) => {
       if (held.lostPath === null) this.#abandonFlush = () => resolve(null);
