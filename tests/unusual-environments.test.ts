@@ -1,8 +1,10 @@
 /** A member starts with limited address space, with corruption checks weeks apart, and with IPv6 alongside IPv4. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { connect } from "node:http2";
+import { once } from "node:events";
+import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
 import { networkInterfaces } from "node:os";
+import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { DefragmentRequest, DefragmentResponse, RangeRequest } from "@quorate/api/messages";
 import { freePorts, ServerProcess } from "./harness/processes.ts";
@@ -79,6 +81,48 @@ test("with two gigabytes of address space, a member outlives clients that do not
     await server.dispose();
   }
 });
+
+for (const path of ["/kv/?list&values", "/kv/?watch&revision=1", "/etcdserverpb.KV/RangeStream"]) {
+  test(`with two gigabytes of address space, a member outlives clients that do not read ${path}`, async (context) => {
+    if (process.platform !== "linux") return context.skip("other systems do not limit it");
+    const server = await ServerProcess.quorate({ addressSpaceKiB: 2_000_000 });
+    const calls = new Calls(server.ports.client);
+    const sessions: ClientHttp2Session[] = [];
+    const open = (target: string): ClientHttp2Stream => {
+      const session = connect(`http://${server.endpoint}`).on("error", () => {});
+      sessions.push(session);
+      if (target.startsWith("/kv/")) return session.request({ ":path": target }).on("error", () => {});
+      const range = RangeRequest.encode({ key: Buffer.from("k0"), rangeEnd: Buffer.from("k9") });
+      const stream = session.request({ ":method": "POST", ":path": target, "content-type": "application/grpc" });
+      return stream.on("error", () => {}).end(Buffer.concat([Buffer.from([0, 0, 0, 0, range.length]), range]));
+    };
+    // A watch sends a few bytes before its first event, so wait for more than those.
+    const stalled = (stream: ClientHttp2Stream): Promise<void> =>
+      new Promise((resolve) => {
+        stream.on("close", resolve).on("end", resolve);
+        stream.on("readable", () => stream.read(1000) !== null && resolve());
+      });
+    try {
+      for (let i = 0; i < 6; i++) await calls.put(`k${i}`, randomBytes(Math.floor(1.4 * 1024 ** 2)));
+      const [slow, watch] = [open("/kv/?list&values"), open("/kv/after?watch")];
+      await Promise.all([once(slow, "readable"), once(watch, "readable")]);
+      await Promise.all(Array.from({ length: 400 }, () => stalled(open(path))));
+      await calls.put("after");
+      let events = "";
+      for await (const piece of watch) {
+        events += piece;
+        if (events.includes('"type":"put"')) break;
+      }
+      assert.match(events, /"type":"put"/);
+      // Unread watches exhaust the memory, and then the connections that hold the most are closed.
+      if (!path.includes("watch")) assert.equal((await text(slow)).match(/"key":"k\d"/g)?.length, 6);
+    } finally {
+      for (const session of sessions) session.destroy();
+      calls.close();
+      await server.dispose();
+    }
+  });
+}
 
 test("a member checks its data every 30 days, and is reached by IPv6 at 0.0.0.0", async () => {
   const ports = await freePorts();

@@ -16,7 +16,7 @@ export type {
 } from "./http/exchange.ts";
 export { ChunkedBody } from "./http1/chunked-body.ts";
 export type { AcceptedHttp1, Http1Hooks } from "./http1/connection.ts";
-export { type Reader, ReadScheduler } from "./http2/connection-set.ts";
+export { LARGE_MESSAGE_BYTES, type Reader, ReadScheduler } from "./http2/connection-set.ts";
 export { clientPreface } from "./http2/frames.ts";
 export type { BodySource } from "./http2/output-buffer.ts";
 export { DEFAULT_LIMITS, InvalidLimit, type RpcLimits } from "./limits.ts";

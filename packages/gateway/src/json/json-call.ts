@@ -38,6 +38,9 @@ const JSON_TYPE = { "content-type": "application/json" } as const;
 /** The headers of successful responses. Error responses have only the content type, as in etcd. */
 const RESPONSE_HEADERS = { ...JSON_TYPE, "grpc-metadata-content-type": "application/grpc" } as const;
 const DEADLINE_EXCEEDED = "context deadline exceeded";
+const TOO_MANY_UNREAD = "too many responses are waiting to be read";
+/** A large message grows by at most about this factor in JSON, which has its values in base64. */
+const JSON_GROWTH = 1.5;
 
 export class JsonCall
   implements ServerCall, ObservedCall, ExchangeOwner, RequestListener, Queued, InboxSource, IncomingBody
@@ -271,7 +274,7 @@ export class JsonCall
   respondFrom(totalBytes: number, source: BodySource): void {
     if (!this.isOpen || !this.#shared.responseMemory.take(source.heldBytes ?? 0)) {
       source.released?.();
-      this.fail(StatusCode.Unavailable, "too many responses are waiting to be read");
+      this.fail(StatusCode.Unavailable, TOO_MANY_UNREAD);
       return;
     }
     this.#sent(totalBytes);
@@ -305,19 +308,23 @@ export class JsonCall
   }
 
   sendShared(head: Uint8Array, headStart: number, headEnd: number, tail: Uint8Array): boolean {
-    if (!this.isOpen) return false;
-    this.#sent(headEnd - headStart + tail.length);
-    return this.#sendLine(sharedLineOf(this.#route.response, head.subarray(headStart, headEnd), tail));
+    return this.sendPieces(head, headStart, headEnd, tail, tail.length);
   }
 
   sendPieces(
     head: Uint8Array,
     headStart: number,
     headEnd: number,
-    tail: readonly Uint8Array[],
+    tail: Uint8Array | readonly Uint8Array[],
     tailBytes: number,
   ): boolean {
     if (!this.isOpen) return false;
+    // Ask before converting, because the lines of one event for many watchers are too much even as garbage.
+    if (this.connection.unsent?.admits(JSON_GROWTH * tailBytes) === false) {
+      this.fail(StatusCode.Unavailable, TOO_MANY_UNREAD);
+      this.#shared.context.timers.nextTurn(() => this.owner?.cancelled(this, "cancelled"));
+      return false;
+    }
     this.#sent(headEnd - headStart + tailBytes);
     return this.#sendLine(sharedLineOf(this.#route.response, head.subarray(headStart, headEnd), tail));
   }

@@ -15,7 +15,15 @@
 import { createHash } from "node:crypto";
 import type { Duplex } from "node:stream";
 import type { Timer, Timers } from "@quorate/platform";
-import type { BodyReader, ExchangeOwner, HeaderFields, HttpExchange, HttpRequest, ServerPeer } from "@quorate/rpc";
+import {
+  type BodyReader,
+  type ExchangeOwner,
+  type HeaderFields,
+  type HttpExchange,
+  type HttpRequest,
+  LARGE_MESSAGE_BYTES,
+  type ServerPeer,
+} from "@quorate/rpc";
 import { CloseCode, FrameReader, type FrameSink, frameOf, Opcode } from "./frame-reader.ts";
 
 /**
@@ -238,7 +246,10 @@ export class SocketExchange implements HttpExchange, FrameSink {
       socket.cork();
       this.#timers.nextTurn(() => socket.uncork());
     }
-    socket.write(frame);
+    const { length } = frame;
+    if (length < LARGE_MESSAGE_BYTES) return void socket.write(frame);
+    this.connection.unsent?.change(length);
+    socket.write(frame, () => this.connection.unsent?.change(-length));
   }
 
   /**

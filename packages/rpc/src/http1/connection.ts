@@ -22,7 +22,7 @@ import type { Duplex } from "node:stream";
 import { type Clock, NO_BYTES } from "@quorate/platform";
 import type { HttpHandler } from "../http/exchange.ts";
 import type { ManagedConnection, MemoryBudget } from "../http2/connection-set.ts";
-import { LONG_CHUNK_BYTES, type Reader, type ReadScheduler } from "../http2/connection-set.ts";
+import { BudgetShare, LONG_CHUNK_BYTES, type Reader, type ReadScheduler } from "../http2/connection-set.ts";
 import type { CloseReason } from "../http2/transport.ts";
 import type { RpcLimits } from "../limits.ts";
 import type { AcceptedSocket } from "../server/method.ts";
@@ -94,6 +94,7 @@ const CLOSE = "connection: close\r\n";
 export class Http1Connection implements ExchangeCarrier, ManagedConnection, Reader {
   readonly socket: Duplex;
   readonly outbox: Outbox;
+  readonly unsent: BudgetShare;
   readonly highWaterBytes: number;
   state: unknown = undefined;
   isClosed = false;
@@ -166,7 +167,8 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     this.#context = context;
     this.#accepted = accepted;
     this.#sinceMs = context.clock.monotonicMs();
-    this.outbox = new Outbox(socket, accepted.isTcp ?? false, limits.turnBytes, context.unsent, () => this.giveUp());
+    this.unsent = new BudgetShare(context.unsent, () => this.giveUp());
+    this.outbox = new Outbox(socket, accepted.isTcp ?? false, limits.turnBytes, this.unsent);
     // Clients may half-close before they have received their responses.
     socket.allowHalfOpen = true;
     socket.on("data", this.#onData);

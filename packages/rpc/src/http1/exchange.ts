@@ -11,7 +11,7 @@ import {
   type HttpExchange,
   isBodiless,
 } from "../http/exchange.ts";
-import { BudgetShare, type MemoryBudget } from "../http2/connection-set.ts";
+import { type BudgetShare, LARGE_MESSAGE_BYTES } from "../http2/connection-set.ts";
 import { Output, SendQueue, SHARED_PIECE_BYTES } from "../http2/output-buffer.ts";
 import type { ServerPeer } from "../server/method.ts";
 import type { Http1Request } from "./request-head.ts";
@@ -20,6 +20,7 @@ import type { ResponseHeadCache } from "./response-head.ts";
 /** The parts of an HTTP/1.1 connection that an exchange (one request and its response) uses. */
 export interface ExchangeCarrier extends ServerPeer {
   readonly outbox: Outbox;
+  readonly unsent: BudgetShare;
   readonly answerHeads: ResponseHeadCache;
   /** The high-water mark: `send` returns false while at least this many bytes are queued. */
   readonly highWaterBytes: number;
@@ -151,7 +152,7 @@ export class Http1Exchange implements HttpExchange {
     const { outbox } = connection;
     const bytes = typeof piece === "string" ? Buffer.byteLength(piece) : piece.length;
     if (bytes === 0 || (this.#framing === "length" && this.#leftBytes === 0)) return !this.#isFull();
-    if (!outbox.ensureCapacity(bytes)) {
+    if (!(bytes < LARGE_MESSAGE_BYTES ? outbox.ensureCapacity(bytes) : connection.unsent.admits(bytes))) {
       connection.giveUp();
       return false;
     }
@@ -160,6 +161,8 @@ export class Http1Exchange implements HttpExchange {
     else outbox.putCopy(piece);
     if (this.#framing === "chunks") outbox.putLatin1("\r\n");
     else if (this.#framing === "length") this.#leftBytes -= bytes;
+    // Many connections may get a large piece before the next flush counts it.
+    if (bytes >= LARGE_MESSAGE_BYTES) outbox.countHeld();
     connection.touched();
     return !this.#isFull();
   }
@@ -242,18 +245,17 @@ export class Outbox {
   readonly #keepsNothing: boolean;
   readonly #turnBytes: number;
   readonly #share: BudgetShare;
+  /** This buffer's part of `#share`, which also counts the messages of in-process calls. */
+  #countedBytes = 0;
   /** Created lazily, when output first has to be queued. */
   #queue: SendQueue | null = null;
 
-  /**
-   * `keepsNothing` is true if the socket holds no reference to bytes that it has written (see `Output.flush`).
-   * `onEvicted` is called if this connection must close to free memory for other connections.
-   */
-  constructor(socket: Duplex, keepsNothing: boolean, turnBytes: number, unsent: MemoryBudget, onEvicted: () => void) {
+  /** `keepsNothing` is true if the socket holds no reference to bytes that it has written (see `Output.flush`). */
+  constructor(socket: Duplex, keepsNothing: boolean, turnBytes: number, share: BudgetShare) {
     this.#socket = socket;
     this.#keepsNothing = keepsNothing;
     this.#turnBytes = turnBytes;
-    this.#share = new BudgetShare(unsent, onEvicted);
+    this.#share = share;
   }
 
   /** The number of bytes not yet sent to the client. */
@@ -327,15 +329,18 @@ export class Outbox {
 
   /** Counts this connection's buffered bytes against the server's memory limit for unread responses. */
   countHeld(): void {
-    const share = this.#share;
-    const held = this.isBlocked || !this.isEmpty ? this.bytes : 0;
-    if (held !== share.heldBytes) share.change(held - share.heldBytes);
+    this.#count(this.isBlocked || !this.isEmpty ? this.bytes : 0);
   }
 
   clear(): void {
     this.#output.clear();
     this.#queue = null;
-    this.#share.change(-this.#share.heldBytes);
+    this.#count(0);
+  }
+
+  #count(bytes: number): void {
+    this.#share.change(bytes - this.#countedBytes);
+    this.#countedBytes = bytes;
   }
 
   /** True if new data must be queued, because the socket is full or earlier data is pending. */

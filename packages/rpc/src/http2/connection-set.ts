@@ -170,18 +170,18 @@ export class MemoryBudget {
   readonly littleBytes: number;
   /** The number of seconds, roughly, for which the budget has been in use. Its owner increments it. */
   sweeps = 0;
-  readonly #maxBytes: number;
+  readonly maxBytes: number;
   #heldBytes = 0;
   /** The memory counters of all connections that currently use part of this memory budget. */
   readonly #holders: Set<BudgetShare> = new Set();
 
   constructor(maxBytes: number) {
-    this.#maxBytes = maxBytes;
+    this.maxBytes = maxBytes;
     this.littleBytes = maxBytes / 64;
   }
 
   get freeBytes(): number {
-    return this.#maxBytes - this.#heldBytes;
+    return this.maxBytes - this.#heldBytes;
   }
 
   /** Records that the connection behind `share` holds `bytes` more of memory, or less if `bytes` is negative. */
@@ -240,6 +240,9 @@ export class MemoryBudget {
   }
 }
 
+/** A stream's messages below this size are sent whatever the budget, so that no ordinary watch fails for lack of it. */
+export const LARGE_MESSAGE_BYTES: number = 64 * 1024;
+
 /** Counts the memory that one connection holds against a {@link MemoryBudget}, the limit that all connections share. */
 export class BudgetShare {
   heldBytes = 0;
@@ -279,6 +282,17 @@ export class BudgetShare {
     if (this.mayHold(bytes)) return true;
     if (this.#isEvicted || this.heldBytes > this.#budget.littleBytes) return false;
     return this.#budget.evictFor(this.heldBytes + bytes);
+  }
+
+  /**
+   * True if a stream may send a message of `bytes`. A large first message closes no other connection, and must leave
+   * half of the budget free, so that the streams which have begun can finish.
+   */
+  admits(bytes: number, isFirst = false): boolean {
+    if (bytes < LARGE_MESSAGE_BYTES) return true;
+    if (isFirst) return this.mayHold(bytes + this.#budget.maxBytes / 2);
+    // Equals must not displace each other: a closed connection's memory is only freed after the event-loop turn.
+    return this.mayHold(bytes) || this.ensureCapacity(2 * bytes);
   }
 
   /**

@@ -108,6 +108,8 @@ export abstract class Transport implements SchedulerOwner {
   directWrite: DirectWrite | null = null;
   /** Counts this connection's partially received messages against the memory limit of all connections. */
   readonly torn: BudgetShare;
+  /** The connection's share of the memory for unread responses. */
+  readonly unsent: BudgetShare;
   protected readonly streams: StreamTable = new StreamTable();
   /** The highest stream ID that the peer has opened; 0 on a client. */
   protected lastPeerStreamId = 0;
@@ -158,10 +160,11 @@ export abstract class Transport implements SchedulerOwner {
     this.torn = new BudgetShare(owner.torn, this.#giveUp, () => {
       for (const stream of this.streams.all()) stream.shed();
     });
+    this.unsent = new BudgetShare(owner.unsent, this.#giveUp);
     this.scheduler = new SendScheduler(
       this.output,
       this,
-      new BudgetShare(owner.unsent, this.#giveUp),
+      this.unsent,
       DEFAULT_WINDOW_BYTES,
       limits.streamHighWaterBytes,
     );

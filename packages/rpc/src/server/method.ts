@@ -3,6 +3,7 @@
  * implemented by call.ts, connections by server-connection.ts.
  */
 import type { Duplex } from "node:stream";
+import type { BudgetShare } from "../http2/connection-set.ts";
 import type { BodySource, DirectWrite } from "../http2/output-buffer.ts";
 
 /**
@@ -165,6 +166,8 @@ export interface ServerPeer {
    * certificate authentication is off. Resolved lazily.
    */
   readonly peerCommonName: string | null;
+  /** The connection's share of the memory for unread responses. Default: no limit. */
+  readonly unsent?: BudgetShare;
   /** Per-connection state for services, such as the client's identity. */
   state: unknown;
 }

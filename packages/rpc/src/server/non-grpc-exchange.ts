@@ -227,6 +227,12 @@ export class PlainExchange extends Stream implements HttpExchange, Reader {
     const bytes = bytesOf(piece);
     if (bytes.length === 0 || this.request.method === "HEAD") return !this.#isFull;
     const { connection } = this;
+    if (!connection.unsent.admits(bytes.length)) {
+      // The owner is told in a later turn, because it may be in the middle of delivering an event to many watchers.
+      connection.owner.reading.wait({ readOn: () => this.owner?.cancelled() });
+      this.cutOff();
+      return false;
+    }
     const queue = connection.scheduler.queueOf(this);
     if (typeof piece === "string" && bytes.length >= SHARED_PIECE_BYTES) queue.appendShared(bytes);
     else queue.append(bytes, 0, bytes.length);

@@ -11,6 +11,7 @@ import { Stream } from "../http2/streams.ts";
 import type { RpcHooks, ServerPeer } from "./method.ts";
 
 export interface RequestConnection extends Connection, ServerPeer {
+  readonly unsent: Connection["unsent"];
   readonly deadlines: Deadlines;
   readonly hooks: RpcHooks | null;
   /** The number of calls whose stream is closed but whose work continues; see `ServerCall.holdSlot`. */

@@ -207,6 +207,10 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
     const { records, more, count } = part;
     const from = this.#nextRecord;
     const to = this.#endOfChunk(records, from);
+    if (to < 0) {
+      this.#fail("TooManyRequests");
+      return false;
+    }
     const isPartSent = to === records.length;
     const isLast = isPartSent && (this.#isUnsplittable || !more || this.#left <= records.length);
     const writer = responseWriter;
@@ -242,13 +246,15 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
 
   /**
    * Returns the end index of the chunk that begins at `from`: limited by key count and bytes, but at least one record.
+   * Returns -1 if the memory for unread responses has no room for the chunk.
    */
   #endOfChunk(records: RecordList, from: number): number {
     const stop = Math.min(records.length, from + this.#chunkLimit);
     let sizeBytes = 0;
     let to = from;
     while (to < stop && sizeBytes < this.#chunkBytes * 2) sizeBytes += records.sizeBytes(to++);
-    return to;
+    const isFirst = from === 0 && this.#sentBefore === 0;
+    return this.#call.connection.unsent?.admits(sizeBytes, isFirst) === false ? -1 : to;
   }
 
   /** Adjusts the key limit so that the size of later chunks approaches `#chunkBytes`. */

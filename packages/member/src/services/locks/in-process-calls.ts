@@ -17,6 +17,7 @@ import {
   type CallOwner,
   DEFAULT_LIMITS,
   Inbox,
+  LARGE_MESSAGE_BYTES,
   type Method,
   type ObservedCall,
   type RpcHooks,
@@ -179,6 +180,10 @@ export class LocalCall implements ServerCall, ObservedCall {
   readonly #caller: StreamReader;
   #messages: Buffer[] = [];
   #queuedBytes = 0;
+  /** The size of the latest delivered message, which the caller holds for as long as it pauses the call. */
+  #deliveredBytes = 0;
+  /** The bytes that count against the connection's memory for unread responses. */
+  #countedBytes = 0;
   #failure: CallFailure | null = null;
   #isAnswered = false;
   #isOver = false;
@@ -227,6 +232,7 @@ export class LocalCall implements ServerCall, ObservedCall {
     this.#isAbandoned = true;
     this.inbox?.close();
     this.#messages = [];
+    this.#count();
     this.#releaseBody();
     if (!wasOpen) return;
     this.#hooks?.callEnded?.(this, ERRORS.ContextCanceled.code, ERRORS.ContextCanceled.message);
@@ -324,12 +330,24 @@ export class LocalCall implements ServerCall, ObservedCall {
   }
 
   sendShared(head: Uint8Array, headStart: number, headEnd: number, tail: Uint8Array): boolean {
-    if (!this.isOpen) return false;
-    return this.#send(Buffer.concat([head.subarray(headStart, headEnd), tail]));
+    return this.sendPieces(head, headStart, headEnd, [tail], tail.length);
   }
 
-  sendPieces(head: Uint8Array, headStart: number, headEnd: number, tail: readonly Uint8Array[]): boolean {
-    return this.sendShared(head, headStart, headEnd, Buffer.concat(tail));
+  sendPieces(
+    head: Uint8Array,
+    headStart: number,
+    headEnd: number,
+    tail: readonly Uint8Array[],
+    tailBytes: number,
+  ): boolean {
+    if (!this.isOpen) return false;
+    if (this.connection.unsent?.admits(tailBytes) !== false) {
+      return this.#send(Buffer.concat([head.subarray(headStart, headEnd), ...tail]));
+    }
+    this.fail(ERRORS.TooManyRequests.code, ERRORS.TooManyRequests.message);
+    // The service is told in a later turn, because it may be in the middle of delivering an event to many watchers.
+    this.#timers.nextTurn(() => this.owner?.cancelled(this, "cancelled"));
+    return false;
   }
 
   awaitDrain(): void {
@@ -390,10 +408,18 @@ export class LocalCall implements ServerCall, ObservedCall {
   #queue(message: Buffer): boolean {
     this.#messages.push(message);
     this.#queuedBytes += message.length;
+    this.#count();
     this.#deliverLater();
     if (this.#queuedBytes < (this.#caller.highWaterBytes ?? HIGH_WATER_BYTES)) return true;
     this.#isOwnerWaiting = true;
     return false;
+  }
+
+  #count(): void {
+    const heldBytes = this.#queuedBytes + (this.#isPaused ? this.#deliveredBytes : 0);
+    const bytes = heldBytes < LARGE_MESSAGE_BYTES || this.#isAbandoned ? 0 : heldBytes;
+    if (bytes !== this.#countedBytes) this.connection.unsent?.change(bytes - this.#countedBytes);
+    this.#countedBytes = bytes;
   }
 
   #deliverLater(): void {
@@ -404,12 +430,13 @@ export class LocalCall implements ServerCall, ObservedCall {
 
   #deliver(): void {
     this.#isScheduled = false;
-    while (this.#messages.length > 0) {
-      if (this.#isPaused || this.#isAbandoned) return;
+    while (this.#messages.length > 0 && !this.#isPaused) {
       const message = this.#messages.shift()!;
       this.#queuedBytes -= message.length;
+      this.#deliveredBytes = message.length;
       this.#caller.received(message);
     }
+    this.#count();
     if (this.#isAbandoned || this.#isPaused || this.#isOver || this.#body !== null) return;
     if (this.#isAnswered) {
       this.#isOver = true;
