@@ -60,8 +60,8 @@ function inClient(path) {
 function published(name, text, ending) {
   const path = posix.relative(posix.dirname(name), DISPOSABLE);
   const reference = text.includes("[Symbol.asyncDispose]") ? `/// <reference path="${path}" />\n` : "";
-  // tsc indents by four spaces. Two are as readable, and make the package smaller.
-  const indented = text.replaceAll(/^(?: {4})+/gm, (spaces) => spaces.slice(spaces.length / 2));
+  // tsc indents by four spaces. Tabs are as readable, and make the package smaller.
+  const indented = text.replaceAll(/^(?: {4})+/gm, (spaces) => "\t".repeat(spaces.length / 4));
   return Buffer.from(reference + indented.replaceAll(IMPORTED, (_, path) => `"${path}${ending}"`));
 }
 
