@@ -15,6 +15,20 @@
  *
  * Invariants: the term never decreases; a node votes once per term; at most one leader per term; a leader never
  * replaces entries in its own log; only entries of the leader's term are committed by counting replicas.
+ *
+ * Departures from etcd-io/raft v3.7, none of which changes the format of a message:
+ * - a sole voter also postpones reads until an entry of its term is committed;
+ * - postponed reads are dropped when the role or term changes;
+ * - an outdated vote request from a node outside the configuration is rejected instead of ignored;
+ * - a configuration change that was dropped does not count as pending;
+ * - a configuration change is not applied over a snapshot that is waiting to be persisted;
+ * - a malformed message (check-message.ts), or an acknowledgement beyond the log, throws an error and changes nothing;
+ * - by an option in config.ts: pre-candidates break ties (`giveWay`), a forwarded proposal is valid in one term only
+ *   (`forwardInTerm`), and an observer accepts snapshots that do not list it (`isObserver`);
+ * - when the caller asks: a vote ignores the length of the log (`trusted`), and a leader drops its own removal
+ *   (`removalBlockedTerm`).
+ *
+ * A witness is an ordinary voter here; witness/proxy.ts responds on its behalf.
  */
 import { assert, type Log, NO_BYTES, type Random } from "@quorate/platform";
 import { checkMessage } from "./check-message.ts";

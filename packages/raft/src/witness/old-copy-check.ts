@@ -6,7 +6,10 @@
  * member lacks. A missing entry is proof at every start, but only with at most two voters besides the witness. A missing
  * term may be proof only once, because an election can raise the stored term. An engaged record holds no index, so a copy
  * from the term of the engagement is not detected.
+ *
+ * Invariants: a proof is never withdrawn or replaced, and a member has caught up only with terms that it has reached.
  */
+import { assert } from "@quorate/platform";
 import { type Message, MessageType } from "../message.ts";
 import type { RawNode } from "../raw-node.ts";
 import { type EntryId, NO_NODE, type Term } from "../types.ts";
@@ -40,6 +43,7 @@ export class OldCopyCheck {
   update(record: WitnessRecord | null): void {
     const { lead, term, lastEntryId, voters } = this.#raft;
     if (lead !== NO_NODE && lastEntryId.term === term) this.#caughtUpTerm = term;
+    assert(this.#caughtUpTerm <= term, "a member has caught up only with terms that it has reached");
     if (record !== null) this.#checkFirstRecord(record);
     // The voters include the witness. They are counted each time, because replaying the WAL may still remove some.
     if (voters.length <= 3) this.#lostTerm ||= this.#missingEntryTerm;
@@ -74,6 +78,7 @@ export class OldCopyCheck {
     const { id } = this.#raft;
     const start = this.#start;
     if (start === null) return;
+    assert(this.#lostTerm === 0 && this.#missingEntryTerm === 0, "only the first record proves an old copy");
     this.#start = null;
     // This is 0 for a member that the record does not name, which may merely lag behind.
     const ownTerm = Math.max(record.vote === id ? record.term : 0, record.leader === id ? record.leaderTerm : 0);

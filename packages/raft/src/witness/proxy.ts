@@ -16,6 +16,7 @@
  *   a copy of that leader's disk from before the entry;
  * - a leader whose log holds its own removal neither gets responses nor writes the record.
  */
+import { assert } from "@quorate/platform";
 import { hex } from "../log-format.ts";
 import { Message, MessageType } from "../message.ts";
 import { Role } from "../raft.ts";
@@ -305,6 +306,11 @@ export class WitnessProxy {
   }
 
   #writeAsLeader(record: WitnessRecord, lastIndex: Index | null, written: () => void): void {
+    assert(this.#mayEngage, "only a leader that stays in the cluster engages or releases the witness");
+    assert(
+      lastIndex !== null || this.#raft.hasDurableEntryOfTerm,
+      "an engaging leader has a durable entry of its term",
+    );
     const engagement = this.#engagement;
     engagement.state = "unknown";
     this.#updateRemovalBlock();
@@ -316,6 +322,13 @@ export class WitnessProxy {
 
   #respond(type: MessageType, fields: Partial<Message>): void {
     const raft = this.#raft;
+    const { term = 0, index = 0, reject = false } = fields;
+    if (type === MessageType.VoteResp) {
+      assert(reject || term <= (this.#client.newestRecord?.term ?? 0), "a granted vote has been stored");
+    } else if (type !== MessageType.PreVoteResp && term <= raft.term) {
+      assert(this.#isEngaged, "only an engaged witness supports a leader");
+      assert(index <= raft.matchOf(raft.id), "the witness acknowledges only entries that are durable on the leader");
+    }
     // A snapshot that is still being installed may have removed the witness from Raft's configuration.
     if (raft.voters.includes(this.id)) raft.step(Object.assign(new Message(type, raft.id, this.id), fields));
   }
