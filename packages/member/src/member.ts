@@ -51,14 +51,13 @@ import type { MemberView } from "./member-view.ts";
 import { ReplicationSender } from "./observer/replication-sender.ts";
 import type { UpstreamLink } from "./observer/replication-stream.ts";
 import { Upstream } from "./observer/upstream.ts";
-import { PeerManager, Publisher } from "./peer-manager.ts";
+import { PeerManager, type PeerManagerCallbacks, Publisher } from "./peer-manager.ts";
 import { AppliedIndexWaiters } from "./proposals/applied-index-waiters.ts";
 import { Proposals } from "./proposals/proposals.ts";
 import { SpaceQuota } from "./proposals/space-quota.ts";
 import type { QueueLimits } from "./queue-limits.ts";
 import { LongReads } from "./responses/long-reads.ts";
 import { RequestScheduler } from "./responses/request-scheduler.ts";
-import type { PeerRequestsMember } from "./services/cluster/peer-request-handlers.ts";
 import { ClientSnapshots } from "./snapshots/client-snapshots.ts";
 import { OutgoingSnapshots } from "./snapshots/outgoing-snapshots.ts";
 import { SnapshotInstallation } from "./snapshots/snapshot-installation.ts";
@@ -100,8 +99,8 @@ export interface MemberCallbacks {
 
 /** The dependencies through which a member reaches its peers. */
 export interface PeerDeps {
-  /** Creates the network. `member` is still under construction during this call, so it may be stored but not used. */
-  readonly network: (callbacks: PeerNetworkCallbacks, member: PeerRequestsMember) => PeerNetwork;
+  /** Creates the network, which must not call back before {@link Member.start}. */
+  readonly network: (callbacks: PeerNetworkCallbacks) => PeerNetwork;
   readonly fetchVersions: FetchVersions;
   /** The connections to the cluster's members, which an observer (a read replica) uses instead of `network`. */
   readonly upstream?: UpstreamLink | undefined;
@@ -160,9 +159,10 @@ export class Member implements MemberView {
   readonly #publisher: Publisher;
   readonly #witnessBarrier: WitnessBarrier;
   readonly #witness: WitnessManager;
-  readonly #autoCompactor: AutoCompactor | null;
-  readonly #retentionCompactor: RetentionCompactor | null;
+  readonly #compactor: { start(): void; checkSpace?(): void } | null;
   readonly #intervals: Intervals;
+  /** The components that have timers or waiting requests, in the order of construction. They stop in reverse. */
+  readonly #running: { stop(): void }[] = [];
   #lastLeader: NodeId = NO_NODE;
   /**
    * True while a member that started with an empty WAL has not received any entries. It delays publishing its name to
@@ -189,10 +189,13 @@ export class Member implements MemberView {
     const { id: memberId, ids, wal, databases, logStorage, indexCheckpoint, limits } = resources;
     const { clusterId } = resources.state.membership;
     const { clock, timers } = options;
-    const electionMs = options.electionTicks * options.heartbeatMs;
-    const requestTimeoutMs = 5000 + 2 * electionMs;
+    const requestTimeoutMs = 5000 + 2 * options.electionTicks * options.heartbeatMs;
     const flush = (): void => callbacks.flush();
     const counters = new MemberCounters(clock);
+    const own = <Component extends { stop(): void }>(component: Component): Component => {
+      this.#running.push(component);
+      return component;
+    };
     this.id = memberId;
     this.options = options;
     this.limits = limits;
@@ -202,7 +205,7 @@ export class Member implements MemberView {
     this.counters = counters;
     this.#callbacks = callbacks;
     this.#initialPeers = resources.initialPeers;
-    this.#intervals = new Intervals(timers);
+    this.#intervals = own(new Intervals(timers));
 
     // The write path: an entry is written to the WAL, committed, and applied to the state.
     const walWriter = new WalWriter(
@@ -212,178 +215,110 @@ export class Member implements MemberView {
       (entries) => this.#witnessBarrier.beforeSave(entries),
     );
     this.walWriter = walWriter;
-    const state = new StateMachine(
-      resources.state,
-      { wal, logStorage, walWriter, databases, indexCheckpoint, counters },
-      { ...options, limits },
-      this.#stateMachineCallbacks(),
-    );
+    const files = { wal, logStorage, walWriter, databases, indexCheckpoint, counters };
+    const state = own(new StateMachine(resources.state, files, { ...options, limits }, this.#stateMachineCallbacks()));
     this.state = state;
     this.#witnessBarrier = new WitnessBarrier({ state, logStorage, marker: databases.witnessMarker, log: options.log });
-    const volumes = new VolumeMonitor(
-      { ...resources.volumePaths, wal, state, measured: () => this.#measured() },
-      options,
+    const volumes = own(
+      new VolumeMonitor({ ...resources.volumePaths, wal, state, measured: () => this.#measured() }, options),
     );
     this.volumes = volumes;
     const alarmOf = (id: bigint): Uint8Array => this.proposals.ownEntry(RaftOp.Alarm, noSpaceRequest(id));
     this.#spaceGuard = new DiskSpaceGuard({ memberId, state, volumes, alarmOf }, options);
-    const consensus = new Consensus(
-      {
-        raft: resources.raft,
-        storage: logStorage,
-        wal: walWriter,
-        callbacks: this.#consensusCallbacks(),
-        clock,
-        timers,
-        log: options.log,
-        ids,
-        requestTimeoutMs,
-        stallMs: electionMs,
-        limits,
-        counters,
-      },
-      state.backend.appliedIndex,
-    );
+    const consensus = own(this.#consensusOf(resources));
     this.consensus = consensus;
 
     // The components for reads, watches and snapshot downloads, which share the event loop with all other work.
-    this.appliedIndexWaiters = new AppliedIndexWaiters(consensus, clock);
-    this.staleness = new StalenessTracker({ consensus, state, counters, flush }, options);
-    this.leaderWaits = new LeaderWaits(consensus, options, flush);
-    this.longReads = new LongReads(timers, flush);
-    this.requestScheduler = new RequestScheduler(clock, timers, flush, limits.scheduledBytes);
-    this.permissionRecheck = new PermissionRecheck(timers, flush);
-    this.watchReplay = new SlicedTask(timers, () => {
-      const isMore = state.hub.step();
-      // Resume compaction. It might have paused so that slow watchers could first receive the events that it will
-      // remove.
-      state.resumeCompaction();
-      flush();
-      return isMore;
-    });
-    this.clientSnapshots = new ClientSnapshots(
-      databases,
-      {
-        state: () => state.state,
-        appliedIndex: () => consensus.appliedIndex,
-        whenFlushed: (done) => state.whenFlushed(done),
-      },
-      options,
+    this.appliedIndexWaiters = own(new AppliedIndexWaiters(consensus, clock));
+    this.staleness = own(new StalenessTracker({ consensus, state, counters, flush }, options));
+    this.leaderWaits = own(new LeaderWaits(consensus, options, flush));
+    this.longReads = own(new LongReads(timers, flush));
+    this.requestScheduler = own(new RequestScheduler(clock, timers, flush, limits.scheduledBytes));
+    this.permissionRecheck = own(new PermissionRecheck(timers, flush));
+    this.watchReplay = own(
+      new SlicedTask(timers, () => {
+        const isMore = state.hub.step();
+        // Resume compaction. It might have paused so that slow watchers could first receive the events that it will
+        // remove.
+        state.resumeCompaction();
+        flush();
+        return isMore;
+      }),
+    );
+    this.clientSnapshots = own(
+      new ClientSnapshots(
+        databases,
+        {
+          state: () => state.state,
+          appliedIndex: () => consensus.appliedIndex,
+          whenFlushed: (done) => state.whenFlushed(done),
+        },
+        options,
+      ),
     );
 
     // Replication: peers get entries, or a snapshot if the Raft log does not reach back far enough.
-    this.outgoingSnapshots = new OutgoingSnapshots(state, {
-      databases,
-      clock,
-      timers,
-      sentSeconds: counters.snapshotSeconds,
-      holdMs: options.snapshotHoldMs,
-    });
-    this.#installation = new SnapshotInstallation(
-      { databases, consensus, walWriter, state, counters },
-      { ...options, clusterId },
-      {
-        stateReplaced: (old) => this.#stateReplaced(old),
-        diverged: resources.isObserver ? null : (error) => this.#withdraw(error),
-      },
+    this.outgoingSnapshots = own(
+      new OutgoingSnapshots(state, {
+        databases,
+        clock,
+        timers,
+        sentSeconds: counters.snapshotSeconds,
+        holdMs: options.snapshotHoldMs,
+      }),
     );
-    this.#peers = new PeerManager(
-      {
-        memberId,
-        state,
-        consensus,
-        outgoing: this.outgoingSnapshots,
-        installation: this.#installation,
-        network: (networkCallbacks) => {
-          if (!resources.isObserver) return peerDeps.network(networkCallbacks, this);
-          const link = peerDeps.upstream;
-          assert(link !== undefined, "an observer has a link to the members");
-          const upstreamDeps = {
-            observerId: memberId,
-            state,
-            logStorage,
-            consensus,
-            link,
-            snapshots: networkCallbacks,
-          };
-          return new Upstream(upstreamDeps, options, (error) => callbacks.failed(error));
+    this.#installation = own(
+      new SnapshotInstallation(
+        { databases, consensus, walWriter, state, counters },
+        { ...options, clusterId },
+        {
+          stateReplaced: (old) => this.#stateReplaced(old),
+          diverged: resources.isObserver ? null : (error) => this.#withdraw(error),
         },
-      },
-      options,
-      {
-        gone: (id, why) => this.#failover.memberGone(id, why),
-        heartbeatResponse: (message) => this.#preferred.onHeartbeatResponse(message),
-        unreachable: (id) => {
-          if (id === consensus.leader) this.proposals.leaderUnreachable();
-        },
-        snapshotFailed: () => {
-          if (state.corruption.text !== null) this.#failover.transferAfterCorruption(electionMs);
-        },
-        logDiverged: (error) => this.#withdraw(error),
-        removed: () => callbacks.removed(),
-      },
+      ),
+    );
+    const network = (owner: PeerNetworkCallbacks): PeerNetwork => this.#networkOf(resources, peerDeps, owner);
+    const snapshots = { outgoing: this.outgoingSnapshots, installation: this.#installation };
+    this.#peers = own(
+      new PeerManager({ memberId, state, consensus, ...snapshots, network }, options, this.#peerCallbacks()),
     );
     this.network = this.#peers.network;
     this.upstream = this.network instanceof Upstream ? this.network : null;
 
     // Leadership: tracking, confirmation and failover.
-    this.leadership = new Leadership(consensus, options);
+    this.leadership = own(new Leadership(consensus, options));
     this.leaderLease = new LeaderLease(consensus, options);
-    const transferDeps = { memberId, state, consensus, leadership: this.leadership, network: this.network };
-    this.#preferred = new PreferredLeader({ ...transferDeps, volumes }, options);
-    this.#failover = new FastFailover({ ...transferDeps, preferred: this.#preferred }, options);
+    const peering = { memberId, state, consensus, leadership: this.leadership, network: this.network };
+    this.#preferred = new PreferredLeader({ ...peering, volumes }, options);
+    this.#failover = own(new FastFailover({ ...peering, preferred: this.#preferred }, options));
 
     // Proposals from clients and from this member itself.
     const timeoutOf = (startedMs: number): TimeoutReason =>
       this.leadership.timeoutOf(startedMs, this.#peers.connectivity);
-    const proposals = new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, limits, counters }, options);
+    const proposals = own(
+      new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, limits, counters }, options),
+    );
     this.proposals = proposals;
     // Disable the storage limits on an observer (a read replica), which must not block the cluster's writes with a
     // NOSPACE alarm. The observer's writes are checked by the member that relays them, against that member's limits.
     const quotas = resources.isObserver ? { ...options, quotaBytes: -1, historyLimitBytes: -1 } : options;
     this.spaceQuota = new SpaceQuota({ memberId, state, proposals, volumes, guard: this.#spaceGuard }, quotas);
-    this.replicationSender = new ReplicationSender(
-      { memberId, state, logStorage, consensus, space: this.spaceQuota, network: this.network },
-      options,
+    this.replicationSender = own(
+      new ReplicationSender(
+        { memberId, state, logStorage, consensus, space: this.spaceQuota, network: this.network },
+        options,
+      ),
     );
     this.largestPrefixes = new LargestPrefixes({ state, longReads: this.longReads, space: this.spaceQuota });
     this.#leaderTasks = new LeaderTasks(
       { state, consensus, leaderLease: this.leaderLease, proposals, counters, longReads: this.longReads },
       { ...options, memberId, fetchVersions: peerDeps.fetchVersions },
     );
-    const { autoCompaction } = options;
-    this.#retentionCompactor =
-      autoCompaction?.mode === "recent"
-        ? new RetentionCompactor(
-            { state, consensus, proposals, longReads: this.longReads, space: this.spaceQuota },
-            { ...options, retentionMs: autoCompaction.retentionMs },
-          )
-        : null;
-    this.#autoCompactor =
-      autoCompaction === null || autoCompaction.mode === "recent"
-        ? null
-        : new AutoCompactor(
-            autoCompaction,
-            {
-              revision: () => state.store.revision,
-              isLeader: () => consensus.isLeader,
-              propose: (op, bytes, handler) => proposals.proposeOwn(op, bytes, handler, consensus.term),
-            },
-            options,
-          );
+    const compactor = this.#compactorOf();
+    this.#compactor = compactor && own(compactor);
     const openWitness = resources.isObserver ? undefined : peerDeps.openWitness;
-    this.#witness = new WitnessManager(
-      {
-        memberId,
-        network: this.network,
-        state,
-        consensus,
-        proposals,
-        openWitness,
-        witnessRetired: peerDeps.witnessRetired,
-      },
-      options,
-    );
+    const storage = { openWitness, witnessRetired: peerDeps.witnessRetired };
+    this.#witness = new WitnessManager({ ...peering, proposals, ...storage }, options);
     this.#publisher = new Publisher(
       { ...options, memberId },
       {
@@ -447,8 +382,7 @@ export class Member implements MemberView {
     else if (advanceFirstElection) this.consensus.advanceElection(electionTicks - FIRST_ELECTION_TICKS);
     if (this.consensus.appliedIndex > 0) this.#announce();
     else this.#isUnknown = true;
-    this.#autoCompactor?.start();
-    this.#retentionCompactor?.start();
+    this.#compactor?.start();
     this.state.followClusterVersion();
     this.state.resumeCompaction();
   }
@@ -482,27 +416,7 @@ export class Member implements MemberView {
   #stopWork(): void {
     if (this.#isStopping) return;
     this.#isStopping = true;
-    this.#intervals.stop();
-    this.volumes.stop();
-    this.#autoCompactor?.stop();
-    this.#retentionCompactor?.stop();
-    this.watchReplay.stop();
-    this.longReads.stop();
-    this.requestScheduler.stop();
-    this.permissionRecheck.stop();
-    this.#peers.stop();
-    this.replicationSender.stop();
-    this.#failover.stop();
-    this.outgoingSnapshots.stop();
-    this.#installation.stop();
-    this.clientSnapshots.stop();
-    this.state.stop();
-    this.leadership.stop();
-    this.appliedIndexWaiters.stop();
-    this.staleness.stop();
-    this.leaderWaits.stop();
-    this.consensus.stop();
-    this.proposals.stop();
+    for (const component of this.#running.toReversed()) component.stop();
     this.#callbacks.flush();
   }
 
@@ -527,6 +441,58 @@ export class Member implements MemberView {
       this.#callbacks.failed(new MemberHalted(error));
       return first;
     }
+  }
+
+  #consensusOf({ raft, logStorage }: MemberResources): Consensus {
+    const { ids, requestTimeoutMs, limits, counters } = this;
+    const { clock, timers, log, electionTicks, heartbeatMs } = this.options;
+    const core = { raft, storage: logStorage, wal: this.walWriter, callbacks: this.#consensusCallbacks() };
+    const stallMs = electionTicks * heartbeatMs;
+    const deps = { ...core, clock, timers, log, ids, requestTimeoutMs, stallMs, limits, counters };
+    return new Consensus(deps, this.state.backend.appliedIndex);
+  }
+
+  #networkOf({ isObserver, logStorage }: MemberResources, deps: PeerDeps, owner: PeerNetworkCallbacks): PeerNetwork {
+    if (!isObserver) return deps.network(owner);
+    assert(deps.upstream !== undefined, "an observer has a link to the members");
+    const { id: observerId, state, consensus } = this;
+    const upstreamDeps = { observerId, state, logStorage, consensus, link: deps.upstream, snapshots: owner };
+    return new Upstream(upstreamDeps, this.options, (error) => this.#callbacks.failed(error));
+  }
+
+  #compactorOf(): AutoCompactor | RetentionCompactor | null {
+    const { options, state, consensus, proposals, longReads, spaceQuota: space } = this;
+    const { autoCompaction } = options;
+    if (autoCompaction === null) return null;
+    if (autoCompaction.mode === "recent") {
+      const { retentionMs } = autoCompaction;
+      return new RetentionCompactor({ state, consensus, proposals, longReads, space }, { ...options, retentionMs });
+    }
+    return new AutoCompactor(
+      autoCompaction,
+      {
+        revision: () => state.store.revision,
+        isLeader: () => consensus.isLeader,
+        propose: (op, bytes, handler) => proposals.proposeOwn(op, bytes, handler, consensus.term),
+      },
+      options,
+    );
+  }
+
+  #peerCallbacks(): PeerManagerCallbacks {
+    const { electionTicks, heartbeatMs } = this.options;
+    return {
+      gone: (id, why) => this.#failover.memberGone(id, why),
+      heartbeatResponse: (message) => this.#preferred.onHeartbeatResponse(message),
+      unreachable: (id) => {
+        if (id === this.consensus.leader) this.proposals.leaderUnreachable();
+      },
+      snapshotFailed: () => {
+        if (this.state.corruption.text !== null) this.#failover.transferAfterCorruption(electionTicks * heartbeatMs);
+      },
+      logDiverged: (error) => this.#withdraw(error),
+      removed: () => this.#callbacks.removed(),
+    };
   }
 
   #consensusCallbacks(): ConsensusCallbacks {
@@ -563,7 +529,7 @@ export class Member implements MemberView {
         // later turns.
         if (state.hub.turnEnded()) this.watchReplay.begin();
         this.volumes.turnEnded();
-        this.#retentionCompactor?.checkSpace();
+        this.#compactor?.checkSpace?.();
         if (this.#isUnknown && this.consensus.appliedIndex > 0) {
           this.#isUnknown = false;
           this.#announce();
@@ -736,7 +702,7 @@ export class Member implements MemberView {
     this.spaceQuota.check();
     this.volumes.measure();
     this.largestPrefixes.check();
-    this.#retentionCompactor?.checkSpace();
+    this.#compactor?.checkSpace?.();
     this.options.traffic?.sweep(nowMs);
     if (this.state.releaseIdleMemory(nowMs)) this.#callbacks.idle();
     this.#callbacks.flush();

@@ -62,7 +62,7 @@ interface PeerManagerDeps {
 
 type PeerManagerOptions = Pick<MemberOptions, "log" | "timers">;
 
-interface PeerManagerCallbacks {
+export interface PeerManagerCallbacks {
   /** Called when a peer's process has exited, or the peer was removed from the cluster. */
   gone(id: NodeId, why: "has exited" | "was removed"): void;
   /** Called with each heartbeat response, before Raft gets it. */

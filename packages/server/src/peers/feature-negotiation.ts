@@ -14,8 +14,8 @@ import { needsWitnessSupport, routeNameOf } from "./routes.ts";
 export const LACKED_FEATURES = "the peer asks for a declaration of witness support; retrying with it";
 
 export class FeatureNegotiation {
-  /** Returns true while this member rejects peers without witness support. Default: never. */
-  readonly isRequiredLocally: () => boolean;
+  /** Returns true while this member rejects peers without witness support. Default: never, as before a member exists. */
+  isRequiredLocally: () => boolean;
   #isDeclared = false;
 
   constructor(isRequiredLocally: () => boolean = () => false) {

@@ -53,8 +53,6 @@ import { WitnessGate } from "./witness-gate.ts";
 
 export interface PeerTransportOptions extends LocalIdentity {
   readonly owner: PeerNetworkCallbacks;
-  /** Handles the peer requests other than Raft messages. */
-  readonly requests: PeerRequests;
   readonly timers: Timers;
   readonly clock: Clock;
   readonly log: Log;
@@ -105,8 +103,8 @@ const SENT_BY_LEADERS: ReadonlySet<MessageType> = new Set([
 ]);
 
 export class PeerTransport implements PeerNetwork, PeerEvents {
-  /** The routes that the transport serves, for `peerRouter`. */
-  readonly port: PeerPort;
+  /** Returns the routes that the transport serves, for `peerRouter`. `requests` handles all but Raft's messages. */
+  readonly portWith: (requests: PeerRequests) => PeerPort;
   readonly #owner: PeerNetworkCallbacks;
   readonly #streamRejected: PeerEvents["streamRejected"] | undefined;
   readonly #followerAhead: ((id: NodeId) => void) | undefined;
@@ -132,12 +130,11 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
   #isNotifyScheduled = false;
 
   constructor(options: PeerTransportOptions) {
-    const { owner, requests, timers, clock, log, metrics, electionTimeoutMs, timeouts, tls, snapshotDirectory } =
-      options;
+    const { owner, timers, clock, log, metrics, electionTimeoutMs, timeouts, tls, snapshotDirectory } = options;
     this.#owner = owner;
     this.#streamRejected = options.streamRejected;
     this.#followerAhead = options.followerAhead;
-    const witnessGate = new WitnessGate(options.features?.isRequiredLocally ?? (() => false), clock, log);
+    const witnessGate = new WitnessGate(() => options.features?.isRequiredLocally() === true, clock, log);
     this.#deps = {
       timers,
       clock,
@@ -170,7 +167,7 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
       introduce: (id: NodeId, urls: readonly string[]) => this.#introduce(id, urls),
       attach: (id: NodeId, kind: StreamKind, response: ServerResponse) => this.#attach(id, kind, response),
     };
-    this.port = {
+    this.portWith = (requests) => ({
       handlers: new PeerHandler(this.#deps, streams, requests, receiver, options.checkpointPath ?? null).handlers,
       local: options,
       timers,
@@ -184,7 +181,7 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
         if (name === "snapshot" || name === "filesSnapshot")
           metrics.snapshotsFrom(UNKNOWN_SNAPSHOT_SENDER).failures.add();
       },
-    };
+    });
     this.#intervals = new Intervals(timers);
     this.#intervals.every(linkHeartbeatMs(timeouts), () => {
       for (const peer of this.#peerList) peer.heartbeat();

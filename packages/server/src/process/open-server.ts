@@ -26,6 +26,8 @@ import {
   type FindSurvivors,
   type ForceNewClusterPlan,
   Member,
+  type MemberOptions,
+  type MemberResources,
   membersAtLogEnd,
   type Platform,
   type ProcessReport,
@@ -54,6 +56,7 @@ import { removeMarker } from "../data-directory/staging-and-quarantine.ts";
 import type { FindingLog } from "../diagnosis/finding-log.ts";
 import { processReportOf } from "../diagnosis/process-report.ts";
 import { securityReportOf } from "../diagnosis/security-report.ts";
+import type { ConnectionLimiters } from "../http/connection-limiter.ts";
 import { text } from "../http/responses.ts";
 import type { JoinController } from "../join/join-controller.ts";
 import type { ZapLog } from "../log/zap-log.ts";
@@ -64,7 +67,7 @@ import { identityRoute } from "../peers/identity-route.ts";
 import { upstreamLinkOf } from "../peers/observer-streams.ts";
 import { hashFetcherOf, PeerClient, versionFetcherOf } from "../peers/peer-client.ts";
 import { RequestTracker } from "../peers/request-hooks.ts";
-import { type PeerPort, peerRouter } from "../peers/router.ts";
+import { peerRouter } from "../peers/router.ts";
 import { exchangeSummary, handleSummary } from "../peers/split-brain-probe.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import type { ProcessRotation } from "../pki/process-rotation.ts";
@@ -75,10 +78,10 @@ import { supersededResponse } from "../recovery/old-member-fencing.ts";
 import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
 import { UnmergedWritesFile } from "../recovery/unmerged-writes-file.ts";
 import type { DirectoryLock } from "../system/directory-lock.ts";
-import { logTls } from "../tls/credentials.ts";
+import { logTls, type PortCredentials } from "../tls/credentials.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import { WitnessLoader } from "../witness/witness-loader.ts";
-import { servicesOf } from "./client-services.ts";
+import { type Services, servicesOf } from "./client-services.ts";
 import { Listeners, type TrafficHandlers, trafficHandlers, withBoundPorts } from "./listeners.ts";
 import { openTls, probeListenersOf, processResourcesOf, releaseResources } from "./process-resources.ts";
 import type { ServerHooks } from "./server-hooks.ts";
@@ -133,6 +136,29 @@ export interface OpenedServer {
   readonly listedMembers: readonly ListedMember[];
 }
 
+/** What a process has before it has a member. */
+interface Host
+  extends Pick<OpenedServer, "log" | "audit" | "platform" | "held" | "listeners" | "client">,
+    Pick<OpenedServer, "observerController" | "joinController" | "registry"> {
+  /** The configuration before any port is bound. */
+  readonly wanted: Config;
+  readonly hooks: ServerHooks;
+  readonly tls: PortCredentials;
+  readonly limiters: ConnectionLimiters;
+  readonly followed: RequestTracker;
+  readonly features: FeatureNegotiation;
+}
+
+/** The member, and the components that are built with it. */
+interface Core
+  extends Pick<OpenedServer, "member" | "passwords" | "splits" | "identity" | "identityMonitor" | "witness"> {
+  readonly metrics: ServerMetrics;
+  readonly unmerged: UnmergedWritesFile;
+  readonly diverged: DivergedPeers;
+}
+
+type Components = Host & Core & Pick<OpenedServer, "config" | "rotation" | "backups" | "guard">;
+
 /** Callbacks for the member's life cycle events. None is called before the member is started. */
 export interface OpenedServerListener {
   ready(): void;
@@ -161,6 +187,26 @@ export async function openServer(
   mustExist: boolean,
   listener: OpenedServerListener,
 ): Promise<OpenedServer> {
+  const host = await openHost(wanted, log, hooks, audit);
+  let locks: readonly DirectoryLock[] = [];
+  try {
+    // An observer (a read replica) needs no peer port, unless it turns out that it must run as a learner.
+    const early = await bind(host, host.observerController === null);
+    const tokens = await tokensOf(early, { ...host.platform, log: log.for("auth/tokens") });
+    const directory = await openDirectory(host, early, mustExist);
+    locks = directory.locks;
+    await host.held.start();
+    host.observerController?.adopt(directory.parts);
+    const config = directory.parts.isObserver ? early : await bind(host, true);
+    return { ...(await openComponents(host, config, directory.parts, tokens, listener)), locks };
+  } catch (error) {
+    releaseResources(host.listeners, locks, host.held);
+    throw error;
+  }
+}
+
+/** Creates what a process needs before it has a member. It binds no port, and writes only generated certificates. */
+async function openHost(wanted: Config, log: ZapLog, hooks: ServerHooks, audit: AuditLog | null): Promise<Host> {
   const { platform, limiters, held } = processResourcesOf(wanted, log);
   const { clock } = platform;
   logStart(wanted, log);
@@ -170,9 +216,6 @@ export async function openServer(
   rejectLostFiles(wanted, observes, platform);
   if (!existsSync(`${wanted.dataDirectory}/member`)) await rejectMissingVolume(wanted.dataDirectory);
 
-  // Bind the addresses before writing anything, so that a port conflict leaves the disk untouched. Connections wait
-  // until the member is ready. Only generated certificates (--auto-tls, --address) are written earlier, because the
-  // listeners need them.
   const observerController = observes
     ? await observerControllerOf(wanted, platform, log.for("observing"), hooks)
     : null;
@@ -181,9 +224,7 @@ export async function openServer(
   const tls = openTls(wanted, platform, log.for("tls"), registry?.gate);
   const listeners = new Listeners(wanted, tls, limiters, { ...platform, audit }, log.for("http/listener"));
   const followed = new RequestTracker(clock, log.for("rafthttp"), hooks.peers ?? null);
-  // The client sends its first requests before the member exists.
-  let openedMember: Member | null = null;
-  const features = new FeatureNegotiation(() => openedMember?.requiresWitnessSupport === true);
+  const features = new FeatureNegotiation();
   const client = new PeerClient({
     tls: tls.peer,
     electionTimeoutMs: electionMsOf(wanted),
@@ -193,281 +234,278 @@ export async function openServer(
     isObserver: observes,
     features,
   });
-  let locks: readonly DirectoryLock[] = [];
-  try {
-    const bind = async (withPeers: boolean): Promise<Config> => {
-      await listeners.listen({ withPeers });
-      return withBoundPorts(wanted, (url) => listeners.portOf(url));
-    };
-    // An observer (a read replica) needs no peer port, unless it turns out that it must run as a learner.
-    let config = await bind(!observes);
-    const tokens = await tokensOf(config, { ...platform, log: log.for("auth/tokens") });
+  const ports = { tls, limiters, listeners, client, followed, features };
+  return { wanted, log, hooks, audit, platform, held, observerController, joinController, registry, ...ports };
+}
 
-    const discoverOthers = async (stored: WalIdentity | null): Promise<Bootstrap> => {
-      if (mustExist && stored === null) throw new Error(`the WAL in ${config.walDirectory} was deleted again`);
-      listeners.openToEarlyPeers();
-      if (joinController !== null || observes) listeners.openToEarlyProbes();
-      if (observerController !== null) return observerController.enter(stored, client, () => bind(true));
-      const entered = (await joinController?.enter(stored, config.name)) ?? null;
-      if (entered !== null) return entered;
-      const { discover } = await import("../bootstrap/cluster-discovery.ts");
-      return discover(stored, config, platform, client);
-    };
-    const askSurvivors: FindSurvivors = async (others, membership) => {
-      const { Callers, findSurvivors } = await import("@quorate/lifecycle/disaster-recovery/surviving-members");
-      const { peerProbesOf } = await import("../bootstrap/peer-probes.ts");
-      const callers = new Callers(membership);
-      listeners.listenForPeers((headers) => callers.heard(headers));
-      const { timers } = platform;
-      const deps = { probes: peerProbesOf(client, timers), timers, ownUrls: config.advertisePeerUrls, callers };
-      return findSurvivors(others, membership.clusterId, deps);
-    };
-    const fenceWitness = async (forcing: ForceNewClusterPlan): Promise<void> => {
-      if (forcing.witness === null) return;
-      const { fenceWitnessOfForcedStart } = await import("../recovery/old-witness.ts");
-      await fenceWitnessOfForcedStart(forcing.witness, forcing, config, { ...platform, log: log.for("recovery") });
-    };
-    const converting = (text: string): void => {
-      listeners.openToEarlyProbes();
-      hooks.converting?.(text);
-    };
-    const directory = await openDataDirectory(
-      config,
-      { ...platform, held },
-      discoverOthers,
-      askSurvivors,
-      converting,
-      fenceWitness,
-    );
-    locks = directory.locks;
-    await held.start();
-    observerController?.adopt(directory.parts);
-    if (!directory.parts.isObserver) config = await bind(true);
-    const tracing = await tracingOf(config, platform, log);
+/**
+ * Binds the addresses, and returns the configuration with the bound ports. That precedes any write to the data
+ * directory, so that a port conflict leaves the disk untouched. Connections wait until the member is ready.
+ */
+async function bind({ wanted, listeners }: Host, withPeers: boolean): Promise<Config> {
+  await listeners.listen({ withPeers });
+  return withBoundPorts(wanted, (url) => listeners.portOf(url));
+}
 
-    // No closure below may capture `directory`. Otherwise the state loaded at startup would stay in memory after a
-    // snapshot has replaced that state.
-    const { id: memberId, isInitialized, isObserver } = directory.parts;
-    const { clusterId } = directory.parts.state.membership;
-    const metrics = new ServerMetrics(config.extensiveMetrics, config.slowRequestMs, clock, log.for("rpc"));
-    const passwords = passwordsOf(config, { ...platform, log: log.for("auth/passwords") });
-    // The Member constructor creates the transport through the `network` callback.
-    let transport: PeerTransport | null = null;
-    const unmerged = new UnmergedWritesFile(config.dataDirectory, log.for("recovery"));
-    const diverged = new DivergedPeers(config.dataDirectory, (): Membership => member.state.membership, {
-      disk: platform.disk,
-      log: log.for("recovery"),
-    });
-    const splits = splitDetectorOf(() => member, client, config, { ...platform, log: log.for("recovery") });
-    const ofProcess = (): ProcessReport => ({
-      ...(splits.foreignClusters.length === 0 ? {} : { foreignClusters: splits.foreignClusters }),
-      ...(diverged.ids.length === 0 ? {} : { divergedPeers: diverged.ids }),
-      ...processReportOf({ config, tls, clientLimiter: limiters.client, links: transport?.links ?? [] }),
-      ...(unmerged.records.length === 0 ? {} : { unmerged: unmerged.records }),
-      ...(unmerged.dismissed.length === 0 ? {} : { dismissedWrites: unmerged.dismissed }),
-      security: securityReportOf(config, member),
-      ...(audit && { audit: audit.report() }),
-      ...registry?.report(),
-      ...(!member.isStopping && rotation?.report()),
-      rescuedFrom: member.isStopping ? undefined : rescuePointOf(lineageOf(member.state)),
-      ...(backups === null
-        ? { predecessorBackups: member.isStopping ? undefined : lineageOf(member.state)?.backups }
-        : { backups: backups.report() }),
-    });
-    const canMove = joinController !== null;
-    const listedMembers = canMove ? membersAtLogEnd(directory.parts, config.maxLearners) : [];
-    const ownUrl = isObserver ? "" : config.advertisePeerUrls[0]!;
-    const identityPlatform = { ...platform, log: log.for("identity") };
-    const identity = new MemberIdentity(directory.parts, ownUrl, config.dataDirectory, identityPlatform, canMove);
-    const identityMonitor = new IdentityMonitor({
-      identity,
-      member: () => member,
-      inquire: (url, question, limitMs) => client.inquire(url, question, limitMs),
-      firstPeers: directory.parts.initialPeers,
-      canMove,
-      unmerged: unmerged.add,
-      interrupt: listener.fenced,
-    });
-    const local: LocalIdentity = {
-      memberId,
-      clusterId,
-      serverVersion: VERSIONS.etcd,
-      minClusterVersion: VERSIONS.minCluster,
-      peerUrls: isObserver ? [] : config.advertisePeerUrls,
-      claim: () => identity.header,
-    };
-    const snapshotDirectory = snapshotDirectoryOf(config);
-    const checkpointPath = directory.parts.indexCheckpoint.path;
-    const seeds = (): readonly string[] => observerController?.seeds ?? [];
-    const witnessStorage = { log: log.for("witness"), backups: config.backups?.settings };
-    const witness = new WitnessLoader(() => member, client.http, witnessStorage, registry?.service);
-    const member: Member = new Member(
-      directory.parts,
-      { ...memberOptionsOf(config, platform, { tokens, passwords }), traffic: metrics.traffic, observes, identity },
-      {
-        openWitness: (each) => witness.open(clusterId, each),
-        witnessRetired: ({ location }) => void witness.deleteRetired(location),
-        fetchVersions: versionFetcherOf(client),
-        upstream: upstreamLinkOf({ local, seeds, http: client.http, snapshotDirectory }),
-        network: (networkOwner, view) => {
-          transport = new PeerTransport({
-            ...local,
-            owner: networkOwner,
-            requests: peerRequestsOf(view, ofProcess),
-            timers: platform.timers,
-            clock,
-            log: log.for("rafthttp/transport"),
-            metrics: metrics.peers(memberId),
-            electionTimeoutMs: electionMsOf(config),
-            timeouts: { readMs: config.raftReadTimeoutMs, writeMs: config.raftWriteTimeoutMs },
-            tls: tls.peer,
-            snapshotDirectory,
-            checkpointPath,
-            gate: identityMonitor.gate,
-            features,
-            position: () => positionText(view),
-            followerAhead: (id) => diverged.add(id),
-            streamRejected: listener.streamRejected,
-            followed,
-            localAddress: config.peerLocalAddress,
-          });
-          return transport;
-        },
-      },
-      {
-        ready: () => listener.ready(),
-        failed: (error) => listener.failed(error),
-        corruptionFound: (error) => {
-          // A missing file reads as corruption, and the marker could land in a backup that has taken the member's place.
-          if (held.findLoss()) return;
-          if (isObserver) listener.corrupted(corruptionMessage(error));
-          else recordCorruption(corruptionMessage(error), config, log.for("recovery"));
-        },
-        corruptionCleared: () => removeMarker(config.dataDirectory, "corrupt", log.for("recovery")),
-        removed: () => listener.removed(),
-        flush: () => rpc.flush(),
-        idle: hooks.resting ?? (() => {}),
-      },
-    );
-    openedMember = member;
+/** Locks and opens the data directory, with the network access that a first or forced start needs. */
+function openDirectory(host: Host, config: Config, mustExist: boolean): ReturnType<typeof openDataDirectory> {
+  const { log, hooks, platform, held, listeners, client, joinController, observerController } = host;
+  const discoverOthers = async (stored: WalIdentity | null): Promise<Bootstrap> => {
+    if (mustExist && stored === null) throw new Error(`the WAL in ${config.walDirectory} was deleted again`);
+    listeners.openToEarlyPeers();
+    if (joinController !== null || observerController !== null) listeners.openToEarlyProbes();
+    if (observerController !== null) return observerController.enter(stored, client, () => bind(host, true));
+    const entered = (await joinController?.enter(stored, config.name)) ?? null;
+    if (entered !== null) return entered;
+    const { discover } = await import("../bootstrap/cluster-discovery.ts");
+    return discover(stored, config, platform, client);
+  };
+  const askSurvivors: FindSurvivors = async (others, membership) => {
+    const { Callers, findSurvivors } = await import("@quorate/lifecycle/disaster-recovery/surviving-members");
+    const { peerProbesOf } = await import("../bootstrap/peer-probes.ts");
+    const callers = new Callers(membership);
+    listeners.listenForPeers((headers) => callers.heard(headers));
+    const { timers } = platform;
+    const deps = { probes: peerProbesOf(client, timers), timers, ownUrls: config.advertisePeerUrls, callers };
+    return findSurvivors(others, membership.clusterId, deps);
+  };
+  const fenceWitness = async (forcing: ForceNewClusterPlan): Promise<void> => {
+    if (forcing.witness === null) return;
+    const { fenceWitnessOfForcedStart } = await import("../recovery/old-witness.ts");
+    await fenceWitnessOfForcedStart(forcing.witness, forcing, config, { ...platform, log: log.for("recovery") });
+  };
+  const converting = (text: string): void => {
+    listeners.openToEarlyProbes();
+    hooks.converting?.(text);
+  };
+  return openDataDirectory(config, { ...platform, held }, discoverOthers, askSurvivors, converting, fenceWitness);
+}
 
-    const rotation: ProcessRotation | null =
-      registry &&
-      (await import("../pki/process-rotation.ts")).rotationOf(observerController, {
-        config: config.builtInCa!,
-        member,
-        client,
-        registry,
-        tls,
-        clock,
-        log: log.for("authority"),
-      });
-
-    restoreCorruptionState(member, config, log);
-    // An observer (a read replica) never takes backups, and must not delete backups based on its own view of the
-    // cluster.
-    const backups: BackupController | null = isObserver
-      ? null
-      : await backupSchedulerOf(config, member, client, log.for("backups"));
-    if (backups !== null) metrics.watchBackups(backups);
-    if (audit !== null) metrics.watchAudit(audit);
-    if (registry !== null) metrics.watchRegistry(registry);
-
-    const guard = isObserver ? null : await guardOf(config, member, client, { ...platform, log: log.for("gathering") });
-
-    const askHash = hashFetcherOf(client, member.requestTimeoutMs);
-    const corruption = new CorruptionMonitor(member, { ...config, fetchHash: askHash, log: log.for("corruption") });
-
-    const serviceDeps = {
-      config,
-      log,
-      platform,
+/**
+ * Builds the member, and then the components that need it. No closure may capture `parts`. Otherwise the state loaded at
+ * startup would stay in memory after a snapshot has replaced that state.
+ */
+async function openComponents(
+  host: Host,
+  config: Config,
+  parts: MemberResources,
+  tokens: MemberOptions["tokens"],
+  listener: OpenedServerListener,
+): Promise<Omit<OpenedServer, "locks">> {
+  const { log, platform, audit, client, registry, tls, limiters, observerController } = host;
+  const { clock } = platform;
+  const { isInitialized, isObserver } = parts;
+  const tracing = await tracingOf(config, platform, log);
+  const listedMembers = host.joinController === null ? [] : membersAtLogEnd(parts, config.maxLearners);
+  // A member responds only after its start, when the services exist.
+  const core = coreOf(host, config, parts, tokens, listener, () => rpc.flush());
+  const { member, metrics } = core;
+  const rotation: ProcessRotation | null =
+    registry &&
+    (await import("../pki/process-rotation.ts")).rotationOf(observerController, {
+      config: config.builtInCa!,
       member,
       client,
-      metrics,
-      backups,
-      guard,
-      tracing,
-      audit,
-      hooks,
-      ofProcess,
       registry,
-      witness: observes ? undefined : witness.operations,
-    };
-    const { rpc, http, monitoring, findingLog } = servicesOf({ ...serviceDeps, unmerged });
-    metrics.watch(member, { rpc, limiters: Object.values(limiters), features: config.features });
-    const answerRecoveryLock = recoveryLockRoute(member, clock);
-    const routerOf = (port: PeerPort): RequestListener =>
-      peerRouter({
-        ...port,
-        handlers: {
-          ...port.handlers,
-          ...joinController?.handlers(),
-          ...rotation?.handlers(),
-          ...registry?.handlers(member, port.handlers),
-          ...(guard && {
-            stopState: ({ respond }) => guard.report((state) => respond(text(200, `${idText(member.id)} ${state}`))),
-          }),
-          diverged: (call) => handleDiverged(diverged, call),
-          recoveryLock: answerRecoveryLock,
-          witness: (call) => witness.handleProbe(call),
-          summary: (call) => handleSummary(splits, call),
-          identity: identityRoute((question) => (member.isStopping ? null : identityMonitor.answer(question))),
-        },
-        hasOwnKey: (request) => joinController?.hasOwnKey(request) === true,
-        audit: audit?.peers,
-        fence: (call) => supersededResponse(member, unmerged, call),
-        ...(joinController && { roleOf: (request) => joinController.roleOf(member, request) }),
-      });
-    let router: RequestListener | null = null;
-    const peers: RequestListener = (request, response) => {
-      // The transport is null only on an observer (a read replica). An observer has no peer port, so no peer request
-      // can reach this code.
-      assert(transport !== null, "a member has its transport before its peer port opens");
-      router ??= routerOf(transport.port);
-      router(request, response);
-    };
-    const handlers = trafficHandlers(
-      config,
-      { rpc, http, monitoring, peers: registry?.guarded(peers) ?? peers, observersLimiter: limiters.client },
-      idText(clusterId),
-    );
+      tls,
+      clock,
+      log: log.for("authority"),
+    });
 
-    return {
-      config,
-      log,
-      platform,
-      locks,
-      held,
-      listeners,
-      probeListeners: () => probeListenersOf(config, tls, limiters, platform, log),
-      handlers,
-      tracing,
-      audit,
-      member,
-      isInitialized,
-      passwords,
-      rpc,
-      askHash,
-      corruption,
-      findingLog,
-      backups,
-      guard,
-      joinController,
-      observerController,
-      registry,
-      rotation,
-      witness,
-      client,
-      splits,
+  restoreCorruptionState(member, config, log);
+  // An observer (a read replica) never takes backups, and must not delete backups based on its own view of the
+  // cluster.
+  const backups: BackupController | null = isObserver
+    ? null
+    : await backupSchedulerOf(config, member, client, log.for("backups"));
+  if (backups !== null) metrics.watchBackups(backups);
+  if (audit !== null) metrics.watchAudit(audit);
+  if (registry !== null) metrics.watchRegistry(registry);
+
+  const guard = isObserver ? null : await guardOf(config, member, client, { ...platform, log: log.for("gathering") });
+
+  const askHash = hashFetcherOf(client, member.requestTimeoutMs);
+  const corruption = new CorruptionMonitor(member, { ...config, fetchHash: askHash, log: log.for("corruption") });
+
+  const components = { ...host, ...core, config, tracing, rotation, backups, guard };
+  const ofProcess = (): ProcessReport => reportOf(components);
+  const witness = observerController === null ? core.witness.operations : undefined;
+  const { rpc, http, monitoring, findingLog }: Services = servicesOf({ ...components, ofProcess, witness });
+  metrics.watch(member, { rpc, limiters: Object.values(limiters), features: config.features });
+  const peers = peerListenerOf(components, ofProcess);
+  const handlers = trafficHandlers(
+    config,
+    { rpc, http, monitoring, peers: registry?.guarded(peers) ?? peers, observersLimiter: limiters.client },
+    idText(member.state.membership.clusterId),
+  );
+  const probeListeners = (): Listeners => probeListenersOf(config, tls, limiters, platform, log);
+  return {
+    ...components,
+    isInitialized,
+    listedMembers,
+    rpc,
+    handlers,
+    probeListeners,
+    askHash,
+    corruption,
+    findingLog,
+  };
+}
+
+/**
+ * Builds the member together with the components that it calls and that call it. They reach it through a function, and
+ * none uses that before the member's start.
+ */
+function coreOf(
+  host: Host,
+  config: Config,
+  parts: MemberResources,
+  tokens: MemberOptions["tokens"],
+  listener: OpenedServerListener,
+  flush: () => void,
+): Core {
+  const { log, hooks, platform, held, client, tls, features, followed, registry, joinController, observerController } =
+    host;
+  const { clock } = platform;
+  const { id: memberId, isObserver } = parts;
+  const { clusterId } = parts.state.membership;
+  const metrics = new ServerMetrics(config.extensiveMetrics, config.slowRequestMs, clock, log.for("rpc"));
+  const passwords = passwordsOf(config, { ...platform, log: log.for("auth/passwords") });
+  const unmerged = new UnmergedWritesFile(config.dataDirectory, log.for("recovery"));
+  const diverged = new DivergedPeers(config.dataDirectory, (): Membership => member.state.membership, {
+    disk: platform.disk,
+    log: log.for("recovery"),
+  });
+  const splits = splitDetectorOf(() => member, client, config, { ...platform, log: log.for("recovery") });
+  const canMove = joinController !== null;
+  const ownUrl = isObserver ? "" : config.advertisePeerUrls[0]!;
+  const identityPlatform = { ...platform, log: log.for("identity") };
+  const identity = new MemberIdentity(parts, ownUrl, config.dataDirectory, identityPlatform, canMove);
+  const identityMonitor = new IdentityMonitor({
+    identity,
+    member: () => member,
+    inquire: (url, question, limitMs) => client.inquire(url, question, limitMs),
+    firstPeers: parts.initialPeers,
+    canMove,
+    unmerged: unmerged.add,
+    interrupt: listener.fenced,
+  });
+  const local: LocalIdentity = {
+    memberId,
+    clusterId,
+    serverVersion: VERSIONS.etcd,
+    minClusterVersion: VERSIONS.minCluster,
+    peerUrls: isObserver ? [] : config.advertisePeerUrls,
+    claim: () => identity.header,
+  };
+  const snapshotDirectory = snapshotDirectoryOf(config);
+  const checkpointPath = parts.indexCheckpoint.path;
+  const seeds = (): readonly string[] => observerController?.seeds ?? [];
+  const witnessStorage = { log: log.for("witness"), backups: config.backups?.settings };
+  const witness = new WitnessLoader(() => member, client.http, witnessStorage, registry?.service);
+  const member: Member = new Member(
+    parts,
+    {
+      ...memberOptionsOf(config, platform, { tokens, passwords }),
+      traffic: metrics.traffic,
+      observes: observerController !== null,
       identity,
-      identityMonitor,
-      listedMembers,
-    };
-  } catch (error) {
-    releaseResources(listeners, locks, held);
-    throw error;
-  }
+    },
+    {
+      openWitness: (each) => witness.open(clusterId, each),
+      witnessRetired: ({ location }) => void witness.deleteRetired(location),
+      fetchVersions: versionFetcherOf(client),
+      upstream: upstreamLinkOf({ local, seeds, http: client.http, snapshotDirectory }),
+      network: (owner) =>
+        new PeerTransport({
+          ...local,
+          owner,
+          timers: platform.timers,
+          clock,
+          log: log.for("rafthttp/transport"),
+          metrics: metrics.peers(memberId),
+          electionTimeoutMs: electionMsOf(config),
+          timeouts: { readMs: config.raftReadTimeoutMs, writeMs: config.raftWriteTimeoutMs },
+          tls: tls.peer,
+          snapshotDirectory,
+          checkpointPath,
+          gate: identityMonitor.gate,
+          features,
+          position: () => positionText(member),
+          followerAhead: (id) => diverged.add(id),
+          streamRejected: listener.streamRejected,
+          followed,
+          localAddress: config.peerLocalAddress,
+        }),
+    },
+    {
+      ready: () => listener.ready(),
+      failed: (error) => listener.failed(error),
+      corruptionFound: (error) => {
+        // A missing file reads as corruption, and the marker could land in a backup that has taken the member's place.
+        if (held.findLoss()) return;
+        if (isObserver) listener.corrupted(corruptionMessage(error));
+        else recordCorruption(corruptionMessage(error), config, log.for("recovery"));
+      },
+      corruptionCleared: () => removeMarker(config.dataDirectory, "corrupt", log.for("recovery")),
+      removed: () => listener.removed(),
+      flush,
+      idle: hooks.resting ?? (() => {}),
+    },
+  );
+  features.isRequiredLocally = () => member.requiresWitnessSupport;
+  return { member, metrics, passwords, unmerged, diverged, splits, identity, identityMonitor, witness };
+}
+
+/** Returns the process's part of the health report. */
+function reportOf(components: Components): ProcessReport {
+  const { config, tls, limiters, audit, registry, member, splits, diverged, unmerged, rotation, backups } = components;
+  const links = member.network instanceof PeerTransport ? member.network.links : [];
+  return {
+    ...(splits.foreignClusters.length === 0 ? {} : { foreignClusters: splits.foreignClusters }),
+    ...(diverged.ids.length === 0 ? {} : { divergedPeers: diverged.ids }),
+    ...processReportOf({ config, tls, clientLimiter: limiters.client, links }),
+    ...(unmerged.records.length === 0 ? {} : { unmerged: unmerged.records }),
+    ...(unmerged.dismissed.length === 0 ? {} : { dismissedWrites: unmerged.dismissed }),
+    security: securityReportOf(config, member),
+    ...(audit && { audit: audit.report() }),
+    ...registry?.report(),
+    ...(!member.isStopping && rotation?.report()),
+    rescuedFrom: member.isStopping ? undefined : rescuePointOf(lineageOf(member.state)),
+    ...(backups === null
+      ? { predecessorBackups: member.isStopping ? undefined : lineageOf(member.state)?.backups }
+      : { backups: backups.report() }),
+  };
+}
+
+/** Returns the handler of the peer port's routes. */
+function peerListenerOf(components: Components, ofProcess: () => ProcessReport): RequestListener {
+  const { platform, audit, joinController, registry, member, splits, diverged, unmerged, witness } = components;
+  const { identityMonitor, rotation, guard } = components;
+  const { network } = member;
+  if (!(network instanceof PeerTransport)) return () => assert(false, "an observer has no peer port");
+  const port = network.portWith(peerRequestsOf(member, ofProcess));
+  return peerRouter({
+    ...port,
+    handlers: {
+      ...port.handlers,
+      ...joinController?.handlers(),
+      ...rotation?.handlers(),
+      ...registry?.handlers(member, port.handlers),
+      ...(guard && {
+        stopState: ({ respond }) => guard.report((state) => respond(text(200, `${idText(member.id)} ${state}`))),
+      }),
+      diverged: (call) => handleDiverged(diverged, call),
+      recoveryLock: recoveryLockRoute(member, platform.clock),
+      witness: (call) => witness.handleProbe(call),
+      summary: (call) => handleSummary(splits, call),
+      identity: identityRoute((question) => (member.isStopping ? null : identityMonitor.answer(question))),
+    },
+    hasOwnKey: (request) => joinController?.hasOwnKey(request) === true,
+    audit: audit?.peers,
+    fence: (call) => supersededResponse(member, unmerged, call),
+    ...(joinController && { roleOf: (request) => joinController.roleOf(member, request) }),
+  });
 }
 
 function splitDetectorOf(

@@ -80,7 +80,7 @@ export class PeerNode {
   static async start(options: PeerNodeOptions): Promise<PeerNode> {
     const node = new PeerNode(options);
     await node.#listener.listen();
-    node.#listener.open({ raw: peerRouter(node.transport.port) });
+    node.#listener.open({ raw: peerRouter(node.transport.portWith({ ...NO_REQUESTS, ...options.requests })) });
     return node;
   }
 
@@ -118,7 +118,6 @@ export class PeerNode {
         },
       },
       features: new FeatureNegotiation(() => options.requiresWitnessSupport === true),
-      requests: { ...NO_REQUESTS, ...options.requests },
       ...accelerated(options.speed ?? 1),
       log,
       metrics: new PeerMetrics(this.metrics, id),

@@ -28,7 +28,7 @@ import { versionBody, versionsOf } from "../maintenance/member-status.ts";
 import { Reconfiguration } from "./cluster.ts";
 
 /** The parts of a member that serve requests from peers. */
-export type PeerRequestsMember = Pick<
+type PeerRequestsMember = Pick<
   MemberView,
   | "appliedIndexWaiters"
   | "consensus"
