@@ -4,6 +4,7 @@
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { FINDINGS } from "../../packages/health/src/finding-table.ts";
 import { commands } from "./commands.ts";
 import { flags } from "./flags.ts";
 import { metrics } from "./metrics.ts";
@@ -17,6 +18,8 @@ export const LISTS: Readonly<Record<string, () => Promise<string[]> | string[]>>
   commands,
   routes,
   metrics,
+  findings: () =>
+    Object.entries(FINDINGS).flatMap(([id, [severities]]) => severities.map((each) => `${id} can be ${each}`)),
 };
 
 export interface Difference {

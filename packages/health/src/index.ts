@@ -9,6 +9,7 @@ export {
   mixesKeyKinds,
 } from "./backup-reports.ts";
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
+export type { FindingKind } from "./finding-table.ts";
 export { backupsText } from "./findings/backups.ts";
 export { caReportOf, keyLeftFinding, keyMissingFinding } from "./findings/ca-rotation.ts";
 export { expiresSoon, remainingText, timeText } from "./findings/certificates.ts";
@@ -16,7 +17,7 @@ export { divergedIn } from "./findings/divergence.ts";
 export {
   durationText,
   type Finding,
-  type FindingKind,
+  finding,
   isLocalCommand,
   medianOf,
   sentencesOf,

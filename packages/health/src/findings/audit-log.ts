@@ -15,16 +15,9 @@ function findingsOf({ id: memberId, name, audit }: NamedReport): Finding[] {
     const effect = isRefusing
       ? "It refuses the requests that need a line (--audit-log-required)."
       : `It still serves clients, and holds up to 16 MiB of lines in memory${droppedLines > 0 ? `; ${lost} lost so far` : ""}.`;
-    const advice = `${effect} Free space for the file, or fix the program that reads it. Writing resumes without a restart.`;
-    return [finding("degraded", "audit-log", title, { advice, memberId })];
+    return [finding("audit-log", title, { effect, memberId })];
   }
   if (!hasRecentLoss) return [];
-  const advice =
-    'Lines with the method "AuditLog/Gap" say when. If the output is too slow, log fewer reads or use a faster disk.';
-  return [
-    finding("note", "audit-log-gap", `${name} has lost ${lost} of its audit log since its start.`, {
-      advice,
-      memberId,
-    }),
-  ];
+  const effect = 'Lines with the method "AuditLog/Gap" say when.';
+  return [finding("audit-log-gap", `${name} has lost ${lost} of its audit log since its start.`, { effect, memberId })];
 }

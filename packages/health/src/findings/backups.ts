@@ -2,6 +2,7 @@
  * Findings about scheduled backups: failed attempts, overdue backups, members that differ in encryption, and other clusters' backups at the destination.
  */
 import { type BackupsReport, backupFlags, type LastBackup } from "../backup-reports.ts";
+import { FINDINGS } from "../finding-table.ts";
 import { backupSettingsOf, type ReportedMember } from "../report.ts";
 import { durationText, type Finding, finding, namedReportsOf } from "./finding.ts";
 
@@ -47,7 +48,7 @@ function stoppedFindings(members: readonly ReportedMember[]): Finding[] {
   const settings = backupSettingsOf(members.map(({ report }) => report));
   if (settings === undefined || members.some(({ isLearner, report }) => !isLearner && report === null)) return [];
   const title = "This cluster makes no backups, although the one from which it was restored or rescued did.";
-  return [finding("note", "backups-stopped", title, { advice: `Restart the members with${backupFlags(settings)}` })];
+  return [finding("backups-stopped", title, { advice: `Restart the members with${backupFlags(settings)}` })];
 }
 
 function backupMembersAmong(members: readonly ReportedMember[]): BackupMember[] {
@@ -74,9 +75,7 @@ function overdueFindings(backupMembers: readonly BackupMember[], last: LastBacku
     return obstacle === undefined ? [] : `${name} makes none, because ${obstacle}.`;
   });
   const title = `Backups are overdue: one should be made every ${durationText(everyMs)}.`;
-  return [
-    finding("degraded", "backup-overdue", title, { advice: [lastText(last), ...causes].join(" "), ownCommands: LIST }),
-  ];
+  return [finding("backup-overdue", title, { advice: [lastText(last), ...causes].join(" "), ownCommands: LIST })];
 }
 
 /** Reports members that do not encrypt backups although others do, or that encrypt them to other recipients. */
@@ -90,14 +89,13 @@ function encryptionFindings(backupMembers: readonly BackupMember[]): Finding[] {
     if (recipientsOf(backupMember) === recipientsOf(encrypting)) return [];
     if (recipientsOf(backupMember) !== "") {
       const title = `${name} and ${encrypting.name} encrypt backups to different recipients.`;
-      const advice =
-        "Which identity restores a backup depends on the member that made it. Give every member the same --backup-encrypt-to.";
-      return finding("note", "backup-recipients-differ", title, { advice, memberId });
+      const effect = "Which identity restores a backup depends on the member that made it.";
+      return finding("backup-recipients-differ", title, { effect, memberId });
     }
     const title = `${name} has no --backup-encrypt-to, although ${encrypting.name} encrypts its backups.`;
-    const advice =
-      "Such a member leaves backups to the others, but one of an earlier release keeps making unencrypted backups. Restart it with the same --backup-encrypt-to, or without --backup-to.";
-    return finding("degraded", "backup-unencrypted", title, { advice, memberId, ownCommands: LIST });
+    const effect =
+      "Such a member leaves backups to the others, but one of an earlier release keeps making unencrypted backups.";
+    return finding("backup-unencrypted", title, { effect, memberId, ownCommands: LIST });
   });
 }
 
@@ -114,11 +112,12 @@ function failureFindings(
   const title = `${name} cannot back up to ${destination}: ${failure.cause}.`;
   const remedy = /not enough memory|when memory runs out/.test(failure.cause)
     ? "Give the members more memory, or compact the history and delete keys."
-    : "Fix the backup destination, or restart the members with another --backup-to.";
+    : FINDINGS["backup-fails"][1];
   const advice = isCovered
     ? "Another member made the backup instead. This member retries when the next backup is due."
     : `${remedy} The members retry automatically while a backup is due.`;
-  return [finding(isCovered ? "note" : "degraded", "backup-fails", title, { advice, memberId: id, ownCommands: LIST })];
+  const severity = isCovered ? "note" : "degraded";
+  return [finding("backup-fails", title, { severity, advice, memberId: id, ownCommands: LIST })];
 }
 
 /** Reports that the cluster's last backup lacks the built-in CA, if this member made that backup. */
@@ -126,7 +125,7 @@ function missingCaFindings({ id, name, withoutCa }: BackupMember, last: LastBack
   if (last === undefined || withoutCa?.name !== last.name) return [];
   const title = `The last backup has all data, but ${name} could not add the CA: ${withoutCa.cause}.`;
   const advice = `After a restore of that backup on new machines, every client would need a new file. Check the directory "authority" in the data directory of ${name}. Another member makes the next backup, if one can.`;
-  return [finding("degraded", "backup-lacks-ca", title, { advice, memberId: id })];
+  return [finding("backup-lacks-ca", title, { advice, memberId: id })];
 }
 
 /** A local destination may be intended, so this is a note. It also exposes a volume that was never mounted. */
@@ -136,9 +135,7 @@ function ownDiskFindings(destination: string, backupMembers: readonly BackupMemb
     .map(({ name }) => name);
   if (names.length === 0) return [];
   const title = `${destination} is on the system disk or the data disk of ${names.join(", ")}, and not on a volume of its own.`;
-  const advice =
-    "Backups there are lost with that disk. If a volume belongs there, mount it; otherwise copy the backups off the machine.";
-  return [finding("note", "backups-on-own-disk", title, { advice })];
+  return [finding("backups-on-own-disk", title, { effect: "Backups there are lost with that disk." })];
 }
 
 /**
@@ -154,22 +151,17 @@ function unownedBackupFindings(destination: string, backupMembers: readonly Back
   const amount = `${kept.count} ${kept.count === 1 ? "backup" : "backups"} (${Math.ceil(kept.sizeBytes / 1024 ** 2)} MiB)`;
   if (kept.isShared) {
     const title = `Another cluster with the same id, such as a clone, also backs up to ${destination}.`;
-    const advice = `This cluster keeps ${amount} there that may be the other's. Give each cluster its own --backup-to, so that nobody restores the wrong backup.`;
-    return [finding("note", "backups-shared", title, { advice, ownCommands: LIST })];
+    const effect = `This cluster keeps ${amount} there that may be the other's.`;
+    return [finding("backups-shared", title, { effect, ownCommands: LIST })];
   }
   const title = `${destination} has ${amount} with this cluster's id that --backup-keep does not delete.`;
-  const advice =
-    "The members cannot tell that only this cluster owns them: they are from an earlier release, from another cluster with the same id, or from before a copy or a reboot. Delete them by hand once you know that no cluster needs them.";
-  return [finding("note", "backups-kept", title, { advice, ownCommands: LIST })];
+  const effect =
+    "The members cannot tell that only this cluster owns them: they are from an earlier release, from another cluster with the same id, or from before a copy or a reboot.";
+  return [finding("backups-kept", title, { effect, ownCommands: LIST })];
 }
 
 function removalFindings({ id, name, place: destination, removalProblem }: BackupMember): Finding[] {
   if (removalProblem === undefined) return [];
   const title = `${name} cannot remove expired backups from ${destination}: ${removalProblem}.`;
-  return [
-    finding("note", "backups-pile-up", title, {
-      advice: "They pile up unless something else removes them.",
-      memberId: id,
-    }),
-  ];
+  return [finding("backups-pile-up", title, { memberId: id })];
 }

@@ -16,18 +16,18 @@ export function caRotationFindings(members: readonly ReportedMember[]): Finding[
     const joining = phase === "trust" ? "No machine can join until it has advanced. " : "";
     const title = `The rotation of the CA is unfinished${waitingMembers.length > 0 ? `: it waits for ${waitingMembers.join(", ")}` : ""}.`;
     const advice = `${joining}It continues by itself while most voters run. To follow or resume it, run this on the machine of a voter.`;
-    return [finding("note", "ca-rotation", title, { advice, clusterCommand: ROTATE })];
+    return [finding("ca-rotation", title, { advice, clusterCommand: ROTATE })];
   }
   const found: Finding[] = removedKeyHolders.length === 0 ? [] : [keyLeftFinding(removedKeyHolders)];
   if (waitingMembers.length > 0) {
     const title = `The rotation of the CA is unfinished on ${waitingMembers.join(", ")}, where the old CA key is still stored.`;
     const advice =
       "A member completes it by itself when it starts. If it does not, its log output says why, or that of the other members if they reject its certificate.";
-    found.push(finding("note", "ca-rotation", title, { advice }));
+    found.push(finding("ca-rotation", title, { advice }));
   }
   if (phase === "retired") {
     found.push(
-      finding("note", "ca-old-clients", "Client certificates of the old CA are still accepted.", {
+      finding("ca-old-clients", "Client certificates of the old CA are still accepted.", {
         advice:
           "A holder of the old CA key can issue more of them. Renew the client files, and then run this on the machine of a voter, which lists the old clients before it asks.",
         clusterCommand: "certificates --drop-old-clients",
@@ -50,7 +50,7 @@ export function keyMissingFinding(members: readonly ReportedMember[]): Finding |
   const { removedKeyHolders } = report;
   const names = removedKeyHolders.length > 0 ? ` (${removedKeyHolders.join(", ")})` : "";
   const title = "No voter holds the CA key, so no certificate can be issued or renewed, and no machine can join.";
-  return finding("degraded", "ca-key-missing", title, {
+  return finding("ca-key-missing", title, {
     advice: `Copy authority/authority*.key from the data directory of a removed voter${names} into that of one voter, before you wipe its disk. The member's user must be able to read them. No restart is needed.`,
   });
 }
@@ -58,9 +58,8 @@ export function keyMissingFinding(members: readonly ReportedMember[]): Finding |
 /** Returns the advice to rotate the CA because the removed voters with these names may have its key. */
 export function keyLeftFinding(names: readonly string[]): Finding {
   const who = names.length === 1 ? `The removed voter ${names[0]} has` : `The removed voters ${names.join(", ")} have`;
-  return finding("note", "ca-key-left", `${who} not confirmed the deletion of the CA key.`, {
-    advice:
-      "An attacker who gets such a disk can issue certificates for this cluster. Rotate the CA, on the machine of a voter.",
+  return finding("ca-key-left", `${who} not confirmed the deletion of the CA key.`, {
+    effect: "An attacker who gets such a disk can issue certificates for this cluster.",
     clusterCommand: ROTATE,
   });
 }

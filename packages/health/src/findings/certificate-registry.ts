@@ -16,13 +16,11 @@ function findingsOf({ id: memberId, name, leader, registryProblem: problem }: Na
     const advice =
       `It fetches the registry from the other voters, so start those that are down. If no voter has it, copy ${problem.path} ` +
       "from an observer or a copy of the data directory, and restart the member. Its log output says how to go on without a copy.";
-    return [finding("degraded", "registry-lost", title, { advice, memberId })];
+    return [finding("registry-lost", title, { advice, memberId })];
   }
   // Without a leader no sync can begin, and other findings say why there is none.
   if (problem?.state !== "unsynced" || leader === null) return [];
   const title = `${name} refuses every client certificate, because it has not fetched the revocations since its start.`;
-  const advice =
-    "It must catch up with the cluster, and hear from most voters at their peer URLs. Start the voters that are down, " +
-    "and check the network between them. It then recovers without a restart.";
-  return [finding("degraded", "registry-unsynced", title, { advice, memberId })];
+  const effect = "It must catch up with the cluster, and hear from most voters at their peer URLs.";
+  return [finding("registry-unsynced", title, { effect, memberId })];
 }

@@ -65,7 +65,7 @@ function notYetValidFinding(those: readonly (Certificate & { name: string })[], 
   const names = [...new Set(those.map(({ name }) => name))].join(", ");
   const fromMs = Math.max(...those.map((each) => each.fromMs!));
   const what = those.every(({ renewer }) => renewer === "authority") ? "A CA certificate" : "A certificate";
-  return finding("degraded", "certificate", `${what} of ${names} is not valid until ${timeText(fromMs)}.`, {
+  return finding("certificate", `${what} of ${names} is not valid until ${timeText(fromMs)}.`, {
     advice:
       `Clients and members reject it until then. If it is ${timeText(nowMs)} now, the clock was ahead where it was issued, and it ` +
       "has to be replaced; otherwise set this machine's clock.",
@@ -94,18 +94,18 @@ function expiryFinding(those: readonly (Certificate & { name: string })[], renew
   const ends = when === null ? "has expired" : `expires ${when}`;
   if (renewer === "authority") {
     const names = [...new Set(those.map((each) => each.name))].join(", ");
-    return finding("degraded", "certificate", `The CA certificate for ${names} ${ends}.`, renewal);
+    return finding("certificate", `The CA certificate for ${names} ${ends}.`, renewal);
   }
   if (those.length === 1) {
     const title = `The certificate that ${name} presents to ${AUDIENCES[shownTo]} ${ends}.`;
-    return finding("degraded", "certificate", title, renewal);
+    return finding("certificate", title, renewal);
   }
   const title = `${those.length} certificates ${when === null ? "have expired" : `expire soon, the first ${when}`}.`;
   const shown = (["clients", "members"] as const).map((audience) => {
     const names = new Set(those.filter((each) => each.shownTo === audience).map((each) => each.name));
     return names.size === 0 ? "" : `Presented to ${AUDIENCES[audience]}: ${[...names].join(", ")}. `;
   });
-  return finding("degraded", "certificate", title, { ...renewal, advice: shown.join("") + renewal.advice });
+  return finding("certificate", title, { ...renewal, advice: shown.join("") + renewal.advice });
 }
 
 /** True if a certificate that expires at `untilMs` is due for renewal or has already expired. */

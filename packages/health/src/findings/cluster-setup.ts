@@ -8,13 +8,7 @@ export function clusterSetupFindings(members: readonly ReportedMember[], { voter
     .filter((member) => member.isLearner && isReachable(member) && !isObserverMember(member))
     .map((member) => {
       const title = `${nameOf(member)} is a learner: it stores everything and has no vote.`;
-      const advice =
-        "Once it has caught up, promote it. A learner that joined with a join token is promoted automatically.";
-      return finding("note", "learner", title, {
-        advice,
-        memberId: member.id,
-        commands: [`member promote ${member.id}`],
-      });
+      return finding("learner", title, { memberId: member.id, commands: [`member promote ${member.id}`] });
     });
   if (voters > 0 && voters % 2 === 0 && witness === undefined) {
     const survived = failures(Math.ceil(voters / 2) - 1);
@@ -24,8 +18,8 @@ export function clusterSetupFindings(members: readonly ReportedMember[], { voter
     );
     const advice = 'Without another machine, "quorate cluster witness LOCATION" adds a vote on shared storage.';
     findings.push(
-      finding("note", "even-voters", title, {
-        ...(voters <= 4 && !hasEtcd && { advice }),
+      finding("even-voters", title, {
+        advice: voters <= 4 && !hasEtcd ? advice : "",
         clusterCommand: "resize ADDRESSES",
       }),
     );
@@ -33,8 +27,8 @@ export function clusterSetupFindings(members: readonly ReportedMember[], { voter
   const unsynced = namedReportsOf(members).flatMap(({ name, isUnsynced }) => (isUnsynced === true ? name : []));
   if (unsynced.length > 0) {
     const title = `${unsynced.join(", ")} ${unsynced.length === 1 ? "runs" : "run"} with --unsafe-no-fsync.`;
-    const advice = "A power failure can lose acknowledged writes. Unless this is a test, restart without that flag.";
-    findings.push(finding("note", "unsynced", title, { advice, clusterCommand: ROLL }));
+    const effect = "A power failure can lose acknowledged writes.";
+    findings.push(finding("unsynced", title, { effect, clusterCommand: ROLL }));
   }
   // Leave observers (read replicas) that run as learners out of the version comparison. If the voters run etcd, such an
   // observer's version always differs from theirs.
@@ -46,10 +40,7 @@ export function clusterSetupFindings(members: readonly ReportedMember[], { voter
     });
   if (new Set(versions.map(({ version }) => version)).size > 1) {
     const views = versions.map(({ name, version }) => `${name} ${version}`).join(", ");
-    const advice = "Finish the upgrade: the cluster acts as its oldest member.";
-    findings.push(
-      finding("note", "version-skew", `Members run different versions (${views}).`, { advice, clusterCommand: ROLL }),
-    );
+    findings.push(finding("version-skew", `Members run different versions (${views}).`, { clusterCommand: ROLL }));
   }
   return [...findings, ...electionTimeoutFindings(members)];
 }
@@ -62,6 +53,5 @@ function electionTimeoutFindings(members: readonly ReportedMember[]): Finding[] 
   if (new Set(reports.map(({ electionTimeoutMs }) => electionTimeoutMs)).size <= 1) return [];
   const views = reports.map(({ name, electionTimeoutMs }) => `${name} ${electionTimeoutMs} ms`).join(", ");
   const title = `Members have different election timeouts (${views}), so leases and locks may expire early.`;
-  const advice = "Give all members the same --election-timeout. At most double or halve it in each rolling restart.";
-  return [finding("note", "election-timeout-skew", title, { advice, clusterCommand: ROLL })];
+  return [finding("election-timeout-skew", title, { clusterCommand: ROLL })];
 }

@@ -14,8 +14,7 @@ export function revisionMismatchFindings(members: readonly ReportedMember[]): Fi
   if (!isSettled || new Set(reported.map(({ revision }) => revision)).size === 1) return [];
   const views = reported.map(({ name, revision }) => `${name} ${revision}`).join(", ");
   const title = `Members have applied the same entries and are at different revisions (${views}): the data of one of them is wrong.`;
-  const advice = 'Compare their hashes, stop the member that differs, and replace it by "quorate cluster replace".';
-  return [finding("down", "different-data", title, { advice, commands: [HASHES] })];
+  return [finding("different-data", title, { commands: [HASHES] })];
 }
 
 export function corruptionFindings(members: readonly ReportedMember[]): Finding[] {
@@ -26,7 +25,7 @@ export function corruptionFindings(members: readonly ReportedMember[]): Finding[
   return namedReportsOf(members).flatMap(({ id: memberId, name, damage }) => {
     if (damage === undefined) return [];
     const title = `The database of ${name} is corrupt${damage === "" ? "" : ` ${damage}`}.`;
-    return finding("degraded", "database-damaged", title, { advice, memberId });
+    return finding("database-damaged", title, { advice, memberId });
   });
 }
 
@@ -37,8 +36,9 @@ export function alarmFinding(alarm: Alarm, report: ClusterReport): Finding {
   const member = report.members.find(({ id }) => id === memberId);
   const unlisted = memberId === "0" ? "an unidentified member" : `member ${memberId}`;
   const title = `Alarm ${type} at ${member === undefined ? unlisted : nameOf(member)}.`;
-  if (type === "NOSPACE") return finding("down", "alarm", title, noSpaceRemedy(alarm, member?.report ?? null, report));
-  if (type !== "CORRUPT") return finding("degraded", "alarm", title, { commands: ["alarm list"], alarm });
+  if (type === "NOSPACE") return finding("alarm", title, noSpaceRemedy(alarm, member?.report ?? null, report));
+  if (type !== "CORRUPT")
+    return finding("alarm", title, { severity: "degraded", advice: "", commands: ["alarm list"], alarm });
   const advice =
     "Its data differs from the other members', and the cluster rejects every write. Compare the members' hashes and replace " +
     "the member that differs. By hand: remove it, add it again, and start it with an empty directory and " +
@@ -50,12 +50,7 @@ export function alarmFinding(alarm: Alarm, report: ClusterReport): Finding {
   // If the alarm names a member that is not in the member list, do not suggest `cluster replace`: the member may have
   // been replaced already. An alarm can outlast the removal of its member: briefly in Quorate, and in etcd until the
   // alarm is disarmed.
-  if (member === undefined && memberId !== "0") return finding("down", "alarm", title, { advice, commands, alarm });
+  if (member === undefined && memberId !== "0") return finding("alarm", title, { advice, commands, alarm });
   const clusterCommand = replaceCommand(member, report);
-  return finding("down", "alarm", title, {
-    advice,
-    commands,
-    clusterCommand,
-    alarm,
-  });
+  return finding("alarm", title, { advice, commands, clusterCommand, alarm });
 }

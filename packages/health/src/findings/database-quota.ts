@@ -3,6 +3,7 @@
  * against a separate history limit. The results also say which keys use the space.
  */
 
+import { FINDINGS } from "../finding-table.ts";
 import type { Alarm, ClusterReport, SelfReport } from "../report.ts";
 import { type Fullness, fullnessOf, NEARLY_FULL, type SpaceReport } from "../space-usage.ts";
 import { fullestOf, volumeRemedy, volumeText } from "./disk-space.ts";
@@ -14,10 +15,7 @@ export const DISARM = "alarm disarm";
 type Part = keyof Fullness;
 const PARTS: readonly Part[] = ["live", "history"];
 
-const REMEDIES: Readonly<Record<Part, string>> = {
-  live: "Delete keys, or raise --quota-backend-bytes.",
-  history: "Free the history, and let --auto-compaction-retention keep it short; or raise --history-limit-bytes.",
-};
+const KINDS = { live: "database-nearly-full", history: "history-nearly-full" } as const;
 
 export function quotaFindings(report: ClusterReport): Finding[] {
   // Report nothing during a NOSPACE alarm, because the alarm is reported separately and already describes the full
@@ -38,9 +36,8 @@ function fullestMemberFindings(reported: readonly NamedReport[], part: Part): Fi
   if (fullest === undefined || fullest.share < NEARLY_FULL) return [];
   const { name, space } = fullest;
   const title = `At ${name}, ${usageText(space, part)}.`;
-  const advice = `At 100 % the cluster rejects writes. ${REMEDIES[part]}`;
-  const kind = part === "live" ? "database-nearly-full" : "history-nearly-full";
-  return [finding("degraded", kind, title, { advice, ownCommands: ["space", freeCommand(space, part)] })];
+  const effect = "At 100 % the cluster rejects writes.";
+  return [finding(KINDS[part], title, { effect, ownCommands: ["space", freeCommand(space, part)] })];
 }
 
 /**
@@ -54,14 +51,12 @@ function singleQuotaFindings(reported: NamedReport, report: ClusterReport): Find
   if (databaseBytesInUse >= NEARLY_FULL * quotaBytes) {
     const advice = "Compact old revisions, and defragment etcd members; or raise --quota-backend-bytes.";
     const commands = [compaction(report), DEFRAGMENT];
-    return [
-      finding("degraded", "database-nearly-full", `${has}; at 100 % the cluster rejects writes.`, { advice, commands }),
-    ];
+    return [finding("database-nearly-full", `${has}; at 100 % the cluster rejects writes.`, { advice, commands })];
   }
   const advice =
     "Quorate counts what is in use; an etcd member rejects writes at 100 %, and defragmenting frees the rest.";
   const title = `${has}, ${percentOf(databaseBytesInUse, quotaBytes)} in use.`;
-  return [finding("note", "database-nearly-full", title, { advice, commands: [DEFRAGMENT] })];
+  return [finding("database-nearly-full", title, { severity: "note", advice, commands: [DEFRAGMENT] })];
 }
 
 /** Returns the advice and commands for a NOSPACE alarm. `reported` is the report of the member that raised it. */
@@ -104,7 +99,7 @@ export function noSpaceRemedy(
   // command, `space free` with a prefix, also compacts the old revisions.
   const first = full[0]!;
   return {
-    advice: `${refuses}: ${causes}. ${REMEDIES[first]}`,
+    advice: `${refuses}: ${causes}. ${FINDINGS[KINDS[first]][1]}`,
     ownCommands: ["space", freeCommand(space, first)],
     alarm,
   };

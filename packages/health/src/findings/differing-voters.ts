@@ -38,6 +38,9 @@ export function differingVotersFindings(members: readonly ReportedMember[]): Fin
   });
   if (conflicts.length === 0) return [];
   return [
-    finding("down", "membership-differs", `Members' lists of voters differ: ${conflicts[0]}.`, { advice: ADVICE }),
+    finding("membership-differs", `Members' lists of voters differ: ${conflicts[0]}.`, {
+      severity: "down",
+      advice: ADVICE,
+    }),
   ];
 }

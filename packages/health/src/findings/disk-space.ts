@@ -25,7 +25,7 @@ export function diskSpaceFindings(report: ClusterReport): Finding[] {
       ...(ownCommands === undefined ? {} : { ownCommands }),
       ...(observers.some(({ id }) => id === reported.id) ? { isAboutObserver: true } : {}),
     };
-    return finding("degraded", "volume-nearly-full", `At ${reported.name}, ${volumeText(volume)}.`, more);
+    return finding("volume-nearly-full", `At ${reported.name}, ${volumeText(volume)}.`, more);
   });
 }
 

@@ -3,8 +3,9 @@
  * lost, for example because another member's disk was reverted. The diverged member may have the only copy of those
  * writes, so this file also removes all advice from the diagnosis that would destroy its data.
  */
+import type { FindingKind } from "../finding-table.ts";
 import { type ClusterReport, nameOf, type ReportedMember } from "../report.ts";
-import { type Finding, type FindingKind, finding, namedReportsOf } from "./finding.ts";
+import { type Finding, finding, namedReportsOf } from "./finding.ts";
 
 /**
  * The kinds of warning that are suppressed for a diverged member (a member that holds writes which the rest of the
@@ -33,7 +34,7 @@ export function withDivergence(report: ClusterReport, found: readonly Finding[])
       const { kind, severity, title, alarm } = each;
       const isAboutHashes = kind === "different-data" || alarm?.type === "CORRUPT";
       const advice = `First merge the writes that ${diverged.map(nameOf).join(", ")} holds.`;
-      return isAboutHashes ? finding(severity, kind, title, { advice, ...(alarm && { alarm }) }) : each;
+      return isAboutHashes ? finding(kind, title, { severity, advice, ...(alarm && { alarm }) }) : each;
     });
   return [...diverged.map(divergedFinding), ...others];
 }
@@ -44,5 +45,5 @@ function divergedFinding(member: ReportedMember): Finding {
   const advice =
     `Keep its data directory, which may be their only copy. ${name} takes no part in the cluster until they are merged. On its machine, ` +
     "this command lists them and offers to apply them. With --dismiss it discards them. Add --data-dir if the directory is not found.";
-  return finding("degraded", "unmerged-writes", title, { advice, memberId: member.id, clusterCommand: "merge" });
+  return finding("unmerged-writes", title, { advice, memberId: member.id, clusterCommand: "merge" });
 }

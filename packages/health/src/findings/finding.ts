@@ -2,75 +2,8 @@
  * The Finding type (one problem or note in the output of `cluster status`), and shared text helpers. Every other file
  * in this directory checks one topic, as a function from a report to a list of findings. diagnosis.ts calls them all.
  */
+import { FINDINGS, type FindingKind, type SeverityOf } from "../finding-table.ts";
 import { type Alarm, type ClusterReport, nameOf, type ReportedMember, type SelfReport } from "../report.ts";
-
-export type FindingKind =
-  | "alarm"
-  | "audit-log"
-  | "audit-log-gap"
-  | "backup-fails"
-  | "backup-lacks-ca"
-  | "backup-overdue"
-  | "backup-recipients-differ"
-  | "backup-unencrypted"
-  | "backups-kept"
-  | "backups-on-own-disk"
-  | "backups-pile-up"
-  | "backups-stopped"
-  | "backups-shared"
-  | "behind"
-  | "ca-key-left"
-  | "ca-key-missing"
-  | "ca-old-clients"
-  | "ca-rotation"
-  | "certificate"
-  | "clock"
-  | "connections"
-  | "cut-off"
-  | "database-damaged"
-  | "database-nearly-full"
-  | "descriptors"
-  | "different-data"
-  | "disagreement"
-  | "disk-hangs"
-  | "even-voters"
-  | "foreign-endpoint"
-  | "greedy-client"
-  | "history-nearly-full"
-  | "large-revision"
-  | "learner"
-  | "membership-differs"
-  | "memory"
-  | "no-answer"
-  | "no-leader"
-  | "no-margin"
-  | "no-quorum"
-  | "not-admitted"
-  | "observer-behind"
-  | "observer-cut-off"
-  | "observer-follows-nobody"
-  | "observer-gone"
-  | "observer-silent"
-  | "peer-url-differs"
-  | "registry-lost"
-  | "registry-unsynced"
-  | "relayed"
-  | "round-trip"
-  | "silent-endpoint"
-  | "slow"
-  | "slow-disk"
-  | "split"
-  | "unmerged-writes"
-  | "unreachable"
-  | "unsynced"
-  | "version-skew"
-  | "election-timeout-skew"
-  | "volume-nearly-full"
-  | "witness-engaged"
-  | "witness-rejects"
-  | "witness-surplus"
-  | "witness-unavailable"
-  | "zone-quorum";
 
 /**
  * One problem or note that the health diagnosis reports, with advice and suggested commands. Uppercase words in the
@@ -110,14 +43,19 @@ export interface Finding {
   readonly alarm?: Alarm;
 }
 
-/** Creates a finding. `more` holds the optional fields: advice, commands, member and alarm. */
-export function finding(
-  severity: Finding["severity"],
-  kind: FindingKind,
-  title: string,
-  more: Omit<Finding, "severity" | "kind" | "title"> = {},
-): Finding {
-  return { kind, severity, title, ...more };
+/** What a check knows about a finding, besides its kind and title. */
+export interface Details<Kind extends FindingKind> extends Omit<Finding, "kind" | "severity" | "title"> {
+  /** Default: the kind's usual severity. */
+  readonly severity?: SeverityOf<Kind>;
+  /** Sentences about the consequences. Unless `advice` is given, the advice is these and the kind's remedy. */
+  readonly effect?: string;
+}
+
+/** Creates a finding from its row in {@link FINDINGS}. */
+export function finding<Kind extends FindingKind>(kind: Kind, title: string, details: Details<Kind> = {}): Finding {
+  const [[usual], remedy] = FINDINGS[kind];
+  const { severity = usual, effect = "", advice = `${effect} ${remedy}`.trim(), ...more } = details;
+  return { kind, severity, title, advice, ...more };
 }
 
 /** True if this {@link Finding.clusterCommand} finds its cluster by the local data directory, and takes no endpoints. */

@@ -32,7 +32,7 @@ export function heavyHitterFindings(members: readonly ReportedMember[]): Finding
         const [does, remedy] = EXCESSES[excess];
         const title = `${whoOf(forRoot)} is overloading ${name}: it ${does(perSecond)} a second${whatOf(forRoot)}.`;
         const advice = `Other clients wait meanwhile. Stop that program, or make it ${remedy}.`;
-        return finding("note", "greedy-client", title, { advice, memberId, ownCommands: ["top --since 5m"] });
+        return finding("greedy-client", title, { advice, memberId, ownCommands: ["top --since 5m"] });
       }),
   );
 }

@@ -12,8 +12,6 @@ export const ROUNDED_FROM_REVISION = 100_000_000_000_000;
 export function largeRevisionFindings({ revision }: ClusterReport): Finding[] {
   if (revision < ROUNDED_FROM_REVISION) return [];
   const title = `The revision ${revision} has more than 14 digits: Lua clients such as APISIX round it, and their watches miss changes without an error.`;
-  const advice =
-    "Clients in other languages are not affected. A revision cannot be lowered, not even by a restore. For Lua clients, start a new " +
-    "cluster, copy the keys to it, and move the clients there. Users, roles and leases are not copied.";
-  return [finding("note", "large-revision", title, { advice, commands: ["make-mirror NEW_ENDPOINT"] })];
+  const effect = "Clients in other languages are not affected. A revision cannot be lowered, not even by a restore.";
+  return [finding("large-revision", title, { effect, commands: ["make-mirror NEW_ENDPOINT"] })];
 }

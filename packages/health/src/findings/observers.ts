@@ -2,10 +2,11 @@
  * Health checks for observers (read replicas outside the Raft membership). An observer's problems affect its clients,
  * but not the cluster's safety.
  */
+import type { FindingKind } from "../finding-table.ts";
 import { conditionOf, type Observer, type ObserverCondition, observersOf, selfViewOf } from "../observer-status.ts";
 import { type ClusterReport, nameOf, type ReportedMember, type SelfReport } from "../report.ts";
 import { certificateFindings } from "./certificates.ts";
-import { durationText, type Finding, type FindingKind, finding, RECENT_LOAD } from "./finding.ts";
+import { durationText, type Finding, finding, RECENT_LOAD } from "./finding.ts";
 import { heavyHitterFindings } from "./heavy-hitters.ts";
 import { resourceFindings } from "./resource-limits.ts";
 
@@ -23,7 +24,8 @@ const NAME_LENGTH_MAX = 80;
 
 interface ObserverProblem {
   readonly kind: FindingKind;
-  readonly severity: Finding["severity"];
+  /** Default: the kind's usual severity. */
+  readonly severity?: "note";
   readonly has: (observer: Observer) => boolean;
   /**
    * Returns the text that describes this problem for one observer (read replica). `unreached` lists the names of the
@@ -46,11 +48,10 @@ const GONE: Omit<ObserverProblem, "has" | "severity"> = {
 };
 
 const PROBLEMS: readonly ObserverProblem[] = [
-  { ...GONE, severity: "degraded", has: (each) => each.condition === "gone" && each.silentMs < MISSED_MS },
+  { ...GONE, has: (each) => each.condition === "gone" && each.silentMs < MISSED_MS },
   { ...GONE, severity: "note", has: (each) => each.condition === "gone" && each.silentMs >= MISSED_MS },
   {
     kind: "observer-silent",
-    severity: "degraded",
     has: is("silent"),
     one: ({ silentMs }) => `has been silent for ${durationText(silentMs)}`,
     several: "are silent",
@@ -58,7 +59,6 @@ const PROBLEMS: readonly ObserverProblem[] = [
   },
   {
     kind: "observer-follows-nobody",
-    severity: "degraded",
     has: is("sourceless"),
     one: ({ behindMs }, unreached) =>
       `follows no member, and has not kept up for ${durationText(behindMs)}${unreached && `: it does not reach ${unreached}`}`,
@@ -67,7 +67,6 @@ const PROBLEMS: readonly ObserverProblem[] = [
   },
   {
     kind: "observer-behind",
-    severity: "degraded",
     has: is("behind"),
     one: ({ entriesBehind, behindMs }) =>
       `is ${entriesBehind.toLocaleString("en-US")} ${entriesBehind === 1 ? "entry" : "entries"} behind, and has not kept up for ${durationText(behindMs)} (replication lag)`,
@@ -85,7 +84,6 @@ const PROBLEMS: readonly ObserverProblem[] = [
   },
   {
     kind: "observer-cut-off",
-    severity: "note",
     has: ({ condition, unreached }) => condition !== "sourceless" && unreached.length > 0,
     one: (_observer, unreached) => `does not reach ${unreached}`,
     several: "do not reach all members",
@@ -129,17 +127,17 @@ function findingsFor(
       })
       .join(", ");
   };
-  const problems = PROBLEMS.flatMap(({ kind, severity, has, one, several, ...remedy }) => {
+  const problems = PROBLEMS.flatMap(({ kind, has, one, several, ...remedy }) => {
     const those = observers.filter(has);
     if (those.length <= LISTED_MAX) {
       return those.map((each) => {
         const title = `The observer ${labelOf(each)} ${one(each, unreachedText(each))}.`;
-        return finding(severity, kind, title, { ...remedy, memberId: each.id });
+        return finding(kind, title, { ...remedy, memberId: each.id });
       });
     }
     const named = `${those.slice(0, LISTED_MAX).map(labelOf).join(", ")} and ${those.length - LISTED_MAX} more`;
     const advice = `For each of them: ${remedy.advice}`;
-    return finding(severity, kind, `${those.length} observers ${several}: ${named}.`, { ...remedy, advice });
+    return finding(kind, `${those.length} observers ${several}: ${named}.`, { ...remedy, advice });
   });
   const processes = asked.map(asMember);
   const ofProcesses = [

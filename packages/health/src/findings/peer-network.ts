@@ -26,7 +26,7 @@ export function partitionFindings(report: ClusterReport): Finding[] {
       // If the partition is between the leader and a follower, attribute the problem to the follower, because the
       // follower receives no Raft entries.
       const lost = a === leader ? b : b === leader ? a : undefined;
-      return finding("degraded", "cut-off", title, lost === undefined ? { advice } : { advice, memberId: lost.id });
+      return finding("cut-off", title, lost === undefined ? { advice } : { advice, memberId: lost.id });
     });
 }
 
@@ -61,14 +61,13 @@ export function roundTripFindings(members: readonly ReportedMember[]): Finding[]
       ? " At most double both values in each rolling restart, or leases may expire early."
       : "");
   const severity = ROUND_TRIPS_LEAST * ms > electionMs ? "degraded" : "note";
-  return [finding(severity, "round-trip", title, { advice, clusterCommand: ROLL })];
+  return [finding("round-trip", title, { severity, advice, clusterCommand: ROLL })];
 }
 
 /** The clock skew that causes a finding. etcd warns at the same threshold. */
 const CLOCKS_APART_MS = 1000;
-const CLOCK_ADVICE =
-  "Clock skew does not affect consensus or leases; certificates, signed tokens and the timestamps in the history depend on the clock. " +
-  'Synchronize the clocks with NTP: "timedatectl set-ntp true".';
+const CLOCK_EFFECT =
+  "Clock skew does not affect consensus or leases; certificates, signed tokens and the timestamps in the history depend on the clock.";
 
 /**
  * Reports clock skew, using the measurements of the member that has probed the most peers. If a majority of the clocks
@@ -89,11 +88,11 @@ export function clockSkewFindings(members: readonly ReportedMember[]): Finding[]
   if (wrong.length === 0 || 2 * wrong.length >= clocks.length) {
     const apart = durationText(last.aheadMs - first.aheadMs);
     const title = `The clock of ${nameOf(last.member)} is ${apart} ahead of that of ${nameOf(first.member)}.`;
-    return [finding("degraded", "clock", title, { advice: CLOCK_ADVICE })];
+    return [finding("clock", title, { effect: CLOCK_EFFECT })];
   }
   return wrong.map(({ member, aheadMs }) => {
     const off = `${durationText(Math.abs(aheadMs - usualMs))} ${aheadMs > usualMs ? "ahead of" : "behind"}`;
     const title = `The clock of ${nameOf(member)} is ${off} the other members'.`;
-    return finding("degraded", "clock", title, { advice: CLOCK_ADVICE, memberId: member.id });
+    return finding("clock", title, { effect: CLOCK_EFFECT, memberId: member.id });
   });
 }

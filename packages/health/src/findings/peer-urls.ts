@@ -26,11 +26,9 @@ export function peerUrlFindings(members: readonly ReportedMember[]): Finding[] {
     )
       return [];
     const title = `${nameOf(member)} advertises the peer URL ${advertised.join()}, but the member list has ${listed.join()}.`;
-    const advice =
-      "Other members dial the listed URL, and can send no snapshot unless it leads to this member. If the member has moved, update the " +
-      "list; otherwise restart the member with the listed address.";
+    const effect = "Other members dial the listed URL, and can send no snapshot unless it leads to this member.";
     const commands = [`member update ${id} --peer-urls=${asWord(advertised.join(), "URLS")}`];
-    return finding("degraded", "peer-url-differs", title, { advice, memberId: id, commands });
+    return finding("peer-url-differs", title, { effect, memberId: id, commands });
   });
 }
 

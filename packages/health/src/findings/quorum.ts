@@ -2,9 +2,10 @@
  * Findings about reachability and leadership: whether the cluster has a quorum, and how many more failures it
  * tolerates.
  */
+import type { FindingKind } from "../finding-table.ts";
 import { type ClusterReport, isObserverMember, leaderOf, nameOf, type ReportedMember } from "../report.ts";
 import { type Quorum, quorumOf, votesOf, witnessViewOf } from "../votes.ts";
-import { type Finding, type FindingKind, finding, isReachable, namedReportsOf, replaceCommand } from "./finding.ts";
+import { type Finding, finding, isReachable, namedReportsOf, replaceCommand } from "./finding.ts";
 import { LONE_CLUSTER_THERE } from "./split-brain.ts";
 import { rejectedBecauseOf } from "./witness.ts";
 
@@ -25,7 +26,7 @@ export function observerPartitionFindings(reachedByPeers: readonly ReportedMembe
   if (reachedByPeers.length === 0) return [];
   const title = `The observer that was asked does not reach ${reachedByPeers.map(nameOf).join(", ")}, while other members do.`;
   const advice = `Check firewalls, routes and certificates on its way to ${reachedByPeers.flatMap(({ peerUrls }) => peerUrls).join(", ")}.`;
-  return [finding("note", "observer-cut-off", title, { advice, isAboutObserver: true })];
+  return [finding("observer-cut-off", title, { advice, isAboutObserver: true })];
 }
 
 /**
@@ -102,36 +103,32 @@ export function quorumFindings(report: ClusterReport, quorum: Quorum): Finding[]
   if (reachable >= needed) return [];
   if (isSeenByObserver) {
     const title = `The observer that was asked reaches ${reachable} of ${voters} voting members, so it is unknown whether the cluster accepts writes.`;
-    return [
-      finding("unknown", "no-answer", title, {
-        advice: "Either they are down, or a network partition isolates the observer. Query a voting member.",
-      }),
-    ];
+    const advice = "Either they are down, or a network partition isolates the observer. Query a voting member.";
+    return [finding("no-answer", title, { advice })];
   }
   const refusing = members.filter(({ isLearner, kind }) => !isLearner && kind === "refusing").length;
   if (reachable + refusing >= needed) {
     const unsure = "so it is unknown whether the cluster accepts writes";
     const title = `Only ${reachable} of ${voters} voting members report their status, ${unsure}.`;
-    return [finding("unknown", "not-admitted", title)];
+    return [finding("not-admitted", title, { advice: "" })];
   }
   const hears = members.some(({ report }) => report !== null && report.leader !== null);
   const late = members.filter((each) => !each.isLearner && hasTimedOut(each)).length;
   // A leader steps down soon after it has lost its quorum, so the late members may only be slow to answer this request.
   if (hears && reachable + refusing + late >= needed) {
     const title = `Only ${reachable} of ${voters} voting members answer in time, so it is unknown whether the cluster accepts writes.`;
-    return [finding("unknown", "no-answer", title, { advice: `${FOLLOWING.trim()} ${inconclusiveAdvice(members)}` })];
+    return [finding("no-answer", title, { advice: `${FOLLOWING.trim()} ${inconclusiveAdvice(members)}` })];
   }
   if (members.some((each) => witnessViewOf(each, members)?.problem === "old data")) {
-    return [
-      finding("down", "no-quorum", `Only ${reachable} of ${voters} voting members can vote: nothing can be written.`),
-    ];
+    const title = `Only ${reachable} of ${voters} voting members can vote: nothing can be written.`;
+    return [finding("no-quorum", title, { advice: "" })];
   }
   if (awaitsWitness(members, quorum)) {
     const title = `${reachable} of ${voters} voting members answer, which is no quorum without the witness's vote.`;
     const advice =
       `Nothing can be written until the witness votes${reachable < voters ? ", or another member is back" : ""}. ` +
       'If that can never happen, see "quorate cluster help".';
-    return [finding("down", "no-quorum", title, { advice })];
+    return [finding("no-quorum", title, { advice })];
   }
   const title = `Only ${reachable} of ${voters} voting members answer; ${neededText(quorum)}.`;
   const missing = needed - reachable;
@@ -139,7 +136,7 @@ export function quorumFindings(report: ClusterReport, quorum: Quorum): Finding[]
   const advice =
     "Nothing can be written, and only serializable reads are answered, until " +
     `${missing} more ${missing === 1 ? "is" : "are"} back.${hears ? FOLLOWING : ""} ${isLost ? RESCUE : inconclusiveAdvice(members)}`;
-  return [finding("down", "no-quorum", title, { advice, ...(isLost ? { clusterCommand: "rescue" } : {}) })];
+  return [finding("no-quorum", title, { advice, ...(isLost ? { clusterCommand: "rescue" } : {}) })];
 }
 
 function neededText({ needed, witness }: Quorum): string {
@@ -150,7 +147,6 @@ function neededText({ needed, witness }: Quorum): string {
 const RESCUE =
   "Start the others again if you can: nothing is lost then. If they are permanently lost, recover from the quorum loss: rescue the cluster on the machine of a " +
   "member that is left.";
-const REPLACE = "Start it again, or replace it if its machine or its data is permanently lost.";
 const FOLLOWING =
   " Those that answer still follow a leader: either the others have failed just now, or they cannot be reached from here.";
 
@@ -173,28 +169,24 @@ export function unreachableFindings(report: ClusterReport, { needed, reachable, 
       const address = (clientUrls[0] ?? peerUrls[0] ?? "").replace(/^https?:\/\//, "");
       if (kind === "refusing") {
         const title = `${nameOf(member)} at ${address} answers, but does not report its status: ${problem}.`;
-        return finding(hasQuorum ? "degraded" : "unknown", "not-admitted", title, { memberId });
+        return finding("not-admitted", title, { severity: hasQuorum ? "degraded" : "unknown", advice: "", memberId });
       }
       const name = `${isLearner ? "The learner " : ""}${nameOf(member)}`;
       if (clientUrls.length > 0) {
         const title = `${name} at ${address} does not answer: ${problem}.`;
         // Give no advice: no member can be replaced without a quorum.
-        if (!hasQuorum) return finding("degraded", "unreachable", title, { advice: "", memberId });
+        if (!hasQuorum) return finding("unreachable", title, { advice: "", memberId });
         if (!isKnownDown(member)) {
           const advice = `${without(member)} ${inconclusiveAdvice([member])}`.trim();
-          return finding("degraded", "unreachable", title, { advice, memberId });
+          return finding("unreachable", title, { advice, memberId });
         }
-        const advice = `${without(member)} ${REPLACE}`.trim();
-        return finding("degraded", "unreachable", title, {
-          advice,
-          memberId,
-          clusterCommand: replaceCommand(member, report),
-        });
+        const clusterCommand = replaceCommand(member, report);
+        return finding("unreachable", title, { effect: without(member), memberId, clusterCommand });
       }
       const title = `${name} was added and has never started${isLearner ? "" : "; it counts as a voter that is down"}.`;
       const start =
         "Start it with --initial-cluster-state=existing and an empty data directory, unless it is joining with a join token right now.";
-      return finding("degraded", "unreachable", title, { advice: `${without(member)} ${start}`.trim(), memberId });
+      return finding("unreachable", title, { advice: `${without(member)} ${start}`.trim(), memberId });
     });
 }
 
@@ -213,18 +205,17 @@ export function leaderFindings(members: readonly ReportedMember[], quorum: Quoru
         ? "the witness's storage is too slow or rejects writes"
         : "the members cannot reach each other's peer addresses";
     const advice = `Enough members answer, so an election should be under way; if this persists, ${cause}.`;
-    return [finding("down", "no-leader", "There is no leader: nothing can be written.", { advice })];
+    return [finding("no-leader", "There is no leader: nothing can be written.", { advice })];
   }
   const findings: Finding[] = [];
-  const add = (kind: FindingKind, title: string, advice = ""): void =>
-    void findings.push(finding("degraded", kind, title, { advice }));
+  const add = (kind: FindingKind, title: string): void => void findings.push(finding(kind, title, { advice: "" }));
   const leaderName = (id: string | null): string => {
     const leader = members.find((each) => each.id === id);
     return leader === undefined ? (id ?? "nobody") : nameOf(leader);
   };
   if (leaders.length > 1) {
     const views = reported.map(({ name, leader }) => `${name} says ${leaderName(leader)}`).join(", ");
-    add("disagreement", `Members disagree on who leads: ${views}.`);
+    findings.push(finding("disagreement", `Members disagree on who leads: ${views}.`));
   } else {
     for (const { name, leader } of reported) {
       if (leader !== null) continue;
@@ -239,7 +230,7 @@ export function leaderFindings(members: readonly ReportedMember[], quorum: Quoru
   }
   if (new Set(reported.map(({ term }) => term)).size > 1) {
     const views = reported.map(({ name, term }) => `${name} ${term}`).join(", ");
-    add("disagreement", `Members are in different terms (${views}).`, "During an election that is normal; ask again.");
+    findings.push(finding("disagreement", `Members are in different terms (${views}).`));
   }
   return findings;
 }
@@ -273,12 +264,11 @@ export function faultToleranceFindings(
   const isLeaderHanging = members.some((each) => each.report?.leader === each.id && hanging.includes(nameOf(each)));
   if (reachable - hanging.length < (isLeaderHanging ? votesOf(quorum).majority : needed)) {
     const title = `Writes wait for the disk of ${hanging.join(", ")}${voters === 1 ? "" : ": the other voting members are not a quorum"}.`;
-    return [finding("down", "no-margin", title)];
+    return [finding("no-margin", title, { severity: "down", advice: "" })];
   }
   const weak = having(WEAKNESSES);
   const sound = reachable - weak.length;
   if (weak.length === 0 || quorum.survives > weak.length) return [];
   const left = `without ${weak.join(", ")}, ${sound} of ${voters} voting members keep up, and ${neededText(quorum)}`;
-  const advice = "Do not restart or remove another member until that is fixed.";
-  return [finding("degraded", "no-margin", `The cluster has no safety margin: ${left}.`, { advice })];
+  return [finding("no-margin", `The cluster has no safety margin: ${left}.`)];
 }

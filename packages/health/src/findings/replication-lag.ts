@@ -19,14 +19,9 @@ export function lagFindings(report: ClusterReport, earlier: ClusterReport): Find
     if (lag >= FAR_BEHIND_ENTRIES && entriesBehind(member, report, earlier) !== 0) {
       const was = `${nameOf(member)} was ${lag.toLocaleString("en-US")} entries behind the leader and has not caught up (replication lag)`;
       const causes = "its disk, CPU or network is too slow, or it has just restarted or reconnected";
-      return finding("degraded", "behind", `${was}: ${causes}.`, { memberId: member.id, ownCommands: [RECENT_LOAD] });
+      return finding("behind", `${was}: ${causes}.`, { memberId: member.id, ownCommands: [RECENT_LOAD] });
     }
     if (Math.min(member.roundTripMs ?? 0, before.roundTripMs ?? 0) < SLOW_ANSWER_MS) return [];
-    const advice = "If this persists, its disk, CPU or network is too slow.";
-    return finding("degraded", "slow", `${nameOf(member)} answers slowly.`, {
-      advice,
-      memberId: member.id,
-      ownCommands: [RECENT_LOAD],
-    });
+    return finding("slow", `${nameOf(member)} answers slowly.`, { memberId: member.id, ownCommands: [RECENT_LOAD] });
   });
 }

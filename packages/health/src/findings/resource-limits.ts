@@ -20,9 +20,8 @@ function memoryFindings({ id: memberId, name, memory }: NamedReport): Finding[] 
   if (!isNearlyUsedUp(memory)) return [];
   const [used, limit] = [memory.used, memory.limit].map((bytes) => Math.round(bytes / 1e6).toLocaleString("en-US"));
   const title = `${name} uses ${used} MB of the ${limit} MB of memory that its ${memory.limitedBy} has.`;
-  const advice =
-    "At the limit the system kills it (OOM). Memory grows with keys, their history, watchers and large reads: find the cause, or add memory.";
-  return [finding("degraded", "memory", title, { advice, memberId, ownCommands: [RECENT_LOAD, "space"] })];
+  const effect = "At the limit the system kills it (OOM).";
+  return [finding("memory", title, { effect, memberId, ownCommands: [RECENT_LOAD, "space"] })];
 }
 
 /**
@@ -39,9 +38,9 @@ function socketFindings({ id: memberId, name, descriptors, connections }: NamedR
   });
   const files = "the limit of open files (ulimit -n, LimitNOFILE)";
   if (isNearlyUsedUp(descriptors)) {
-    return [finding("degraded", "descriptors", `${name} uses ${of(descriptors)} file descriptors.`, remedy(files))];
+    return [finding("descriptors", `${name} uses ${of(descriptors)} file descriptors.`, remedy(files))];
   }
   if (!isNearlyUsedUp(connections)) return [];
   const title = `${name} has ${of(connections)} possible client connections.`;
-  return [finding("degraded", "connections", title, remedy(`--max-client-connections and ${files}`))];
+  return [finding("connections", title, remedy(`--max-client-connections and ${files}`))];
 }

@@ -80,7 +80,7 @@ function slowDiskFinding(
     const title = `${subject} has been waiting for its disk for ${durationText(pendingMs)}.`;
     // Only a hanging WAL write is reported as a hanging disk. A hanging database write blocks clients only after much
     // unflushed data has accumulated, so it is reported as a slow disk.
-    return finding("degraded", part === "log" ? "disk-hangs" : "slow-disk", title, remedy);
+    return finding(part === "log" ? "disk-hangs" : "slow-disk", title, remedy);
   }
   const ownMs = usualMs(times) ?? 0;
   const countSlow = (those: readonly number[]): number => those.filter((ms) => ms >= slowMs).length;
@@ -94,13 +94,13 @@ function slowDiskFinding(
         : `took ${durationText(ownMs)} for each of its last writes, ${durationText(idleMs)} ago`;
     const compared = othersMs === undefined ? "" : `; the other members take ${durationText(othersMs)}`;
     const title = `${subject} ${takes}${compared}: its disk is slow.`;
-    return finding(isSevere && idleMs < STALE_MS ? "degraded" : "note", "slow-disk", title, remedy);
+    return finding("slow-disk", title, { ...remedy, severity: isSevere && idleMs < STALE_MS ? "degraded" : "note" });
   }
   if (part === "database" || stallsMs.length < STALLS_LEAST) return undefined;
   const longest = durationText(Math.max(...stallsMs));
   const title = `${subject} has stalled in the last five minutes, for up to ${longest}; its last writes were faster.`;
   const advice = "If that recurs, check what else uses its disk at those times, and which clients write.";
-  return finding("note", "slow-disk", title, { advice, memberId: member.id, ownCommands: [RECENT_LOAD] });
+  return finding("slow-disk", title, { severity: "note", advice, memberId: member.id, ownCommands: [RECENT_LOAD] });
 }
 
 /** Returns the median write latency; undefined if there are too few writes. */

@@ -107,7 +107,7 @@ function displacedFinding(
 ): Finding {
   const name = nameOf(member);
   const about = (advice: string, clusterCommand?: string): Finding =>
-    finding("degraded", "split", titleOf(other, report), {
+    finding("split", titleOf(other, report), {
       advice,
       memberId: member.id,
       ...(clusterCommand !== undefined && hasQuorum ? { clusterCommand } : {}),
@@ -155,7 +155,7 @@ function callerFinding(other: ForeignCluster, report: ClusterReport): Finding {
         ? `If this machine was reinstalled and belongs to that cluster, ${rejoin === null ? "" : `${rejoin} here ends the split. Or `}` +
           `run "${replace}" there. It prints the command that ends the split here. This cluster's data is kept in quarantine.`
         : `If this machine belongs to this cluster, run "${replace} --with ADDRESS" there.`;
-  return finding("degraded", "split", titleOf(other, report), { advice: `${there} ${remedy}` });
+  return finding("split", titleOf(other, report), { advice: `${there} ${remedy}` });
 }
 
 /**

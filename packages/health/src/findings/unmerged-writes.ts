@@ -43,7 +43,7 @@ export function unmergedWritesFindings(members: readonly ReportedMember[]): Find
     const advice =
       `Keep those data directories. On the machine of ${peerUrl}, this lists the changes and offers to apply them: ` +
       `"quorate cluster merge --endpoints=${asWord(endpoint, "URL")}". With --dismiss it discards them.`;
-    return finding("degraded", "unmerged-writes", title, { advice });
+    return finding("unmerged-writes", title, { advice });
   });
 }
 
@@ -63,5 +63,5 @@ function quarantinedFinding(
     "Keep that directory. On that machine, this lists the changes and offers to apply them: " +
     `"quorate cluster merge ${asWord(forRoot?.directory, "DIRECTORY")} --after-revision ${rescue.shared}${target}". ` +
     `"quorate cluster merge --dismiss${target}" discards them.`;
-  return finding("degraded", "unmerged-writes", title, { advice });
+  return finding("unmerged-writes", title, { advice });
 }

@@ -42,7 +42,7 @@ function rejectionFindings(member: ReportedMember, members: readonly ReportedMem
     `${other} acknowledged without ${name}. The witness does not record whether there are any.`;
   // A member that runs, but denies access to its status, may still be leading.
   const severity = holder?.kind === "refusing" ? "unknown" : "down";
-  return [finding(severity, "witness-rejects", title, { advice, memberId: member.id })];
+  return [finding("witness-rejects", title, { severity, advice, memberId: member.id })];
 }
 
 function laggingFindings(members: readonly ReportedMember[]): Finding[] {
@@ -51,7 +51,7 @@ function laggingFindings(members: readonly ReportedMember[]): Finding[] {
     if (member.isLearner || view?.problem !== null || view.lacksWritesOf === undefined) return [];
     const title = `The witness would not vote for ${nameOf(member)}, which may lack writes that were committed with the witness.`;
     const advice = "That is normal while a member catches up. Keep the other members running, and ask again.";
-    return [finding("degraded", "witness-engaged", title, { advice, memberId: member.id })];
+    return [finding("witness-engaged", title, { advice, memberId: member.id })];
   });
 }
 
@@ -68,7 +68,7 @@ function accessFindings(group: readonly WitnessAccess[], { location }: WitnessSt
   if (access === "ok" || access === "unknown") return [];
   const names = group.map(({ name }) => name).join(", ");
   const found = (title: string, advice: string, more: Pick<Finding, "clusterCommand"> = {}): Finding[] => [
-    finding("degraded", "witness-unavailable", title, { advice, ...more }),
+    finding("witness-unavailable", title, { advice, ...more }),
   ];
   if (access === "unchecked") {
     const advice = "That is normal for a moment after a start; ask again.";
@@ -114,7 +114,7 @@ function latencyFindings({ members, location }: WitnessStatus): Finding[] {
   const title = `The witness at ${location} responds slowly to ${names.join(", ")}, so a failover would be slow or would fail.`;
   const advice =
     "Check the storage and the network. If the latency stays, move the witness or double --election-timeout on all members.";
-  return [finding("degraded", "witness-unavailable", title, { advice })];
+  return [finding("witness-unavailable", title, { advice })];
 }
 
 function engagementFindings({ members }: WitnessStatus, { voters, needed }: Quorum): Finding[] {
@@ -125,7 +125,7 @@ function engagementFindings({ members }: WitnessStatus, { voters, needed }: Quor
   const title = `${leader.name} has engaged the witness: new writes may have only ${copies}.`;
   const others = voters === 2 ? "the other member has" : "enough members have";
   const advice = `Keep ${leader.name} running, because the witness votes for no other member. It is released automatically once ${others} caught up.`;
-  return [finding("degraded", "witness-engaged", title, { advice })];
+  return [finding("witness-engaged", title, { advice })];
 }
 
 function oddVoterFindings(quorum: Quorum): Finding[] {
@@ -137,7 +137,6 @@ function oddVoterFindings(quorum: Quorum): Finding[] {
     voters === 1
       ? "The only voting member depends on the witness, which adds no fault tolerance: both votes are needed."
       : `The witness adds no fault tolerance to ${voters} voting members: ${majority} of ${total} votes are needed.`;
-  const retirement = voters === 1 ? "" : "A witness that was added for fewer voting members retires automatically. ";
-  const advice = `${retirement}Unless you are about to add or remove a member, remove the witness.`;
-  return [finding("note", "witness-surplus", title, { advice, clusterCommand: "witness --remove" })];
+  const effect = voters === 1 ? "" : "A witness that was added for fewer voting members retires automatically.";
+  return [finding("witness-surplus", title, { effect, clusterCommand: "witness --remove" })];
 }

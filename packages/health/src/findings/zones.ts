@@ -18,11 +18,9 @@ export function zoneFindings(members: readonly ReportedMember[], quorum: Quorum)
   });
   if (critical.length === 0) return [];
   const title = `Losing ${critical.join(" or ")} would stop writes: ${majority} of ${total} votes are needed.`;
-  const advice =
-    quorum.witness !== undefined && quorum.voters % 2 === 0
-      ? "Put at most half of the voting members in each zone, and the witness in none of those zones."
-      : "Spread the voting members over three or more zones, with fewer than half of them in each.";
-  return [finding("note", "zone-quorum", title, { advice })];
+  if (quorum.witness === undefined || quorum.voters % 2 === 1) return [finding("zone-quorum", title)];
+  const advice = "Put at most half of the voting members in each zone, and the witness in none of those zones.";
+  return [finding("zone-quorum", title, { advice })];
 }
 
 /** Returns the member's zone, or undefined. For an unreachable member, it is the zone that another member remembers. */

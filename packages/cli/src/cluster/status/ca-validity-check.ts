@@ -4,7 +4,7 @@
  * report when their certificates become valid, and local connections do not use TLS.
  */
 import { readFileSync } from "node:fs";
-import { type Finding, timeText } from "@quorate/health";
+import { type Finding, finding, timeText } from "@quorate/health";
 import { isBuiltInCaFile } from "@quorate/server/local-ca";
 
 /**
@@ -20,5 +20,5 @@ export function trustedCaFindings(caFile: string | null, nowMs: number): Finding
   const title = `The CA certificate in ${isPem ? "the client file" : caFile} is not valid until ${timeText(fromMs)}.`;
   const advice =
     "Clients and members that hold this copy reject every member. A clock is wrong, or was when it was issued.";
-  return [{ kind: "certificate", severity: "degraded", title, advice, clusterCommand: "certificates" }];
+  return [finding("certificate", title, { advice, clusterCommand: "certificates" })];
 }

@@ -25,6 +25,7 @@ import {
   entriesBehind,
   FAR_BEHIND_ENTRIES,
   type Finding,
+  finding,
   inconclusiveAdvice,
   nameOf,
   type SelfReport,
@@ -377,11 +378,11 @@ function alarmsOf(statuses: readonly StatusResponse[]): readonly Alarm[] {
 export function diagnoseStatus(seen: CollectedStatus, nowMs: number, local: readonly Finding[] = []): Diagnosis {
   const { report } = seen;
   if (report === null) {
-    const finding = noResponseFinding(seen);
+    const findings = [noResponseFinding(seen), ...local];
     const quorum = { voters: 0, needed: 0, reachable: 0, survives: 0 };
     // The members' peer ports may have shown what the endpoints could not.
-    const health = local.some(({ severity }) => severity === "down") ? "down" : finding.severity;
-    return { health, findings: [finding, ...local], quorum, leadership: "" };
+    const health = findings.some(({ severity }) => severity === "down") ? "down" : "unknown";
+    return { health, findings, quorum, leadership: "" };
   }
   const members = report.later.members.map((member) => {
     const advice = adviceFor(member.problem ?? "");
@@ -392,26 +393,24 @@ export function diagnoseStatus(seen: CollectedStatus, nowMs: number, local: read
   return diagnose({ ...report.later, members }, nowMs, hasRechecked ? { earlier: report, others } : { others });
 }
 
-function noResponseFinding({
-  unreachable: silent,
-}: CollectedStatus): Finding & { readonly severity: "unknown" | "down" } {
+function noResponseFinding({ unreachable: silent }: CollectedStatus): Finding {
   if (silent.length === 0) {
     const advice = "Only a learner answers like this: ask a voting member with --endpoints.";
-    return { kind: "no-answer", severity: "down", title: "No endpoint returned the member list.", advice };
+    return finding("no-answer", "No endpoint returned the member list.", { severity: "down", advice });
   }
   const locations = silent.map(({ endpoint, problem }) => `${endpoint} (${problem})`).join(", ");
   const logins = silent.filter(({ problem }) => problem.startsWith(LOGIN_INCOMPLETE));
   const login = logins.find(({ problem }) => !problem.endsWith("no leader"));
   if (login !== undefined) {
     const title = `No endpoint has logged this client in, so the members and the quorum were not checked: ${locations}.`;
-    return { kind: "not-admitted", severity: "unknown", title, advice: `${adviceFor(login.problem)}.` };
+    return finding("not-admitted", title, { advice: `${adviceFor(login.problem)}.` });
   }
   // Unlike a timeout, this is the members' own word, and the same evidence as their status would give.
   if (logins.length > 0) {
     const title = `No endpoint has a leader, so nothing can be written: ${locations}.`;
     const advice =
       "A leader takes a majority of the members: start those that are down, and check that they reach each other.";
-    return { kind: "no-answer", severity: "down", title, advice };
+    return finding("no-answer", title, { severity: "down", advice });
   }
   // A closed connection may mean that the endpoint expects TLS. That advice has the lowest priority, because a member
   // that is shutting down also closes connections.
@@ -419,12 +418,13 @@ function noResponseFinding({
   const advice = silent.map(({ problem }) => adviceFor(problem)).find((each) => each !== undefined) ?? plain;
   if (advice !== undefined) {
     const title = `No endpoint accepts this client: ${locations}.`;
-    return { kind: "not-admitted", severity: "unknown", title, advice: `${advice}.` };
+    return finding("not-admitted", title, { advice: `${advice}.` });
   }
-  const finding = { kind: "no-answer", title: `No endpoint answers: ${locations}.` } as const;
-  if (!silent.some(({ problem }) => problem.startsWith("no answer within"))) return { ...finding, severity: "down" };
+  const title = `No endpoint answers: ${locations}.`;
+  if (!silent.some(({ problem }) => problem.startsWith("no answer within")))
+    return finding("no-answer", title, { severity: "down", advice: "" });
   const members = silent.map(({ problem }) => ({ kind: "silent", problem }) as const);
-  return { ...finding, severity: "unknown", advice: inconclusiveAdvice(members) };
+  return finding("no-answer", title, { advice: inconclusiveAdvice(members) });
 }
 
 const PLAIN_ADVICE = "If it speaks TLS, begin the endpoint with https:// or give --cacert FILE";
@@ -433,34 +433,29 @@ function endpointFindings(
   { unreachable: silent, foreign, differing }: CollectedStatus,
   { members }: StatusReport,
 ): readonly Finding[] {
-  const degraded = (kind: Finding["kind"], title: string, advice = ""): Finding => {
-    return { kind, severity: "degraded", title, advice };
-  };
   return [
     // Do not report an unresponsive endpoint if it is a member's own address. That member is already reported as a
     // problem.
     ...silent
       .filter(({ endpoint }) => !members.some((member) => member.endpoint === endpoint))
       .map(({ endpoint, problem }) =>
-        degraded("silent-endpoint", `The endpoint ${endpoint} does not answer: ${problem}.`),
+        finding("silent-endpoint", `The endpoint ${endpoint} does not answer: ${problem}.`),
       ),
     ...members
       .filter(({ reportProblem }) => reportProblem !== undefined)
       .map((member) => {
         const title = `The disks, memory and peers of ${nameOf(member)} were not checked: ${member.reportProblem}.`;
-        return { ...degraded("no-answer", title, "Its machine may be busy: ask again."), memberId: member.id };
+        const advice = "Its machine may be busy: ask again.";
+        return finding("no-answer", title, { severity: "degraded", advice, memberId: member.id });
       }),
     ...foreign.map((endpoint) => {
       const title = `The endpoint ${endpoint} belongs to another cluster; it is left out here.`;
-      return degraded(
-        "foreign-endpoint",
-        title,
-        "A client that is given both would see two different data sets (split brain).",
-      );
+      const effect = "A client that is given both would see two different data sets (split brain).";
+      return finding("foreign-endpoint", title, { effect });
     }),
     ...differing.map((endpoint) => {
       const title = `The member at ${endpoint} has a different member list than the one above: it is lagging, or was removed.`;
-      return degraded("membership-differs", title);
+      return finding("membership-differs", title, { advice: "" });
     }),
   ];
 }

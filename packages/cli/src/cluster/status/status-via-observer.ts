@@ -7,6 +7,7 @@ import { ReportRequest, ReportResponse } from "@quorate/api/messages";
 import {
   type ClusterReport,
   type Finding,
+  finding,
   isObserverMember,
   nameOf,
   type ReportedMember,
@@ -81,6 +82,5 @@ export function relayFindings({ members }: StatusReport): Finding[] {
   if (relayed.length === 0) return [];
   const locations = relayed.map((each) => `${nameOf(each)} at ${each.endpoint} (${each.relayedFor})`).join(", ");
   const title = `An observer has relayed the status of these members, which are unreachable from here: ${locations}.`;
-  const advice = "Run commands that change members where their client ports can be reached.";
-  return [{ kind: "relayed", severity: "note", title, advice }];
+  return [finding("relayed", title)];
 }
