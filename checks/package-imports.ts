@@ -35,7 +35,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   "certificates/src/machine": "node:*",
   gateway:
     "platform protobuf api rpc node:buffer{isUtf8} node:crypto{createHash} node:crypto{createHmac} node:stream{Duplex}",
-  health: "",
+  health: "platform",
   member:
     "platform protobuf api raft wal mvcc auth lease membership health rpc node:crypto{createHash} node:crypto{createHmac}",
   lifecycle: "platform crc32c api raft wal mvcc membership health member node:path{posix} node:net{isIP}",
@@ -51,7 +51,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   "server/src/backups/s3-":
     "platform @aws-sdk/client-s3 @aws-sdk/credential-provider-http @aws-sdk/credential-provider-node @aws-sdk/lib-storage @smithy/core @smithy/node-http-handler node:*",
   "server/src/witness/s3-": "@aws-sdk/client-s3",
-  console: "health preact uplot",
+  console: "platform health preact uplot",
   client: "platform protobuf api rpc node:buffer{isUtf8} node:stream{Duplex}",
   "client/src/machine": "platform api rpc certificates node:*",
   "etcd3-api": "platform api rpc client node:events",

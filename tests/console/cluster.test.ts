@@ -143,7 +143,7 @@ describe("the page about the load", { skip: without("chromium"), timeout: 300_00
     shared.with(async (cluster) => {
       await withPage(async (page) => {
         await page.open(`${(await cluster.leader()).clientUrl}/ui/#/load`);
-        await page.untilText(/In use\s+\d+ MiB/);
+        await page.untilText(/In use\s+\d+ MB/);
         await page.until("there are charts", () => page.run("document.querySelectorAll('canvas').length === 8"));
       });
     }));

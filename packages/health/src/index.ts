@@ -12,10 +12,9 @@ export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
 export type { FindingKind } from "./finding-table.ts";
 export { backupsText } from "./findings/backups.ts";
 export { caReportOf, keyLeftFinding, keyMissingFinding } from "./findings/ca-rotation.ts";
-export { expiresSoon, remainingText, timeText } from "./findings/certificates.ts";
+export { expiresSoon, remainingText } from "./findings/certificates.ts";
 export { divergedIn } from "./findings/divergence.ts";
 export {
-  durationText,
   type Finding,
   finding,
   isLocalCommand,

@@ -4,8 +4,8 @@
  *   backup.
  * - Each member's record of the backups that its cluster has written.
  */
+import { localTimeText } from "@quorate/platform/formats";
 import type { Backup } from "@quorate/server/backups";
-import { timeText } from "../time/time-arguments.ts";
 import type { ListedBackup } from "./inventory.ts";
 
 /**
@@ -28,7 +28,7 @@ export function seriesWarnings(backups: readonly Backup[]): string[] {
       : "A clone begins a new series, and so does a cluster after an upgrade or a reboot of all its machines.";
     const lines = all.slice(-SHOWN_MAX).map((series) => {
       const [first, last] = [series[0]!, series.at(-1)!];
-      const times = `${timeText(first.timeMs)} to ${timeText(last.timeMs)}`;
+      const times = `${localTimeText(first.timeMs)} to ${localTimeText(last.timeMs)}`;
       return `  ${first.series || "(none)  "}  ${times}, revisions ${first.revision} to ${last.revision}, the latest is ${last.name}`;
     });
     return [`The backups with the cluster id ${clusterId} are of ${all.length} series. ${cause}`, ...lines];

@@ -1,9 +1,9 @@
 /** `quorate backup list`: lists the backups that members have taken. */
+import { localTimeText, sizeText } from "@quorate/platform/formats";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { Printer, type Result, sizeText } from "../command-line/result-printer.ts";
+import { Printer, type Result } from "../command-line/result-printer.ts";
 import { badArguments, type CtlGroup } from "../ctl/command.ts";
 import { escapeForTerminal } from "../ctl/terminal.ts";
-import { timeText } from "../time/time-arguments.ts";
 import { seriesWarnings } from "./clone-detection.ts";
 import {
   type Inventory,
@@ -72,7 +72,7 @@ function noDestinationError({ problems }: Inventory): CommandError {
 export function resultOf({ clusterId, places, backups, problems }: Inventory): Result {
   const headings = ["TIME", "REVISION", "SIZE", "NAME", ...(clusterId === null ? [] : ["SEEN BY"])];
   const cellsOf = (each: ListedBackup): string[] => {
-    const cells = [timeText(each.timeMs), String(each.revision), sizeText(each.sizeBytes), each.name];
+    const cells = [localTimeText(each.timeMs), String(each.revision), sizeText(each.sizeBytes), each.name];
     return clusterId === null ? cells : [...cells, shown(each.members.join()) + ownerNote(each, clusterId)];
   };
   const linesOf = (place: string): string[] => {

@@ -1,7 +1,9 @@
 /** Results are printed as etcd's tools print them. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Printer, rowResult, sizeText } from "./result-printer.ts";
+import { sizeText } from "@quorate/platform/formats";
+import { Printer, rowResult } from "./result-printer.ts";
 
 function printed(format: string): string {
   let text = "";

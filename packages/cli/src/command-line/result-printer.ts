@@ -139,20 +139,3 @@ function tableOf(headings: readonly string[], rows: readonly (readonly string[])
   const body = rows.map((row) => line(row.map((cell, i) => `${cell} `.padStart(widths[i]!))));
   return rule("┌", "┬", "┐") + line(centered) + rule("├", "┼", "┤") + body.join("") + rule("└", "┴", "┘");
 }
-
-/** Formats a size like etcd's tools, such as "75 MB" or "8.2 kB": powers of 1,000, with one decimal below 10. */
-export function sizeText(bytes: number): string {
-  if (bytes < 10) return `${bytes} B`;
-  const step = Math.floor(Math.log(bytes) / Math.log(1000));
-  const value = Math.floor((bytes / 1000 ** step) * 10 + 0.5) / 10;
-  return `${value < 10 ? value.toFixed(1) : halfToEven(value)} ${UNITS[step]}`;
-}
-
-/** Rounds half to even, as Go does when it prints a float without decimals. */
-function halfToEven(value: number): number {
-  const below = Math.floor(value);
-  if (value - below !== 0.5) return Math.round(value);
-  return below % 2 === 0 ? below : below + 1;
-}
-
-const UNITS: readonly string[] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];

@@ -1,10 +1,10 @@
 /** Formats keys, values and revision metadata for `history`, `diff` and `undelete`: as aligned columns, or as JSON. */
+
 import { isUtf8 } from "node:buffer";
 import type { Stamp } from "@quorate/api/messages";
+import { localTimeText, sizeText } from "@quorate/platform/formats";
 import { losslessText, quoted } from "../command-line/go-formatting.ts";
-import { sizeText } from "../command-line/result-printer.ts";
 import type { CommandIo } from "../ctl/session.ts";
-import { timeText } from "../time/time-arguments.ts";
 
 /**
  * Formats a key or value as a single token: unchanged, or quoted and escaped if it contains spaces, control characters
@@ -43,7 +43,7 @@ function stampCells(stamp: Stamp | undefined): string[] {
   const { timeMs, user, address, request } = stamp;
   const missing = request === "lease-expiry" ? "-" : UNKNOWN;
   return [
-    timeMs > 0 ? timeText(timeMs) : UNKNOWN,
+    timeMs > 0 ? localTimeText(timeMs) : UNKNOWN,
     user !== "" ? displayText(user) : address !== "" ? "-" : missing,
     address !== "" ? displayText(address) : missing,
     displayText(request),

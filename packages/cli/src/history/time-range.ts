@@ -5,11 +5,13 @@
  * So a period has a range of candidate revisions, and {@link positionInPeriod} classifies each revision by its recorded
  * time.
  */
+
 import type { Stamp } from "@quorate/api/messages";
+import { localTimeText } from "@quorate/platform/formats";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
 import { badArguments } from "../ctl/command.ts";
-import { isLaterToday, pastSpanOf, timeText } from "../time/time-arguments.ts";
+import { isLaterToday, pastSpanOf } from "../time/time-arguments.ts";
 import type { HistoryReader } from "./history-reader.ts";
 
 export const PERIOD_FLAGS: readonly Flag[] = [
@@ -179,7 +181,7 @@ export function positionInPeriod(
 /** Describes a period: "since 2026-12-24 02:00:00", "from revision 7 to revision 9", "at revision 7". */
 export function periodText({ since, until }: Boundaries): string {
   const text = ({ timeMs, revision }: Boundary): string =>
-    timeMs === undefined ? `revision ${revision}` : timeText(timeMs);
+    timeMs === undefined ? `revision ${revision}` : localTimeText(timeMs);
   if (until.timeMs === undefined && until.revision === undefined) return `since ${text(since)}`;
   return text(since) === text(until) ? `at ${text(since)}` : `from ${text(since)} to ${text(until)}`;
 }

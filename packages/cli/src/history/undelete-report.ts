@@ -1,6 +1,5 @@
 /** Prints the plan and the result of `quorate undelete`, as text or as JSON. */
-import { sizeText } from "../command-line/result-printer.ts";
-import { timeText } from "../time/time-arguments.ts";
+import { localTimeText, sizeText } from "@quorate/platform/formats";
 import type { DeletionRun, Deletions } from "./deletion-summary.ts";
 import type { HistoryReader } from "./history-reader.ts";
 import { bytesJson, Columns, counted, displayText, type Output, STAMP_HEADINGS, stampJson } from "./output-format.ts";
@@ -43,7 +42,8 @@ function runLines(deletions: Deletions, output: Output): string[] {
   const runs = deletions.largest(RUNS_SHOWN);
   const rows = runs.map(({ firstRevision, lastRevision, stamp, lastTimeMs, keyCount, firstKey }) => {
     const [time, ...caller] = output.cellsOf(stamp);
-    const end = lastTimeMs === 0 || timeText(lastTimeMs) === time ? "" : ` to ${timeText(lastTimeMs).slice(11)}`;
+    const end =
+      lastTimeMs === 0 || localTimeText(lastTimeMs) === time ? "" : ` to ${localTimeText(lastTimeMs).slice(11)}`;
     const revisions = firstRevision === lastRevision ? `${firstRevision}` : `${firstRevision}-${lastRevision}`;
     return [revisions, time + end, ...caller, keyCount.toLocaleString("en-US"), displayText(firstKey)];
   });
@@ -55,14 +55,14 @@ function runLines(deletions: Deletions, output: Output): string[] {
 async function compactionLines(reader: HistoryReader, { bounds, backups }: Plan): Promise<string[]> {
   const { compactRevision } = bounds;
   const timeMs = (await reader.stamps([compactRevision])).get(compactRevision)?.timeMs ?? 0;
-  const when = timeMs === 0 ? "" : ` (${timeText(timeMs)})`;
+  const when = timeMs === 0 ? "" : ` (${localTimeText(timeMs)})`;
   const { read, uncovered } = backups!;
   const gone = `The history up to revision ${compactRevision}${when} is compacted: what was deleted until then, and by whom, is gone from it.`;
   if (read.length === 0) return [gone, `No backup was read: ${uncovered!.why}.`];
   const rows = read.map(({ name, timeMs, revision, keyCount }) => {
     return [
       displayText(name),
-      timeMs === 0 ? "unknown" : timeText(timeMs),
+      timeMs === 0 ? "unknown" : localTimeText(timeMs),
       `${revision}`,
       keyCount.toLocaleString("en-US"),
     ];

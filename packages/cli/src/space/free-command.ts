@@ -5,14 +5,15 @@
  *
  * If a run is interrupted after the delete, `space free --history` completes it.
  */
+
 import { AlarmAction, AlarmType, CompareResult, CompareTarget, prefixEnd } from "@quorate/api";
 import { CompactedError, NoSpaceError, StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { corruptionIn } from "@quorate/health";
 import { NO_BYTES, parseDurationMs } from "@quorate/platform";
+import { sizeText } from "@quorate/platform/formats";
 import { confirmInSession, sleep, stepsText } from "../cluster/confirmation-prompt.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { sizeText } from "../command-line/result-printer.ts";
 import { textOf } from "../ctl/command.ts";
 import { withEndpoint } from "../ctl/commands/endpoint.ts";
 import type { Connection, Session } from "../ctl/session.ts";

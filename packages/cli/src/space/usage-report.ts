@@ -1,9 +1,9 @@
 /** Formats the database's usage and its largest prefixes, as text or as JSON. */
+
 import type { PrefixSpace, SpaceByPrefixResponse, SpaceUsageResponse } from "@quorate/api/messages";
+import { localTimeText, sizeText } from "@quorate/platform/formats";
 import { quoted } from "../command-line/go-formatting.ts";
-import { sizeText } from "../command-line/result-printer.ts";
 import { escapeForTerminal } from "../ctl/terminal.ts";
-import { timeText } from "../time/time-arguments.ts";
 import type { Voter } from "./member-usage.ts";
 
 const MEASURES = ["liveBytes", "historyBytes", "writtenBytes"] as const;
@@ -125,7 +125,7 @@ function shareText(bytes: number, limitBytes: number): string {
 
 function sinceText({ sinceMs, sinceRevision }: SpaceByPrefixResponse, requestedMs: number): string {
   if (sinceMs === 0) return `since revision ${sinceRevision}, whose time is not known`;
-  return `since ${timeText(sinceMs)}${sinceMs === requestedMs ? "" : ", where the history begins"}`;
+  return `since ${localTimeText(sinceMs)}${sinceMs === requestedMs ? "" : ", where the history begins"}`;
 }
 
 interface Tree {

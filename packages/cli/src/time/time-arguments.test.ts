@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { after, beforeEach, test } from "node:test";
+import { localTimeText } from "@quorate/platform/formats";
 import { property } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { CommandError } from "../command-line/command-tree.ts";
-import { pastSpanOf, pastTimeOf, timeText, unambiguousTimeText } from "./time-arguments.ts";
+import { pastSpanOf, pastTimeOf, unambiguousTimeText } from "./time-arguments.ts";
 
 const zone = process.env.TZ;
 beforeEach(() => {
@@ -48,7 +49,7 @@ test("times, dates and durations are interpreted in the local time zone", () => 
     "2026-03-01 00:00:00": ["2026-3-1", "2026-03"],
   };
   for (const [shown, spellings] of Object.entries(meant)) {
-    for (const typed of spellings) assert.equal(timeText(pastTimeOf("since", typed, NOW)), shown, typed);
+    for (const typed of spellings) assert.equal(localTimeText(pastTimeOf("since", typed, NOW)), shown, typed);
   }
 });
 
@@ -122,7 +123,7 @@ property(
         const timeMs = Date.parse(change) + distanceMs;
         const shownAt = (ms: number): string => format(ms).slice(0, length);
         const typed = shownAt(timeMs);
-        assert.equal(timeText(timeMs), format(timeMs));
+        assert.equal(localTimeText(timeMs), format(timeMs));
         const { firstMs, lastMs } = pastSpanOf("until", typed, NOW);
         assert.ok(firstMs <= timeMs && timeMs <= lastMs, typed);
         const isTyped = [firstMs - 1, firstMs, lastMs, lastMs + 1].map((ms) => shownAt(ms) === typed);

@@ -1,5 +1,7 @@
-/** Parses the time arguments of --since and --until, and formats times for display. Both use the local time zone. */
+/** Parses the time arguments of --since and --until, and formats times for suggested commands. Both use the local time zone. */
+
 import { MONTHS_OR_MINUTES, mayMeanMonths, SPAN_UNIT_MS } from "@quorate/platform";
+import { localTimeText } from "@quorate/platform/formats";
 import { badArguments } from "../ctl/command.ts";
 import { calendarSpanOf, type TimeSpan } from "./date-parser.ts";
 import { occurrencesOf, readingAt } from "./local-time.ts";
@@ -58,7 +60,7 @@ export function pastSpanOf(flagName: string, text: string, nowMs: number): TimeS
     throw badArguments(cause === undefined ? message : `${message}: ${cause}`);
   }
   if (span.firstMs > nowMs) {
-    throw badArguments(`--${flagName} ${timeText(span.firstMs)} is in the future: it is ${timeText(nowMs)}`);
+    throw badArguments(`--${flagName} ${localTimeText(span.firstMs)} is in the future: it is ${localTimeText(nowMs)}`);
   }
   // Never return 0, which members interpret as an unknown time.
   return { firstMs: Math.max(1, span.firstMs), lastMs: Math.max(1, span.lastMs) };
@@ -79,17 +81,12 @@ export function isLaterToday(text: string, nowMs: number): boolean {
   return span !== null && typeof span !== "string" && span.firstMs > nowMs && span.firstMs <= today.lastMs;
 }
 
-/** Formats a Unix time (ms) in the local time zone: "2026-12-24 18:00:00". */
-export function timeText(timeMs: number): string {
-  return new Date(readingAt(timeMs)).toISOString().slice(0, 19).replace("T", " ");
-}
-
 /**
- * Formats a time for a suggested command line: like {@link timeText}, but in UTC if the local time occurs twice because
+ * Formats a time for a suggested command line: like {@link localTimeText}, but in UTC if the local time occurs twice because
  * daylight saving time ends.
  */
 export function unambiguousTimeText(timeMs: number): string {
-  if (occurrencesOf(readingAt(timeMs)).length === 1) return timeText(timeMs);
+  if (occurrencesOf(readingAt(timeMs)).length === 1) return localTimeText(timeMs);
   return `${new Date(timeMs).toISOString().slice(0, 19)}Z`;
 }
 

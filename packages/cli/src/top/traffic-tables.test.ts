@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { summedUsage, type TopResponse, Usage } from "@quorate/api/messages";
-import { timeText } from "../time/time-arguments.ts";
+import { localTimeText } from "@quorate/platform/formats";
 import type { TrafficReports } from "./traffic-collector.ts";
 import { jsonOf, textOf, type View } from "./traffic-tables.ts";
 
@@ -40,8 +40,8 @@ const VIEW: View = { nowMs: 1e12, lastMs: 3_600_000, limit: 1, sort: undefined, 
 
 test("the members' rows are summed, and the text names members that are missing or cover a shorter window", () => {
   assert.deepEqual(textOf(ANSWERS, VIEW).split("\n").slice(0, 7), [
-    `Calls at m1, m2 since ${timeText(1e12 - 3_600_000)} (60 min)`,
-    `m2 has no statistics before ${timeText(1e12 - 60_000)}: they are reset at each start, and kept for two days.`,
+    `Calls at m1, m2 since ${localTimeText(1e12 - 3_600_000)} (60 min)`,
+    `m2 has no statistics before ${localTimeText(1e12 - 60_000)}: they are reset at each start, and kept for two days.`,
     "m3 does not answer",
     "",
     "PROGRAM    ADDRESS   METHOD  PREFIX  AT     CALLS   TIME  IN     OUT  SCANNED  CHANGES",

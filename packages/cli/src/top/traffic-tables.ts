@@ -1,4 +1,5 @@
 /** Aggregates the members' statistics into the tables of `quorate top`, as text or as JSON. */
+
 import {
   OTHERS,
   summedUsage,
@@ -9,8 +10,7 @@ import {
   type UsageTable,
   usageIdOf,
 } from "@quorate/api/messages";
-import { sizeText } from "../command-line/result-printer.ts";
-import { timeText } from "../time/time-arguments.ts";
+import { durationText, localTimeText, sizeText } from "@quorate/platform/formats";
 import type { TrafficReports } from "./traffic-collector.ts";
 
 /** The numeric columns, keyed by the names that --sort accepts. */
@@ -85,11 +85,11 @@ export function textOf(reports: TrafficReports, view: View): string {
   if (received.length > 0) {
     const coveredMs = Math.max(...received.map(({ top }) => top.coveredMs));
     const names = received.map(({ name }) => name).join(", ");
-    lines.push(`Calls at ${names} since ${timeText(nowMs - coveredMs)} (${durationText(coveredMs)})`);
+    lines.push(`Calls at ${names} since ${localTimeText(nowMs - coveredMs)} (${durationText(coveredMs)})`);
   }
   for (const { name, top } of received.filter(({ top }) => top.knownMs < lastMs)) {
     lines.push(
-      `${name} has no statistics before ${timeText(nowMs - top.knownMs)}: they are reset at each start, and kept for two days.`,
+      `${name} has no statistics before ${localTimeText(nowMs - top.knownMs)}: they are reset at each start, and kept for two days.`,
     );
   }
   for (const { name, why } of missing) lines.push(`${name} ${why}`);
@@ -156,11 +156,4 @@ function figureText(figure: keyof UsageFigures, amount: number): string {
 function countText(count: number): string {
   if (count < 1e6) return count.toLocaleString("en-US");
   return count < 1e9 ? `${(count / 1e6).toFixed(1)} M` : `${(count / 1e9).toFixed(1)} G`;
-}
-
-function durationText(ms: number): string {
-  const [unitMs, unit] =
-    ms < 1000 ? [1, "ms"] : ms < 120_000 ? [1000, "s"] : ms < 7_200_000 ? [60_000, "min"] : [3_600_000, "h"];
-  const amount = ms / unitMs;
-  return `${amount < 10 ? amount.toFixed(1) : Math.round(amount)} ${unit}`;
 }

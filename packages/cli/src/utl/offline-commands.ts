@@ -1,4 +1,5 @@
 /** The `quorate utl` commands that operate on snapshot files and on the data directories of stopped members. */
+import { sizeText } from "@quorate/platform/formats";
 import {
   consoleLog,
   defragmentDirectory,
@@ -15,7 +16,7 @@ import {
 } from "@quorate/server/offline-tools";
 import { type Command, CommandError, EXIT, TERMINAL } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
-import { Printer, rowResult, sizeText } from "../command-line/result-printer.ts";
+import { Printer, rowResult } from "../command-line/result-printer.ts";
 
 /** Creates a data directory from a snapshot of Quorate or etcd. */
 export const snapshotRestore: Command = {

@@ -1,8 +1,8 @@
 /** Confirmation dialogs for cluster actions, which explain the effect and the affected member. */
 
 import { type Alarm, type ClusterReport, leaderOf, nameOf, type ReportedMember } from "@quorate/health";
+import { sizeText } from "@quorate/platform/formats";
 import { Confirmation } from "../components/dialog.tsx";
-import { sizeText } from "../components/number-format.ts";
 import type { Member } from "../member/api-client.ts";
 import { ChangeDialog } from "./change-dialog.tsx";
 import { decimalOf, MemberSpecificAction } from "./member-specific-action.tsx";

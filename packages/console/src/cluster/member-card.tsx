@@ -1,7 +1,6 @@
 /** The status card of one member: its role, replication lag and database usage. */
 
 import {
-  durationText,
   fullnessOf,
   isObserverMember,
   medianOf,
@@ -11,8 +10,9 @@ import {
   remainingText,
   type SelfReport,
 } from "@quorate/health";
+import { durationText, sizeText } from "@quorate/platform/formats";
 import { Button, Fact } from "../components/controls.tsx";
-import { countText, sizeText } from "../components/number-format.ts";
+import { countText } from "../components/number-format.ts";
 import type { Action } from "./action-dialog.tsx";
 import { usageText } from "./usage.ts";
 

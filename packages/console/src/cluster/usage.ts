@@ -1,6 +1,7 @@
 /** Formats a member's space usage against its limits, for the member card and the dialog that disarms an alarm. */
+
 import type { SelfReport } from "@quorate/health";
-import { sizeText } from "../components/number-format.ts";
+import { sizeText } from "@quorate/platform/formats";
 
 export function usageText({ databaseBytesInUse, quotaBytes, space }: SelfReport): string {
   const text = (bytes: number, limitBytes: number): string =>

@@ -1,11 +1,12 @@
 /** Confirmation dialogs for deleting one key or all keys with a prefix. */
 
+import { sizeText } from "@quorate/platform/formats";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { TextField } from "../components/controls.tsx";
 import { Confirmation } from "../components/dialog.tsx";
 import { TruncatedList } from "../components/lists.tsx";
 import { ErrorNotice } from "../components/notice.tsx";
-import { countText, sizeText } from "../components/number-format.ts";
+import { countText } from "../components/number-format.ts";
 import type { Member } from "../member/api-client.ts";
 import { keyAfter, keyOfText } from "../member/bytes.ts";
 import { usePage } from "../page-hooks.ts";

@@ -3,10 +3,10 @@
  * that the user reviewed. After a concurrent write, both changes are shown and neither is lost.
  */
 
+import { sizeText } from "@quorate/platform/formats";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Button, focusIfLost, TextField } from "../components/controls.tsx";
 import { ErrorNotice, Notice } from "../components/notice.tsx";
-import { sizeText } from "../components/number-format.ts";
 import { grantLease, revokeLease } from "../leases/lease-calls.ts";
 import type { Member } from "../member/api-client.ts";
 import { compareBytes, textOfKey } from "../member/bytes.ts";

@@ -1,16 +1,16 @@
 /** A key's version history: the time and author of each version, a diff of any two, and restoring an old version. */
 
+import { localTimeText, sizeText } from "@quorate/platform/formats";
 import { useEffect, useState } from "preact/hooks";
 import { Button } from "../components/controls.tsx";
 import { ErrorNotice, Notice } from "../components/notice.tsx";
-import { sizeText } from "../components/number-format.ts";
 import { CallError, type Member, readLines } from "../member/api-client.ts";
 import { bytesOfBase64, pathOfKey, shownText, textOfKey } from "../member/bytes.ts";
 import { usePage } from "../page-hooks.ts";
 import { hrefOf } from "../routing.ts";
 import { type KeyRecord, writeKey } from "./key-calls.ts";
 import type { Past } from "./point-in-time.ts";
-import { authorOf, type RevisionMetadata, timeText, timeZoneName } from "./revision-metadata.ts";
+import { authorOf, type RevisionMetadata, timeZoneName } from "./revision-metadata.ts";
 import { DiffView } from "./value/diff-view.tsx";
 
 interface HistoryViewProps {
@@ -108,7 +108,7 @@ export function HistoryView({ keyBytes, current, revision, past, onChanged }: Hi
                       href={hrefOf("keys", text, `${revision}`)}
                       title={`All keys as they were at revision ${revision}`}
                     >
-                      {stamp.time === undefined ? "unknown" : timeText(Date.parse(stamp.time))}
+                      {stamp.time === undefined ? "unknown" : localTimeText(Date.parse(stamp.time))}
                     </a>
                     <small>
                       revision {revision}

@@ -1,10 +1,11 @@
 /** The detail view of one key: its metadata, value, history and actions. */
 
+import { sizeText } from "@quorate/platform/formats";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Button, Fact, focusIfLost, Link } from "../components/controls.tsx";
 import { ErrorNotice, Notice } from "../components/notice.tsx";
-import { countText, durationText, sizeText } from "../components/number-format.ts";
+import { countText, ttlText } from "../components/number-format.ts";
 import { readLease } from "../leases/lease-calls.ts";
 import { keyAfter, keyOfText } from "../member/bytes.ts";
 import { useFollowed, useLive, usePage, useSession } from "../page-hooks.ts";
@@ -228,7 +229,7 @@ function LeaseFact({ id }: { id: string }) {
     <>
       <Link class="mono" to={hrefOf("leases", id)} text={id} />
       {value === null && " has expired or was revoked"}
-      {value != null && `, which expires in ${durationText(value.secondsLeft)} if nobody renews it`}
+      {value != null && `, which expires in ${ttlText(value.secondsLeft)} if nobody renews it`}
     </>
   );
 }

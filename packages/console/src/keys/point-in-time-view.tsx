@@ -3,6 +3,7 @@
  * unavailable revisions.
  */
 
+import { localTimeText } from "@quorate/platform/formats";
 import { useState } from "preact/hooks";
 import { Confirmation } from "../components/dialog.tsx";
 import { Notice } from "../components/notice.tsx";
@@ -21,7 +22,7 @@ import {
   revisionOf,
   timeOf,
 } from "./point-in-time.ts";
-import { timeText, timeZoneName } from "./revision-metadata.ts";
+import { timeZoneName } from "./revision-metadata.ts";
 
 /**
  * How often to check that the past revision being viewed still exists. Its contents never change, but a compaction can
@@ -50,7 +51,7 @@ export function PastMark({ past, openKey }: { past: Past; openKey: string }) {
     <Notice kind="warning">
       <div class="row">
         <span>
-          <strong>The keys as they were at {timeMs === null ? `revision ${revision}` : timeText(timeMs)}</strong>{" "}
+          <strong>The keys as they were at {timeMs === null ? `revision ${revision}` : localTimeText(timeMs)}</strong>{" "}
           {timeMs === null ? "(time unknown)" : `(${timeZoneName()}), revision ${revision}`}. Read-only.
           {!isExact && " Some changes close to this time have no time, or one from a clock that differs."}
         </span>
@@ -92,7 +93,7 @@ export function NoPastNotice({ past, openKey }: { past: NoPast; openKey: string 
 
 function reasonOf({ kind, moment }: NoPast): string {
   if (kind === "malformed") return "The address names neither a revision nor a time such as 2026-12-24T17:00:00Z.";
-  const named = revisionOf(moment) === null ? timeText(timeOf(moment)!) : `Revision ${moment}`;
+  const named = revisionOf(moment) === null ? localTimeText(timeOf(moment)!) : `Revision ${moment}`;
   if (kind === "future") return `${named} is yet to come.`;
   if (kind === "compacted") return `${named} is no longer kept: a compaction has removed it.`;
   return `No change is known to be older than ${named}.`;
@@ -100,7 +101,7 @@ function reasonOf({ kind, moment }: NoPast): string {
 
 function keptText({ oldest, firstTimed }: Kept): string {
   if (firstTimed === null) return `History is kept from revision ${oldest} on, but no times are known of it.`;
-  const since = `${timeText(firstTimed.timeMs)} (${timeZoneName()}), revision ${firstTimed.revision}`;
+  const since = `${localTimeText(firstTimed.timeMs)} (${timeZoneName()}), revision ${firstTimed.revision}`;
   if (firstTimed.revision <= Math.max(oldest, FIRST_CHANGE)) return `History is kept since ${since}.`;
   return `History is kept from revision ${oldest} on, and its times are known since ${since}.`;
 }
@@ -113,7 +114,7 @@ interface ChooseTimeProps {
 }
 
 export function ChooseTime({ timeMs, onClose }: ChooseTimeProps) {
-  const [typed, setTyped] = useState(timeText(timeMs).replace(" ", "T"));
+  const [typed, setTyped] = useState(localTimeText(timeMs).replace(" ", "T"));
   const { value: kept } = useLiveInFrame(readKept, CHECK_EVERY_MS);
   // A time without a zone is parsed in the browser's time zone.
   const chosenMs = Date.parse(typed);

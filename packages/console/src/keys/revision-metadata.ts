@@ -33,12 +33,6 @@ export function authorOf({ time, user, address, request }: RevisionMetadata): Au
   return { user: null, note: "unknown", details: how };
 }
 
-/** Formats a Unix time in milliseconds, as in "2026-12-24 18:00:00". */
-export function timeText(timeMs: number): string {
-  const localMs = timeMs - new Date(timeMs).getTimezoneOffset() * 60_000;
-  return new Date(localMs).toISOString().replace("T", " ").slice(0, -".000Z".length);
-}
-
 /** Returns the name of the browser's time zone, such as "Europe/Berlin". */
 export function timeZoneName(): string {
   return Intl.DateTimeFormat().resolvedOptions().timeZone;

@@ -5,7 +5,7 @@ import { Button, Fact, Link } from "../components/controls.tsx";
 import { Confirmation, useConfirmation } from "../components/dialog.tsx";
 import { Card, Detail, Find, TruncatedList, usePagination } from "../components/lists.tsx";
 import { Empty, ErrorNotice, Notice } from "../components/notice.tsx";
-import { countText, durationText } from "../components/number-format.ts";
+import { countText, ttlText } from "../components/number-format.ts";
 import type { Member } from "../member/api-client.ts";
 import { textOfKey } from "../member/bytes.ts";
 import { useLive, usePage } from "../page-hooks.ts";
@@ -58,7 +58,7 @@ export function LeaseList({ ids, onRevoke, round }: LeaseListProps) {
                   <TimeLeft lease={lease} />
                 </td>
                 <td data-label="Granted for" class="whole">
-                  {durationText(lease.grantedSeconds)}
+                  {ttlText(lease.grantedSeconds)}
                 </td>
                 <td class="wide">
                   {lease.keys === null && <span class="faint">not all visible to you</span>}
@@ -120,7 +120,7 @@ export function LeaseView({ id }: { id: string }) {
             <Fact name="Expires in">
               <TimeLeft lease={value} /> if nobody renews it
             </Fact>
-            <Fact name="Granted for">{durationText(value.grantedSeconds)}</Fact>
+            <Fact name="Granted for">{ttlText(value.grantedSeconds)}</Fact>
             <Fact name="Keys">
               {value.keys === null && "You may not see all of its keys."}
               {value.keys?.length === 0 && "none"}
@@ -263,5 +263,5 @@ export function TimeLeft({ lease }: { lease: Lease }) {
     return () => clearInterval(timer);
   }, [lease]);
   const left = Math.max(0, lease.secondsLeft - past);
-  return <span class="time-left">{left === 0 ? "a moment" : durationText(left)}</span>;
+  return <span class="time-left">{left === 0 ? "a moment" : ttlText(left)}</span>;
 }

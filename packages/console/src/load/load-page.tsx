@@ -1,7 +1,8 @@
 /** The "Load" page: request rates, latencies and resource usage of the member that serves the page. */
+import { durationText, sizeText } from "@quorate/platform/formats";
 import "./load.css";
 import { ErrorNotice } from "../components/notice.tsx";
-import { countText, sizeText } from "../components/number-format.ts";
+import { countText } from "../components/number-format.ts";
 import { useLive, usePage } from "../page-hooks.ts";
 import type { PageProps } from "../routing.ts";
 import { Chart, type ChartProps, type Figure } from "./chart.tsx";
@@ -63,7 +64,7 @@ function latencies(title: string, median: Figure, slowest: Figure): Omit<ChartPr
     { label: "Median", of: median },
     { label: "99th percentile", of: slowest },
   ];
-  return { title, textOf: timeText, lines };
+  return { title, textOf: (seconds) => durationText(1000 * seconds), lines };
 }
 
 export function LoadPage(_: PageProps) {
@@ -90,12 +91,4 @@ export function LoadPage(_: PageProps) {
 
 function rateText(perSecond: number): string {
   return perSecond > 0 && perSecond < 10 ? perSecond.toFixed(1) : countText(perSecond);
-}
-
-/** Formats a latency given in seconds: 0.00123 becomes "1.2 ms". */
-function timeText(seconds: number): string {
-  const ms = seconds * 1000;
-  return ms >= 1000
-    ? `${Number(seconds.toPrecision(3))} s`
-    : `${ms >= 100 ? Math.round(ms) : Number(ms.toPrecision(2))} ms`;
 }

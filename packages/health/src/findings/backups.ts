@@ -1,10 +1,11 @@
 /**
  * Findings about scheduled backups: failed attempts, overdue backups, members that differ in encryption, and other clusters' backups at the destination.
  */
+import { durationText } from "@quorate/platform/formats";
 import { type BackupsReport, backupFlags, type LastBackup } from "../backup-reports.ts";
 import { FINDINGS } from "../finding-table.ts";
 import { backupSettingsOf, type ReportedMember } from "../report.ts";
-import { durationText, type Finding, finding, namedReportsOf } from "./finding.ts";
+import { type Finding, finding, namedReportsOf } from "./finding.ts";
 
 interface BackupMember extends BackupsReport {
   readonly id: string;

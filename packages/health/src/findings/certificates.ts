@@ -1,6 +1,7 @@
 /**
  * Findings about certificates that are not yet valid, have expired or expire soon, with renewal advice for each kind.
  */
+import { utcTimeText } from "@quorate/platform/formats";
 import type { Certificate, ReportedMember } from "../report.ts";
 import { type Finding, finding, namedReportsOf } from "./finding.ts";
 
@@ -65,18 +66,12 @@ function notYetValidFinding(those: readonly (Certificate & { name: string })[], 
   const names = [...new Set(those.map(({ name }) => name))].join(", ");
   const fromMs = Math.max(...those.map((each) => each.fromMs!));
   const what = those.every(({ renewer }) => renewer === "authority") ? "A CA certificate" : "A certificate";
-  return finding("certificate", `${what} of ${names} is not valid until ${timeText(fromMs)}.`, {
+  return finding("certificate", `${what} of ${names} is not valid until ${utcTimeText(fromMs)}.`, {
     advice:
-      `Clients and members reject it until then. If it is ${timeText(nowMs)} now, the clock was ahead where it was issued, and it ` +
+      `Clients and members reject it until then. If it is ${utcTimeText(nowMs)} now, the clock was ahead where it was issued, and it ` +
       "has to be replaced; otherwise set this machine's clock.",
     clusterCommand: "certificates",
   });
-}
-
-/** Formats a Unix time like "2030-01-31 00:00 UTC". */
-export function timeText(ms: number): string {
-  // biome-ignore lint/style/noRestrictedGlobals: it writes a time that is given, and asks for none.
-  return `${new Date(ms).toISOString().slice(0, 16).replace("T", " ")} UTC`;
 }
 
 function renewerOf({ renewer }: Certificate): Renewer {

@@ -29,7 +29,7 @@ test("a volume is nearly full with less than a tenth of its size free, capped at
 
 test("the alarm advises freeing the history where that is enough, and deleting nothing where other programs fill the volume", () => {
   const [history, ...others] = diagnoseMembers([on(FULL, 140e6)], ALARM).findings;
-  assert.match(history!.advice!, /data directory has 0 MB of 200 MB free\. History takes about 140 MB/);
+  assert.match(history!.advice!, /data directory has 0 B of 200 MB free\. History takes about 140 MB/);
   assert.deepEqual([history!.ownCommands, others], [["space free --history"], []]);
   const [keys] = diagnoseMembers([on({ ...FULL, databaseBytes: 150e6 })], ALARM).findings;
   assert.deepEqual(keys!.ownCommands, ["space", "space free PREFIX"]);

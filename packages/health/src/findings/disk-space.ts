@@ -3,6 +3,7 @@
  * enough for that to help.
  */
 
+import { sizeText } from "@quorate/platform/formats";
 import type { ClusterReport, SelfReport } from "../report.ts";
 import { isNearlyFull, type VolumeReport, wantedBytesOf } from "../space-usage.ts";
 import { type Finding, finding, namedReportsOf } from "./finding.ts";
@@ -51,7 +52,7 @@ export function volumeRemedy(
   const byHand =
     volume.limitedBy === "quota"
       ? "raise the quota and restart the member"
-      : `enlarge the volume or delete files of other programs there, by ${sizeText(wantedBytes)} or more`;
+      : `enlarge the volume or delete files of other programs there, by ${Math.ceil(wantedBytes / 1e6).toLocaleString("en-US")} MB or more`;
   const { liveBytes = 0, historyBytes = 0 } = space ?? {};
   const historyOnDisk = (volume.databaseBytes * historyBytes) / Math.max(1, liveBytes + historyBytes);
   if (historyOnDisk >= wantedBytes) {
@@ -67,11 +68,4 @@ export function volumeRemedy(
     return { advice: `${why}: ${byHand}.` };
   }
   return { advice: `${takes}. Delete keys, or ${byHand}.`, ownCommands: ["space", "space free PREFIX"] };
-}
-
-/** Formats a size, rounded up so that freeing the stated amount is enough. */
-function sizeText(bytes: number): string {
-  return bytes < 1e10
-    ? `${Math.ceil(bytes / 1e6).toLocaleString("en-US")} MB`
-    : `${Math.ceil(bytes / 1e9).toLocaleString("en-US")} GB`;
 }

@@ -104,14 +104,6 @@ export function failures(count: number): string {
   return count === 0 ? "no failure" : count === 1 ? "1 failure" : `${count} failures`;
 }
 
-/** Formats a duration like "0.4 ms", "120 ms", "1.5 s", "12 min" or "3 h". */
-export function durationText(ms: number): string {
-  if (ms < 9.95) return `${ms.toFixed(1)} ms`;
-  if (ms < 999.5) return `${Math.round(ms)} ms`;
-  if (ms < 120_000) return `${(ms / 1000).toFixed(1)} s`;
-  return ms < 7_200_000 ? `${Math.round(ms / 60_000)} min` : `${Math.round(ms / 3_600_000)} h`;
-}
-
 /** Returns the median (the lower of the two middle values for an even count); undefined if there are no values. */
 export function medianOf(values: readonly number[]): number | undefined {
   return [...values].sort((a, b) => a - b)[(values.length - 1) >> 1];

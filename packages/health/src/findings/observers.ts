@@ -2,11 +2,12 @@
  * Health checks for observers (read replicas outside the Raft membership). An observer's problems affect its clients,
  * but not the cluster's safety.
  */
+import { durationText } from "@quorate/platform/formats";
 import type { FindingKind } from "../finding-table.ts";
 import { conditionOf, type Observer, type ObserverCondition, observersOf, selfViewOf } from "../observer-status.ts";
 import { type ClusterReport, nameOf, type ReportedMember, type SelfReport } from "../report.ts";
 import { certificateFindings } from "./certificates.ts";
-import { durationText, type Finding, finding, RECENT_LOAD } from "./finding.ts";
+import { type Finding, finding, RECENT_LOAD } from "./finding.ts";
 import { heavyHitterFindings } from "./heavy-hitters.ts";
 import { resourceFindings } from "./resource-limits.ts";
 

@@ -1,6 +1,7 @@
 /** Findings from the members' probes of each other: network partitions, round-trip times and clock skew. */
+import { durationText } from "@quorate/platform/formats";
 import { type ClusterReport, type Link, leaderOf, nameOf, type ReportedMember } from "../report.ts";
-import { durationText, type Finding, finding, isReachable, medianOf, namedReportsOf, ROLL } from "./finding.ts";
+import { type Finding, finding, isReachable, medianOf, namedReportsOf, ROLL } from "./finding.ts";
 
 function linkOf({ report }: ReportedMember, to: ReportedMember): Link | undefined {
   return report?.links?.find(({ id }) => id === to.id);

@@ -13,10 +13,10 @@
  * One slow write that has completed is never reported. A latency is measured until the member's event loop sees the
  * completion, so CPU starvation also looks like a slow write.
  */
+import { durationText } from "@quorate/platform/formats";
 import { type ClusterReport, leaderOf, type WriteTimes } from "../report.ts";
 import {
   asWord,
-  durationText,
   type Finding,
   finding,
   medianOf,

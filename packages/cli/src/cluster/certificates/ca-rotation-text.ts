@@ -1,6 +1,6 @@
 /** Formats the plan and the outcome of a CA rotation. Names and addresses come from certificates, so they are escaped. */
 
-import { timeText } from "@quorate/health";
+import { utcTimeText } from "@quorate/platform/formats";
 import type { ObserverPin, OldClientList, Pins, RotationStatus } from "@quorate/server/rotation-requests";
 import { shownText } from "./credential-table.ts";
 import { alignedText } from "./expiry-report.ts";
@@ -43,7 +43,7 @@ export function oldClientsText({ clients, silentMembers, hasObservers }: OldClie
   const rows = clients.map(({ name, seenAtMs, address }) =>
     seenAtMs === null
       ? [name, "issued, not renewed, and not seen since the rotation"]
-      : [name, `connected ${timeText(seenAtMs)} from ${address}`],
+      : [name, `connected ${utcTimeText(seenAtMs)} from ${address}`],
   );
   const unasked =
     silentMembers.length === 0 ? "" : `\nNot counted: connections to ${silentMembers.map(shownText).join(", ")}.`;

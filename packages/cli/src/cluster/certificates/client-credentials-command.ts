@@ -2,9 +2,10 @@
  * `quorate cluster client`: issues a client file (endpoints, CA certificate, client certificate and key, like a
  * kubeconfig) for the cluster of the member on this machine.
  */
+
 import { closeSync, existsSync, fchmodSync, fstatSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { CLIENT_FILE_VARIABLE, ClientFileSource, pemsOf } from "@quorate/client/client-file";
-import { timeText } from "@quorate/health";
+import { utcTimeText } from "@quorate/platform/formats";
 import { signingCertificate } from "@quorate/server/local-ca";
 import { printLine } from "../confirmation-prompt.ts";
 import { HOST_MEMBER_OPTIONS, signingDirectory, voterEndpoints } from "../connection/member-on-this-host.ts";
@@ -96,9 +97,9 @@ async function write(name: string, values: OptionValues): Promise<void> {
   signingCertificate(directory);
   const request = { name, days, endpoints: await voterEndpoints(directory, values) };
   if (Date.now() < CLOCK_MS_MIN) {
-    const until = timeText(Date.now() + days * DAY_MS);
+    const until = utcTimeText(Date.now() + days * DAY_MS);
     process.stderr.write(
-      `Warning: this machine's clock says ${timeText(Date.now())}, so the file expires on ${until}.\n`,
+      `Warning: this machine's clock says ${utcTimeText(Date.now())}, so the file expires on ${until}.\n`,
     );
   }
   if (path === "-") {

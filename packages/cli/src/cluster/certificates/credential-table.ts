@@ -2,9 +2,10 @@
  * Formats what the built-in CA has issued, for `quorate cluster certificates` and `quorate cluster revoke`. Observers
  * choose their own names and addresses, so every cell is escaped.
  */
+
 import type { Credential, Revocation } from "@quorate/api/messages";
-import { timeText } from "@quorate/health";
 import { quoted } from "@quorate/platform";
+import { utcTimeText } from "@quorate/platform/formats";
 import { alignedText } from "./expiry-report.ts";
 import type { Listing } from "./registry-client.ts";
 
@@ -27,7 +28,7 @@ function credentialTable(credentials: readonly Credential[], moreRows: readonly 
     shownName(each.name),
     shownName(each.address),
     shownName(each.id),
-    timeText(each.expiresAtMs),
+    utcTimeText(each.expiresAtMs),
     each.state === "revoked" ? revokedText(each) : shownText(each.state),
   ]);
   const sorted = [...rows, ...moreRows].sort((a, b) => a[0]!.localeCompare(b[0]!) || a[1]!.localeCompare(b[1]!));
@@ -58,5 +59,5 @@ function revocationRow(revocation: Revocation): string[] {
 }
 
 export function revokedText({ revokedAtMs, revokedBy }: Pick<Revocation, "revokedAtMs" | "revokedBy">): string {
-  return `revoked ${timeText(revokedAtMs)} by ${shownText(revokedBy)}`;
+  return `revoked ${utcTimeText(revokedAtMs)} by ${shownText(revokedBy)}`;
 }

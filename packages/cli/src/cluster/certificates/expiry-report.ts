@@ -2,8 +2,10 @@
  * Builds the report of `quorate cluster certificates`: a table of expiry dates, a verdict, and advice for each
  * certificate that is invalid or expires soon.
  */
+
 import type { X509Certificate } from "node:crypto";
-import { expiresSoon, remainingText, timeText } from "@quorate/health";
+import { expiresSoon, remainingText } from "@quorate/health";
+import { utcTimeText } from "@quorate/platform/formats";
 import { isBuiltInCa } from "@quorate/server/local-ca";
 import { shellQuote } from "../suggested-commands.ts";
 import { DAY_MS } from "./client-credentials-file.ts";
@@ -155,7 +157,7 @@ function aboutNotYetValid(rows: readonly Row[], nowMs: number, program: string):
   const early = rows.filter(({ fromMs }) => fromMs !== undefined);
   if (early.length === 0) return [];
   const count = early.length === 1 ? "1 certificate is" : `${early.length} certificates are`;
-  const until = timeText(Math.max(...early.map(({ fromMs }) => fromMs!)));
+  const until = utcTimeText(Math.max(...early.map(({ fromMs }) => fromMs!)));
   const advice = [...new Set(early.map(({ renewer }) => renewer))].map((renewer) => {
     const names = [...new Set(early.filter((row) => row.renewer === renewer).map(({ name }) => name))];
     if (renewer === "member") return `${names.join(", ")}: ${UPGRADE_ADVICE}`;
@@ -163,7 +165,7 @@ function aboutNotYetValid(rows: readonly Row[], nowMs: number, program: string):
     const files = `"${program} cluster certificates --renew FILE" puts it into a client file`;
     return `${names.join(", ")}: voters of this release reissue it with the same key, as authority/authority.pem in their data directory; ${files}.`;
   });
-  const cause = `If it is ${timeText(nowMs)} now, a clock was ahead when it issued ${early.length === 1 ? "it" : "them"}`;
+  const cause = `If it is ${utcTimeText(nowMs)} now, a clock was ahead when it issued ${early.length === 1 ? "it" : "them"}`;
   return [`${count} not valid until ${until}. ${cause}; otherwise set this machine's clock.`, ...advice];
 }
 
@@ -285,7 +287,7 @@ const NO_EXPIRY_YEAR = "9999";
 function tableOf(rows: readonly Row[], nowMs: number): string {
   const cells = rows.map(({ name, presentedTo, fromMs, untilMs, renewer, remark = "" }) => {
     if (untilMs === null) return [name, presentedTo, remark, "", ""];
-    const until = timeText(untilMs);
+    const until = utcTimeText(untilMs);
     if (fromMs !== undefined)
       return [
         name,

@@ -1,7 +1,8 @@
 /** The output of `quorate cluster revoke`: what is revoked, who enforces it, and what the operator should do next. */
+
 import type { Confirmation, Credential, Revocation } from "@quorate/api/messages";
-import { timeText } from "@quorate/health";
 import { isAcknowledged } from "@quorate/lifecycle/pki/registry-quorum";
+import { utcTimeText } from "@quorate/platform/formats";
 import { counted } from "../../history/output-format.ts";
 import { shellQuote } from "../suggested-commands.ts";
 import { shownName, shownText } from "./credential-table.ts";
@@ -32,7 +33,7 @@ function describe({ kind, id, name, address, expiresAtMs }: Credential): string 
     shownName(name),
     address === "" || address === name ? "" : `at ${shownName(address)}`,
   ];
-  return `${holder.filter((each) => each !== "").join(" ")}, ID ${shownName(id)}, until ${timeText(expiresAtMs)}`;
+  return `${holder.filter((each) => each !== "").join(" ")}, ID ${shownName(id)}, until ${utcTimeText(expiresAtMs)}`;
 }
 
 /** `isEnforced` is true if every member and observer enforces the revocation, or will before it serves again. */

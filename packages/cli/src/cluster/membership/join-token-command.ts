@@ -65,7 +65,7 @@ export async function inviteCommand(args: readonly string[]): Promise<number> {
     const [where, flag] = isForObservers
       ? ["any number of machines", " --observer"]
       : ["the new machine", await hostMemberBackupFlags(address, values)];
-    process.stdout.write(`On ${where}, within ${durationText(forMs)}:  ${ownCommand()} serve --join ${token}${flag}\n`);
+    process.stdout.write(`On ${where}, within ${lifetimeText(forMs)}:  ${ownCommand()} serve --join ${token}${flag}\n`);
     return 0;
   } catch (error) {
     if (error instanceof UsageError) throw error;
@@ -94,7 +94,7 @@ export function lifetimeOf(values: OptionValues, name: string, longestHours: num
   throw new UsageError(`--${name} must be a duration from 1s to ${longestHours}h, not ${JSON.stringify(text)}`);
 }
 
-export function durationText(ms: number): string {
+export function lifetimeText(ms: number): string {
   if (ms < 2 * MINUTE_MS) return `${Math.round(ms / 1000)} seconds`;
   const minutes = Math.round(ms / MINUTE_MS);
   if (minutes === 60) return "an hour";

@@ -53,7 +53,7 @@ import {
 import type { StatusReport } from "../status/status-report.ts";
 import { DIRECTORY_DEFAULT, ownCommand, shellQuote } from "../suggested-commands.ts";
 import { ChangeExecutor, corruptIdsIn, type JoinStrategy, memberStatesIn, requireMajority } from "./change-executor.ts";
-import { durationText, lifetimeOf } from "./join-token-command.ts";
+import { lifetimeOf, lifetimeText } from "./join-token-command.ts";
 import { findMember, hostOf, removeChange, replaceChange, resizeChange } from "./member-arguments.ts";
 
 export const RESIZE_OPTIONS: OptionTable = {
@@ -263,8 +263,8 @@ function joinByToken(
         Date.now() + waitMs,
         BigInt(`0x${down[i]?.id ?? 0}`),
       );
-      if (isSplit) return `On ${host}, within ${durationText(waitMs)}:  ${rejoinLine(token, members)}`;
-      return `On ${host}, within ${durationText(waitMs)}:  ${ownCommand()} serve --address ${host}${ports} --join ${token}${backupFlagsOf(members)}`;
+      if (isSplit) return `On ${host}, within ${lifetimeText(waitMs)}:  ${rejoinLine(token, members)}`;
+      return `On ${host}, within ${lifetimeText(waitMs)}:  ${ownCommand()} serve --address ${host}${ports} --join ${token}${backupFlagsOf(members)}`;
     } catch (error) {
       throw new CommandFailure(`join tokens are created on the machine of a voter: ${(error as Error).message}`, {
         cause: error,

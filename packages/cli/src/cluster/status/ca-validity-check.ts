@@ -3,8 +3,10 @@
  * other check would notice a certificate that is not yet valid, for two reasons. Members of earlier releases do not
  * report when their certificates become valid, and local connections do not use TLS.
  */
+
 import { readFileSync } from "node:fs";
-import { type Finding, finding, timeText } from "@quorate/health";
+import { type Finding, finding } from "@quorate/health";
+import { utcTimeText } from "@quorate/platform/formats";
 import { isBuiltInCaFile } from "@quorate/server/local-ca";
 
 /**
@@ -17,7 +19,7 @@ export function trustedCaFindings(caFile: string | null, nowMs: number): Finding
   const isPem = caFile.includes("-----BEGIN");
   const fromMs = Date.parse(new X509Certificate(isPem ? caFile : readFileSync(caFile)).validFrom);
   if (fromMs <= nowMs) return [];
-  const title = `The CA certificate in ${isPem ? "the client file" : caFile} is not valid until ${timeText(fromMs)}.`;
+  const title = `The CA certificate in ${isPem ? "the client file" : caFile} is not valid until ${utcTimeText(fromMs)}.`;
   const advice =
     "Clients and members that hold this copy reject every member. A clock is wrong, or was when it was issued.";
   return [finding("certificate", title, { advice, clusterCommand: "certificates" })];

@@ -2,6 +2,7 @@
  * Renders the tables of `quorate cluster status`: one for the members, and one each for the witness and the observers
  * (read replicas) if there are any.
  */
+
 import {
   conditionText,
   entriesBehind,
@@ -18,7 +19,7 @@ import {
   witnessStatusOf,
   zoneOf,
 } from "@quorate/health";
-import { sizeText } from "../../command-line/result-printer.ts";
+import { sizeText } from "@quorate/platform/formats";
 import { escapeForTerminal } from "../../ctl/terminal.ts";
 import type { MemberStatus, StatusReport } from "./status-report.ts";
 

@@ -1,13 +1,14 @@
 /** `quorate ctl endpoint`, and helpers for other commands that call each endpoint separately. */
+
 import { AlarmAction, AlarmType } from "@quorate/api";
 import { HashKVResponse, StatusResponse } from "@quorate/api/messages";
 import { AccessError, StoreError, UnavailableError } from "@quorate/client";
 import { InvalidEndpoint, methods } from "@quorate/client/cluster";
 import { formatDuration } from "@quorate/platform";
+import { sizeText } from "@quorate/platform/formats";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { type Flag, flag } from "../../command-line/flags.ts";
 import { messageJson, quoted, RawJson, valueJson } from "../../command-line/go-formatting.ts";
-import { sizeText } from "../../command-line/result-printer.ts";
 import { type CtlGroup, textOf } from "../command.ts";
 import type { Connection, Session } from "../session.ts";
 

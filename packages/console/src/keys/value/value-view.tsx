@@ -1,9 +1,9 @@
 /** Displays a value, formatted for its type or as stored. Large values are truncated until the user requests more. */
 
+import { sizeText } from "@quorate/platform/formats";
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { Button } from "../../components/controls.tsx";
-import { sizeText } from "../../components/number-format.ts";
 import { kubernetesLines, readKubernetes } from "./kubernetes.ts";
 import { hexLines, KIND_NAMES, layOutJson, type ReadValue, readValue } from "./value.ts";
 
