@@ -153,6 +153,7 @@ describe("revocation in a cluster of three voters and an observer", {
     await b.kill();
     writeFileSync(fileOf(b, "registry"), "corrupt");
     await b.serve().untilLogged(READY);
-    assert.match(await b.run("cluster status", 1), /Degraded: .* refuses every client certificate, because its/);
+    const said = await b.run("cluster status", 2);
+    assert.match(said, /DOWN: Clients cannot write.*\nDegraded: .* refuses every client certificate, because its/s);
   });
 });

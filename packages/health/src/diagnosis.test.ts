@@ -295,3 +295,12 @@ test("a refused connection is no evidence that a member is down while another me
   const { health, findings } = diagnoseMembers(seenBy(cut.map((link) => ({ ...link, isConnected: true }))));
   assert.deepEqual([health, findings.flatMap(({ clusterCommand }) => clusterCommand ?? [])], ["unknown", []]);
 });
+
+test("the cluster is down if every voter that answers refuses clients, and degraded while one serves them", () => {
+  const audit = { isRefusing: true, droppedLines: 0, hasRecentLoss: false };
+  const refusing = [member(1, { audit }), member(2, { registryProblem: { state: "unsynced" } })];
+  const { health, findings } = diagnoseMembers([...refusing, silent(3)]);
+  assert.deepEqual([health, findings[0]!.kind], ["down", "no-service"]);
+  assert.equal(diagnoseMembers([...refusing, member(3)]).health, "degraded");
+  assert.equal(diagnoseMembers([...refusing, silent(3, { kind: "refusing" })]).health, "degraded");
+});

@@ -27,6 +27,7 @@ import {
   observerPartitionFindings,
   quorumFindings,
   reachedOnlyByPeers,
+  serviceFindings,
   unreachableFindings,
 } from "./findings/quorum.ts";
 import { lagFindings } from "./findings/replication-lag.ts";
@@ -84,6 +85,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...quorumFindings(report, quorum),
     ...unreachableFindings(report, quorum),
     ...leaderFindings(members, quorum),
+    ...serviceFindings(members),
     ...revisionMismatchFindings(members),
     ...report.alarms.map((alarm) => alarmFinding(alarm, report)),
     ...corruptionFindings(members),

@@ -15,6 +15,13 @@ export const FINDINGS = {
   "no-margin": [["degraded", "down"], "Do not restart or remove another member until that is fixed."],
   /** A member does not answer, or has never started. */
   unreachable: [["degraded"], "Start it again, or replace it if its machine or its data is permanently lost."],
+  /** A member on this machine runs, but does not serve. The finding quotes its reason (Linux only). */
+  waiting: [
+    ["degraded", "down"],
+    'It goes on by itself once that is resolved. For lost machines, see "quorate cluster help".',
+  ],
+  /** Every member that answers refuses clients, for the reason in another finding. */
+  "no-service": [["down"], "Follow the advice for one of them."],
   /** Two running members failed two probes of each other, 4 s apart. */
   "cut-off": [["degraded"], "Check firewalls, routes and certificates; the members' log output has the error."],
   /** Members report different leaders or terms. */
@@ -103,9 +110,15 @@ export const FINDINGS = {
     "Memory grows with keys, their history, watchers and large reads: find the cause, or add memory.",
   ],
   /** A member uses 80 % of its file descriptors. */
-  descriptors: [["degraded"], "Find the client that keeps connections open, or raise the limit of open files."],
+  descriptors: [
+    ["degraded"],
+    "Find the client that opens connections and keeps them, or raise the limit of open files (ulimit -n, LimitNOFILE).",
+  ],
   /** A member has 80 % of its possible client connections. */
-  connections: [["degraded"], "Find the client that keeps connections open, or raise --max-client-connections."],
+  connections: [
+    ["degraded"],
+    "Find the client that opens connections and keeps them, or raise --max-client-connections and the limit of open files.",
+  ],
   /** A [heavy-hitter client](top.md) overloads a member. */
   "greedy-client": [["note"], "Stop that program, or make it ask for less."],
 
@@ -162,15 +175,27 @@ export const FINDINGS = {
 
   // Observers
   /** An observer disconnected without a clean shutdown. A note after ten minutes. */
-  "observer-gone": [["degraded", "note"], "Start it again; if it is running, check its way to the members."],
+  "observer-gone": [
+    ["degraded", "note"],
+    "Start it again; if it is running, check firewalls, routes and certificates on the way to the members' peer ports. Nothing has to be removed: members forget it after an hour.",
+  ],
   /** A connected observer sends nothing. */
   "observer-silent": [["degraded"], "Restart it, or send its clients elsewhere."],
   /** An observer replicates from no member. */
-  "observer-follows-nobody": [["degraded"], "Its log output has the cause; check its way to the members."],
+  "observer-follows-nobody": [
+    ["degraded"],
+    "Its log output has the cause; check firewalls, routes and certificates on the way to the members' peer ports.",
+  ],
   /** An observer lags. A note while it fetches a snapshot. */
-  "observer-behind": [["degraded", "note"], "Give it a faster machine, or spread its clients over more observers."],
+  "observer-behind": [
+    ["degraded", "note"],
+    "Its disk, CPU or network is too slow. Give it a faster one, or spread its clients over more observers.",
+  ],
   /** An observer does not reach every member. */
-  "observer-cut-off": [["note"], "If this persists, check its way to the members."],
+  "observer-cut-off": [
+    ["note"],
+    "If this persists, check firewalls, routes and certificates on the way to the members' peer ports.",
+  ],
 
   // Setup
   /** A member is a learner. */

@@ -7,7 +7,7 @@ import type { FindingKind } from "../finding-table.ts";
 import { conditionOf, type Observer, type ObserverCondition, observersOf, selfViewOf } from "../observer-status.ts";
 import { type ClusterReport, nameOf, type ReportedMember, type SelfReport } from "../report.ts";
 import { certificateFindings } from "./certificates.ts";
-import { type Finding, finding, RECENT_LOAD } from "./finding.ts";
+import { type Details, type Finding, finding, RECENT_LOAD } from "./finding.ts";
 import { heavyHitterFindings } from "./heavy-hitters.ts";
 import { resourceFindings } from "./resource-limits.ts";
 
@@ -23,10 +23,8 @@ const LISTED_MAX = 3;
 const MISSED_MS = 600_000;
 const NAME_LENGTH_MAX = 80;
 
-interface ObserverProblem {
+interface ObserverProblem extends Details<FindingKind> {
   readonly kind: FindingKind;
-  /** Default: the kind's usual severity. */
-  readonly severity?: "note";
   readonly has: (observer: Observer) => boolean;
   /**
    * Returns the text that describes this problem for one observer (read replica). `unreached` lists the names of the
@@ -35,17 +33,12 @@ interface ObserverProblem {
    */
   readonly one: (observer: Observer, unreached: string) => string;
   readonly several: string;
-  readonly advice: string;
-  readonly ownCommands?: readonly string[];
 }
-
-const NETWORK = "firewalls, routes and certificates on the way to the members' peer ports";
 
 const GONE: Omit<ObserverProblem, "has" | "severity"> = {
   kind: "observer-gone",
   one: ({ silentMs }) => `disconnected without a clean shutdown; it was last seen ${durationText(silentMs)} ago`,
   several: "disconnected without a clean shutdown",
-  advice: `Start it again; if it is running, check ${NETWORK}. Nothing has to be removed: members forget it after an hour.`,
 };
 
 const PROBLEMS: readonly ObserverProblem[] = [
@@ -56,7 +49,7 @@ const PROBLEMS: readonly ObserverProblem[] = [
     has: is("silent"),
     one: ({ silentMs }) => `has been silent for ${durationText(silentMs)}`,
     several: "are silent",
-    advice: "Its process hangs, or its machine or its network has failed. Restart it, or send its clients elsewhere.",
+    effect: "Its process hangs, or its machine or its network has failed.",
   },
   {
     kind: "observer-follows-nobody",
@@ -64,7 +57,7 @@ const PROBLEMS: readonly ObserverProblem[] = [
     one: ({ behindMs }, unreached) =>
       `follows no member, and has not kept up for ${durationText(behindMs)}${unreached && `: it does not reach ${unreached}`}`,
     several: "follow no member",
-    advice: `Its watches and serializable reads become stale. Its log output has the cause; check ${NETWORK}.`,
+    effect: "Its watches and serializable reads become stale.",
   },
   {
     kind: "observer-behind",
@@ -72,7 +65,6 @@ const PROBLEMS: readonly ObserverProblem[] = [
     one: ({ entriesBehind, behindMs }) =>
       `is ${entriesBehind.toLocaleString("en-US")} ${entriesBehind === 1 ? "entry" : "entries"} behind, and has not kept up for ${durationText(behindMs)} (replication lag)`,
     several: "have replication lag",
-    advice: "Its disk, CPU or network is too slow. Give it a faster one, or spread its clients over more observers.",
     ownCommands: [RECENT_LOAD],
   },
   {
@@ -88,7 +80,7 @@ const PROBLEMS: readonly ObserverProblem[] = [
     has: ({ condition, unreached }) => condition !== "sourceless" && unreached.length > 0,
     one: (_observer, unreached) => `does not reach ${unreached}`,
     several: "do not reach all members",
-    advice: `It works as long as it reaches one member that has a leader. If this persists, check ${NETWORK}.`,
+    effect: "It works as long as it reaches one member that has a leader.",
   },
 ];
 
@@ -137,8 +129,8 @@ function findingsFor(
       });
     }
     const named = `${those.slice(0, LISTED_MAX).map(labelOf).join(", ")} and ${those.length - LISTED_MAX} more`;
-    const advice = `For each of them: ${remedy.advice}`;
-    return finding(kind, `${those.length} observers ${several}: ${named}.`, { ...remedy, advice });
+    const found = finding(kind, `${those.length} observers ${several}: ${named}.`, remedy);
+    return { ...found, advice: `For each of them: ${found.advice}` };
   });
   const processes = asked.map(asMember);
   const ofProcesses = [

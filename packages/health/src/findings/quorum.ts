@@ -93,7 +93,7 @@ function hasTimedOut({ kind, problem }: Pick<ReportedMember, "kind" | "problem">
 export function inconclusiveAdvice(members: readonly Pick<ReportedMember, "kind" | "problem">[]): string {
   return members.some(hasTimedOut)
     ? "A timeout does not show whether a machine is down, slow or partitioned from here: check the machine and the network. " +
-        'For a machine that turns out to be lost, see "quorate cluster help".'
+        'If its member is starting, this command says there what it waits for. For a machine that turns out to be lost, see "quorate cluster help".'
     : "That error does not show that a member is down: correct its cause first.";
 }
 
@@ -233,6 +233,19 @@ export function leaderFindings(members: readonly ReportedMember[], quorum: Quoru
     findings.push(finding("disagreement", `Members are in different terms (${views}).`));
   }
   return findings;
+}
+
+/**
+ * Reports that no client is served although there is a quorum, because each member that answers turns clients away. A
+ * command on a member's machine gets its status all the same, because it needs no certificate and no audit line.
+ */
+export function serviceFindings(members: readonly ReportedMember[]): Finding[] {
+  const refuses = ({ report }: ReportedMember): boolean =>
+    report !== null && (report.audit?.isRefusing || (report.registryProblem !== undefined && report.leader !== null));
+  const running = members.filter(({ isLearner, kind }) => !isLearner && kind !== "silent");
+  if (running.length === 0 || !running.every(refuses)) return [];
+  const title = `Clients cannot write: they are refused by every voter that answers (${running.map(nameOf).join(", ")}).`;
+  return [finding("no-service", title)];
 }
 
 /**

@@ -31,16 +31,11 @@ function memoryFindings({ id: memberId, name, memory }: NamedReport): Finding[] 
 function socketFindings({ id: memberId, name, descriptors, connections }: NamedReport): Finding[] {
   const of = ({ used, limit }: ResourceUse): string =>
     `${used.toLocaleString("en-US")} of ${limit.toLocaleString("en-US")}`;
-  const remedy = (limits: string): Pick<Finding, "advice" | "memberId" | "ownCommands"> => ({
-    advice: `At the limit it rejects new connections. Find the client that opens connections and keeps them, or raise ${limits}.`,
-    memberId,
-    ownCommands: [RECENT_LOAD],
-  });
-  const files = "the limit of open files (ulimit -n, LimitNOFILE)";
+  const remedy = { effect: "At the limit it rejects new connections.", memberId, ownCommands: [RECENT_LOAD] };
   if (isNearlyUsedUp(descriptors)) {
-    return [finding("descriptors", `${name} uses ${of(descriptors)} file descriptors.`, remedy(files))];
+    return [finding("descriptors", `${name} uses ${of(descriptors)} file descriptors.`, remedy)];
   }
   if (!isNearlyUsedUp(connections)) return [];
   const title = `${name} has ${of(connections)} possible client connections.`;
-  return [finding("connections", title, remedy(`--max-client-connections and ${files}`))];
+  return [finding("connections", title, remedy)];
 }

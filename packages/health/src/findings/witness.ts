@@ -16,7 +16,7 @@ export function witnessFindings(members: readonly ReportedMember[]): Finding[] {
     ...(quorum.witness === "partial" ? laggingFindings(members) : []),
     ...groups.flatMap((group) => accessFindings(group, witness, quorum)),
     ...latencyFindings(witness),
-    ...engagementFindings(witness, quorum),
+    ...engagementFindings(witness, quorum, members),
     ...oddVoterFindings(quorum),
   ];
 }
@@ -37,12 +37,21 @@ function rejectionFindings(member: ReportedMember, members: readonly ReportedMem
   const [name, other] = [nameOf(member), nameOf(holder ?? { id, name: "" })];
   const title = `${name} refuses to lead: ${other} continued with the witness, and may have committed writes that ${name} lacks.`;
   const hasOldData = holder !== undefined && witnessViewOf(holder, members)?.problem === "old data";
+  const isolation = mayBeIsolated(holder)
+    ? ` If ${other} runs and has lost only its network, it still leads where no client reaches it, and ${name} will not take over. ` +
+      `If it cannot be reconnected, stop it, copy its data directory to the machine of ${name}, and run "quorate cluster rescue COPY" there.`
+    : "";
   const advice =
-    `Start ${other}${hasOldData ? " with its newest data" : ", or reconnect it"}: nothing is lost then. A rescue from the data of ${name} would lose every write that ` +
+    `Start ${other}${hasOldData ? " with its newest data" : ", or reconnect it"}: nothing is lost then.${isolation} A rescue from the data of ${name} would lose every write that ` +
     `${other} acknowledged without ${name}. The witness does not record whether there are any.`;
   // A member that runs, but denies access to its status, may still be leading.
   const severity = holder?.kind === "refusing" ? "unknown" : "down";
   return [finding("witness-rejects", title, { severity, advice, memberId: member.id })];
+}
+
+/** False if the member answers, or if its machine has refused the connection, which shows that the network works. */
+function mayBeIsolated(member: ReportedMember | undefined): boolean {
+  return member?.kind === "silent" && !/ECONNREFUSED|connection refused/.test(member.problem ?? "");
 }
 
 function laggingFindings(members: readonly ReportedMember[]): Finding[] {
@@ -117,14 +126,21 @@ function latencyFindings({ members, location }: WitnessStatus): Finding[] {
   return [finding("witness-unavailable", title, { advice })];
 }
 
-function engagementFindings({ members }: WitnessStatus, { voters, needed }: Quorum): Finding[] {
-  const leader = members.find(({ isEngaged }) => isEngaged);
+function engagementFindings(
+  witness: WitnessStatus,
+  { voters, needed }: Quorum,
+  members: readonly ReportedMember[],
+): Finding[] {
+  const leader = witness.members.find(({ isEngaged }) => isEngaged);
   // A single voter always commits with the witness, and has a note of its own.
   if (leader === undefined || voters === 1) return [];
   const copies = needed === 1 ? `one copy, on ${leader.name}` : `${needed} copies`;
   const title = `${leader.name} has engaged the witness: new writes may have only ${copies}.`;
   const others = voters === 2 ? "the other member has" : "enough members have";
-  const advice = `Keep ${leader.name} running, because the witness votes for no other member. It is released automatically once ${others} caught up.`;
+  const isolation = members.some((each) => !each.isLearner && mayBeIsolated(each))
+    ? ` If it is ${leader.name} that has lost its network, clients elsewhere cannot write, and no member takes over: reconnect it.`
+    : "";
+  const advice = `Keep ${leader.name} running, because the witness votes for no other member. It is released automatically once ${others} caught up.${isolation}`;
   return [finding("witness-engaged", title, { advice })];
 }
 

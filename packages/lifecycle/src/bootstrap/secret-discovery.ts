@@ -88,6 +88,8 @@ export interface SecretDiscoveryDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
+  /** Gets the reason whenever the start has to wait. Default: it is only logged. */
+  readonly waiting?: ((text: string) => void) | undefined;
 }
 
 /** The delay between rounds of discovery handshakes, which grows while the reason to wait stays the same. */
@@ -137,6 +139,7 @@ export async function discoverBySecret(
       roundCount = why === logged.why ? roundCount + 1 : 1;
       if (why === logged.why && clock.monotonicMs() - logged.atMs < LOG_EVERY_MS) continue;
       log[why === logged.why ? "warn" : "info"]("this machine waits to become a member", { why });
+      deps.waiting?.(`waiting to become a member: ${why}`);
       logged = { why, atMs: clock.monotonicMs() };
     }
   } finally {

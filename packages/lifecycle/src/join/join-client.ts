@@ -15,6 +15,8 @@ export interface JoinClientDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
+  /** Gets the reason whenever the start has to wait. Default: it is only logged. */
+  readonly waiting?: ((text: string) => void) | undefined;
   /** When this returns true, the request in progress rejects with a BootstrapError. Default: never. */
   readonly isStopping?: () => boolean;
   /**
@@ -119,6 +121,7 @@ export class JoinClient {
       isRedirected = isNews && !isRedirected;
       if (isRedirected) continue;
       if (why !== told) log.info("this new member has to wait", { for: wants, why });
+      this.#deps.waiting?.(`waiting to be let in: ${why}`);
       told = why;
       await sleep(timers, RETRY_MS);
     }

@@ -192,7 +192,9 @@ export class RotationAdmin {
       throw new RegistryRefusal("this member does not have the CA key yet: run the command on another voter");
     if (Object.keys(rotation?.rotations ?? {}).length >= ROTATIONS_MAX)
       throw new RegistryRefusal(`a cluster's CA can be rotated at most ${ROTATIONS_MAX} times`);
-    if (earlier.filter(({ fingerprint }) => !isCaDropped(rotation, fingerprint)).length >= CROSS_CERTIFICATES_MAX)
+    // The issuer is among `earlier` if this rotation replaces an unfinished one, during which no clients can be dropped.
+    const old = earlier.filter((each) => each !== issuer && !isCaDropped(rotation, each.fingerprint));
+    if (old.length >= CROSS_CERTIFICATES_MAX)
       throw new RegistryRefusal(
         `clients of ${CROSS_CERTIFICATES_MAX} old CAs are accepted: run --drop-old-clients first`,
       );

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { FIRST_CA, RotatingCluster, type RotatingVoter } from "../testing/rotating-cluster.ts";
+import { CROSS_CERTIFICATES_MAX } from "./ca-trust.ts";
 import { oldClientsOf, Sightings } from "./old-clients.ts";
 import { type Issued, Registry } from "./registry.ts";
 import { Phase } from "./rotation.ts";
@@ -94,6 +95,27 @@ test("a rotation whose only key is on a lost voter is replaced by the next comma
   await b.rotate();
   await cluster.settle();
   assert.deepEqual([b.admin.status()!.phase, b.store.keys], [Phase.Retired, ["ca2"]]);
+});
+
+test("the last rotation before old clients must be dropped can be replaced too, because none can be dropped during it", async () => {
+  const [cluster, a, b] = await clusterOfThree();
+  for (let count = 1; count < CROSS_CERTIFICATES_MAX; count++) {
+    await a.rotate();
+    await cluster.settle();
+    await a.admin.finish(`ca${count}`);
+  }
+  await a.rotate();
+  b.pull(a);
+  a.isUp = false;
+  await cluster.settle();
+  await assert.rejects(b.admin.dropOldClients(b.admin.status()!.ca), /complete it with --rotate-ca first/);
+  await b.rotate();
+  await cluster.settle();
+  const { ca, phase } = b.admin.status()!;
+  assert.equal(phase, Phase.Retired);
+  await b.admin.finish(ca);
+  await assert.rejects(b.admin.plan(), /run --drop-old-clients first/);
+  await b.admin.dropOldClients(ca);
 });
 
 test("a voter whose files are ahead of its registry after a crash keeps the new key", async () => {

@@ -6,9 +6,9 @@ import { randomUUID } from "node:crypto";
 import {
   type DiscoveryListener,
   discoverBySecret,
+  type SecretDiscoveryDeps,
   type SecretDiscoveryOptions,
 } from "@quorate/lifecycle/bootstrap/secret-discovery";
-import type { Platform } from "@quorate/member";
 import type { Config } from "../config/config.ts";
 import type { AutoBootstrapConfig } from "../config/join-flags.ts";
 import { StatefulSet } from "../kubernetes/stateful-set.ts";
@@ -27,7 +27,7 @@ type Options = Pick<SecretDiscoveryOptions, "knowsCluster" | "redeem" | "storedT
 export async function findCluster(
   config: Config,
   { autoBootstrap, ...options }: Options,
-  { clock, timers, log }: Pick<Platform, "clock" | "timers" | "log">,
+  { clock, timers, log, waiting }: Omit<SecretDiscoveryDeps, "network" | "listener">,
 ): Promise<string | null> {
   const { secret, seeds: endpoints, count, pod, followsStatefulSet } = autoBootstrap;
   const network = await Handshakes.of(secret, timers);
@@ -44,6 +44,6 @@ export async function findCluster(
   const replicas = async (): Promise<number | null> => (await set?.replicas()) ?? null;
   return discoverBySecret(
     { ...options, ...own, endpoints, count, pod, replicas },
-    { network, listener, clock, timers, log },
+    { network, listener, clock, timers, log, waiting },
   );
 }

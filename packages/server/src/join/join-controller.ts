@@ -62,6 +62,8 @@ const SYNC_POLL_MS = 20;
 const LEADERLESS_POLL_MS = 3_000;
 
 interface JoinControllerDeps {
+  /** Gets the reason whenever the start has to wait. Default: it is only logged. */
+  readonly waiting?: ((text: string) => void) | undefined;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -371,7 +373,11 @@ export class JoinController {
       // Ask only if this member joined with the stored token, that is, if the token names its member ID. A disaster
       // recovery (`cluster rescue` or `cluster restore`) gives the member a new ID and makes it a voter.
       if (isOver() || joinToken === null || decodeJoinToken(joinToken).memberId !== member.id) return;
-      const joining = new JoiningMember(joinToken, this.#peerUrl, { ...this.#deps, isStopping: isOver });
+      const joining = new JoiningMember(joinToken, this.#peerUrl, {
+        ...this.#deps,
+        waiting: undefined,
+        isStopping: isOver,
+      });
       await joining.untilVoter(member.state.membership);
     } catch (error) {
       throwIfBroken(error);

@@ -219,7 +219,7 @@ async function openHost(wanted: Config, log: ZapLog, hooks: ServerHooks, audit: 
   const observerController = observes
     ? await observerControllerOf(wanted, platform, log.for("observing"), hooks)
     : null;
-  const joinController = observes ? null : await joinControllerOf(wanted, platform, log.for("authority"));
+  const joinController = observes ? null : await joinControllerOf(wanted, platform, log.for("authority"), hooks);
   const registry = await registryOf(wanted, platform, log.for("authority"));
   const tls = openTls(wanted, platform, log.for("tls"), registry?.gate);
   const listeners = new Listeners(wanted, tls, limiters, { ...platform, audit }, log.for("http/listener"));
@@ -529,13 +529,19 @@ function splitDetectorOf(
  * Starts the join controller. Returns null, without loading its code, unless --address or --join enables the built-in
  * CA.
  */
-async function joinControllerOf(config: Config, platform: Platform, log: Log): Promise<JoinController | null> {
+async function joinControllerOf(
+  config: Config,
+  platform: Platform,
+  log: Log,
+  { waiting }: ServerHooks,
+): Promise<JoinController | null> {
   const { builtInCa } = config;
   if (builtInCa === null) return null;
   const { JoinController } = await import("../join/join-controller.ts");
   return JoinController.begin({ ...config, builtInCa }, (directory) => makePrivate(directory, platform), {
     ...platform,
     log,
+    waiting,
   });
 }
 

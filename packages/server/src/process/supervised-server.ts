@@ -13,6 +13,7 @@ import type { ZapLog } from "../log/zap-log.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { MachineRandom } from "../system/random.ts";
+import { WaitNotice } from "../system/wait-notice.ts";
 import { ClusterWait } from "./cluster-wait.ts";
 import { RunningServer, type ServeCallbacks } from "./running-server.ts";
 import type { ServerHooks } from "./server-hooks.ts";
@@ -52,6 +53,7 @@ export class SupervisedServer implements Host {
   readonly #platform: Platform;
   readonly #supervisor: Supervisor;
   readonly #wait: ClusterWait;
+  readonly #notice = new WaitNotice();
   /** The configuration. Once a member has been opened, it contains the bound ports. */
   #config: Config;
   /** The most recently opened server, or null before the first. */
@@ -65,13 +67,17 @@ export class SupervisedServer implements Host {
   constructor(config: Config, log: ZapLog, hooks: ServerHooks, listener: ServerListener) {
     this.#config = config;
     this.#log = log;
-    this.#hooks = hooks;
+    const posting = (hook: ServerHooks["waiting"]) => (text: string) => {
+      this.#post(text);
+      hook?.(text);
+    };
+    this.#hooks = { ...hooks, waiting: posting(hooks.waiting), converting: posting(hooks.converting) };
     this.#listener = listener;
     const machine = { clock: new MachineClock(), timers: new MachineTimers(), random: new MachineRandom() };
     this.#platform = { ...machine, disk: this.disk, log: log.for("recovery"), raftLog: log };
     this.#wait = new ClusterWait(
       this.#platform,
-      (text) => hooks.waiting?.(text),
+      (text) => this.#hooks.waiting?.(text),
       (work) => this.#answeringProbes(work),
     );
     this.#supervisor = new Supervisor(this, admissionOf(config));
@@ -97,7 +103,10 @@ export class SupervisedServer implements Host {
    * started.
    */
   async run(): Promise<ServerExit> {
-    const exit = await this.#supervisor.run().finally(() => this.#wait.end());
+    const exit = await this.#supervisor.run().finally(() => {
+      this.#notice.withdraw();
+      return this.#wait.end();
+    });
     if (exit.kind === "stopped" || exit.kind === "removed") return exit;
     if (exit.kind === "failed") throw exit.error;
     const { rejoinAdvice } = await import("../recovery/member-rejoin.ts");
@@ -114,6 +123,7 @@ export class SupervisedServer implements Host {
   async stop(isUrgent: () => boolean = () => true): Promise<void> {
     this.#isExiting = true;
     this.#supervisor.stop();
+    this.#notice.withdraw();
     await this.#wait.end();
     await this.#server?.prepareStop(isUrgent);
     await this.#close().finally(() => this.#audit?.close());
@@ -123,7 +133,10 @@ export class SupervisedServer implements Host {
   async perform(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
     const config = this.#config;
     const platform = this.#platform;
-    if (!["wait", "rejoin", "announce"].includes(action.kind)) await this.#wait.end();
+    if (!["wait", "rejoin", "announce"].includes(action.kind)) {
+      this.#post("it is starting, or repairing its files; its log output has the details");
+      await this.#wait.end();
+    }
     if (action.kind !== "open") this.#server?.releaseFiles();
     switch (action.kind) {
       case "serve":
@@ -176,6 +189,12 @@ export class SupervisedServer implements Host {
     return DONE;
   }
 
+  /** Tells `cluster status` why the member does not serve. */
+  #post(why: string): void {
+    const { listenClientUrls, name } = this.#config;
+    if (!this.#isExiting) this.#notice.post(listenClientUrls[0]?.port ?? 0, `${name} does not serve clients: ${why}`);
+  }
+
   async #open(): Promise<void> {
     const { audit, name } = this.#config;
     if (audit !== null && this.#audit === null) {
@@ -204,7 +223,9 @@ export class SupervisedServer implements Host {
       server.delayRepair(repairDelayMs);
       server.serve(callbacks).then((isServing) => {
         hasServed = isServing;
-        if (isServing) this.#listener.serving();
+        if (!isServing) return;
+        this.#notice.withdraw();
+        this.#listener.serving();
       }, reject);
     });
   }

@@ -2,8 +2,6 @@
  * The storage and the machine behind the decisions about the witness of a cluster that a recovery replaces
  * (witness-loss.ts and witness-fencing.ts in lifecycle).
  */
-import { lookup } from "node:dns/promises";
-import { networkInterfaces } from "node:os";
 import { deleteOldWitness, drillSignOf } from "@quorate/lifecycle/disaster-recovery/witness-fencing";
 import {
   type OldWitness,
@@ -18,6 +16,7 @@ import { savedSettings } from "../backups/settings-file.ts";
 import type { Config } from "../config/config.ts";
 import { fingerprintOf } from "../data-directory/directory-location.ts";
 import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
+import { leadsToThisMachine } from "../system/wait-notice.ts";
 import { encodeKey } from "../witness/record-codec.ts";
 import { WitnessStores } from "../witness/witness-stores.ts";
 
@@ -51,7 +50,9 @@ export class OldWitnessAccess {
     return drillSignOf(this.witness.witnessId, {
       cached,
       fingerprint: cached === undefined ? "" : fingerprintOf(this.#dataDirectory),
-      hasListedAddress: (await Promise.all(peerUrls.map(leadsToThisMachine))).includes(true),
+      hasListedAddress: (await Promise.all(peerUrls.map((url) => leadsToThisMachine(parseUrl(url).host)))).includes(
+        true,
+      ),
     });
   }
 
@@ -99,10 +100,4 @@ export async function fenceWitnessOfForcedStart(
   log.warn("the forced cluster has no witness", {
     advice: 'when it has two voting members again, add one with "quorate cluster witness LOCATION"',
   });
-}
-
-async function leadsToThisMachine(peerUrl: string): Promise<boolean> {
-  const own = Object.values(networkInterfaces()).flatMap((each = []) => each.map(({ address }) => address));
-  const resolved = await lookup(parseUrl(peerUrl).host, { all: true }).catch(() => []);
-  return resolved.some(({ address }) => own.includes(address) || address.startsWith("127."));
 }

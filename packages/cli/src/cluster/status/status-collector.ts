@@ -378,7 +378,9 @@ function alarmsOf(statuses: readonly StatusResponse[]): readonly Alarm[] {
 export function diagnoseStatus(seen: CollectedStatus, nowMs: number, local: readonly Finding[] = []): Diagnosis {
   const { report } = seen;
   if (report === null) {
-    const findings = [noResponseFinding(seen), ...local];
+    const isExplained = local.some(({ kind, severity }) => kind === "waiting" && severity === "down");
+    const unanswered = noResponseFinding(seen);
+    const findings = [isExplained ? { ...unanswered, advice: "" } : unanswered, ...local];
     const quorum = { voters: 0, needed: 0, reachable: 0, survives: 0 };
     // The members' peer ports may have shown what the endpoints could not.
     const health = findings.some(({ severity }) => severity === "down") ? "down" : "unknown";

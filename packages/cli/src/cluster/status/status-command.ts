@@ -4,6 +4,8 @@ import {
   backupsText,
   type Diagnosis,
   entriesBehind,
+  type Finding,
+  finding,
   type Health,
   isLocalCommand,
   leaderOf,
@@ -16,6 +18,7 @@ import {
   zoneOf,
 } from "@quorate/health";
 import { divergedDirectory } from "@quorate/server/local-ca";
+import { waitNoticeAt } from "@quorate/server/wait-notice";
 import { escapeForTerminal } from "../../ctl/terminal.ts";
 import {
   CONNECTION_OPTIONS,
@@ -115,6 +118,7 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
     const formatter = commandFormatterFor(areDown && endpoints !== "" ? { ...values, endpoints } : values, local);
     const ofWitness = report === null ? await witnessFindingsAtPeerPorts(values, { addresses, areGiven }) : [];
     const diagnosis = diagnoseStatus(seen, Date.now(), [
+      ...(await waitFindings(seen)),
       ...ofWitness,
       ...trustedCaFindings(trustedCaOf(values), Date.now()),
     ]);
@@ -142,6 +146,19 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
   const shown = await render();
   process.stdout.write(shown.text);
   return EXIT_CODES[shown.health];
+}
+
+/** Asks the members on this machine that did not respond what they are waiting for. */
+async function waitFindings({ report, unreachable }: CollectedStatus): Promise<Finding[]> {
+  const silent = report?.members.filter(
+    ({ kind, clientUrls }) => kind === "silent" && /^http/.test(clientUrls[0] ?? ""),
+  );
+  const endpoints = [...unreachable, ...(silent ?? [])].map(({ endpoint }) => parseAddress(endpoint, false));
+  const notices = await Promise.all(endpoints.map(waitNoticeAt));
+  const severity = report === null && !notices.includes(null) ? "down" : "degraded";
+  return [...new Set(notices)].flatMap((notice) =>
+    notice === null ? [] : finding("waiting", `${notice}.`, { severity }),
+  );
 }
 
 /** Returns the addresses of the responding voters that are not among the `given` addresses. */
