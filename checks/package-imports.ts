@@ -29,7 +29,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, string>> = {
   auth: "platform protobuf api",
   lease: "platform protobuf api",
   membership: "platform node:crypto{createHash}",
-  rpc: "platform protobuf node:stream{Duplex} node:zlib{gunzipSync}",
+  rpc: "platform protobuf node:http{createServer,IncomingMessage,Server,ServerResponse,STATUS_CODES} node:stream{Duplex} node:zlib{gunzipSync}",
   certificates: "node:crypto node:net{isIP}",
   // This code opens no connection: it runs the TLS handshake on sockets that are passed in.
   "certificates/src/machine": "node:*",

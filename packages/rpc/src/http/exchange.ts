@@ -15,7 +15,7 @@ export type HeaderFields = Readonly<Record<string, string>>;
 
 export interface HttpRequest {
   readonly method: string;
-  /** The path with its query, exactly as received. */
+  /** The path with its query, not decoded. Bytes that are not ASCII may have been percent-encoded. */
   readonly target: string;
   /** The requested host and port: the Host header, or :authority. */
   readonly host: string;

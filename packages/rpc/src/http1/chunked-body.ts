@@ -1,5 +1,5 @@
 /**
- * Decodes a request or response body in chunked transfer encoding (RFC 9112, section 7.1):
+ * Decodes the body of a stream between members (decision 0007), in chunked transfer encoding (RFC 9112, section 7.1):
  *
  *   5 ; extension CR LF │ hello CR LF │ 0 CR LF │ trailers, which are ignored │ CR LF
  *

@@ -1,5 +1,6 @@
 /**
- * The server side of an HTTP/1.1 connection. Requests are handled one at a time, in order:
+ * The server side of an HTTP/1.1 connection: it decides when node:http (request-parser.ts) gets which bytes, and enforces
+ * the limits. Requests are handled one at a time, in order:
  *
  *   idle ─▶ read headers ─▶ handler: read body, write response ─▶ idle (keep-alive), or lingering close
  *             └─ malformed, too large or too slow ─▶ error response ─▶ lingering close
@@ -9,7 +10,7 @@
  *
  * Bytes that cannot be processed yet are buffered: a pipelined request, or a body that the handler is not reading yet.
  * If the buffer grows large, the socket is paused. {@link ReadScheduler} limits the time spent reading in one
- * event-loop turn. That limit is checked before each received chunk, and before each further request in the chunk.
+ * event-loop turn. That limit is checked before each received chunk, and before each further piece of the chunk.
  *
  * A client may half-close before it has its response, which at first looks the same as a disconnect. If the client has
  * disconnected, its kernel rejects our TCP keepalive probes after a minute, and our next write fails. `sweep` detects
@@ -18,19 +19,18 @@
  * An idle connection stays open until the client closes it. Proxies reuse connections, and would lose a request that
  * races with our close. The listener limits the number of connections.
  */
+import type { Server } from "node:http";
 import type { Duplex } from "node:stream";
 import { type Clock, NO_BYTES } from "@quorate/platform";
 import type { HttpHandler } from "../http/exchange.ts";
+import type { HttpDate } from "../http/response-fields.ts";
 import type { ManagedConnection, MemoryBudget } from "../http2/connection-set.ts";
 import { BudgetShare, LONG_CHUNK_BYTES, type Reader, type ReadScheduler } from "../http2/connection-set.ts";
 import type { CloseReason } from "../http2/transport.ts";
 import type { RpcLimits } from "../limits.ts";
 import type { AcceptedSocket } from "../server/method.ts";
-import { ChunkedBody } from "./chunked-body.ts";
 import { type ExchangeCarrier, Http1Exchange, Outbox } from "./exchange.ts";
-import { CHUNKED, type HeadReader, type Refusal } from "./request-head.ts";
-import type { HttpDate } from "./response-head.ts";
-import { fieldLines, type ResponseHeadCache, statusLine } from "./response-head.ts";
+import { CHUNKED, nodeHttp, type ParserOwner, type Refusal, RequestParser } from "./request-parser.ts";
 
 /** Options of `RpcServer.acceptHttp1`: properties of the socket, and how to handle its requests. */
 export interface AcceptedHttp1 extends AcceptedSocket {
@@ -67,8 +67,8 @@ export interface Http1Context {
   readonly reading: ReadScheduler;
   /** Limits the memory, across all connections, for responses that clients have not read yet. */
   readonly unsent: MemoryBudget;
-  readonly heads: HeadReader;
-  readonly answerHeads: ResponseHeadCache;
+  /** The server of node:http that parses all requests. The first connection creates it. */
+  http: Server | null;
   readonly date: HttpDate;
   readonly limits: RpcLimits;
   scheduleFlush(connection: Http1Connection): void;
@@ -77,21 +77,18 @@ export interface Http1Context {
 
 /** How long the server waits, after its last response, for the client to close its side of the connection. */
 const LINGER_MS = 5000;
+const NOTHING: Buffer = Buffer.alloc(0);
 /** Reading from the socket is paused while this many received bytes are waiting to be processed. */
 const HELD_BYTES_MAX = 64 * 1024;
 /** The server reads and discards an unneeded request body up to this size, so that the connection can be reused. */
 const DROPPED_BYTES_MAX = 256 * 1024;
 
-const HEAD_END = Buffer.from("\r\n\r\n");
+const [LF, CR] = [10, 13] as const;
 const HEAD_TOO_LARGE: Refusal = { status: 431, reason: "the request's head is too large" };
 const HEAD_TOO_SLOW: Refusal = { status: 408, reason: "the request's head took too long" };
 const BODY_TOO_SLOW: Refusal = { status: 408, reason: "the request's body stalled for too long" };
-const BAD_CHUNK: Refusal = { status: 400, reason: "the request's body has malformed chunks" };
 
-const KEEP_ALIVE = "connection: keep-alive\r\n";
-const CLOSE = "connection: close\r\n";
-
-export class Http1Connection implements ExchangeCarrier, ManagedConnection, Reader {
+export class Http1Connection implements ExchangeCarrier, ManagedConnection, ParserOwner, Reader {
   readonly socket: Duplex;
   readonly outbox: Outbox;
   readonly unsent: BudgetShare;
@@ -100,15 +97,12 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   isClosed = false;
   readonly #context: Http1Context;
   readonly #accepted: AcceptedHttp1;
+  readonly #parser: RequestParser;
   #commonName: string | null | undefined = undefined;
 
   #exchange: Http1Exchange | null = null;
-  /**
-   * The number of request body bytes that remain to be read, or {@link CHUNKED} while `#chunks` is decoding a chunked
-   * body.
-   */
+  /** The number of request body bytes that remain to be read, or {@link CHUNKED} until a chunked body ends. */
   #bodyBytes = 0;
-  #chunks: ChunkedBody | null = null;
   /** True once the body reader's `ended` has been called. */
   #isBodyEnded = false;
   /** The number of body bytes discarded because the response was already complete. */
@@ -116,13 +110,8 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   /** True while the client waits for 100 Continue. */
   #awaitsContinue = false;
 
-  /** Received bytes that have not been processed, starting at `#at`. */
-  #unread: Buffer | null = null;
-  #at = 0;
-  /**
-   * The number of bytes in `#unread` that have already been searched for the empty line that ends the request headers.
-   */
-  #searchedBytes = 0;
+  /** Received bytes that have not been processed. */
+  #unread: Buffer = NOTHING;
   #isReading = false;
   #isPaused = false;
   /**
@@ -169,6 +158,8 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     this.#sinceMs = context.clock.monotonicMs();
     this.unsent = new BudgetShare(context.unsent, () => this.giveUp());
     this.outbox = new Outbox(socket, accepted.isTcp ?? false, limits.turnBytes, this.unsent);
+    context.http ??= RequestParser.server(limits.maxHeaderListBytes);
+    this.#parser = new RequestParser(context.http, this);
     // Clients may half-close before they have received their responses.
     socket.allowHalfOpen = true;
     socket.on("data", this.#onData);
@@ -181,10 +172,6 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   /** The number of requests without a complete response (0 or 1). */
   get streamCount(): number {
     return this.#exchange?.isOpen === true ? 1 : 0;
-  }
-
-  get answerHeads(): ResponseHeadCache {
-    return this.#context.answerHeads;
   }
 
   get peerCommonName(): string | null {
@@ -200,11 +187,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
    */
   receive(chunk: Buffer): void {
     if (this.#isClosing) return;
-    if (this.#unread === null) this.#unread = chunk;
-    else {
-      this.#unread = Buffer.concat([this.#unread.subarray(this.#at), chunk]);
-      this.#at = 0;
-    }
+    this.#unread = this.#unread.length === 0 ? chunk : Buffer.concat([this.#unread, chunk]);
     if (this.#isWaiting) {
       if (this.#unread.length >= HELD_BYTES_MAX) this.#pause();
       return;
@@ -236,21 +219,18 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
   #read(nowMs: number): void {
     if (this.#isReading) return;
     this.#isReading = true;
-    let requests = 0;
-    while (!this.#isClosing) {
+    for (let pieces = 0; !this.#isClosing; pieces++) {
       const exchange = this.#exchange;
+      // The headers and the body of one request are read together.
+      if (pieces >= 2 && this.#unread.length > 0 && !this.#context.reading.hasTime()) {
+        this.#wait(false);
+        break;
+      }
       if (exchange === null) {
-        if (this.#unread === null) break;
-        if (this.#isFull()) {
-          this.#isHeld = true;
-          break;
-        }
-        if (requests > 0 && !this.#context.reading.hasTime()) {
-          this.#wait(false);
-          break;
-        }
-        if (!this.#readHead(nowMs)) break;
-        requests++;
+        if (this.#unread.length === 0) break;
+        this.#isHeld = this.#isFull();
+        if (this.#isHeld) break;
+        this.#readHead(nowMs);
       } else if (!exchange.isOpen && (this.#bodyBytes === 0 || this.#isLast)) this.#finishExchange(nowMs);
       else if (this.#isBodyEnded || !this.#readBody(exchange, nowMs)) break;
     }
@@ -261,76 +241,60 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     this.#pauseOrResume();
   }
 
-  /** True if so much output is pending that further requests must wait. */
+  /** True if further requests must wait for earlier responses. */
   #isFull(): boolean {
-    return this.outbox.isBlocked || this.outbox.bytes >= this.highWaterBytes;
+    return !this.#parser.isReady || this.outbox.isBlocked || this.outbox.bytes >= this.highWaterBytes;
   }
 
   #pauseOrResume(): void {
-    const heldBytes = this.#unread === null ? 0 : this.#unread.length - this.#at;
-    // The socket is paused only if the server is the one delaying the input. It is never paused for incomplete headers,
-    // because only more input can complete them.
-    const waitsForUs = this.#exchange !== null || this.#isHeld || this.#isWaiting;
-    if (waitsForUs && heldBytes >= HELD_BYTES_MAX) this.#pause();
+    if (this.#unread.length >= HELD_BYTES_MAX) this.#pause();
     else if (this.#isPaused) {
       this.#isPaused = false;
       this.socket.resume();
     }
   }
 
-  /** Parses the next request and calls the handler. Returns false if the headers are incomplete or rejected. */
-  #readHead(nowMs: number): boolean {
-    const unread = this.#unread!;
+  /**
+   * Removes `bytes` of the buffered input, or with {@link CHUNKED} everything up to the next empty line. Headers and
+   * chunked bodies both end with one, so the piece never reaches into the next request.
+   */
+  #take(bytes: number): Buffer {
+    const unread = this.#unread;
+    let end = bytes;
+    if (bytes === CHUNKED) {
+      // The CR LF CR LF may have begun in the previous piece.
+      const mark = unread[0] === LF || unread[1] === LF ? "\n" : "\r\n\r\n";
+      const at = unread.indexOf(mark, 0, "latin1");
+      end = at < 0 ? unread.length : at + mark.length;
+    }
+    this.#unread = end < unread.length ? unread.subarray(end) : NOTHING;
+    return unread.subarray(0, end);
+  }
+
+  /** Parses the next piece of a request's headers, and calls the handler if they are complete. */
+  #readHead(nowMs: number): void {
+    const piece = this.#take(CHUNKED);
+    const parser = this.#parser;
     // Some clients send an empty line after a body.
-    while (this.#at < unread.length && (unread[this.#at] === 13 || unread[this.#at] === 10)) this.#at++;
-    if (this.#at === unread.length) {
-      this.#dropUnread();
-      return false;
-    }
-    const { heads, limits } = this.#context;
-    const headBytes = unread.length - this.#at;
-    if (this.#searchedBytes > 0 && headBytes <= limits.maxHeaderListBytes) {
-      const from = this.#at + Math.max(0, this.#searchedBytes - HEAD_END.length);
-      this.#searchedBytes = headBytes;
-      if (unread.indexOf(HEAD_END, from) < 0) return false;
-    }
-    const request = heads.read(unread, this.#at, this.#accepted.isTls ?? false);
-    if (request === null) {
-      if (heads.refusal !== null) this.#reject(heads.refusal);
-      else if (headBytes > limits.maxHeaderListBytes) this.#reject(HEAD_TOO_LARGE);
-      else {
-        if (this.#searchedBytes === 0) this.#sinceMs = nowMs;
-        this.#searchedBytes = headBytes;
-      }
-      return false;
-    }
-    this.#searchedBytes = 0;
-    if (heads.end - this.#at > limits.maxHeaderListBytes) {
-      this.#reject(HEAD_TOO_LARGE);
-      return false;
-    }
-    this.#at = heads.end;
-    if (this.#at === unread.length) this.#dropUnread();
+    if (parser.head === "" && piece.every((byte) => byte === CR || byte === LF)) return;
+    if (parser.head === "") this.#sinceMs = nowMs;
+    const { maxHeaderListBytes } = this.#context.limits;
+    if (parser.head.length + piece.length > maxHeaderListBytes) return this.#reject(HEAD_TOO_LARGE);
+    const request = parser.readHead(piece, this.#accepted.isTls ?? false);
+    if (parser.refusal !== null) this.#reject(parser.refusal);
+    if (request === null) return;
     this.#sinceMs = nowMs;
-    this.#bodyBytes = heads.bodyBytes;
-    this.#chunks = heads.bodyBytes === CHUNKED ? new ChunkedBody() : null;
+    this.#bodyBytes = request.bodyBytes;
     this.#isBodyEnded = false;
     this.#droppedBytes = 0;
-    this.#awaitsContinue = heads.expectsContinue && heads.bodyBytes !== 0;
-    if (!heads.keepsAlive) this.#isLast = true;
+    this.#awaitsContinue = request.bodyBytes !== 0 && request.version === "1.1" && !!request.header("expect");
+    if (!request.response.shouldKeepAlive) this.#isLast = true;
     if (!this.#isBusy) {
       this.#isBusy = true;
       this.#accepted.hooks?.asked();
     }
-    const exchange = new Http1Exchange(request, this);
-    this.#exchange = exchange;
-    this.#accepted.handler(exchange);
-    return true;
-  }
-
-  #dropUnread(): void {
-    this.#unread = null;
-    this.#at = 0;
+    this.#exchange = new Http1Exchange(request, this);
+    this.#accepted.handler(this.#exchange);
   }
 
   /** Delivers the next chunk of the body, or its end. Returns false if no data is buffered or no reader is ready. */
@@ -342,31 +306,20 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
       if (isOpen) reader!.ended();
       return true;
     }
-    const unread = this.#unread;
-    if (unread === null) return false;
+    if (this.#unread.length === 0) return false;
     this.#awaitsContinue = false;
     this.#sinceMs = nowMs;
-    const from = this.#at;
-    let [start, end] = [from, Math.min(unread.length, from + this.#bodyBytes)];
-    this.#at = end;
-    const chunks = this.#chunks;
-    if (chunks !== null) {
-      this.#at = chunks.read(unread, from);
-      if (this.#at < 0) {
-        this.#reject(BAD_CHUNK);
-        return false;
-      }
-      [start, end] = [chunks.pieceStart, chunks.pieceEnd];
-      if (chunks.isDone) this.#bodyBytes = 0;
-    } else this.#bodyBytes -= end - from;
-    const readTo = this.#at;
-    if (readTo === unread.length) this.#dropUnread();
-    if (isOpen) {
-      if (end > start) reader!.received(unread.subarray(start, end));
-    } else {
-      this.#droppedBytes += readTo - from;
-      if (this.#droppedBytes > DROPPED_BYTES_MAX) this.#isLast = true;
+    const piece = this.#take(this.#bodyBytes);
+    const bytes = this.#parser.readBody(exchange.request, piece);
+    if (this.#parser.refusal !== null) {
+      this.#reject(this.#parser.refusal);
+      return false;
     }
+    if (exchange.request.response.req.complete) this.#bodyBytes = 0;
+    else if (this.#bodyBytes !== CHUNKED) this.#bodyBytes -= piece.length;
+    if (!isOpen) this.#droppedBytes += piece.length;
+    if (this.#droppedBytes > DROPPED_BYTES_MAX) this.#isLast = true;
+    if (isOpen && bytes !== null) reader!.received(bytes);
     return true;
   }
 
@@ -385,10 +338,10 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     const exchange = this.#exchange;
     this.#exchange = null;
     if (exchange === null || (exchange.isOpen && !exchange.hasBegun)) {
-      const body = `${reason}\n`;
-      const lines = fieldLines({ "content-type": "text/plain; charset=utf-8", "content-length": String(body.length) });
-      this.#isLast = true;
-      this.outbox.putLatin1(`${statusLine(status)}${lines}${this.connectionLines(true)}\r\n${body}`);
+      // node:http has no response object for a request that it cannot parse.
+      const head = `HTTP/1.1 ${status} ${nodeHttp().STATUS_CODES[status]}\r\ncontent-type: text/plain; charset=utf-8\r\n`;
+      const rest = `content-length: ${reason.length + 1}\r\ndate: ${this.#context.date.now()}\r\nconnection: close`;
+      this.outbox.put(Buffer.from(`${head}${rest}\r\n\r\n${reason}\n`));
     }
     this.#beginClosing("protocol");
     this.touched();
@@ -407,22 +360,30 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     if (this.#isClosing || this.#isWaiting || this.#isHeld) return;
     // An incomplete request can never be completed after a half-close.
     if (exchange === null) this.#beginClosing("peer");
-    else if (this.#bodyBytes !== 0 && this.#unread === null) {
+    else if (this.#bodyBytes !== 0 && this.#unread.length === 0) {
       if (exchange.isOpen) this.destroy("peer");
       else this.#beginClosing("peer");
     } else if (this.#bodyBytes === 0) exchange.sideClosed();
   }
 
-  connectionLines(mustClose: boolean): string {
+  addConnectionFields(fields: string[], mustClose: boolean): void {
     if (mustClose || this.#awaitsContinue || this.#bodyBytes > DROPPED_BYTES_MAX) this.#isLast = true;
-    return `date: ${this.#context.date.now()}\r\n${this.#isLast ? CLOSE : KEEP_ALIVE}`;
+    fields.push("date", this.#context.date.now(), "connection", this.#isLast ? "close" : "keep-alive");
+  }
+
+  written(bytes: Buffer): void {
+    if (bytes.length > 0) this.outbox.put(bytes);
+    this.touched();
+  }
+
+  parserReady(): void {
+    if (this.#isHeld) this.touched();
   }
 
   bodyWanted(): void {
-    if (this.#awaitsContinue && this.#unread === null) {
+    if (this.#awaitsContinue && this.#unread.length === 0) {
       this.#awaitsContinue = false;
-      this.outbox.putLatin1("HTTP/1.1 100 Continue\r\n\r\n");
-      this.touched();
+      this.#exchange!.request.response.writeContinue();
     }
     if (!this.#isReading) this.#wait(true);
   }
@@ -436,7 +397,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     if (this.#bodyBytes === 0 || this.#isLast) this.#finishExchange(this.#context.clock.monotonicMs());
     // Defer the next request to a later event-loop turn, because the caller may be in the middle of other work. A
     // client that pipelines requests is read with low priority.
-    if (this.#unread !== null || this.#hasEnded) this.#wait(false);
+    if (this.#unread.length > 0 || this.#hasEnded) this.#wait(false);
   }
 
   handOver(): Duplex {
@@ -450,7 +411,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     socket.off("close", this.#onClose);
     socket.allowHalfOpen = false;
     if (this.#isPaused) socket.resume();
-    if (this.#unread !== null) socket.unshift(this.#unread.subarray(this.#at));
+    if (this.#unread.length > 0) socket.unshift(this.#unread);
     this.streams();
     this.#isClosing = true;
     this.#finish("local");
@@ -489,7 +450,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
       this.#sinceMs = this.#context.clock.monotonicMs();
       if (this.#mustLinger) this.socket.end();
       else this.socket.end(() => this.socket.destroy());
-      this.#dropUnread();
+      this.#unread = NOTHING;
       this.#pauseOrResume();
     } else if (this.#isBusy && this.#exchange === null) {
       this.#isBusy = false;
@@ -518,7 +479,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     if (this.#isClosing) return;
     this.#isClosing = true;
     this.#closeReason = reason;
-    this.#mustLinger = reason === "protocol" || this.#bodyBytes !== 0 || this.#unread !== null;
+    this.#mustLinger = reason === "protocol" || this.#bodyBytes !== 0 || this.#unread.length > 0;
     this.touched();
   }
 
@@ -543,7 +504,8 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
 
   #finish(reason: CloseReason): void {
     this.isClosed = true;
-    this.#dropUnread();
+    this.#unread = NOTHING;
+    this.#parser.destroy();
     this.outbox.clear();
     const exchange = this.#exchange;
     this.#exchange = null;
@@ -566,7 +528,7 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
     } else if (this.#isWaiting || this.#isHeld) {
       // No timeout applies while it is the server, not the client, that delays the reading of requests.
     } else if (exchange === null) {
-      if (this.#searchedBytes > 0 && sinceMs >= headMs) this.#reject(HEAD_TOO_SLOW);
+      if (this.#parser.head !== "" && sinceMs >= headMs) this.#reject(HEAD_TOO_SLOW);
     } else if (this.#waitsForBody(exchange)) {
       if (sinceMs >= 3 * headMs) this.#reject(BODY_TOO_SLOW);
     } else if (this.#hasEnded) {
@@ -583,6 +545,6 @@ export class Http1Connection implements ExchangeCarrier, ManagedConnection, Read
    */
   #waitsForBody({ isOpen, reader, isBodyPaused }: Http1Exchange): boolean {
     if (!isOpen) return true;
-    return this.#bodyBytes > 0 && this.#unread === null && reader !== null && !isBodyPaused;
+    return this.#bodyBytes > 0 && this.#unread.length === 0 && reader !== null && !isBodyPaused;
   }
 }

@@ -1,9 +1,9 @@
 /**
- * An HTTP/1.1 request and its response. connection.ts reads the request, and this class writes the response to the
- * connection's write buffer (`Outbox`).
+ * An HTTP/1.1 request and its response. connection.ts reads the request. This class passes the response to node:http,
+ * which writes it to the connection's write buffer (`Outbox`) before each method returns.
  */
 import type { Duplex } from "node:stream";
-import { assert } from "@quorate/platform";
+import { assert, NO_BYTES } from "@quorate/platform";
 import {
   type BodyReader,
   type ExchangeOwner,
@@ -11,26 +11,20 @@ import {
   type HttpExchange,
   isBodiless,
 } from "../http/exchange.ts";
+import { fieldValue } from "../http/response-fields.ts";
 import { type BudgetShare, LARGE_MESSAGE_BYTES } from "../http2/connection-set.ts";
 import { Output, SendQueue, SHARED_PIECE_BYTES } from "../http2/output-buffer.ts";
 import type { ServerPeer } from "../server/method.ts";
-import type { Http1Request } from "./request-head.ts";
-import type { ResponseHeadCache } from "./response-head.ts";
+import type { Http1Request } from "./request-parser.ts";
 
 /** The parts of an HTTP/1.1 connection that an exchange (one request and its response) uses. */
 export interface ExchangeCarrier extends ServerPeer {
   readonly outbox: Outbox;
   readonly unsent: BudgetShare;
-  readonly answerHeads: ResponseHeadCache;
   /** The high-water mark: `send` returns false while at least this many bytes are queued. */
   readonly highWaterBytes: number;
-  /**
-   * Returns the Date and Connection header lines for a response. `mustClose` means that closing the connection delimits
-   * the body.
-   */
-  connectionLines(mustClose: boolean): string;
-  /** Schedules a flush. Called after a write to the connection's write buffer (`Outbox`). */
-  touched(): void;
+  /** Appends the Date and Connection headers. `mustClose` means that closing the connection delimits the body. */
+  addConnectionFields(fields: string[], mustClose: boolean): void;
   /** Starts or resumes delivery of the request body. */
   bodyWanted(): void;
   /** Reports that a streamed response has begun, which may last indefinitely. */
@@ -43,9 +37,6 @@ export interface ExchangeCarrier extends ServerPeer {
   /** Transfers ownership of the socket to the caller. */
   handOver(): Duplex;
 }
-
-/** How the end of a streamed response is signaled to the client. */
-type Framing = "length" | "chunks" | "none";
 
 const OUT_OF_MEMORY_BODY = "too many responses are waiting to be read\n";
 
@@ -60,9 +51,7 @@ export class Http1Exchange implements HttpExchange {
   isBodyPaused = false;
   /** True if `send` returned false, so the request handler is waiting for its `drained` callback. */
   isOwnerWaiting = false;
-  #hasBegun = false;
-  #framing: Framing = "none";
-  /** The number of body bytes that remain to be sent, if the response has a content-length. */
+  /** The number of body bytes that remain to be sent; infinite if a streamed response has no content-length. */
   #leftBytes = 0;
 
   constructor(request: Http1Request, connection: ExchangeCarrier) {
@@ -71,7 +60,7 @@ export class Http1Exchange implements HttpExchange {
   }
 
   get hasBegun(): boolean {
-    return this.#hasBegun;
+    return this.request.response.headersSent;
   }
 
   get queuedBytes(): number {
@@ -96,89 +85,68 @@ export class Http1Exchange implements HttpExchange {
 
   respond(status: number, headers: HeaderFields, body: string | Uint8Array): void {
     if (!this.isOpen) return;
-    if (this.#hasBegun) {
+    if (this.hasBegun) {
       // A status has already been sent, so the only way to signal the error is to truncate the response.
       this.cutOff();
       return;
     }
-    const { connection } = this;
-    const { outbox } = connection;
-    const bytes = typeof body === "string" ? Buffer.byteLength(body) : body.length;
-    if (!outbox.ensureCapacity(bytes) && body !== OUT_OF_MEMORY_BODY) {
+    // With a string as the body, node:http would encode the headers as UTF-8 too.
+    const bytes = typeof body === "string" ? Buffer.from(body) : body;
+    if (!this.connection.outbox.ensureCapacity(bytes.length) && body !== OUT_OF_MEMORY_BODY) {
       this.respond(503, PLAIN_TEXT, OUT_OF_MEMORY_BODY);
       return;
     }
     this.isOpen = false;
-    const hasBody = this.#mayHaveBody(status);
-    const length = isBodiless(status) ? "" : `content-length: ${bytes}\r\n`;
-    outbox.putLatin1(`${this.#headLines(status, headers)}${length}${connection.connectionLines(false)}\r\n`);
-    if (hasBody && bytes > 0) {
-      if (typeof body === "string") outbox.putText(body, bytes);
-      else outbox.putShared(body);
-    }
-    connection.touched();
-    connection.answered();
+    const fields = this.#fieldsOf(headers);
+    if (!isBodiless(status)) fields.push("content-length", `${bytes.length}`);
+    this.connection.addConnectionFields(fields, false);
+    this.request.response.writeHead(status, fields).end(bytes);
+    this.connection.answered();
   }
 
   begin(status: number, headers: HeaderFields): void {
     if (!this.isOpen) return;
-    assert(!this.#hasBegun, "an answer is begun once");
-    this.#hasBegun = true;
+    assert(!this.hasBegun, "an answer is begun once");
     const { connection, request } = this;
-    const length = headers["content-length"];
-    let isEndless = false;
-    let framing = "";
-    if (this.#mayHaveBody(status)) {
-      if (length !== undefined) {
-        this.#framing = "length";
-        this.#leftBytes = Number(length);
-      } else if (request.version === "1.1") {
-        this.#framing = "chunks";
-        framing = "transfer-encoding: chunked\r\n";
-      } else isEndless = true;
-    } else {
-      this.#framing = "length";
-    }
-    const lines = connection.connectionLines(isEndless);
-    connection.outbox.putLatin1(`${this.#headLines(status, headers)}${framing}${lines}\r\n`);
-    connection.touched();
+    const { response } = request;
+    const hasBody = request.method !== "HEAD" && !isBodiless(status);
+    this.#leftBytes = hasBody ? Number(headers["content-length"] ?? ENDLESS) : 0;
+    const fields = this.#fieldsOf(headers);
+    connection.addConnectionFields(fields, this.#leftBytes === ENDLESS && request.version === "1.0");
+    response.writeHead(status, fields);
+    if (hasBody) this.#write(NO_BYTES);
+    else response.flushHeaders();
     connection.streams();
   }
 
   send(piece: string | Uint8Array): boolean {
     if (!this.isOpen) return false;
-    assert(this.#hasBegun, "pieces are sent after the answer has begun");
+    assert(this.hasBegun, "pieces are sent after the answer has begun");
+    if (piece.length === 0 || this.#leftBytes === 0) return !this.#isFull();
     const { connection } = this;
-    const { outbox } = connection;
-    const bytes = typeof piece === "string" ? Buffer.byteLength(piece) : piece.length;
-    if (bytes === 0 || (this.#framing === "length" && this.#leftBytes === 0)) return !this.#isFull();
-    if (!(bytes < LARGE_MESSAGE_BYTES ? outbox.ensureCapacity(bytes) : connection.unsent.admits(bytes))) {
+    const bytes = Buffer.from(piece);
+    const isLarge = bytes.length >= LARGE_MESSAGE_BYTES;
+    if (!(isLarge ? connection.unsent.admits(bytes.length) : connection.outbox.ensureCapacity(bytes.length))) {
       connection.giveUp();
       return false;
     }
-    if (this.#framing === "chunks") outbox.putLatin1(`${bytes.toString(16)}\r\n`);
-    if (typeof piece === "string") outbox.putText(piece, bytes);
-    else outbox.putCopy(piece);
-    if (this.#framing === "chunks") outbox.putLatin1("\r\n");
-    else if (this.#framing === "length") this.#leftBytes -= bytes;
+    this.#leftBytes -= bytes.length;
+    this.#write(bytes);
     // Many connections may get a large piece before the next flush counts it.
-    if (bytes >= LARGE_MESSAGE_BYTES) outbox.countHeld();
-    connection.touched();
+    if (isLarge) connection.outbox.countHeld();
     return !this.#isFull();
   }
 
   end(): void {
     if (!this.isOpen) return;
-    assert(this.#hasBegun, "an answer is begun before it ends");
-    if (this.#framing === "length" && this.#leftBytes !== 0) {
+    assert(this.hasBegun, "an answer is begun before it ends");
+    if (this.#leftBytes !== 0 && this.#leftBytes !== ENDLESS) {
       this.cutOff();
       return;
     }
     this.isOpen = false;
-    const { connection } = this;
-    if (this.#framing === "chunks") connection.outbox.putLatin1("0\r\n\r\n");
-    connection.touched();
-    connection.answered();
+    this.request.response.end();
+    this.connection.answered();
   }
 
   cutOff(): void {
@@ -188,9 +156,9 @@ export class Http1Exchange implements HttpExchange {
   }
 
   switchTo(headers: HeaderFields): Duplex | null {
-    if (!this.isOpen || this.#hasBegun) return null;
+    if (!this.isOpen || this.hasBegun) return null;
     this.isOpen = false;
-    this.connection.outbox.putLatin1(`${this.#headLines(101, headers)}\r\n`);
+    this.request.response.writeHead(101, this.#fieldsOf(headers)).end();
     return this.connection.handOver();
   }
 
@@ -218,15 +186,24 @@ export class Http1Exchange implements HttpExchange {
     return this.isOwnerWaiting;
   }
 
-  #headLines(status: number, headers: HeaderFields): string {
-    return this.connection.answerHeads.linesOf(status, this.commonHeaders, headers);
+  /** Returns the names and values of the response's headers, in turns. */
+  #fieldsOf(headers: HeaderFields): string[] {
+    const fields: string[] = [];
+    for (const name in this.commonHeaders) fields.push(name, fieldValue(this.commonHeaders[name]!));
+    for (const name in headers) fields.push(name, fieldValue(headers[name]!));
+    return fields;
   }
 
-  #mayHaveBody(status: number): boolean {
-    return this.request.method !== "HEAD" && !isBodiless(status);
+  #write(bytes: Uint8Array): void {
+    const { response } = this.request;
+    // Unless the stream is corked here, node:http keeps the bytes until the next tick, hidden from the memory limit.
+    response.socket!.cork();
+    response.write(bytes);
+    response.socket!.uncork();
   }
 }
 
+const ENDLESS: number = Number.POSITIVE_INFINITY;
 const NO_HEADERS: HeaderFields = {};
 const PLAIN_TEXT: HeaderFields = { "content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff" };
 
@@ -247,7 +224,7 @@ export class Outbox {
   readonly #share: BudgetShare;
   /** This buffer's part of `#share`, which also counts the messages of in-process calls. */
   #countedBytes = 0;
-  /** Created lazily, when output first has to be queued. */
+  /** Null while nothing is queued, so that an idle connection holds no buffer. */
   #queue: SendQueue | null = null;
 
   /** `keepsNothing` is true if the socket holds no reference to bytes that it has written (see `Output.flush`). */
@@ -260,55 +237,23 @@ export class Outbox {
 
   /** The number of bytes not yet sent to the client. */
   get bytes(): number {
-    return (this.#queue?.bytes ?? 0) + this.#output.bytes + this.#socket.writableLength;
+    return (this.#queue?.bytes ?? 0) + this.#socket.writableLength;
   }
 
   /** True if everything has been handed to the socket. */
   get isEmpty(): boolean {
-    return this.#output.bytes === 0 && (this.#queue === null || this.#queue.bytes === 0);
+    return this.#queue === null;
   }
 
   ensureCapacity(bytes: number): boolean {
     return this.#share.ensureCapacity(bytes);
   }
 
-  /** Appends text of one byte per character. */
-  putLatin1(text: string): void {
-    if (this.#mustQueue()) {
-      this.#append(Buffer.from(text, "latin1"));
-      return;
-    }
-    const output = this.#output;
-    output.reserve(text.length);
-    output.used += output.slab.write(text, output.used, "latin1");
-  }
-
-  /** Appends text as UTF-8. `bytes` is its encoded length. */
-  putText(text: string, bytes: number): void {
-    if (bytes >= SHARED_PIECE_BYTES || this.#mustQueue()) {
-      this.putShared(Buffer.from(text));
-      return;
-    }
-    const output = this.#output;
-    output.reserve(bytes);
-    output.used += output.slab.write(text, output.used);
-  }
-
-  /** Appends a copy of the bytes to the write buffer. */
-  putCopy(bytes: Uint8Array): void {
-    if (this.#mustQueue()) this.#append(bytes);
-    else this.#output.append(bytes, 0, bytes.length);
-  }
-
-  /** Appends the bytes without copying them, so they must never change afterwards. */
-  putShared(bytes: Uint8Array): void {
-    if (bytes.length < SHARED_PIECE_BYTES) {
-      this.putCopy(bytes);
-      return;
-    }
-    const shared = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    if (!this.#mustQueue() && bytes.length <= this.#turnBytes) this.#output.appendShared(shared);
-    else this.#queued().appendShared(shared);
+  /** Appends the bytes. Large pieces are not copied, so they must never change afterwards. */
+  put(bytes: Buffer): void {
+    this.#queue ??= new SendQueue();
+    if (bytes.length < SHARED_PIECE_BYTES) this.#queue.append(bytes, 0, bytes.length);
+    else this.#queue.appendShared(bytes);
   }
 
   /**
@@ -316,12 +261,11 @@ export class Outbox {
    * because data remains and the socket is not full.
    */
   flush(): boolean {
-    const output = this.#output;
     const queue = this.#queue;
-    if (!this.isBlocked) {
-      const room = this.#turnBytes - output.bytes;
-      if (queue !== null && queue.bytes > 0 && room > 0) queue.moveTo(output, Math.min(queue.bytes, room));
-      if (output.bytes > 0 && !output.flush(this.#socket, this.#keepsNothing)) this.isBlocked = true;
+    if (queue !== null && !this.isBlocked) {
+      queue.moveTo(this.#output, Math.min(queue.bytes, this.#turnBytes));
+      if (queue.bytes === 0) this.#queue = null;
+      this.isBlocked = !this.#output.flush(this.#socket, this.#keepsNothing);
     }
     this.countHeld();
     return this.isBlocked || this.isEmpty;
@@ -341,19 +285,5 @@ export class Outbox {
   #count(bytes: number): void {
     this.#share.change(bytes - this.#countedBytes);
     this.#countedBytes = bytes;
-  }
-
-  /** True if new data must be queued, because the socket is full or earlier data is pending. */
-  #mustQueue(): boolean {
-    return this.isBlocked || this.#output.bytes >= this.#turnBytes || (this.#queue !== null && this.#queue.bytes > 0);
-  }
-
-  #append(bytes: Uint8Array): void {
-    this.#queued().append(bytes, 0, bytes.length);
-  }
-
-  #queued(): SendQueue {
-    this.#queue ??= new SendQueue();
-    return this.#queue;
   }
 }

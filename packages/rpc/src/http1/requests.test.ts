@@ -6,10 +6,10 @@ import { Http1Fixture } from "../testing/raw-client.ts";
 const HOST = "Host: a\r\n";
 
 /** Sends `text`, split at the given offsets. */
-function sendInPieces(fixture: Http1Fixture, text: string, cuts: readonly number[]): void {
+async function sendInPieces(fixture: Http1Fixture, text: string, cuts: readonly number[]): Promise<void> {
   let from = 0;
   for (const cut of [...cuts, text.length]) {
-    fixture.send(text.slice(from, cut));
+    await fixture.send(text.slice(from, cut));
     from = cut;
   }
 }
@@ -22,7 +22,8 @@ const GOOD: readonly [what: string, request: string, seen: string, body?: string
   ["a URL without a path", `GET HTTPS://b?d HTTP/1.1\r\n${HOST}\r\n`, "GET /?d 1.1 b"],
   ["an asterisk", `OPTIONS * HTTP/1.1\r\n${HOST}\r\n`, "OPTIONS * 1.1 a"],
   ["an IPv6 host", "GET / HTTP/1.1\r\nhOST: \t[::1]:2379 \r\n\r\n", "GET / 1.1 [::1]:2379"],
-  ["a target with bytes that are not ASCII", `GET /\xc3\xa9 HTTP/1.1\r\n${HOST}\r\n`, "GET /\xc3\xa9 1.1 a"],
+  ["a target with bytes that are not ASCII", `GET /\xc3\xa9 HTTP/1.1\r\n${HOST}\r\n`, "GET /%c3%a9 1.1 a"],
+  ["a target after two spaces", `GET  / HTTP/1.1\r\n${HOST}\r\n`, "GET / 1.1 a"],
   ["a body of known length", `PUT / HTTP/1.1\r\n${HOST}CONTENT-LENGTH: 5\r\n\r\nab\r\nc`, "PUT / 1.1 a", "ab\r\nc"],
   ["an empty body", `PUT / HTTP/1.1\r\n${HOST}Content-Length: 0\r\n\r\n`, "PUT / 1.1 a", ""],
   [
@@ -40,10 +41,10 @@ const GOOD: readonly [what: string, request: string, seen: string, body?: string
 ];
 
 for (const [what, request, seen, body = ""] of GOOD) {
-  test(`${what} is parsed however the bytes are split`, () => {
+  test(`${what} is parsed however the bytes are split`, async () => {
     for (let cut = 0; cut < request.length; cut++) {
       const fixture = new Http1Fixture();
-      sendInPieces(fixture, request, [cut]);
+      await sendInPieces(fixture, request, [cut]);
       assert.equal(fixture.asked.length, 1, `cut at ${cut}`);
       const { exchange, hasEnded, body: read } = fixture.asked[0]!;
       const { method, target, version, host } = exchange.request;
@@ -77,7 +78,7 @@ const BAD: readonly [what: string, request: string, status: number][] = [
   [
     "chunks in chunks",
     `POST / HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n`,
-    501,
+    400,
   ],
   ["a coding with a vertical tab", `POST / HTTP/1.1\r\n${HOST}Transfer-Encoding: \x0bchunked\r\n\r\n`, 400],
   ["a space before a colon", `GET / HTTP/1.1\r\n${HOST}X : y\r\n\r\n`, 400],
@@ -88,10 +89,12 @@ const BAD: readonly [what: string, request: string, status: number][] = [
   ["a bare CR in a header", `GET / HTTP/1.1\r\n${HOST}X: y\rZ: 1\r\n\r\n`, 400],
   ["a bare LF after a header", `GET / HTTP/1.1\r\n${HOST}X: y\nZ: 1\r\n\r\n`, 400],
   ["a bare LF after the request line", `GET / HTTP/1.1\n${HOST}\r\n`, 400],
+  ["a bare LF as the empty line", `GET / HTTP/1.1\r\n${HOST}\n`, 400],
+  ["a bare CR as the empty line", `GET / HTTP/1.1\r\n${HOST}\rX`, 400],
+  ["a second Host after thousands of headers", `GET / HTTP/1.1\r\n${HOST}${"X: y\r\n".repeat(3000)}${HOST}\r\n`, 400],
   ["a zero byte", `GET / HTTP/1.1\r\n${HOST}X: \0\r\n\r\n`, 400],
-  ["two spaces", `GET  / HTTP/1.1\r\n${HOST}\r\n`, 400],
   ["a space in the target", `GET /a b HTTP/1.1\r\n${HOST}\r\n`, 400],
-  ["no version", `GET /\r\n${HOST}\r\n`, 400],
+  ["no version", `GET /\r\n${HOST}\r\n`, 505],
   ["a target that is no path", `GET a HTTP/1.1\r\n${HOST}\r\n`, 400],
   ["a tunnel", `CONNECT a:80 HTTP/1.1\r\n${HOST}\r\n`, 400],
   ["an unknown version", `GET / HTTP/2.0\r\n${HOST}\r\n`, 505],
@@ -103,16 +106,16 @@ const BAD: readonly [what: string, request: string, status: number][] = [
     ["a size with a sign", "-1\r\n"],
     ["a size with 0x", "0x1\r\na\r\n"],
     ["a space after a size", "1 \r\na\r\n"],
-    ["a size that is too long", "1000000000000\r\n"],
+    ["a size that is too long", "10000000000000000\r\n"],
     ["a bare LF after a size", "1\na\r\n"],
     ["a bare LF in an extension", "1;\na\r\n"],
     ["a bare CR in an extension", "1;\ra\r\n"],
     ["more bytes than the size says", "1\r\nab\r\n"],
     ["a bare LF after its bytes", "1\r\na\n"],
     ["a bare LF after a trailer", "0\r\nX: y\n\r\n"],
-    ["a bare LF at its end", "0\r\n\n"],
+    ["a bare LF at its end", `0\r\n\nGET /smuggled HTTP/1.1\r\n${HOST}`],
     ["an extension without end", `1;${"x".repeat(20_000)}`],
-    ["trailers without end", `0\r\n${"X: y\r\n".repeat(4000)}`],
+    ["trailers without end", `0\r\n${"X: y\r\n".repeat(40_000)}`],
   ].map(([what, body]): [string, string, number] => [
     `a chunk with ${what}`,
     `POST / HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n${body}`,
@@ -121,10 +124,10 @@ const BAD: readonly [what: string, request: string, status: number][] = [
 ];
 
 for (const [what, request, status] of BAD) {
-  test(`a request with ${what} is rejected, and nothing after it is read`, () => {
+  test(`a request with ${what} is rejected, and nothing after it is read`, async () => {
     const fixture = new Http1Fixture();
-    fixture.send(`${request}\r\n\r\nGET /smuggled HTTP/1.1\r\n${HOST}\r\n`);
-    const heard = fixture.heard();
+    await fixture.send(`${request}\r\n\r\nGET /smuggled HTTP/1.1\r\n${HOST}\r\n`);
+    const heard = await fixture.heard();
     assert.match(heard, new RegExp(`^HTTP/1.1 ${status} .*\r\nconnection: close\r\n\r\n.+\n$`, "s"));
     assert.equal(heard.match(/^HTTP\/1\.1 \d{3} /gm)!.length, 1);
     assert.ok(fixture.socket.isEnded);
@@ -133,25 +136,35 @@ for (const [what, request, status] of BAD) {
   });
 }
 
-test("a header value with a trailing carriage return is rejected with a hint", () => {
-  const fixture = new Http1Fixture();
-  fixture.send(`PUT / HTTP/1.1\r\n${HOST}If-Match: "7"\r\r\nX: y\r\n\r\n`);
-  assert.match(fixture.heard(), /^HTTP\/1\.1 400 .*carriage return/s);
+test("bytes that are not ASCII are percent-encoded in the target alone, however the bytes are split", async () => {
+  const request = `PUT /?\xe9 HTTP/1.1\r\n${HOST}X: \xe9\r\nContent-Length: 1\r\n\r\n\xe9`;
+  for (let cut = 0; cut < request.length; cut++) {
+    const fixture = new Http1Fixture();
+    await sendInPieces(fixture, request, [cut]);
+    const { exchange, body } = fixture.asked[0]!;
+    assert.deepEqual([exchange.request.target, exchange.request.header("x"), body], ["/?%e9", "\xe9", "\xe9"]);
+  }
 });
 
-test("headers of the maximum size may arrive in chunks", () => {
+test("a header value with a trailing carriage return is rejected with a hint", async () => {
+  const fixture = new Http1Fixture();
+  await fixture.send(`PUT / HTTP/1.1\r\n${HOST}If-Match: "7"\r\r\nX: y\r\n\r\n`);
+  assert.match(await fixture.heard(), /^HTTP\/1\.1 400 .*carriage return/s);
+});
+
+test("headers of the maximum size may arrive in chunks", async () => {
   const fixture = new Http1Fixture();
   const head = `GET / HTTP/1.1\r\n${HOST}X: ${"x".repeat(65_536)}`;
-  fixture.send(head.slice(0, 65_536));
+  await fixture.send(head.slice(0, 65_536));
   assert.ok(!fixture.socket.isPaused());
-  fixture.send(head.slice(65_536));
-  assert.match(fixture.heard(), /^HTTP\/1.1 431 /);
+  await fixture.send(head.slice(65_536));
+  assert.match(await fixture.heard(), /^HTTP\/1.1 431 /);
 });
 
-test("headers are found by their names in lower case, and several of a name are joined", () => {
+test("headers are found by their names in lower case, and several of a name are joined", async () => {
   const fixture = new Http1Fixture();
   const lines = ["X-Long:  a b\t", "x_under: 1", "X: 1", "XX: 2", "x: 3", "Empty:", "X-:4", "colon:x: y"];
-  fixture.send(`GET / HTTP/1.1\r\n${HOST}${lines.join("\r\n")}\r\n\r\nX-After: 1\r\n`);
+  await fixture.send(`GET / HTTP/1.1\r\n${HOST}${lines.join("\r\n")}\r\n\r\nX-After: 1\r\n`);
   const { request } = fixture.asked[0]!.exchange;
   for (const [name, value] of [
     ["x-long", "a b"],
@@ -169,7 +182,7 @@ test("headers are found by their names in lower case, and several of a name are 
   }
 });
 
-property("any row of requests is read alike, however its bytes are cut", (round) => {
+property("any row of requests is read alike, however its bytes are cut", async (round) => {
   const request = (random: FuzzRandom, i: number): { wire: string; seen: string } => {
     const body = random.list(random.below(40), () => "ab\r\n0:"[random.below(6)]!).join("");
     const start = `POST /${i} HTTP/1.1\r\n${HOST}`;
@@ -199,13 +212,13 @@ property("any row of requests is read alike, however its bytes are cut", (round)
         },
       });
     });
-    sendInPieces(fixture, wire, cuts);
-    const answers = fixture.heard().split(/HTTP\/1\.1 200 OK\r\n(?:[\w-]+: [^\r]*\r\n)+\r\n/);
+    await sendInPieces(fixture, wire, cuts);
+    const answers = (await fixture.heard()).split(/HTTP\/1\.1 200 OK\r\n(?:[\w-]+: [^\r]*\r\n)+\r\n/);
     assert.deepEqual(answers, ["", ...requests.map(({ seen }) => seen)]);
   }
 });
 
-property("whatever is done to a request's bytes, the server answers or waits", (round) => {
+property("whatever is done to a request's bytes, the server answers or waits", async (round) => {
   const wires = GOOD.map(([, request]) => request);
   const bytes = "\r\n :;,/*0fF\0\x80\xffGH";
   for (const random of round.cases(3000)) {
@@ -219,44 +232,44 @@ property("whatever is done to a request's bytes, the server answers or waits", (
       if (random.below(2) === 0) exchange.respond(200, {}, "");
       else exchange.readBody({ received() {}, ended: () => exchange.respond(200, {}, "") });
     });
-    sendInPieces(fixture, wire, [random.below(wire.length)]);
-    const statuses = [...fixture.heard().matchAll(/^HTTP\/1.1 (\d+)/gm)].map(([, status]) => status!);
+    await sendInPieces(fixture, wire, [random.below(wire.length)]);
+    const statuses = [...(await fixture.heard()).matchAll(/^HTTP\/1.1 (\d+)/gm)].map(([, status]) => status!);
     assert.ok(
       statuses.slice(0, -1).every((status) => status === "200"),
       "a refusal is the last answer",
     );
     assert.ok(fixture.asked.every(({ exchange }, i) => !exchange.isOpen || i === fixture.asked.length - 1));
-    fixture.end();
+    await fixture.end();
     fixture.platform.pass(7000);
     assert.ok(fixture.socket.destroyed, "the connection is left open");
     assert.equal(fixture.reasons.length, 1);
   }
 });
 
-test("headers are found by their names in lower case, which can be listed", () => {
+test("headers are found by their names in lower case, which can be listed", async () => {
   const fixture = new Http1Fixture();
-  fixture.send(`GET / HTTP/1.1\r\n${HOST}X-a:1\r\nx-A: 2 \r\nEmpty:\r\n\r\n`);
+  await fixture.send(`GET / HTTP/1.1\r\n${HOST}X-a:1\r\nx-A: 2 \r\nEmpty:\r\n\r\n`);
   const { request } = fixture.asked[0]!.exchange;
   assert.deepEqual(request.names(), ["host", "x-a", "x-a", "empty"]);
   assert.deepEqual([request.header("x-a"), request.header("empty"), request.header("x")], ["1, 2", "", undefined]);
 });
 
-property("damaged requests get the same answers however their bytes are cut", (round) => {
-  const answersTo = (chunks: readonly Buffer[]): string[] => {
+property("damaged requests get the same answers however their bytes are cut", async (round) => {
+  const answersTo = async (chunks: readonly Buffer[]): Promise<string[]> => {
     const fixture = new Http1Fixture((exchange) => {
       const asked = fixture.asked.at(-1)!;
       const ended = (): void => exchange.respond(200, {}, `${exchange.request.target} ${asked.body}`);
       exchange.readBody({ received: (bytes) => asked.received(bytes), ended });
     });
-    for (const chunk of chunks) fixture.send(chunk.toString("latin1"));
+    for (const chunk of chunks) await fixture.send(chunk.toString("latin1"));
     // If the headers have two errors, the split determines which is reported first.
-    return fixture.heard().split(/HTTP\/1\.1 [45]\d\d .*/s);
+    return (await fixture.heard()).split(/HTTP\/1\.1 [45]\d\d .*/s);
   };
   for (const chance of round.cases(300)) {
     const words = ["\r\n", "Content-Length: 3\r\n", "Transfer-Encoding: chunked\r\n", "Connection: close\r\n"];
     const bytes = Buffer.from(chance.mutatedText(chance.pick(GOOD)[1] + chance.pick(GOOD)[1], words), "latin1");
     // Append an empty line, so that no error stays undetected in an unterminated line.
     const whole = Buffer.concat([bytes, Buffer.from("\r\n\r\n")]);
-    assert.deepEqual(answersTo(chance.chunks(whole)), answersTo([whole]));
+    assert.deepEqual(await answersTo(chance.chunks(whole)), await answersTo([whole]));
   }
 });

@@ -21,7 +21,7 @@ import {
   type HttpHandler,
   isBodiless,
 } from "../http/exchange.ts";
-import { fieldValue } from "../http1/response-head.ts";
+import { fieldValue } from "../http/response-fields.ts";
 import type { Reader } from "../http2/connection-set.ts";
 import { ErrorCode } from "../http2/frames.ts";
 import { SHARED_PIECE_BYTES } from "../http2/output-buffer.ts";

@@ -3,7 +3,7 @@
  * request.
  */
 import type { Deadlines } from "../grpc/deadlines.ts";
-import type { HttpDate } from "../http1/response-head.ts";
+import type { HttpDate } from "../http/response-fields.ts";
 import type { Connection } from "../http2/connection.ts";
 import type { Reader, ReadScheduler } from "../http2/connection-set.ts";
 import { ErrorCode } from "../http2/frames.ts";

@@ -7,7 +7,7 @@ import type { Deadlines } from "../grpc/deadlines.ts";
 import { StatusCode } from "../grpc/status.ts";
 import type { FieldSink } from "../hpack/decoder.ts";
 import type { HttpExchange, HttpHandler } from "../http/exchange.ts";
-import type { HttpDate } from "../http1/response-head.ts";
+import type { HttpDate } from "../http/response-fields.ts";
 import { Connection, type ConnectionOwner } from "../http2/connection.ts";
 import { clientPreface, DEFAULT_WINDOW_BYTES, ErrorCode, SettingId } from "../http2/frames.ts";
 import type { RpcLimits } from "../limits.ts";

@@ -16,9 +16,8 @@ import type { Duplex } from "node:stream";
 import { type Clock, type Log, silentLog, type Timer, type Timers } from "@quorate/platform";
 import { Deadlines } from "../grpc/deadlines.ts";
 import type { HttpHandler } from "../http/exchange.ts";
+import { HttpDate } from "../http/response-fields.ts";
 import { type AcceptedHttp1, Http1Connection, type Http1Context } from "../http1/connection.ts";
-import { HeadReader } from "../http1/request-head.ts";
-import { HttpDate, ResponseHeadCache } from "../http1/response-head.ts";
 import type { ReadScheduler } from "../http2/connection-set.ts";
 import { ConnectionSet, type ManagedConnection } from "../http2/connection-set.ts";
 import type { CloseReason } from "../http2/transport.ts";
@@ -94,8 +93,7 @@ export class RpcServer {
       clock: options.clock,
       reading: connections.reading,
       unsent: connections.unsent,
-      heads: new HeadReader(),
-      answerHeads: new ResponseHeadCache(),
+      http: null,
       date,
       limits: this.#limits,
       scheduleFlush: (connection) => connections.scheduleFlush(connection),

@@ -233,20 +233,26 @@ export class Http1Fixture {
   }
 
   /** Sends text of one byte per character, and lets the server work. */
-  send(text: string): void {
+  async send(text: string): Promise<void> {
     if (!this.socket.destroyed) this.socket.emit("data", Buffer.from(text, "latin1"));
-    this.platform.turn();
+    await this.settle();
   }
 
   /** Closes the client's side. */
-  end(): void {
+  async end(): Promise<void> {
     this.socket.emit("end");
-    this.platform.turn();
+    await this.settle();
   }
 
   /** Returns the text that the server has sent since the last `heard` call. */
-  heard(): string {
-    this.platform.turn();
+  async heard(): Promise<string> {
+    await this.settle();
     return this.socket.take().toString("latin1");
+  }
+
+  /** Runs the simulated turns, and between them the real ticks on which node:http relies. */
+  async settle(): Promise<void> {
+    do await new Promise((resolve) => process.nextTick(resolve));
+    while (this.platform.runTurn());
   }
 }
