@@ -91,6 +91,21 @@ describe("two members with a witness", { concurrency: 2 }, () => {
       await quorate(0, ...advice!.split(" "), at(a));
     }));
 
+  test("a rescue names a backup that is newer than the member's data, and takes it as an argument", () =>
+    withSite(async ({ a, b }) => {
+      await a.end("SIGKILL");
+      await put(b, "alone");
+      const clusterId = readCachedMemberList(dataOf(a))!.clusterId.toString(16);
+      const backup = join(b.directory, `quorate-20260101T000000Z-rev999-${clusterId}.db`);
+      await quorate(0, "ctl", "snapshot", "save", backup, at(b));
+      await b.end("SIGKILL");
+      const rescue = ["cluster", "rescue", `--data-dir=${dataOf(a)}`];
+      const { stdout } = await runQuorate([...rescue, "--dry-run"], { environment: { ETCD_BACKUP_TO: b.directory } });
+      await quorate(0, ...rescue, /add this argument: +(.*)/.exec(stdout)![1]!, "--yes");
+      await a.start();
+      assert.ok(await has(a, "alone"));
+    }));
+
   test("--force-new-cluster deletes the record, and the writes of the removed member can be merged", () =>
     withSite(async ({ a, b, share }) => {
       await a.end("SIGKILL");

@@ -45,7 +45,7 @@ export {
   type Step,
   stepText,
 } from "./membership-plan.ts";
-export type { ObserverState, SeenObserver, UpstreamReport } from "./observer-reports.ts";
+export type { CallingObserver, ObserverState, SeenObserver, UpstreamReport } from "./observer-reports.ts";
 export { forPeerPort, type Observer, observersOf, unlistedCount } from "./observer-status.ts";
 export {
   type Alarm,

@@ -22,6 +22,8 @@ export interface ObserverState {
 
 /** An observer's own report about its replication, when it is queried directly. */
 export interface UpstreamReport extends ObserverState {
+  /** The ID of the history that its data belongs to; absent if it is unknown. */
+  readonly historyId?: string;
   /** The observer's replication stream to each member. `problem` is null while the member is responsive. */
   readonly lines: readonly { readonly id: string; readonly name: string; readonly problem: string | null }[];
 }
@@ -38,6 +40,9 @@ export interface SeenObserver extends ObserverState {
   /** The IDs of the members that the observer cannot reach. */
   readonly unreached: readonly string[];
 }
+
+/** An observer that is known only from its requests to a member that does not serve it. Its name is its address. */
+export type CallingObserver = Pick<SeenObserver, "appliedIndex" | "clientUrls" | "id" | "name">;
 
 export interface ObserversReport {
   readonly connectedCount: number;

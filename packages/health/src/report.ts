@@ -5,7 +5,7 @@
  */
 
 import type { BackupSettings, BackupsReport } from "./backup-reports.ts";
-import type { ObserversReport, UpstreamReport } from "./observer-reports.ts";
+import type { CallingObserver, ObserversReport, UpstreamReport } from "./observer-reports.ts";
 import type { CaReport, RegistryProblem, SecurityReport } from "./security-reports.ts";
 import type { SpaceReport, VolumeReport } from "./space-usage.ts";
 import type { WitnessReport } from "./witness-report.ts";
@@ -154,6 +154,8 @@ export interface SelfReport {
    * that observers can replicate from.
    */
   readonly observers?: ObserversReport;
+  /** The most advanced observers that wait because the member cannot check certificates for revocation yet. */
+  readonly waitingObservers?: readonly CallingObserver[];
   /**
    * Writes that this cluster lacks. When disaster recovery replaces an old cluster with this one, the old cluster may
    * keep accepting writes. Each element describes a member of the old cluster that holds such writes and has contacted

@@ -224,7 +224,7 @@ export function decodeIdentity(text: string): IdentityRecord | null {
   return JSON.parse(json) as IdentityRecord;
 }
 
-function readIdentity(dataDirectory: string, ids: Ids, { disk, log }: IdentityDeps): IdentityRecord {
+export function readIdentity(dataDirectory: string, ids: Ids, { disk, log }: IdentityDeps): IdentityRecord {
   const empty = newIdentity(ids, null);
   const path = markerPath(dataDirectory, "identity");
   try {

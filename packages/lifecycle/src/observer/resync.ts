@@ -12,11 +12,16 @@
  * deleted, and how long to wait between resyncs.
  *
  * Invariants:
+ * - the files from before a rescue or restore (cause "superseded") are never deleted;
  * - the largest quarantine directory with intact files is never deleted, however often the cluster restarts empty;
  * - quarantining corrupt files never causes intact files to be deleted.
  */
+import type { CallingObserver } from "@quorate/health";
 import { fanOut } from "@quorate/member";
+import { idText } from "@quorate/membership";
 import { assert } from "@quorate/platform";
+import { POSITION_HEADER, positionIn } from "../disaster-recovery/unmerged-writes.ts";
+import { idOf } from "../identity/compatibility.ts";
 import type { ResyncCause } from "../supervisor/actions.ts";
 import { timeText } from "../time-text.ts";
 
@@ -104,4 +109,20 @@ export async function findReplacement(
   }
   if (connected.length > 0 || !(await search.isOtherCaFound())) return null;
   return { clusterId: null, why: "the names of --join lead to a new cluster with the same secret" };
+}
+
+/**
+ * Returns the observer of cluster `clusterId` that has sent this head of an HTTP request from `address`, if the request
+ * is the question of {@link findReplacement}; otherwise null.
+ */
+export function callingObserverIn(
+  head: string,
+  address: string,
+  clusterId: bigint | undefined,
+): CallingObserver | null {
+  const header = (name: string): string => new RegExp(`^${name}: (.{1,1024})\r$`, "im").exec(head)?.[1] ?? "";
+  const [id, position] = [idOf(header("x-server-from")), positionIn(header(POSITION_HEADER))];
+  if (id === null || position === null || idOf(header("x-etcd-cluster-id")) !== clusterId) return null;
+  const clientUrls = header("x-peerurls").split(",");
+  return { id: idText(id), name: address, clientUrls, appliedIndex: position.appliedIndex };
 }

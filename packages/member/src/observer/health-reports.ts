@@ -59,6 +59,7 @@ function upstreamReportOf(
   { options, state }: Pick<MemberView, "options" | "state">,
 ): UpstreamReport {
   return {
+    ...(options.identity?.historyId ? { historyId: idText(options.identity.historyId) } : {}),
     name: options.name,
     clientUrls: options.advertiseClientUrls,
     source: sourceId === NO_NODE ? null : idText(sourceId),

@@ -3,7 +3,7 @@
  * with --address the machine would bootstrap a new, empty cluster. But its former peers keep dialing it several times
  * per second.
  */
-import { createServer } from "node:net";
+import { createServer, type Socket } from "node:net";
 import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import type { ServiceUrl } from "@quorate/membership";
 import { plainAddress, type Timers } from "@quorate/platform";
@@ -20,9 +20,13 @@ const HANDSHAKE = 0x16;
  * Listens at a peer URL for two seconds, to detect former peers that still dial this machine. Resolves with the address
  * of a caller that connects twice, unless it is an observer (a read replica outside the Raft membership). Resolves with
  * null if there is no such caller, or if the port cannot be bound. The member's own listener reports a bind error
- * later.
+ * later. `onObserver` takes over the connections of observers, with their first bytes unread; by default they are closed.
  */
-export function callerAt({ host, port, scheme }: ServiceUrl, timers: Timers): Promise<string | null> {
+export function callerAt(
+  { host, port, scheme }: ServiceUrl,
+  timers: Timers,
+  onObserver: (socket: Socket) => void = (socket) => socket.destroy(),
+): Promise<string | null> {
   return new Promise((resolve) => {
     const callers = new Set<string>();
     const server = createServer((socket) => {
@@ -30,9 +34,12 @@ export function callerAt({ host, port, scheme }: ServiceUrl, timers: Timers): Pr
       socket.on("error", () => {}).on("close", () => idleTimer.cancel());
       socket.once("data", (bytes: Buffer) => {
         const caller = plainAddress(socket.remoteAddress ?? "");
+        if (bytes.includes(OBSERVER_MARK)) {
+          socket.pause().unshift(bytes);
+          return onObserver(socket);
+        }
         socket.destroy();
         if (scheme === "https" && bytes[0] !== HANDSHAKE) return;
-        if (bytes.includes(OBSERVER_MARK)) return;
         if (callers.has(caller)) end(caller);
         callers.add(caller);
       });

@@ -12,6 +12,7 @@ import type { Resync } from "@quorate/lifecycle";
 import { discoverAgain } from "@quorate/lifecycle/bootstrap/discover-cluster";
 import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import type { Decision } from "@quorate/lifecycle/bootstrap/election";
+import { positionText } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { observeCluster } from "@quorate/lifecycle/observer/discovery";
 import { joinAsLearner } from "@quorate/lifecycle/observer/learner";
 import { findReplacement } from "@quorate/lifecycle/observer/resync";
@@ -70,7 +71,7 @@ export class ObserverController {
    */
   #askForJoinToken: (() => Promise<Decision>) | null = null;
   #hasEntered = false;
-  #isCheckingReplacement = false;
+  #isReplaced = false;
 
   private constructor(config: Config, platform: Platform & RetryDeps) {
     this.#config = config;
@@ -136,7 +137,7 @@ export class ObserverController {
       if (step === "resyncByToken")
         await quarantineForResync(
           this.#config,
-          { cause: "superseded", why: "it has a new certificate by --join" },
+          { cause: "diverged", why: "it has a new certificate by --join" },
           this.#platform,
         );
       this.#state = { clusterId: "", peerUrls: [] };
@@ -226,11 +227,10 @@ export class ObserverController {
     intervals.every(RENEW_EVERY_MS, () => void this.renewCertificate());
     intervals.every(POLL_INTERVAL_MS, () => {
       this.#saveMembersOf(member);
-      if (member.upstream === null || member.consensus.leader !== NO_NODE || this.#isCheckingReplacement) return;
-      this.#isCheckingReplacement = true;
-      void this.#replacementOf(member, client).then((why) => {
-        if (why !== null && !member.isStopping) obsolete({ cause: "superseded", why });
-        else this.#isCheckingReplacement = false;
+      if (member.upstream === null || member.consensus.leader !== NO_NODE || this.#isReplaced) return;
+      // The checks overlap if a member's machine is silent, so that a rescue on another one still hears one a second.
+      void this.#replacementOf(member, client).then((resync) => {
+        if (resync !== null) obsolete(resync);
       });
     });
   }
@@ -246,7 +246,7 @@ export class ObserverController {
       // This observer (a read replica) ran as a learner and was promoted to voter. Remove the file that marks its
       // directory as an observer's, because an observer's data may be discarded and a voter's must not be.
       if (membership.member(id)?.isLearner === false) removeObserverState(this.#config.dataDirectory);
-      else if (members.length > 0 && !this.#isCheckingReplacement) {
+      else if (members.length > 0 && !this.#isReplaced) {
         this.#saveState({
           clusterId: idText(membership.clusterId),
           peerUrls: members.flatMap(({ peerUrls }) => peerUrls),
@@ -260,9 +260,12 @@ export class ObserverController {
 
   /**
    * Checks whether the cluster that this observer (a read replica) follows has been replaced by another one. Resolves
-   * with a user-facing description of the new cluster, or with null if none is known.
+   * with the reason to resync, or with null if none is known.
    */
-  async #replacementOf({ id, state, upstream }: Member, client: PeerClient): Promise<string | null> {
+  async #replacementOf(member: Member, client: PeerClient): Promise<Resync | null> {
+    const { id, state, upstream, options } = member;
+    // With these, a rescue finds this observer, and a rescued cluster records the writes that only it holds.
+    const caller = { peerUrls: options.advertiseClientUrls, position: positionText(member) };
     const { clusterId } = state.membership;
     const connected = upstream!.connections.flatMap(({ urls, status: standing }) => (standing === null ? [] : urls));
     if (connected.length === 0) await this.#queryDns();
@@ -271,7 +274,7 @@ export class ObserverController {
       seeds,
       connected,
       supersession: async (url) => {
-        const answer = await client.supersession([url], clusterId, id, RESPONSE_TIMEOUT_MS);
+        const answer = await client.supersession([url], clusterId, id, RESPONSE_TIMEOUT_MS, caller);
         return answer.kind === "answered" ? answer.news : null;
       },
       isOtherCaFound: async () => {
@@ -282,11 +285,12 @@ export class ObserverController {
         return decision?.kind === "join" && !this.#certificate!.isBy(decision.token);
       },
     });
-    if (found === null) return null;
+    if (found === null || member.isStopping || this.#isReplaced) return null;
+    this.#isReplaced = true;
     // Store the ID of the new cluster that has replaced ours, because members of the old cluster may still respond at
     // some of the known peer URLs.
     if (found.clusterId !== null) this.#saveState({ clusterId: found.clusterId, peerUrls: seeds });
-    return found.why;
+    return { cause: found.clusterId === null ? "diverged" : "superseded", why: found.why };
   }
 
   /** Refreshes the seed URLs from DNS. Resolves with the errors if DNS returned no member. */

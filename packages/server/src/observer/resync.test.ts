@@ -42,6 +42,11 @@ test("the only copy of a lost cluster's data outlasts any number of empty ones, 
   assert.deepEqual(await keptAfter(t, [["diverged", "all keys"], ...empty]), ["all keys", "3", "4", "5"]);
 });
 
+test("files from before a recovery outlast any number of later resyncs", async (t) => {
+  const later = ["22", "333", "4444", "55555"].map((text) => ["diverged", text] as const);
+  assert.deepEqual(await keptAfter(t, [["superseded", "1"], ...later]), ["1", "333", "4444", "55555"]);
+});
+
 test("quarantined corrupt files evict only other corrupt ones", async (t) => {
   const lives = [
     ["superseded", "1"],

@@ -13,7 +13,8 @@ import { Wal } from "@quorate/wal";
 import { hasDatabase } from "../data-directory/database-directories.ts";
 import { quarantine, quarantineDirectoryOf } from "../data-directory/staging-and-quarantine.ts";
 
-const SUFFIX = /-observer-[a-z]+$/;
+/** Matches the directories that may be deleted. Those from before a recovery may hold writes that are still to be merged. */
+const SUFFIX = /-observer-(?!superseded)[a-z]+$/;
 
 /**
  * Moves the files of an observer (a read replica) into quarantine, which leaves the data directory without a member.

@@ -10,6 +10,7 @@ import { cpSync, existsSync, mkdirSync, openSync, readdirSync, rmSync, statSync 
 import { basename, join } from "node:path";
 import { NoTokens } from "@quorate/auth";
 import { type CachedMemberList, cachedMemberListOf } from "@quorate/lifecycle/directory/member-list-cache";
+import type { Candidate } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { applyWholeLog, type CopyContents, knownOf } from "@quorate/lifecycle/disaster-recovery/wal-replay";
 import { AppliedState, type Platform } from "@quorate/member";
@@ -29,11 +30,11 @@ import { importEtcd } from "./import-etcd.ts";
 import { SnapshotFile } from "./snapshot-file.ts";
 import { configOfDirectory } from "./staging-directory.ts";
 
-export interface Copy extends CopyContents {
-  /** The path as the user gave it. */
-  readonly path: string;
-  /** The modification time of the files, in milliseconds since 1970. A plain `cp` does not preserve it. */
-  readonly writtenMs: number;
+export interface Copy extends Candidate {
+  /** Only for a salvage: true if the WAL is intact, so that another member's database would repair the directory. */
+  readonly isLogIntact?: boolean;
+  /** Only for a salvage that had to reset it: the root user's new password. */
+  readonly rootPassword?: string | null;
   /** The built-in CA that an encrypted backup carries. Absent if there is none, or no identity was given. */
   readonly ca?: ExportedCa;
 }

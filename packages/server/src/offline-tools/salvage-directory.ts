@@ -24,12 +24,8 @@ import { type Copy, lastWrittenMs, readSnapshot } from "./recovery-source.ts";
 
 export type { Loss };
 
-export interface SalvagedCopy extends Copy, Omit<Salvage, "lastEntry"> {
+export interface SalvagedCopy extends Omit<Copy, "loss">, Omit<Salvage, "lastEntry"> {
   readonly corruptions: readonly Corruption[];
-  /** True if the WAL is intact, so that fetching a database from another member would repair the directory. */
-  readonly isLogIntact: boolean;
-  /** The root user's new password, if recovering the corrupt data directory had to reset it. Otherwise null. */
-  readonly rootPassword: string | null;
   /**
    * The TTL of the leases that had to be granted again, because their records in the corrupt data directory were lost
    * ({@link Loss.recreatedLeases}).

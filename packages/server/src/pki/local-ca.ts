@@ -49,13 +49,14 @@ export function directoryWithCa(given: string | undefined, workingDirectory: str
  * Finds the data directory of the local member, with or without the built-in CA, or returns undefined. Throws a
  * user-facing Error if there are several candidates.
  */
-export function directoryWithData(workingDirectory: string): string | undefined {
+export function directoryWithData(workingDirectory: string, allowsObserver = false): string | undefined {
   const own = directoryWithCa(undefined, workingDirectory);
   if (own !== null) return own;
-  const here = namesIn(workingDirectory)
+  const all = namesIn(workingDirectory)
     .filter((name) => name.endsWith(".etcd"))
     .map((name) => join(workingDirectory, name))
-    .filter((directory) => existsSync(`${directory}/member`) && !hasObserverState(directory));
+    .filter((directory) => existsSync(`${directory}/member`));
+  const here = allowsObserver && all.length === 1 ? all : all.filter((directory) => !hasObserverState(directory));
   if (here.length > 1)
     throw new Error(`there are several data directories, of which --data-dir has to name one: ${here.join(", ")}`);
   const closed = here.length === 0 ? unreadableDirectory(undefined, workingDirectory) : null;

@@ -6,8 +6,9 @@
 import { randomBytes } from "node:crypto";
 import type { RequestListener } from "node:http";
 import { dirname } from "node:path";
-import type { RegistryProblem } from "@quorate/health";
+import type { SelfReport } from "@quorate/health";
 import { headerOf, type ReceivedHeaders } from "@quorate/lifecycle/identity/compatibility";
+import { callingObserverIn } from "@quorate/lifecycle/observer/resync";
 import { formerCasOf } from "@quorate/lifecycle/pki/ca-trust";
 import { type HolderFacts, makeRoom, recordFor, recordIdOf } from "@quorate/lifecycle/pki/issuance-records";
 import { type Issued, Registry } from "@quorate/lifecycle/pki/registry";
@@ -22,7 +23,7 @@ import { admitRotations } from "@quorate/lifecycle/pki/rotation-admission";
 import { type Presented, verdictOf } from "@quorate/lifecycle/pki/verdict";
 import type { CertificateOperations, Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { type Clock, Intervals, type Log, type Timers } from "@quorate/platform";
+import { type Clock, Intervals, type Log, plainAddress, type Timers } from "@quorate/platform";
 import { ENFORCES_HEADER } from "../peers/observer-streams.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import type { RouteHandlers } from "../peers/router.ts";
@@ -53,6 +54,7 @@ const TICK_MS = 500;
 const OBSERVERS_MAX = 4096;
 /** The maximum number of certificates that are recorded in one tick. The others are recorded when they are seen again. */
 const SEEN_MAX = 256;
+const WAITING_REPORTED_MAX = 8;
 
 export class RegistryController {
   readonly service: RegistryService;
@@ -206,11 +208,24 @@ export class RegistryController {
   }
 
   /** Returns the registry's part of the health report. A sync that clients can still wait for is no problem. */
-  report(): { readonly registryProblem?: RegistryProblem } {
+  report(): Pick<SelfReport, "registryProblem" | "waitingObservers"> {
     const { isSynced, loss } = this.service;
     if (loss !== null) return { registryProblem: { state: "lost", path: `${this.#ca.directory}/${REGISTRY_FILE}` } };
     const isOverdue = !isSynced && this.#deps.clock.monotonicMs() - this.#startedMs > WAIT_MS;
-    return isOverdue ? { registryProblem: { state: "unsynced" } } : {};
+    const clusterId = this.#running?.member.state.membership.clusterId;
+    const waiting = [...this.gate.waitingHeads]
+      .flatMap(
+        ([{ remoteAddress = "" }, head]) => callingObserverIn(head, plainAddress(remoteAddress), clusterId) ?? [],
+      )
+      .sort((a, b) => b.appliedIndex - a.appliedIndex);
+    const waitingObservers = [...new Map(waiting.map((each) => [each.id, each])).values()].slice(
+      0,
+      WAITING_REPORTED_MAX,
+    );
+    return {
+      ...(isOverdue && { registryProblem: { state: "unsynced" } }),
+      ...(waiting.length > 0 && { waitingObservers }),
+    };
   }
 
   #members(): RegistryMember[] {

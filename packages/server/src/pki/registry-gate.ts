@@ -34,6 +34,8 @@ const BUILT_IN_CA = /^O=quorate\nCN=quorate [0-9a-f]{8}$/;
 export class RegistryGate implements CertificateGate {
   /** The number of connections that were rejected or closed because of their certificate's verdict. */
   rejectedCount = 0;
+  /** The first bytes that each waiting observer has sent. They stay unread in its socket. */
+  readonly waitingHeads: Map<Socket, string> = new Map();
   readonly #deps: RegistryGateDeps;
   readonly #open = new Map<Socket, Presented>();
   /** The decisions that wait for the registry to be synced, with their timeouts. */
@@ -71,9 +73,16 @@ export class RegistryGate implements CertificateGate {
     const presented = presentedOf(leaf, issuer);
     const isObserver = presented.kind === "observer";
     const mustWait = wait === "all" || (wait === "all but members" && presented.kind !== "member");
+    const peek = (): void => {
+      const head: Buffer | null = secure.read();
+      if (head === null) return;
+      secure.unshift(head);
+      this.waitingHeads.set(secure, head.toString("latin1"));
+    };
     const decide = (): void => {
       this.#waiting.get(decide)?.cancel();
       this.#waiting.delete(decide);
+      this.waitingHeads.delete(secure.off("readable", peek));
       const unsynced = mustWait && this.#deps.verdict(presented) === null ? this.#deps.unsynced() : null;
       if (unsynced !== null)
         return done({ error: `${CANNOT_CHECK}: ${unsynced.why}`, isObserver: false, isTransient: true });
@@ -83,7 +92,9 @@ export class RegistryGate implements CertificateGate {
     };
     if (!mustWait || this.#deps.unsynced()?.isLasting !== false) return decide();
     this.#waiting.set(decide, this.#deps.timers.after(WAIT_MS, decide));
+    if (isObserver && this.#deps.verdict(presented) === null) secure.once("readable", peek);
     secure.once("close", () => {
+      this.waitingHeads.delete(secure);
       this.#waiting.get(decide)?.cancel();
       this.#waiting.delete(decide);
     });

@@ -21,12 +21,12 @@ import { dirname, resolve } from "node:path";
 import type { BackupSettings } from "@quorate/health";
 import { type MemberPaths, markerPath, takeRecoveryLocks } from "@quorate/lifecycle";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
-import { type NewClusterOptions, newCluster, type OldMember } from "@quorate/lifecycle/disaster-recovery/new-cluster";
+import { newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
+import { goesOnWithout, type RecoveryPlan } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
-import { goesOnWithout } from "@quorate/lifecycle/disaster-recovery/rescue-source-selection";
 import { buildMember } from "@quorate/lifecycle/disaster-recovery/restored-member";
 import { probeAll, type RunningPeer } from "@quorate/lifecycle/disaster-recovery/surviving-members";
-import { storedFork } from "@quorate/lifecycle/identity/member-identity";
+import { readIdentity, storedFork } from "@quorate/lifecycle/identity/member-identity";
 import { type CaSource, caSourceFor } from "@quorate/lifecycle/pki/recovered-ca";
 import { type Bootstrap, fanOut, type Platform } from "@quorate/member";
 import type { MemberFiles } from "@quorate/member/salvage";
@@ -34,7 +34,6 @@ import { type Member, parseUrl } from "@quorate/membership";
 import { silentLog, sleep } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import { savedSettings } from "../backups/settings-file.ts";
-import { callerAt } from "../bootstrap/lost-disk-detection.ts";
 import { peerProbesOf } from "../bootstrap/peer-probes.ts";
 import { type Config, configOf } from "../config/config.ts";
 import type { Settings } from "../config/settings.ts";
@@ -47,6 +46,7 @@ import {
   buildFollower,
   discardFollower,
   layoutProblem,
+  quarantineDirectoryOf,
   requireSpaceToAdopt,
   stage,
   stagedIn,
@@ -55,7 +55,7 @@ import {
 import { readIdentities } from "../offline-tools/age-identities.ts";
 import { isRunningIn } from "../offline-tools/defrag-and-migrate.ts";
 import { decryptToUnlinked, isEncrypted } from "../offline-tools/encrypted-snapshot.ts";
-import { type Copy, readCopy, readSnapshotWithCa } from "../offline-tools/recovery-source.ts";
+import { type Copy, readCopy, readSnapshot, readSnapshotWithCa } from "../offline-tools/recovery-source.ts";
 import type { Loss, SalvagedCopy, SalvageSources } from "../offline-tools/salvage-directory.ts";
 import { machinePlatform } from "../offline-tools/staging-directory.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
@@ -68,6 +68,7 @@ import { NodeDisk } from "../system/disk.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { pathOfDescriptor } from "../system/unlinked-file.ts";
 import { BackupCa } from "./backup-ca.ts";
+import { type Callers, callersAt } from "./calling-observers.ts";
 import { chownedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyParents } from "./file-ownership.ts";
 import { OldWitnessAccess } from "./old-witness.ts";
 import { commandClientOf, type PeerTlsFiles } from "./peer-port-client.ts";
@@ -91,6 +92,8 @@ export interface RecoveryTargetOptions {
   readonly tls: PeerTlsFiles | null;
   /** The paths of age identity files, which decrypt encrypted backups. Default: none. */
   readonly identityFiles?: readonly string[];
+  /** If true, the directory may be an observer's, in which no cluster must be built. Default: false. */
+  readonly allowsObserver?: boolean;
 }
 
 export interface CorruptDirectory {
@@ -100,19 +103,7 @@ export interface CorruptDirectory {
   readonly salvage: (sources: SalvageSources) => SalvagedCopy;
 }
 
-export interface NewClusterPlan extends NewClusterOptions {
-  readonly copy: Copy;
-  /**
-   * The other copies of the cluster's data (snapshots or data directories) that were read. One of them may contain the
-   * CA key.
-   */
-  readonly others: readonly Copy[];
-  /**
-   * The other members of the old cluster (`old`) that the new cluster retains. A member with a `dataDirectory` is on
-   * this machine and stopped, so this command prepares its directory too.
-   */
-  readonly along: readonly (OldMember & { readonly dataDirectory?: string })[];
-}
+export type NewClusterPlan = RecoveryPlan<Copy>;
 
 /**
  * How long to wait for a running member to switch to the replacement directory that this command has prepared. The
@@ -125,6 +116,7 @@ const POLL_INTERVAL_MS = 100;
 export class RecoveryTarget {
   readonly config: Config;
   readonly #platform: Platform = machinePlatform(silentLog);
+  readonly #tls: PeerTlsFiles | null;
   readonly #client: PeerClient;
   readonly #scratch: string;
   /** The part of the scratch directory that holds data. Its name is unique, because it may be removed after exit. */
@@ -158,7 +150,7 @@ export class RecoveryTarget {
       layoutProblem(target.config, target.#platform) ??
       ownerProblem(target.#owner);
     if (problem !== null) throw new RefusedError(problem);
-    if (hasObserverState(dataDirectory)) {
+    if (hasObserverState(dataDirectory) && options.allowsObserver !== true) {
       throw new RefusedError(
         `${dataDirectory} is an observer's, which follows a new cluster by itself and begins none: run this on the machine of a member, ` +
           "or with --address and another --data-dir. There this directory may be named as a copy",
@@ -186,11 +178,18 @@ export class RecoveryTarget {
     this.#work = `${this.#scratch}/work/${randomUUID()}`;
     this.#owner = ownerFor(directory);
     this.#isNew = !existsSync(directory);
-    this.#client = commandClientOf(tls ?? ownCertificates(directory), this.#platform);
+    this.#tls = tls ?? ownCertificates(directory);
+    this.#client = commandClientOf(this.#tls, this.#platform);
   }
 
   get hasMember(): boolean {
     return hasMemberData(this.config);
+  }
+
+  /** The directories in aside/, the newest first. */
+  get quarantines(): string[] {
+    const aside = quarantineDirectoryOf(this.config.dataDirectory);
+    return (existsSync(aside) ? readdirSync(aside).sort().reverse() : []).map((name) => `${aside}/${name}`);
   }
 
   /**
@@ -239,6 +238,19 @@ export class RecoveryTarget {
     );
   }
 
+  /** Reads the snapshot that the observer `owner` has sent from `endpoint`. Throws like {@link read}. */
+  readObserver(endpoint: string, path: string, owner: Pick<CachedMemberList, "clusterId" | "memberId">): Copy {
+    return { ...readSnapshot(path, path, this.#platform, owner), path: endpoint, isObservers: true };
+  }
+
+  /** Returns the ID of the history that a copy belongs to, or else the local member; undefined if neither records it. */
+  historyIdOf({ path, roster }: Copy): string | undefined {
+    const { dataDirectory } = this.config;
+    const idIn = (directory: string, ids: CachedMemberList | null): string | undefined =>
+      ids === null ? undefined : readIdentity(directory, ids, this.#platform).history?.id;
+    return idIn(path, roster) ?? idIn(dataDirectory, readCachedMemberList(dataDirectory));
+  }
+
   /**
    * Verifies the data directory of a stopped member, by default the local one. Resolves with null if it is not a
    * Quorate data directory, or none of its data is corrupt. Throws like `filesOf`.
@@ -281,8 +293,9 @@ export class RecoveryTarget {
   }
 
   /** Probes all members, including the local one, and resolves with those that are running. */
-  findRunningMembers({ members, clusterId }: CachedMemberList): Promise<RunningPeer[]> {
-    return probeAll(members, clusterId, { probes: peerProbesOf(this.#client, this.#platform.timers), ownUrls: [] });
+  async findRunningMembers(old: CachedMemberList | null): Promise<RunningPeer[]> {
+    const probes = peerProbesOf(this.#client, this.#platform.timers);
+    return old === null ? [] : probeAll(old.members, old.clusterId, { probes, ownUrls: [] });
   }
 
   /**
@@ -384,13 +397,10 @@ export class RecoveryTarget {
     return existsSync(markerPath(this.config.dataDirectory, "superseded"));
   }
 
-  /**
-   * Listens on `peerUrl`, the URL of a stopped member, to see whether any peer still dials it. This finds running peers
-   * that the stopped member does not know, because they joined while it was down. Resolves with the address of such a
-   * peer, or with null if no one dials. See the imported function `callerAt`.
-   */
-  callerAt(peerUrl: string): Promise<string | null> {
-    return callerAt(parseUrl(peerUrl), this.#platform.timers);
+  /** Listens on `peerUrl`, the URL of the stopped local member, for the members and observers that still dial it. */
+  callersAt(peerUrl: string, old: CachedMemberList | null): Promise<Callers> {
+    const ca = new BuiltInCa(`${this.config.dataDirectory}/authority`);
+    return callersAt(parseUrl(peerUrl), { clusterId: old?.clusterId, tls: this.#tls, ca }, this.#platform.timers);
   }
 
   /**
@@ -402,10 +412,12 @@ export class RecoveryTarget {
   async build(plan: NewClusterPlan): Promise<(isRunning: boolean) => Promise<Bootstrap>> {
     const { by, old, along } = plan;
     const platform = this.#platform;
-    // Look up whether the data has been through a --force-new-cluster. A data directory records that, but a snapshot
-    // file does not. For a snapshot, assume that it has the same history as the local data directory, and look there.
+    // Look up whether the data has been through a --force-new-cluster. A member's directory records that. For a
+    // snapshot or an observer's data, assume that it has the same history as the local data directory, and look there.
     const [source, ids] =
-      plan.copy.roster === null ? [this.config.dataDirectory, old] : [plan.copy.path, plan.copy.roster];
+      plan.copy.roster === null || plan.copy.isObservers
+        ? [this.config.dataDirectory, old]
+        : [plan.copy.path, plan.copy.roster];
     const forced = ids === null ? undefined : storedFork(source, ids, platform);
     const { bootstrap, contents, successors } = newCluster({ ...plan, forced }, randomId, platform.clock.wallMs());
     const { clusterId } = bootstrap;

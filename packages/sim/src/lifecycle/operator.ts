@@ -7,7 +7,8 @@ import { compareLogEnds, type SelfReport } from "@quorate/health";
 import { stage, stagedIn, takeRecoveryLocks, writeMarker } from "@quorate/lifecycle";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { type NewClusterOptions, newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
-import { objectionOf } from "@quorate/lifecycle/disaster-recovery/rescue-source-selection";
+import { planRecovery, type RecoveryPlan } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { recordsOfCopy, withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText, type Member } from "@quorate/membership";
 import { DATA } from "../cluster/supervisor-host.ts";
@@ -124,14 +125,18 @@ export class Operator {
     if (await this.#hasSuccessor(at, old)) return "the cluster goes on without this member already";
     const running = await this.#collectReports(at, old);
     if (!running.has(own)) return "the member here does not tell how it is";
-    const objection = [...running.values()].map((report) => objectionOf(report, copy)).find((each) => each !== null);
-    if (backup === null && objection !== undefined) return objection;
-
-    const along = [...running.keys()].filter((each) => each !== own);
-    const revision = Math.max(copy.revision, ...[...running.values()].map((each) => each.revision!)) + RAISED_BY;
-    await this.#build(at, { by: backup === null ? "rescue" : "restore", copy, old, own, along, revision }, rng);
+    const source = { ...copy, path: at.name, writtenMs: 0 };
+    const peers = [...running].map(([member, report]) => ({ member, url: member.peerUrls[0]!, report }));
+    let plan: RecoveryPlan<typeof source>;
+    try {
+      plan = planRecovery({ backup: backup && source, copies: [source], old, own, running: peers, nowMs: 0 });
+    } catch (error) {
+      if (error instanceof RefusedError) return error.message;
+      throw error;
+    }
+    await this.#build(at, plan, rng);
     const clusterId = idText(old.clusterId);
-    const obstacle = await takeRecoveryLocks([own, ...along], async ({ peerUrls }) => {
+    const obstacle = await takeRecoveryLocks([own, ...plan.along], async ({ peerUrls }) => {
       const answer = await this.#request(at, peerUrls, ({ running }) => running?.takeLock(clusterId, at.url) ?? null);
       return answer ?? { kind: "unreachable", message: "no response" };
     });

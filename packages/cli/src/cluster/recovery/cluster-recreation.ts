@@ -1,116 +1,21 @@
-/**
- * Re-creates a cluster from one copy of the data: chooses the new members, prints the plan, and waits until the new
- * cluster serves. Used by `cluster rescue` (recovery from quorum loss) and `cluster restore` (recovery from a backup).
- */
-import { existsSync } from "node:fs";
-import { join } from "node:path";
-import { backupFlags, backupSettingsOf, placeOf, quorumText } from "@quorate/health";
-import { firstRevision, isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
+/** Carries out a recovery's plan: prints its steps, asks, begins the new cluster, and waits until that serves. */
+import { backupFlags, placeOf, quorumText } from "@quorate/health";
+import { isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
+import { memberName } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import type { Member } from "@quorate/membership";
-import { hasDeletedKeys } from "@quorate/server/local-ca";
-import type {
-  CachedMemberList,
-  Copy,
-  NewClusterPlan,
-  OldWitnessAccess,
-  RecoveryTarget,
-  RunningPeer,
-} from "@quorate/server/recovery";
+import { askOwnMember, ROUTES } from "@quorate/server/own-key-requests";
+import type { NewClusterPlan, OldWitnessAccess } from "@quorate/server/recovery";
 import { CommandFailure, confirmPlan, printLine, sleep, stepsText } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import type { ControlClient } from "../local/control-api.ts";
 import { textOf } from "../option-parser.ts";
 import { directoryFlag, ownCommand, shellQuote } from "../suggested-commands.ts";
 import type { RecoveryContext } from "./recovery-context.ts";
-import { memberName, NO_REPORT_ADVICE } from "./source-selection.ts";
 import { planWitness } from "./witness-recovery.ts";
 
 const SERVING_WITHIN_MS = 10 * 60_000;
+const ROTATABLE_WITHIN_MS = 30_000;
 const POLL_INTERVAL_MS = 200;
-
-/**
- * Rejects with {@link CommandFailure} if the local member has deleted its keys on its removal, and a member of the `old`
- * cluster is running. Without a certificate, the local member can neither take that member along nor turn it away, so a
- * recovery would cause a split brain.
- */
-export async function rejectIfRemoved(recoveryTarget: RecoveryTarget, old: CachedMemberList | null): Promise<void> {
-  if (old === null || !hasDeletedKeys(recoveryTarget.config.dataDirectory)) return;
-  const [running] = await recoveryTarget.findRunningMembers(old);
-  if (running === undefined) return;
-  throw new CommandFailure(
-    `the member here was removed and has deleted its keys, and ${memberName(running.member)} at ${running.url} runs: ` +
-      "run this command on that machine",
-  );
-}
-
-/**
- * Rejects with {@link CommandFailure} if a recovery of the `old` cluster is already running elsewhere, or if
- * {@link rejectIfRemoved} does. A second recovery would cause a split brain.
- */
-export async function rejectSecondRecovery(
-  recoveryTarget: RecoveryTarget,
-  old: CachedMemberList | null,
-): Promise<void> {
-  await rejectIfRemoved(recoveryTarget, old);
-  const url = old === null ? null : await recoveryTarget.replacementClusterOf(old);
-  if (url === null) return;
-  throw new CommandFailure(
-    `the cluster was already recovered without this member, at ${url}: "cluster resize" there lets this machine in, and ` +
-      '"cluster restore" there takes a copy of this data',
-  );
-}
-
-/**
- * Plans the new cluster that a disaster recovery creates: its members, first revision and backup settings. `read` lists
- * the other copies of the old cluster's data. The first revision takes them into account, because clients might have
- * seen their revisions. Throws {@link CommandFailure}.
- */
-export function planRecreation(
-  { recoveryTarget, local, isRunning, cachedMembers }: RecoveryContext,
-  given: Pick<NewClusterPlan, "by" | "copy" | "old">,
-  running: readonly RunningPeer[],
-  read: readonly Copy[],
-): NewClusterPlan {
-  const { copy } = given;
-  // A read replica (--observer) can be in the member list, as a learner. Leave such learners out of the new cluster:
-  // they reject promotion to voter, so the new cluster would wait for them forever. They start replicating from the new
-  // cluster automatically anyway.
-  const isObserver = ({ id }: Member): boolean =>
-    running.some(({ member, report }) => member.id === id && report?.isObserver === true);
-  const old = given.old && { ...given.old, members: given.old.members.filter((each) => !isObserver(each)) };
-  const { name, advertisePeerUrls: peerUrls, dataDirectory } = recoveryTarget.config;
-  // Find this machine's member. `old` may be the member list of a newer copy of the data, made after this member was
-  // removed from the cluster. So search this machine's own cached member list too.
-  const known = [...(old?.members ?? []), ...(cachedMembers?.members ?? [])].find(({ id }) => id === old?.memberId);
-  if (known === undefined && recoveryTarget.config.builtInCa === null && existsSync(join(dataDirectory, "authority"))) {
-    throw new CommandFailure(`${dataDirectory} no longer records the address of its member: give it with --address`);
-  }
-  const own = known ?? { id: 0n, name, peerUrls };
-  // Select the running members that can switch to the new cluster. Older Quorate releases cannot. They are recognized
-  // by their status report, which lacks the last Raft log entry.
-  const able = running.filter(({ report }) => report?.lastEntry !== undefined).map(({ member }) => member);
-  if (isRunning && !able.some(({ id }) => id === own.id)) {
-    throw new CommandFailure(
-      `the member of ${dataDirectory} is running, but does not report its state: ${NO_REPORT_ADVICE}`,
-    );
-  }
-  const isOther = (member: Pick<Member, "peerUrls">): boolean => member.peerUrls[0] !== own.peerUrls[0];
-  const stopped = [...(local?.members ?? [])]
-    // Keep the ID that each stopped member had in the old cluster. If this command exits before it has prepared the
-    // member's data directory, the member can still use that ID to find its place in the new cluster.
-    .map(([url, member]) => ({
-      id: old?.members.find((each) => each.peerUrls.includes(url))?.id ?? 0n,
-      peerUrls: [url],
-      ...member,
-    }))
-    .filter(({ peerUrls: [url] }) => !able.some((member) => member.peerUrls.includes(url!)));
-  const reported = running.flatMap(({ report }) => report?.revision ?? []);
-  const revision = firstRevision({ copies: [copy, ...read], reported }, Date.now());
-  const along = [...able.filter((each) => !isObserver(each)), ...stopped].filter(isOther);
-  const backups =
-    backupSettingsOf(running.map(({ report }) => report)) ?? recoveryTarget.backupSettingsOf([copy, ...read]);
-  return { ...given, backups, old, own, others: read, along, revision };
-}
 
 /**
  * Prints the plan, asks for confirmation, and creates the new cluster. `finalCheck` runs after the new cluster's data
@@ -124,9 +29,8 @@ export async function recreateCluster(
   finalCheck: () => Promise<void>,
 ): Promise<void> {
   const { recoveryTarget, values, isRunning, local } = context;
-  const { by, copy, old, own, along, revision } = recreation;
+  const { by, copy, own, along, left, revision } = recreation;
   const taken = [own, ...along];
-  const left = old?.members.filter((each) => !taken.some(({ peerUrls }) => peerUrls[0] === each.peerUrls[0])) ?? [];
   const names = (members: readonly Pick<Member, "id" | "name">[]): string => members.map(memberName).join(", ");
   const voters = taken.map(() => ({ isLearner: false, isReachable: true }));
   const witnessPlan = await planWitness(witness, recreation);
@@ -203,6 +107,7 @@ export async function recreateCluster(
     const members = await recoveryTarget.membersOf(created);
     const late = members?.filter(({ clientUrls }) => clientUrls.length === 0) ?? taken;
     if (late.length === 0) {
+      if (lostVoters.length > 0) await untilCaCanRotate(recoveryTarget.config.dataDirectory);
       printLine(
         `Done: ${quorumText(voters)}.\nClients find the cluster at ${members!.flatMap(({ clientUrls }) => clientUrls).join()}`,
       );
@@ -218,6 +123,20 @@ export async function recreateCluster(
   const all = [...taken, ...left].map(({ peerUrls }) => shellQuote(placeOf(peerUrls[0]!))).join(" ");
   const which = by === "rescue" ? "with the addresses of the new machines" : "when their machines are back";
   printLine(`To have ${taken.length + left.length} members again, ${which}:  ${ownCommand()} cluster resize ${all}`);
+}
+
+/**
+ * Waits until the advised rotation of the CA would be accepted. A member that has just started has yet to cache its member
+ * list, fetch the others' registries, and see their keys. Prints the obstacle if one remains.
+ */
+async function untilCaCanRotate(dataDirectory: string): Promise<void> {
+  for (const deadlineMs = performance.now() + ROTATABLE_WITHIN_MS; ; await sleep(POLL_INTERVAL_MS)) {
+    try {
+      return await askOwnMember(dataDirectory, ROUTES.rotateCa.path, { action: "plan" }, ROTATABLE_WITHIN_MS);
+    } catch (error) {
+      if (performance.now() > deadlineMs) return printLine(`The CA cannot be rotated yet: ${(error as Error).message}`);
+    }
+  }
 }
 
 /** Makes `cluster up` start the members that are not running. Rejects with {@link CommandFailure}. */

@@ -2,9 +2,9 @@
  * Salvages corrupt data directories, that is, recovers their readable data, for `quorate cluster rescue` (recovery from
  * quorum loss). Unreadable records are taken from other corrupt directories, intact copies and backups.
  */
-import { preferredTo } from "@quorate/lifecycle/disaster-recovery/rescue-source-selection";
+import { foreignCopyError, preferredTo } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { isLostBytesError, lacksSpace } from "@quorate/platform";
-import { byTime, openDestination, savedDestination } from "@quorate/server/backups";
+import { type Backup, byTime, openDestination, savedDestination } from "@quorate/server/backups";
 import {
   type Copy,
   type CorruptDirectory,
@@ -14,7 +14,7 @@ import {
 } from "@quorate/server/recovery";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { findBackup } from "./backup-lookup.ts";
-import { type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
+import { backupSearch, type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
 import { salvageLines } from "./salvage-report.ts";
 
 /**
@@ -64,9 +64,6 @@ export async function corruptDirectoryAt(
  * Salvages each corrupt data directory, that is, rebuilds a copy of the data from its readable parts, and prints a
  * report on it. `unreadPaths` are the paths that the user named and that could not be read as a complete copy.
  *
- * Resolves with all the rebuilt copies (`salvaged`), and with those among them that should not be used (`leftOut`). A
- * copy is left out if it has lost data, and another member's copy is equally new and has lost less.
- *
  * Rejects with {@link CommandFailure} if a snapshot in `intact` is from another cluster, or from before a restore. Also
  * rejects with any error that {@link throwUnlessAboutCopy} throws.
  */
@@ -75,7 +72,7 @@ export async function salvageAndReport(
   corrupt: readonly CorruptDirectory[],
   intact: readonly Copy[],
   unreadPaths: readonly string[],
-): Promise<{ salvaged: SalvagedCopy[]; leftOut: SalvagedCopy[] }> {
+): Promise<SalvagedCopy[]> {
   const names = new Map(intact.map((copy) => [copy.snapshotPath, copy.path]));
   const allDonors = await donorsAmong(context, corrupt, unreadPaths);
   const results = new Map<CorruptDirectory, SalvagedCopy>();
@@ -103,13 +100,9 @@ export async function salvageAndReport(
   }
 
   const salvaged = [...results.values()];
-  const leftOut: SalvagedCopy[] = [];
-  for (const copy of salvaged) {
-    const better = preferredTo(copy, intact, salvaged);
-    if (better !== undefined) leftOut.push(copy);
-    printLine(salvageLines(copy, names, better?.path).join("\n"));
-  }
-  return { salvaged, leftOut };
+  for (const copy of salvaged)
+    printLine(salvageLines(copy, names, preferredTo(copy, [...intact, ...salvaged])?.path).join("\n"));
+  return salvaged;
 }
 
 /**
@@ -164,9 +157,7 @@ function salvageOrWarn(
     ({ roster: cachedMembers, snapshotPath }) => cachedMembers === null && rejectedBackups.includes(snapshotPath),
   );
   if (unrelated === undefined) return copy;
-  throw new CommandFailure(
-    `${unrelated.path} is of another cluster than ${path}, or from before a restore of it: leave it out, or take it by "cluster restore"`,
-  );
+  throw foreignCopyError(unrelated.path, path);
 }
 
 /**
@@ -174,39 +165,41 @@ function salvageOrWarn(
  * member's backup destination. Adds that backup to `names`. Resolves with null if there is no such backup.
  */
 async function salvageWithBackup(
-  { recoveryTarget }: RecoveryContext,
+  context: RecoveryContext,
   { path: directory, salvage }: Attempt,
   names: Map<string, string>,
 ): Promise<SalvagedCopy | null> {
-  const from = savedDestination(directory) ?? (process.env.ETCD_BACKUP_TO || null);
-  if (from === null) return null;
-  const clusterId = readCachedMemberList(directory)?.clusterId.toString(16);
-  const warn = (error: Error): null => {
-    throwUnlessAboutCopy(error);
-    printLine(`A backup in ${from} cannot be used: ${error.message}`);
-    return null;
-  };
-  const all = await openDestination(from, process.env)
-    .then((destination) => destination.list())
-    .catch(warn);
-  const own = (all ?? []).filter((backup) => clusterId === undefined || backup.clusterId === clusterId);
-  for (const { name } of own.sort(byTime).slice(-BACKUPS_TRIED_MAX).reverse()) {
-    const search = {
-      from,
-      dataDirectories: [],
-      environment: process.env,
-      downloadPath: () => recoveryTarget.freePath(),
-    };
-    const copy = await findBackup(name, search)
-      .then(async (found) => {
-        const { snapshotPath } = await recoveryTarget.read(found.path);
-        const salvaged = salvage([...names.keys(), snapshotPath]);
-        if (salvaged.rejectedBackups.includes(snapshotPath)) throw new Error(`${name} is of another history`);
-        names.set(snapshotPath, found.origin);
-        return salvaged;
-      })
-      .catch(warn);
-    if (copy !== null) return copy;
+  const backups = await backupsOf(directory, readCachedMemberList(directory)?.clusterId);
+  for (const { name, from } of backups.slice(0, BACKUPS_TRIED_MAX)) {
+    try {
+      const found = await findBackup(name, { ...backupSearch(context), from });
+      const { snapshotPath } = await context.recoveryTarget.read(found.path);
+      const salvaged = salvage([...names.keys(), snapshotPath]);
+      if (salvaged.rejectedBackups.includes(snapshotPath)) throw new Error(`${name} is of another history`);
+      names.set(snapshotPath, found.origin);
+      return salvaged;
+    } catch (error) {
+      warnOfBackup(from, error);
+    }
   }
   return null;
+}
+
+/**
+ * Lists the backups of a cluster, or of any if its ID is unknown, in the destination of the member in `directory`. The
+ * newest is first. If the destination cannot be listed, prints the reason and resolves with none.
+ */
+export async function backupsOf(directory: string, clusterId?: bigint): Promise<(Backup & { from: string })[]> {
+  const from = savedDestination(directory) ?? (process.env.ETCD_BACKUP_TO || null);
+  if (from === null) return [];
+  const all = await openDestination(from, process.env)
+    .then((destination) => destination.list())
+    .catch((error) => warnOfBackup(from, error));
+  const own = (all ?? []).filter((each) => clusterId === undefined || each.clusterId === clusterId.toString(16));
+  return own.map((each) => ({ ...each, from })).sort((a, b) => byTime(b, a));
+}
+
+function warnOfBackup(from: string, error: unknown): void {
+  throwUnlessAboutCopy(error);
+  printLine(`A backup in ${from} cannot be used: ${(error as Error).message}`);
 }

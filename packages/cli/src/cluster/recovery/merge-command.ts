@@ -8,7 +8,6 @@
 
 import { existsSync, realpathSync } from "node:fs";
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
-import type { Cluster } from "@quorate/client/cluster";
 import { compareLogEnds, divergedIn, nameOf, type RescuePoint, type UnmergedWrites } from "@quorate/health";
 import { coverageOf, mayBeOfCopy, recordsOfCopy } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText } from "@quorate/membership";
@@ -22,7 +21,6 @@ import {
   printLine,
   throwAsFailure,
 } from "../confirmation-prompt.ts";
-import { onlyAt } from "../connection/address-choice.ts";
 import {
   CONNECTION_OPTIONS,
   type ConnectionOptions,
@@ -170,13 +168,19 @@ async function dismissAll(target: Target, values: OptionValues): Promise<void> {
 
 async function merge(target: Target, values: OptionValues, path: string | undefined): Promise<void> {
   // In this command the TLS flags are for the client port, so they must not be used as peer credentials.
-  const context = await openRecoveryContext({ ...values, cacert: undefined, cert: undefined, key: undefined });
+  const context = await openRecoveryContext({ ...values, cacert: undefined, cert: undefined, key: undefined }, true);
   try {
     const { recoveryTarget, cachedMembers, isRunning } = context;
     const source = path ?? recoveryTarget.config.dataDirectory;
     if (!existsSync(source) && (path ?? givenDirectory(values)) !== undefined)
       throw new CommandFailure(`${source} does not exist`);
     if (path === undefined) {
+      // An observer has moved the old cluster's files aside by itself.
+      for (const each of target.records.length === 0 ? [] : recoveryTarget.quarantines) {
+        const copy = each.includes("-observer-superseded") ? await recoveryTarget.read(each) : null;
+        if (copy !== null && target.records.some(({ clusterId }) => clusterId === idText(copy.roster!.clusterId)))
+          return await mergeFrom(copy, context, target, values);
+      }
       if (!existsSync(`${source}/member`)) return finishWithoutWork(target, "no member's data directory is here");
       const isOwn = cachedMembers !== null && idText(cachedMembers.clusterId) === target.report.clusterId;
       if (isOwn && isRunning && !recoveryTarget.isDiverged && !recoveryTarget.isSuperseded)
@@ -214,8 +218,12 @@ async function mergeFrom(
   const isSameCluster = clusterId === target.report.clusterId;
   const releases = isSameCluster && divergedDirectory(copy.path, process.cwd()) !== null;
   const afterRevision = textOf(values, "after-revision");
-  const { mergeCopy } = await import("./merge-lost-writes.ts");
-  const cluster = await clusterOf(target);
+  const { clientAt, mergeCopy } = await import("./merge-lost-writes.ts");
+  // One member serves all requests, so that a snapshot is at least as new as the preceding read.
+  const { report, connection } = target;
+  const voters = report.members.filter(({ isLearner, relayedFor }) => !isLearner && relayedFor === undefined);
+  const voter = voters.find((each) => each.report?.leader != null) ?? voters[0] ?? report.members[0]!;
+  const cluster = clientAt(addressOf(voter, connection), connection.credentials);
   const result = await mergeCopy({
     copy,
     cluster,
@@ -273,26 +281,6 @@ async function dismiss(
       })
       .finally(() => endpoint.close());
   }
-}
-
-/**
- * Returns a client that connects to a single voter. Because one member serves all requests, a snapshot is at least as
- * new as the client's preceding read. The caller must close the client.
- */
-async function clusterOf({ report, connection }: Target): Promise<Cluster> {
-  const [{ Cluster, readEndpoints }, { nodePlatform }] = await Promise.all([
-    import("@quorate/client/cluster"),
-    import("@quorate/client/machine"),
-  ]);
-  const voters = report.members.filter(({ isLearner, relayedFor }) => !isLearner && relayedFor === undefined);
-  const voter = voters.find((each) => each.report?.leader != null) ?? voters[0] ?? report.members[0]!;
-  const address = addressOf(voter, connection);
-  const { tls, user = null } = connection.credentials;
-  const machine = nodePlatform(undefined, "quorate cluster merge");
-  const dial: typeof machine.dial = ({ ip }) => tls.connect({ ...address, ...(ip === undefined ? {} : onlyAt(ip)) });
-  const platform = address.isTls ? { ...machine, dial } : machine;
-  const endpoints = readEndpoints(addressText(address), address.isTls ? "https" : "http");
-  return new Cluster(platform, { endpoints, user, discovers: false, timeoutMs: RPC_TIMEOUT_MS });
 }
 
 function addressOf({ endpoint, clientUrls }: MemberStatus, { addresses }: ConnectionOptions): Address {

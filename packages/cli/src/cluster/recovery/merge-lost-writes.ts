@@ -10,7 +10,8 @@
  * The command is idempotent: a change that is already applied does not show up as a difference.
  */
 import { CompareResult, CompareTarget } from "@quorate/api";
-import { type Cluster, methods } from "@quorate/client/cluster";
+import { Cluster, methods, readEndpoints } from "@quorate/client/cluster";
+import { nodePlatform } from "@quorate/client/machine";
 import type { RescueRevisions } from "@quorate/health";
 import { type AuthDifference, authDifferences } from "@quorate/lifecycle/disaster-recovery/auth-differences";
 import { type Choices, type Fork, forkAt, isChosen } from "@quorate/lifecycle/disaster-recovery/merge-plan";
@@ -22,6 +23,8 @@ import { changesOf } from "../../history/change-stream.ts";
 import { errorKindOf, HistoryReader, isTxnTooLarge, rangeOfPrefix } from "../../history/history-reader.ts";
 import { counted, displayText, valuePreview } from "../../history/output-format.ts";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
+import { onlyAt } from "../connection/address-choice.ts";
+import { type Address, addressText, type Credentials } from "../connection/endpoint-client.ts";
 import { type Change, Changes, findCommonRevision, type Sides, type Snapshot } from "./snapshot-diff.ts";
 
 export interface MergeOptions extends Choices {
@@ -47,6 +50,8 @@ export interface MergeOptions extends Choices {
   /** Called after the plan has been printed. If it resolves with false, nothing is applied. */
   readonly confirmPlan: () => Promise<boolean>;
 }
+
+const RPC_TIMEOUT_MS = 10_000;
 
 /** Why a change was not applied. */
 type Reason = NonNullable<Change["obstacle"]> | "expired" | "tooLarge";
@@ -93,6 +98,15 @@ export async function mergeCopy(options: MergeOptions): Promise<MergeResult | nu
   } finally {
     changes.close();
   }
+}
+
+/** Returns a client that connects to one server only. The caller must close it. */
+export function clientAt(address: Address, { tls, user }: Credentials): Cluster {
+  const machine = nodePlatform(undefined, "quorate cluster");
+  const dial: typeof machine.dial = ({ ip }) => tls.connect({ ...address, ...(ip === undefined ? {} : onlyAt(ip)) });
+  const endpoints = readEndpoints(addressText(address), address.isTls ? "https" : "http");
+  const options = { endpoints, user: user ?? null, discovers: false, takesAny: true, timeoutMs: RPC_TIMEOUT_MS };
+  return new Cluster(address.isTls ? { ...machine, dial } : machine, options);
 }
 
 async function forkOf(snapshots: Sides<Snapshot>, options: MergeOptions): Promise<Fork | null> {

@@ -1,9 +1,7 @@
 import { lacksSpace } from "@quorate/platform";
 import { CONFIRMATION_OPTIONS, CommandFailure, throwAsFailure } from "../confirmation-prompt.ts";
 import { type OptionTable, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
-import { restore } from "./backup-restore.ts";
-import { rescue } from "./quorum-loss-recovery.ts";
-import { IDENTITY_OPTIONS, openRecoveryContext, type RecoveryContext } from "./recovery-context.ts";
+import { IDENTITY_OPTIONS, openRecoveryContext } from "./recovery-context.ts";
 
 export const RECOVERY_OPTIONS: OptionTable = {
   ...CONFIRMATION_OPTIONS,
@@ -52,8 +50,8 @@ Exit codes: 0 the new cluster serves, or is ready to be started; 1 it is not, an
 const RESCUE_HELP = `Usage:
 
   quorate cluster rescue [COPY...] [flags]
-    Recover from quorum loss (disaster recovery), using the newest of the data here and the COPYs: data directories of other
-    members, and snapshots. Old members that return later exit, and keep their data.
+    Recover from quorum loss (disaster recovery), using the newest of the data here, that of running observers, and the COPYs: data
+    directories of other members, snapshots and backups. Old members that return later exit, and keep their data.
     Also salvages a corrupt data directory whose member is stopped: it keeps all that is intact, takes the rest from the WAL, the
     COPYs and the member's backups where it can, and names what is lost.
 ${restOf(RECOVERY_OPTIONS)}`;
@@ -71,30 +69,22 @@ ${restOf(RESTORE_OPTIONS)}`;
  * {@link UsageError} or {@link CommandFailure}. The same holds for `restoreCommand`.
  */
 export function rescueCommand(args: readonly string[]): Promise<number> {
-  return run(args, RECOVERY_OPTIONS, RESCUE_HELP, () => rescue);
+  return run(args, true);
 }
 
 export function restoreCommand(args: readonly string[]): Promise<number> {
-  return run(args, RESTORE_OPTIONS, RESTORE_HELP, (names) => {
-    if (names.length !== 1) throw new UsageError("name one backup");
-    return restore;
-  });
+  return run(args, false);
 }
 
-type Work = (context: RecoveryContext, names: readonly string[]) => Promise<void>;
-
-async function run(
-  args: readonly string[],
-  options: OptionTable,
-  help: string,
-  workFor: (names: readonly string[]) => Work,
-): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, options);
+async function run(args: readonly string[], isRescue: boolean): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, isRescue ? RECOVERY_OPTIONS : RESTORE_OPTIONS);
   if (values.help === true) {
-    process.stdout.write(help);
+    process.stdout.write(isRescue ? RESCUE_HELP : RESTORE_HELP);
     return 0;
   }
-  const work = workFor(names);
+  if (!isRescue && names.length !== 1) throw new UsageError("name one backup");
+  // Imported lazily, because shell completion imports this file.
+  const { recover } = await import("./cluster-recovery.ts");
   const context = await openRecoveryContext(values).catch(throwRecoveryFailure);
   // This command writes the recovered data into the running member's directory, for the member to pick up. If a signal
   // interrupts the command, withdraw that data, so that the recovery cannot take effect unexpectedly later.
@@ -105,7 +95,7 @@ async function run(
     });
   }
   try {
-    await work(context, names).catch(throwRecoveryFailure);
+    await recover(context, isRescue, names).catch(throwRecoveryFailure);
     return 0;
   } finally {
     context.recoveryTarget.close();

@@ -6,13 +6,14 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { lacksSpace, throwIfBroken } from "@quorate/platform";
 import { directoryWithData } from "@quorate/server/local-ca";
-import type { CachedMemberList, Copy, RecoveryTarget } from "@quorate/server/recovery";
-import { CommandFailure, printLine } from "../confirmation-prompt.ts";
+import type { CachedMemberList, RecoveryTarget } from "@quorate/server/recovery";
+import { CommandFailure } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import { peerUrl as peerUrlOf, readClusterConfig } from "../local/cluster-config.ts";
 import { type ControlClient, connectToSupervisor } from "../local/control-api.ts";
 import { type OptionTable, type OptionValues, textOf, UsageError } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT } from "../suggested-commands.ts";
+import type { BackupSearch } from "./backup-lookup.ts";
 
 export const IDENTITY_OPTIONS: OptionTable = {
   identity: {
@@ -49,9 +50,9 @@ interface LocalMember {
 
 /**
  * Locates the member on this machine for a recovery command. The caller must close the `recoveryTarget` of the result.
- * Rejects with a user-facing Error.
+ * `allowsObserver` is for a command that begins no cluster. Rejects with a user-facing Error.
  */
-export async function openRecoveryContext(values: OptionValues): Promise<RecoveryContext> {
+export async function openRecoveryContext(values: OptionValues, allowsObserver = false): Promise<RecoveryContext> {
   // Import the recovery module lazily, because it loads the storage engine. A static import would make shell
   // completion, which imports this file, load the engine too.
   const { isRunningIn, readCachedMemberList, RecoveryTarget } = await import("@quorate/server/recovery");
@@ -62,7 +63,7 @@ export async function openRecoveryContext(values: OptionValues): Promise<Recover
     throw new UsageError("--cacert, --cert and --key belong together");
   const given = givenDirectory(values);
   const address = textOf(values, "address");
-  const found = given ?? (address === undefined ? directoryWithData(process.cwd()) : undefined);
+  const found = given ?? (address === undefined ? directoryWithData(process.cwd(), allowsObserver) : undefined);
   const local = await localCluster(found ?? (address === undefined ? DIRECTORY_DEFAULT : undefined));
   // The user gave no --data-dir, and a member's data directory was found. If a development cluster (`cluster up`) is
   // running here too, it is unclear which one the user means. A stopped development cluster is ignored, because it may
@@ -92,7 +93,7 @@ export async function openRecoveryContext(values: OptionValues): Promise<Recover
   };
   const defined = Object.entries(settings).filter((each): each is [string, string] => each[1] !== undefined);
   const identityFiles = [values.identity ?? []].flat().map(String);
-  const recoveryTarget = await RecoveryTarget.open({ settings: new Map(defined), tls, identityFiles });
+  const recoveryTarget = await RecoveryTarget.open({ settings: new Map(defined), tls, identityFiles, allowsObserver });
   const isRunning = await isRunningIn(recoveryTarget.config.dataDirectory);
   return {
     recoveryTarget,
@@ -113,27 +114,15 @@ async function localCluster(given: string | undefined): Promise<RecoveryContext[
   return { directory, members: new Map(members), control: await connectToSupervisor(directory) };
 }
 
-/**
- * Reads a copy of the cluster's data: the one at `path`, or by default the member's own data directory. If the copy is
- * unreadable, prints the reason and resolves with null. Rejects instead in these cases:
- * - The member's own data is unreadable and its WAL directory is missing ({@link CommandFailure}).
- * - {@link throwUnlessAboutCopy} rethrows the error.
- */
-export function readCopyOrWarn(recoveryTarget: RecoveryTarget, path?: string): Promise<Copy | null> {
-  return recoveryTarget.read(path).catch((error: Error) => {
-    throwUnlessAboutCopy(error);
-    const { dataDirectory, walDirectory } = recoveryTarget.config;
-    if (path === undefined && !existsSync(walDirectory)) {
-      throw new CommandFailure(
-        `${dataDirectory} has no WAL: if its member was started with --wal-dir, give that. If the WAL is permanently lost, create the empty directory ${walDirectory}, and run this command again`,
-        {
-          cause: error,
-        },
-      );
-    }
-    printLine(`${path ?? dataDirectory} is left out, because it cannot be read: ${error.message}`);
-    return null;
-  });
+/** Returns where the backups that the operator names are looked for. */
+export function backupSearch({ recoveryTarget, values, local }: RecoveryContext): BackupSearch {
+  const members = [recoveryTarget.config, ...(local?.members.values() ?? [])];
+  return {
+    from: textOf(values, "from"),
+    dataDirectories: members.map(({ dataDirectory }) => dataDirectory),
+    environment: process.env,
+    downloadPath: () => recoveryTarget.freePath(),
+  };
 }
 
 /**

@@ -1,33 +1,12 @@
-/**
- * The part of `cluster rescue` and `cluster restore` that concerns the old cluster's witness: explaining which writes may
- * be lost, and deleting its record. The decisions are made in packages/lifecycle.
- */
-import type { WitnessLoss } from "@quorate/lifecycle/disaster-recovery/witness-loss";
-import { idText, type Member } from "@quorate/membership";
+/** Deletes the record of the old cluster's witness in a recovery, or warns that it is kept. */
+import { idText } from "@quorate/membership";
 import type { NewClusterPlan, OldWitnessAccess } from "@quorate/server/recovery";
 import { escapeForTerminal } from "../../ctl/terminal.ts";
 import { printLine } from "../confirmation-prompt.ts";
 import { ownCommand, shellQuote } from "../suggested-commands.ts";
-import { memberName } from "./source-selection.ts";
 
 const SPLIT_BRAIN = "An old member that returns could use it to run a second cluster (split brain).";
 const UNLESS_DRILL = "If the old cluster stays in use, leave it. Otherwise delete";
-
-/** Says what a rescue from data that ends at `revision` would lose. */
-export function witnessLossText(loss: WitnessLoss, members: readonly Member[], revision: number): string {
-  if (loss.kind === "unknown") {
-    const names = loss.unseen.map(memberName).join(" and ");
-    return printable(
-      `The loss is unknown: ${names} may have acknowledged writes with the witness after revision ${revision}, and the witness ` +
-        `cannot rule that out (${loss.problem}). Starting ${names} instead loses nothing, if the newest data is there.`,
-    );
-  }
-  const name = memberName(members.find(({ id }) => id === loss.leaderId) ?? { id: loss.leaderId, name: "" });
-  return printable(
-    `The witness records that ${name} continued without this data. A rescue loses whatever ${name} acknowledged after revision ` +
-      `${revision}; the amount is unknown. Starting ${name} instead loses nothing. If only its disk is left, give a copy of its data directory.`,
-  );
-}
 
 /** What a recovery does about the old cluster's witness. */
 export interface WitnessPlan {
@@ -97,6 +76,6 @@ function printHowToAdd(location: string): void {
   );
 }
 
-function printable(text: string): string {
+export function printable(text: string): string {
   return escapeForTerminal(Buffer.from(text));
 }

@@ -1,0 +1,194 @@
+/**
+ * `quorate cluster rescue` and `cluster restore`, which are one operation (decision 0011):
+ *
+ * 1. Gather the copies of the data, the running members and the witness's record.
+ * 2. Choose a copy, and say what would be lost (lifecycle/src/disaster-recovery/recovery-plan.ts).
+ * 3. Begin a new cluster from it (cluster-recreation.ts).
+ *
+ * A restore differs in that the operator has chosen the copy, and wants it even if the old cluster works.
+ */
+import { existsSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { backupSettingsOf, compareLogEnds, hasMajority, quorumText } from "@quorate/health";
+import type { OldMember } from "@quorate/lifecycle/disaster-recovery/new-cluster";
+import {
+  hasIntactDatabase,
+  memberName,
+  NO_REPORT_ADVICE,
+  planRecovery,
+  rankCopies,
+  rejectBetterMember,
+} from "@quorate/lifecycle/disaster-recovery/recovery-plan";
+import { wasUsedBetween } from "@quorate/lifecycle/disaster-recovery/witness-loss";
+import { hasDeletedKeys } from "@quorate/server/local-ca";
+import type { CachedMemberList, Copy, RecoveryTarget, RunningPeer } from "@quorate/server/recovery";
+import { CommandFailure, printLine } from "../confirmation-prompt.ts";
+import { ownCommand } from "../suggested-commands.ts";
+import { recreateCluster } from "./cluster-recreation.ts";
+import type { RecoveryContext } from "./recovery-context.ts";
+import { newerBackupText, readBackup, readCopies, readObserver } from "./recovery-sources.ts";
+import { hasLeaderStill, rejectIfElectable, rejectIfStartable, voterStatesOf } from "./rescue-preconditions.ts";
+import { printable } from "./witness-recovery.ts";
+
+/**
+ * `names` are the backup of a restore, or the further copies of a rescue. Rejects with {@link CommandFailure} or
+ * RefusedError.
+ */
+export async function recover(context: RecoveryContext, isRescue: boolean, names: readonly string[]): Promise<void> {
+  const { recoveryTarget: target, cachedMembers, isRunning, local } = context;
+  await rejectIfRemoved(target, cachedMembers);
+  if (isRescue && cachedMembers !== null && (await hasLeaderStill(context, cachedMembers))) return;
+  const backup = isRescue ? null : await readBackup(context, names[0]!);
+  const copies = await readCopies(context, isRescue ? names : null);
+  const ownCopy = copies.find(({ path }) => path === target.config.dataDirectory) ?? null;
+  const ownList = ownCopy?.roster ?? cachedMembers;
+  const newestList = (): CachedMemberList | null => {
+    const listed = isRescue ? rankCopies(copies).find(({ roster }) => roster !== null)?.roster : null;
+    return listed ? { ...listed, memberId: ownList?.memberId ?? 0n } : ownList;
+  };
+  let old = newestList();
+  await rejectSecondRecovery(target, old);
+  // A corrupt database does not keep the member from starting: with an intact WAL, it fetches another member's.
+  const canStart = (running: readonly RunningPeer[]): boolean =>
+    ownCopy !== null &&
+    local === null &&
+    !target.isRolledBack &&
+    !target.isDiverged &&
+    (ownCopy.loss === undefined || (ownCopy.isLogIntact === true && running.some(hasIntactDatabase)));
+  if (isRescue && target.isSuperseded) {
+    throw new CommandFailure(
+      `the cluster was already recovered without ${resolve(target.config.dataDirectory)}; if the recovered cluster is lost as well, "cluster restore" takes this data`,
+    );
+  }
+  if (isRescue && old !== null) {
+    if (await hasLeaderStill(context, old, canStart)) return;
+    if (local !== null) rejectIfStartable(local, old, copies);
+  }
+
+  let running = await target.findRunningMembers(old);
+  const own = ownMember(context, old);
+  // Members that no copy knows, and observers that no running member reports, are found only because they dial here.
+  const listens = isRescue ? !isRunning && running.length === 0 : old === null && local === null;
+  const callers = listens ? await target.callersAt(own.peerUrls[0]!, old) : { member: null, observers: [] };
+  if (callers.member !== null) {
+    throw new CommandFailure(
+      isRescue
+        ? `a member at ${callers.member} runs, which the copies do not know, so it has newer data: start the member here instead`
+        : `a member at ${callers.member} calls this machine as one of its cluster, which would keep running next to the new one (split brain): run this command ` +
+            'there, or "cluster replace" if only this disk was lost',
+    );
+  }
+  const observers = running
+    .flatMap(({ report }) => [...(report?.observers?.listed ?? []), ...(report?.waitingObservers ?? [])])
+    .concat(callers.observers);
+  const observed =
+    isRescue && old !== null ? await readObserver(context, observers, old, rankCopies(copies)[0]!) : null;
+  if (observed?.copy) {
+    copies.push(observed.copy);
+    old = newestList();
+    await rejectSecondRecovery(target, old);
+    running = await target.findRunningMembers(old);
+  }
+  // A backup's own witness is not used, because the backup may come from another cluster.
+  const witness = target.witnessOf(old, isRescue ? rankCopies(copies)[0]! : ownCopy);
+  const reading = isRescue ? ((await witness?.read()) ?? null) : null;
+
+  const plan = planRecovery({
+    backup,
+    copies,
+    old,
+    own,
+    running,
+    // A stopped member can find its place in the new cluster by its old ID, should this command exit early.
+    local: [...(local?.members ?? [])].map(([url, member]) => {
+      return { id: old?.members.find(({ peerUrls }) => peerUrls.includes(url))?.id ?? 0n, peerUrls: [url], ...member };
+    }),
+    unread: observed?.unread ?? [],
+    witness: reading,
+    nowMs: Date.now(),
+  });
+  const { copy } = plan;
+  if (isRunning && !running.some(({ member, report }) => member.id === own.id && report?.lastEntry !== undefined)) {
+    throw new CommandFailure(
+      `the member of ${target.config.dataDirectory} is running, but does not report its state: ${NO_REPORT_ADVICE}`,
+    );
+  }
+  if (reading !== null && !isRunning && canStart(running) && compareLogEnds(ownCopy!.lastEntry, copy.lastEntry) >= 0)
+    await rejectIfElectable(witness!, reading, old!, ownCopy!, running);
+  if (isRescue && old !== null) printLine(`Now ${quorumText(voterStatesOf(old, running))}.`);
+  if (isRescue) printLine(["The copies, the best first:", ...rankCopies(copies).map(copyText)].join("\n  "));
+  else printLine(`The backup is ${copyText(copy)}.`);
+  const newer = isRescue ? await newerBackupText(context, old, copy) : [];
+  for (const line of [...plan.losses, ...newer]) printLine(printable(line));
+
+  const backups = backupSettingsOf(running.map(({ report }) => report)) ?? target.backupSettingsOf([copy, ...copies]);
+  await recreateCluster(context, { ...plan, backups }, witness, async () => {
+    // The operator may have taken a long time to confirm.
+    const now = isRescue ? await target.findRunningMembers(old) : [];
+    if (now.length > 0 && hasMajority(voterStatesOf(old!, now)))
+      throw new CommandFailure("most members run again, so nothing was changed");
+    await rejectSecondRecovery(target, old);
+    rejectBetterMember(now, copy);
+    if (reading !== null && wasUsedBetween(reading, await witness!.read()))
+      throw new CommandFailure(
+        "a member has led the cluster with the witness since the plan was made, so nothing was changed",
+      );
+    // The password is printed before the new cluster is installed, so that a crash cannot leave it unknown.
+    if (copy.rootPassword) {
+      printLine(`The new password of root, which is shown only now:  ${copy.rootPassword}`);
+      printLine(
+        `If the cluster had no authentication, turn it off once it serves:  ${ownCommand()} ctl --user root auth disable`,
+      );
+    }
+  });
+}
+
+/** Returns this machine's member, or else the one that the flags describe. Throws {@link CommandFailure}. */
+function ownMember(
+  { recoveryTarget: { config }, cachedMembers }: RecoveryContext,
+  old: CachedMemberList | null,
+): OldMember {
+  const { name, advertisePeerUrls: peerUrls, dataDirectory } = config;
+  // `old` may come from a newer copy, in which this member is removed.
+  const known = [...(old?.members ?? []), ...(cachedMembers?.members ?? [])].find(({ id }) => id === old?.memberId);
+  if (known === undefined && config.builtInCa === null && existsSync(join(dataDirectory, "authority")))
+    throw new CommandFailure(`${dataDirectory} no longer records the address of its member: give it with --address`);
+  return known ?? { id: 0n, name, peerUrls };
+}
+
+/**
+ * Rejects with {@link CommandFailure} if the local member has deleted its keys on its removal, and a member of the `old`
+ * cluster is running. Without a certificate, the local member can neither take that member along nor turn it away, so a
+ * recovery would cause a split brain.
+ */
+async function rejectIfRemoved(recoveryTarget: RecoveryTarget, old: CachedMemberList | null): Promise<void> {
+  if (old === null || !hasDeletedKeys(recoveryTarget.config.dataDirectory)) return;
+  const [running] = await recoveryTarget.findRunningMembers(old);
+  if (running === undefined) return;
+  throw new CommandFailure(
+    `the member here was removed and has deleted its keys, and ${memberName(running.member)} at ${running.url} runs: ` +
+      "run this command on that machine",
+  );
+}
+
+/**
+ * Rejects with {@link CommandFailure} if a recovery of the `old` cluster is already running elsewhere, or if
+ * {@link rejectIfRemoved} does. A second recovery would cause a split brain.
+ */
+async function rejectSecondRecovery(recoveryTarget: RecoveryTarget, old: CachedMemberList | null): Promise<void> {
+  await rejectIfRemoved(recoveryTarget, old);
+  const url = old === null ? null : await recoveryTarget.replacementClusterOf(old);
+  if (url === null) return;
+  throw new CommandFailure(
+    `the cluster was already recovered without this member, at ${url}: "cluster resize" there lets this machine in, and ` +
+      '"cluster restore" there takes a copy of this data',
+  );
+}
+
+function copyText({ path, roster, revision, writtenMs, lastEntry, isObservers }: Copy): string {
+  const member = roster?.members.find(({ id }) => id === roster.memberId);
+  const unrelated = isObservers === true ? "an observer" : "a member that was removed";
+  const what = roster === null ? "a snapshot" : member === undefined ? unrelated : memberName(member);
+  const written = `${new Date(writtenMs).toISOString().slice(0, 19).replace("T", " ")} UTC`;
+  return `${path} (${what}): up to revision ${revision}, files dated ${written}, entry ${lastEntry.index} of term ${lastEntry.term}`;
+}

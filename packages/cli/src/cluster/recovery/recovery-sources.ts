@@ -1,0 +1,156 @@
+/** Reads the copies of the data that a recovery can reach: data directories, backups, and running observers. */
+import { existsSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { setTimeout } from "node:timers/promises";
+import { type CallingObserver, compareLogEnds, type SeenObserver, type SelfReport, shortened } from "@quorate/health";
+import { backupOf } from "@quorate/server/backups";
+import type { CachedMemberList, Copy, CorruptDirectory } from "@quorate/server/recovery";
+import { saveSnapshot } from "../../ctl/commands/snapshot.ts";
+import { CommandFailure, printLine } from "../confirmation-prompt.ts";
+import { resolveConnection } from "../connection/connection-options.ts";
+import { Endpoint, parseAddress } from "../connection/endpoint-client.ts";
+import { reportAt } from "../status/status-via-observer.ts";
+import { shellQuote } from "../suggested-commands.ts";
+import { findBackup, provenanceWarnings } from "./backup-lookup.ts";
+import { backupsOf, corruptDirectoryAt, salvageAndReport } from "./corruption-salvage.ts";
+import { clientAt } from "./merge-lost-writes.ts";
+import { backupSearch, type RecoveryContext, throwUnlessAboutCopy } from "./recovery-context.ts";
+import { printable } from "./witness-recovery.ts";
+
+/** The number of observers that are tried, most advanced first. Each may cost a timeout. */
+const OBSERVERS_TRIED_MAX = 3;
+const SOURCE_TIMEOUT_MS = 10_000;
+
+/**
+ * Reads the data directories on this machine and the `named` copies, and salvages the corrupt ones. `named` is null in a
+ * restore, which only needs one intact directory to tell which revisions clients have seen. Rejects with
+ * {@link CommandFailure}, also if a rescue finds no copy.
+ */
+export async function readCopies(context: RecoveryContext, named: readonly string[] | null): Promise<Copy[]> {
+  const { recoveryTarget: target, local, isRunning } = context;
+  const { dataDirectory, walDirectory } = target.config;
+  const here = [...(local?.members.values() ?? [])].map((each) => each.dataDirectory);
+  const paths = new Set([...here.filter((path) => existsSync(named ? path : join(path, "member"))), ...(named ?? [])]);
+  const others = [...paths].filter((path) => resolve(path) !== resolve(dataDirectory));
+  const intact: Copy[] = [];
+  const corrupt: CorruptDirectory[] = [];
+  const unreadPaths: string[] = [];
+  for (const path of [...(target.hasMember ? [undefined] : []), ...others]) {
+    if (named === null && (isRunning || intact.length > 0)) break;
+    if (path !== undefined && !existsSync(path) && !isBackupName(path)) throw new CommandFailure(`there is no ${path}`);
+    if (path !== undefined && !existsSync(path)) {
+      intact.push(await readBackup(context, path));
+      continue;
+    }
+    const directory = named && (await corruptDirectoryAt(context, path));
+    try {
+      if (directory === null) intact.push(await target.read(path));
+      else corrupt.push(directory);
+    } catch (cause) {
+      throwUnlessAboutCopy(cause);
+      if (path === undefined && !existsSync(walDirectory)) {
+        throw new CommandFailure(
+          `${dataDirectory} has no WAL: if its member was started with --wal-dir, give that. If the WAL is permanently lost, create the empty directory ${walDirectory}, and run this command again`,
+          { cause },
+        );
+      }
+      printLine(`${path ?? dataDirectory} is left out, because it cannot be read: ${(cause as Error).message}`);
+      if (path !== undefined) unreadPaths.push(path);
+      else if (isRunning) printLine("To salvage it, stop its member and run this command again.");
+    }
+  }
+  const copies = [...intact, ...(await salvageAndReport(context, corrupt, intact, unreadPaths))];
+  if (named === null || copies.length > 0) return copies;
+  const quarantined = target.quarantines.map((path) => `\n  ${path}`).join("");
+  throw new CommandFailure(
+    `there is no data to recover from: name copies of members' data directories or snapshots${target.hasMember ? "" : ", or give --data-dir"}` +
+      (quarantined && `. These are in quarantine here, the newest first:${quarantined}`),
+  );
+}
+
+function isBackupName(text: string): boolean {
+  return text.startsWith("s3://") || backupOf(text) !== null;
+}
+
+/** Reads a backup that the operator has named. Rejects with a user-facing Error. */
+export async function readBackup(context: RecoveryContext, given: string): Promise<Copy> {
+  const { recoveryTarget } = context;
+  const search = backupSearch(context);
+  const { path, origin, timeMs } = await findBackup(given, search);
+  const copy = await recoveryTarget.read(path).catch((error: Error) => {
+    const reason = error.message.startsWith(`${path} is `) ? `it${error.message.slice(path.length)}` : error.message;
+    throw new CommandFailure(`cannot read ${origin}: ${reason.replaceAll(path, origin)}`, { cause: error });
+  });
+  for (const warning of await provenanceWarnings(origin, search)) printLine(warning);
+  // A backup written by an older Quorate release does not record the cluster's backup settings, so guess the
+  // destination. If the file name contains a time, this was a scheduled backup, and its directory is most likely the
+  // destination.
+  const directory = origin.startsWith("s3://") ? dirname(origin) : resolve(dirname(origin));
+  const backups = copy.backups ?? (timeMs === null ? undefined : { to: directory });
+  return { ...copy, backups, path: origin, writtenMs: timeMs ?? copy.writtenMs };
+}
+
+/**
+ * Names the cluster's latest backup if that is ahead of `best`. It is not used unasked, because a clone of the cluster
+ * writes backups under the same ID.
+ */
+export async function newerBackupText(
+  { recoveryTarget }: RecoveryContext,
+  old: CachedMemberList | null,
+  best: Copy,
+): Promise<string[]> {
+  if (old === null) return [];
+  // The disaster may have hit the backups' storage too.
+  const listed = backupsOf(recoveryTarget.config.dataDirectory, old.clusterId).catch(() => []);
+  const [latest] = await Promise.race([listed, setTimeout(SOURCE_TIMEOUT_MS, [], { ref: false })]);
+  if (latest === undefined || latest.revision <= best.revision) return [];
+  return [
+    `A backup has reached revision ${latest.revision}. To use it, add this argument:  ${shellQuote(`${latest.from}/${latest.name}`)}`,
+  ];
+}
+
+/**
+ * Downloads the database of the most advanced observer that responds at its client port, unless `best` is as good.
+ * `unread` are the observers that may still have more.
+ */
+export async function readObserver(
+  { recoveryTarget: target, values }: RecoveryContext,
+  observers: readonly (CallingObserver & Partial<Pick<SeenObserver, "line">>)[],
+  old: CachedMemberList,
+  best: Copy,
+): Promise<{ readonly copy: Copy | null; readonly unread: readonly CallingObserver[] }> {
+  // A member also lists observers that it has disconnected, such as revoked ones.
+  const connected = observers.filter(({ line = "open" }) => line === "open");
+  const candidates = new Map(connected.sort((a, b) => b.appliedIndex - a.appliedIndex).map((each) => [each.id, each]));
+  let unread = observers;
+  for (const { id, name, clientUrls } of [...candidates.values()].slice(0, OBSERVERS_TRIED_MAX)) {
+    for (const url of clientUrls) {
+      try {
+        const options = { ...values, "data-dir": target.config.dataDirectory, endpoints: url };
+        const { credentials } = await resolveConnection(options, { ignoresUser: true });
+        const address = parseAddress(url, false);
+        const endpoint = new Endpoint(address, credentials, SOURCE_TIMEOUT_MS);
+        const report = await reportAt<SelfReport>(endpoint, false).finally(() => endpoint.close());
+        if (report.id !== id) throw new Error("another server responds there");
+        const others = unread.filter((each) => each.id !== id);
+        // --force-new-cluster and etcd's restore keep the cluster ID, but begin another history.
+        const histories = [report.upstream?.historyId, target.historyIdOf(best)];
+        if (histories.every(Boolean) && histories[0] !== histories[1]) {
+          unread = others;
+          throw new Error("its data is from before a recovery");
+        }
+        if (compareLogEnds(report.lastEntry!, best.lastEntry) < (best.loss ? 0 : 1)) return { copy: null, unread };
+        printLine(`Fetching the data of the observer at ${endpoint.text} ...`);
+        const [path, cluster] = [target.freePath(), clientAt(address, credentials)];
+        await saveSnapshot(cluster, path, Number.POSITIVE_INFINITY).finally(() => cluster.close());
+        const owner = { clusterId: old.clusterId, memberId: BigInt(`0x${id}`) };
+        return { copy: target.readObserver(endpoint.text, path, owner), unread: others };
+      } catch (error) {
+        throwUnlessAboutCopy(error);
+        const observer = `The observer ${JSON.stringify(shortened(name))} at ${url}`;
+        printLine(printable(`${observer} is left out: ${(error as Error).message}`));
+      }
+    }
+  }
+  return { copy: null, unread };
+}
