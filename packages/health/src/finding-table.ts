@@ -36,7 +36,7 @@ export const FINDINGS = {
     ["degraded"],
     "If the member has moved, update the list; otherwise restart the member with the listed address.",
   ],
-  /** Another cluster claims the address of a member. */
+  /** Another cluster claims the address of a member, or may run at that of a former one. */
   split: [["degraded"], "Check which cluster that machine belongs to, and keep the data directories of both."],
 
   // The endpoints
@@ -134,6 +134,8 @@ export const FINDINGS = {
   "registry-lost": [["degraded"], "It fetches the registry from the other voters, so start those that are down."],
   /** No voter holds the CA key. */
   "ca-key-missing": [["degraded"], "Copy the key back from a removed voter."],
+  /** An old member has shown a newer CA than the one with which the cluster was recovered. */
+  "ca-rotation-missed": [["degraded"], "Rotate the CA, issue new client files, and drop the old clients."],
   /** A removed voter may still have the CA key. */
   "ca-key-left": [["note"], "Rotate the CA, on the machine of a voter."],
   /** A rotation of the CA is unfinished. */

@@ -204,6 +204,11 @@ export interface ForeignCluster {
    * address of one of the reporting member's peers.
    */
   readonly isCaller: boolean;
+  /**
+   * Present if `claimedUrl` is instead the address of a member that a recovery has left out, and the certificate of the
+   * server there is rejected.
+   */
+  readonly isFormer?: true;
   /** The peer URL of one of the other cluster's members. */
   readonly peerUrl: string;
   /**
@@ -214,7 +219,7 @@ export interface ForeignCluster {
   readonly hasWrites?: boolean;
   /**
    * How the two clusters are related, if disaster recovery created one to replace the other. Absent otherwise.
-   * - "predecessor": the other cluster is the old one, and this cluster replaces it.
+   * - "predecessor": this cluster was recovered, and the other cluster may be the old one.
    * - "successor": this cluster is the old one, and the other cluster replaces it.
    */
   readonly lineage?: "predecessor" | "successor";
@@ -260,6 +265,8 @@ export interface UnmergedWrites extends RescuePoint {
    */
   readonly forRoot?: { readonly directory: string };
   readonly peerUrl: string;
+  /** Present if the old member's certificate was revoked or expired, so that the record is only its claim. */
+  readonly isUnverified?: true;
   /**
    * The store revision that the old cluster's member had reached when it contacted this cluster. The member's WAL may
    * hold later writes that it had not yet applied.

@@ -25,6 +25,8 @@ export interface CaReport {
   readonly waitingMembers: readonly string[];
   /** The names of the removed voters that have not confirmed the deletion of the current CA key. */
   readonly removedKeyHolders: readonly string[];
+  /** Present if the cluster accepts the clients of a CA that was replaced by a rotation which it has missed. */
+  readonly missesRotation?: true;
   /**
    * Whether this member holds each CA key that a voter needs, by the CA's fingerprint: the issuing CA's, and during a
    * rotation also the next CA's. A member that knows of its removal reports that it holds none. Absent if the member

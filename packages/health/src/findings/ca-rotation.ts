@@ -19,6 +19,14 @@ export function caRotationFindings(members: readonly ReportedMember[]): Finding[
     return [finding("ca-rotation", title, { advice, clusterCommand: ROTATE })];
   }
   const found: Finding[] = removedKeyHolders.length === 0 ? [] : [keyLeftFinding(removedKeyHolders)];
+  if (members.some(({ report }) => report?.ca?.missesRotation)) {
+    const title =
+      "A returning member has a newer CA: this cluster has missed a rotation. Client files that were dropped then work here, and those issued since do not.";
+    const advice =
+      'On the machine of a voter, rotate the CA, issue new files with "quorate cluster client", and then drop the old clients.';
+    const clusterCommand = phase === "retired" ? "certificates --drop-old-clients" : ROTATE;
+    found.push(finding("ca-rotation-missed", title, { advice, clusterCommand }));
+  }
   if (waitingMembers.length > 0) {
     const title = `The rotation of the CA is unfinished on ${waitingMembers.join(", ")}, where the old CA key is still stored.`;
     const advice =

@@ -80,6 +80,7 @@ export function withSplits(report: ClusterReport, hasQuorum: boolean, found: rea
   return [
     ...displaced,
     ...callers.map((each) => callerFinding(each, report)),
+    ...[...new Set(all.flatMap(({ isFormer, claimedUrl }) => (isFormer ? claimedUrl : [])))].map(formerFinding),
     ...found.filter((each) => !isExplained(each)),
   ];
 }
@@ -144,13 +145,20 @@ function displacedFinding(
   );
 }
 
+function formerFinding(url: string): Finding {
+  const title = `Possible split brain: a server that this cluster cannot verify answers at ${url}, the address of a member that a recovery left out.`;
+  return finding("split", title, {
+    advice: `Check that machine. If the old cluster runs there, ${RETIRE}`,
+  });
+}
+
 function callerFinding(other: ForeignCluster, report: ClusterReport): Finding {
   const replace = `quorate cluster replace ${asWord(other.claimedUrl, "MEMBER")}`;
   const there = `"quorate cluster status" on the machine of ${other.peerUrl} shows whether the claim is true.`;
   const rejoin = rejoinCommand(report, other.peerUrl, undefined);
   const remedy =
     other.lineage === "predecessor"
-      ? `This cluster has replaced that one by a restore or rescue, and cannot fence it: ${RETIRE}`
+      ? `This cluster began with a restore or rescue, and cannot fence that one. If that is the old cluster, ${RETIRE}`
       : report.members.length === 1
         ? `If this machine was reinstalled and belongs to that cluster, ${rejoin === null ? "" : `${rejoin} here ends the split. Or `}` +
           `run "${replace}" there. It prints the command that ends the split here. This cluster's data is kept in quarantine.`

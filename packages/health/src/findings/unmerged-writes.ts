@@ -40,9 +40,17 @@ export function unmergedWritesFindings(members: readonly ReportedMember[]): Find
             ? `${beside}, and changed users or roles. Those changes are missing here, and held by ${holders}.`
             : `The old cluster may have acknowledged writes that are missing here: WAL entries after its revision ${rescue.shared} ` +
               `are held by ${holders}.`;
+    const isUnverified = records.some((each) => each.isUnverified);
+    const hasRotated = members.some(({ report }) => report?.ca?.rotationCount || report?.ca?.missesRotation);
+    const needsFile = hasRotated || (isUnverified && hasOwnCa(members));
     const advice =
-      `Keep those data directories. On the machine of ${peerUrl}, this lists the changes and offers to apply them: ` +
-      `"quorate cluster merge --endpoints=${asWord(endpoint, "URL")}". With --dismiss it discards them.`;
+      "Keep those data directories. " +
+      (needsFile ? `Run "quorate cluster client root" on a voter's machine, and copy root.pem to the old one. ` : "") +
+      `On the machine of ${peerUrl}, this lists the changes and offers to apply them: ` +
+      `"quorate cluster merge --endpoints=${asWord(endpoint, "URL")}${needsFile ? " --client-file=root.pem" : ""}". ` +
+      (isUnverified
+        ? "That member's certificate is no longer accepted, so only its data directory proves what it holds."
+        : "With --dismiss it discards them.");
     return finding("unmerged-writes", title, { advice });
   });
 }

@@ -250,7 +250,9 @@ export function withRecord(known: readonly UnmergedWrites[], record: UnmergedWri
     ({ clusterId, peerUrl, leftAtMs }) =>
       clusterId === record.clusterId && peerUrl === record.peerUrl && leftAtMs === record.leftAtMs,
   );
-  if (earlier === undefined) return known.length < UNMERGED_MAX ? [...known, record] : known;
+  // Callers with rejected certificates must not crowd out the others.
+  const countMax = record.isUnverified ? UNMERGED_MAX / 2 : UNMERGED_MAX;
+  if (earlier === undefined) return known.length < countMax ? [...known, record] : known;
   const isLonger = compareLogEnds(record.lastEntry, earlier.lastEntry) > 0;
   if (!isLonger && earlier.revision >= record.revision) return known;
   const furthest = {

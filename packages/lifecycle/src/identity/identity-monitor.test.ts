@@ -14,6 +14,8 @@ import { depsOn, newDisk } from "./testing/identities.ts";
 const urlOf = (id: bigint): string => `https://m${id}:2380`;
 const UP_TO = { term: 2, index: 10 };
 const RESCUE: History = { id: "77", by: "rescue", atMs: 1, formerUrls: [urlOf(2n)], unusedAtRevision: 1000 };
+/** So recent that the former members are still polled. */
+const RECENT: History = { ...RESCUE, atMs: 8e12 };
 const FORCE: History = {
   ...RESCUE,
   by: "force",
@@ -39,13 +41,18 @@ interface Cast {
   readonly url?: string;
   /** Default: an empty one. */
   readonly disk?: SimDisk;
+  /** True if this member rejects the certificates of all others as revoked. */
+  readonly hasRotated?: boolean;
 }
+
+const rotated = new WeakSet<IdentityMonitor>();
 
 /** A member that leads if it is alone, and whose WAL ends beyond the rescued one. */
 function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
   const { id, clusterId, memberIds, history, isRescued = false, canMove = true, url = urlOf(id) } = cast;
   const revisions = { shared: 5, rescued: 5, first: 1000, sharedAuthVersion: 2 };
   const lineage: Partial<Lineage> = { clusterId: idText(clusterId), replaces: ["c"], upTo: UP_TO, revisions };
+  Object.assign(lineage, { successors: {} });
   const members = memberIds.map((each) => ({ id: each, peerUrls: [urlOf(each)], isLearner: false }));
   const state = {
     membership: { clusterId, members: () => members, member: () => undefined },
@@ -75,8 +82,9 @@ function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
     member: () => member,
     inquire: async (url, question) => {
       await settle();
-      const answer = await network.get(url)?.answer(question);
-      return answer === undefined ? { kind: "unreachable" } : { kind: "answered", answer };
+      const to = network.get(url);
+      const answer = await (to && rotated.has(to) ? to.answerUntrusted(question) : to?.answer(question));
+      return answer ? { kind: cast.hasRotated ? "untrusted" : "answered", answer } : { kind: "unreachable" };
     },
     firstPeers: [],
     canMove,
@@ -84,6 +92,7 @@ function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
     interrupt: ({ kind }) => interruptions.push(kind),
   });
   network.set(url, monitor);
+  if (cast.hasRotated) rotated.add(monitor);
   return { member, monitor, connected, records, interruptions };
 }
 
@@ -181,5 +190,47 @@ test("a stranded member stops only after the rival has recorded what it holds", 
   assert.deepEqual(
     rival.records.map(({ peerUrl, cause }) => [peerUrl, cause]),
     [[urlOf(3n), "secondRecovery"]],
+  );
+});
+
+test("a rescued member that has moved and rotated its CA fences an old member, and records its writes", async () => {
+  const network = new Map<string, IdentityMonitor>();
+  const rescued = { history: RECENT, isRescued: true, hasRotated: true };
+  const moved = memberIn(network, { id: 9n, clusterId: 0xdn, memberIds: [9n], ...rescued });
+  const old = memberIn(network, { id: 2n, clusterId: 0xcn, memberIds: [1n, 2n], history: null });
+  await moved.monitor.ready();
+  await exchange();
+  assert.deepEqual(old.interruptions, ["historyReplaced"]);
+  assert.deepEqual([moved.records[0]?.peerUrl, moved.records[0]?.isUnverified], [urlOf(2n), true]);
+});
+
+test("a later recovery whose certificate is revoked stops no member, and is reported instead", async () => {
+  for (const hasRotated of [false, true]) {
+    const network = new Map<string, IdentityMonitor>();
+    const history = { ...RESCUE, id: "78", atMs: RECENT.atMs + 1, formerUrls: [urlOf(1n)] };
+    const later = memberIn(network, { id: 2n, clusterId: 0xen, memberIds: [2n], history, isRescued: true });
+    const cast = { id: 1n, clusterId: 0xdn, memberIds: [1n], history: RECENT, isRescued: true, hasRotated };
+    const own = memberIn(network, cast);
+    await later.monitor.ready();
+    await own.monitor.ready();
+    await exchange();
+    assert.deepEqual(
+      [own.interruptions.length > 0, own.monitor.foreignClusters.map(({ peerUrl }) => peerUrl)],
+      hasRotated ? [false, [urlOf(2n)]] : [true, []],
+    );
+  }
+});
+
+test("a caller with a revoked certificate gets no profile of its own history, and names no address to operators", () => {
+  const network = new Map<string, IdentityMonitor>();
+  const cast = { clusterId: 0xdn, memberIds: [8n, 9n], history: RESCUE, isRescued: true };
+  const [own, removed] = [memberIn(network, { id: 9n, ...cast }), memberIn(network, { id: 8n, ...cast })];
+  assert.equal(own.monitor.answerUntrusted({ from: removed.monitor.profile }), null);
+  const old = memberIn(network, { id: 5n, clusterId: 0xcn, memberIds: [5n], history: null });
+  own.monitor.answerUntrusted({ from: old.monitor.profile });
+  own.monitor.noticeFor({ clusterId: "c", memberId: "5", peerUrl: urlOf(5n), position: "9,3,20,20,2" }, false);
+  assert.deepEqual(
+    own.records.map(({ peerUrl }) => peerUrl.includes("unlisted")),
+    [true, true],
   );
 });

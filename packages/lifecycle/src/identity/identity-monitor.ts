@@ -1,7 +1,7 @@
 /**
  * Finds out whether a recovery or --force-new-cluster has left a second cluster that descends from the same data as
- * this member's cluster. If so, one of the two must "yield", which means that its members stop; history.ts has the
- * rule. This file also confirms other members' address changes.
+ * this member's cluster. If so, one of the two must "yield", which means that its members stop; history-comparison.ts
+ * decides. This file also confirms other members' address changes.
  *
  * Both jobs use identity requests (identity-protocol.ts), in which two members describe themselves to each other. The
  * server calls {@link IdentityMonitor.tick} about twice a second once the member has started.
@@ -17,16 +17,17 @@
  * - a member queries a URL named by a sender only if the built-in CA authenticates both sides;
  * - no member yields with writes that the surviving cluster has not recorded (the simulator's check `no-silent-loss`).
  */
-import { compareLogEnds, type UnmergedWrites } from "@quorate/health";
+import { compareLogEnds, type ForeignCluster, type UnmergedWrites } from "@quorate/health";
 import type { Member, MemberResources } from "@quorate/member";
 import { idText, type Member as ListedMember } from "@quorate/membership";
 import { assert, Backoff } from "@quorate/platform";
 import { AddressFence } from "../address/address-fence.ts";
-import { lineageOf } from "../disaster-recovery/lineage.ts";
-import { hasRescuedMore, positionOf, unmergedOfRival, withCaller } from "../disaster-recovery/unmerged-writes.ts";
+import { lineageOf, type Supersession, supersessionFor } from "../disaster-recovery/lineage.ts";
+import { positionIn, positionOf, withCaller } from "../disaster-recovery/unmerged-writes.ts";
 import type { Interruption } from "../supervisor/actions.ts";
 import { timeText } from "../time-text.ts";
-import { areRivals, type History, originText, useAgainst, yieldsTo } from "./history.ts";
+import { areRivals, type History, originText, useAgainst } from "./history.ts";
+import { type Comparison, compareHistories, leavesOut } from "./history-comparison.ts";
 import { HistoryTracker } from "./history-tracker.ts";
 import type {
   IdentityRequest,
@@ -64,6 +65,17 @@ export interface IdentityMonitorOptions {
   readonly interrupt: (interruption: Interruption) => void;
 }
 
+/** The sender of a peer request, as its headers describe it. IDs are hexadecimal, and a missing header is "". */
+export interface Sender {
+  readonly clusterId: string;
+  readonly memberId: string;
+  readonly peerUrl: string;
+  /** Its log position, in the format of `positionText`. */
+  readonly position: string;
+}
+
+/** Stands for an address that only an untrusted caller has named, to which no operator must be sent. */
+const UNLISTED = "an old member at an unlisted address";
 /**
  * The minimum timeout for each round trip of an identity request. The election timeout is used instead if it is longer
  * than this.
@@ -89,6 +101,8 @@ export class IdentityMonitor {
    * from the same data as this one.
    */
   readonly #comparisons = new Map<string, { readonly done: Promise<void>; endedMs: number }>();
+  /** The former members' URLs at which a server that may accept writes has responded with a rejected certificate. */
+  readonly #unfenced = new Set<string>();
   #finalReport: Promise<unknown> = Promise.resolve();
   #isReady = false;
   #isStranded = false;
@@ -106,6 +120,19 @@ export class IdentityMonitor {
     });
     this.#tracker = new HistoryTracker({ ...options, gate: this.gate, ask: (url) => this.ask(url) });
     this.fence = new AddressFence({ ...options, gate: this.gate, processAt: (url, id) => this.processAt(url, id) });
+  }
+
+  /** True if a recovery or a forced start began this member's history, so that old members may call. */
+  get isRecovered(): boolean {
+    const { history } = this.#options.identity.record;
+    if (this.#member.isStopping) return false;
+    return (history !== null && history.by !== "bootstrap") || lineageOf(this.#member.state) !== null;
+  }
+
+  /** For the member's status report: what responds at the addresses of former members, and cannot be verified. */
+  get foreignClusters(): ForeignCluster[] {
+    const urls = [...this.#unfenced].filter((url) => this.#formerUrls.includes(url));
+    return urls.map((url) => ({ clusterId: "", peerUrl: url, claimedUrl: url, isCaller: false, isFormer: true }));
   }
 
   get profile(): Profile {
@@ -178,6 +205,7 @@ export class IdentityMonitor {
     void this.#tracker.learn();
     const nowMs = this.#member.options.clock.monotonicMs();
     if (nowMs < this.#formerDueMs) return;
+    if (this.foreignClusters.length > 0) this.#formerRoundCount = 0;
     this.#formerDueMs = nowMs + FORMER_BACKOFF.delayMs(++this.#formerRoundCount);
     for (const url of this.#formerUrls) void this.#compareSoon(url);
   }
@@ -188,13 +216,30 @@ export class IdentityMonitor {
    */
   async answer({ from, move }: IdentityRequest): Promise<IdentityResponse> {
     const own = this.profile;
-    if (own.replaces.includes(from.clusterId)) this.#recordReplaced(from, from.claim.peerUrl);
-    else if (from.isStranded && from.clusterId !== own.clusterId) this.#record(own, from, from.claim.peerUrl);
-    if (this.#isLeftOutBy(own, from)) void this.#compareSoon(from.claim.peerUrl);
-    if (areRivals(own, from)) this.#answerRival(own, from);
-    else if (move !== undefined && from.clusterId === own.clusterId && from.memberId !== own.memberId)
-      return { from: own, testimony: await this.fence.testify(from, move) };
-    return { from: own };
+    this.#meetCaller(own, from, true);
+    const isPeer = from.clusterId === own.clusterId && from.memberId !== own.memberId && !areRivals(own, from);
+    return move !== undefined && isPeer
+      ? { from: own, testimony: await this.fence.testify(from, move) }
+      : { from: own };
+  }
+
+  /** Like {@link answer}, for a caller whose certificate is revoked or expired. Null unless its history is related. */
+  answerUntrusted({ from }: IdentityRequest): IdentityResponse | null {
+    const own = this.profile;
+    return this.#meetCaller(own, from, false).isRelated ? { from: own } : null;
+  }
+
+  /**
+   * Returns the notice for the sender of any peer request, if this cluster has replaced the sender's; otherwise null.
+   * The writes that only the sender holds are recorded first. An untrusted sender is offered no place in the cluster.
+   */
+  noticeFor(sender: Sender, isTrusted: boolean): Supersession | null {
+    const news = supersessionFor(this.#member, sender.clusterId, isTrusted ? sender.memberId : "");
+    const position = news && positionIn(sender.position);
+    if (position === null || sender.peerUrl === "") return news;
+    const peerUrl = isTrusted ? sender.peerUrl : (this.#knownUrlOf(sender, sender.peerUrl) ?? UNLISTED);
+    this.#record(withCaller([], lineageOf(this.#member.state)!, { ...sender, ...position, peerUrl })[0], isTrusted);
+    return news;
   }
 
   /**
@@ -284,82 +329,60 @@ export class IdentityMonitor {
       identity.update({ history, incarnation, forced: null });
   }
 
-  #answerRival(own: Profile, caller: Profile): void {
-    const { clusterId, memberId } = caller;
-    // Prefer the sender's URL from the member list, because a member that was restarted without its original flags
-    // advertises a default URL.
-    const { membership } = this.#member.state;
-    const listed = clusterId === own.clusterId ? membership.member(BigInt(`0x${memberId}`))?.peerUrls[0] : undefined;
-    const former = own.history?.formerUrls.find((url) => url === caller.claim.peerUrl);
-    const knownUrl = listed ?? own.history?.fork?.removedUrls[own.history.fork.removedIds.indexOf(memberId)] ?? former;
-    // This response may make the sender stop, so first record any writes that the sender holds and this cluster lacks.
-    // If the sender has accepted more writes since it sent this request, it will send another request.
-    if (losesWrites(caller, own)) this.#record(own, caller, knownUrl || caller.claim.peerUrl);
-    if (knownUrl && yieldsTo(own, caller)) void this.#compareSoon(knownUrl);
+  /** Compares histories with a caller. If this member loses, it asks back, because it yields only on a response. */
+  #meetCaller(own: Profile, caller: Profile, isTrusted: boolean): Comparison {
+    const claimedUrl = caller.claim.peerUrl;
+    const knownUrl = this.#knownUrlOf(caller, claimedUrl);
+    const comparison = this.#meet(own, caller, knownUrl ?? (isTrusted ? claimedUrl : UNLISTED), isTrusted);
+    if (comparison.loser !== "own") return comparison;
+    if (this.#isLeftOutBy(own, caller)) void this.#compareSoon(claimedUrl);
+    if (knownUrl !== undefined && areRivals(own, caller)) void this.#compareSoon(knownUrl);
+    return comparison;
   }
 
-  #record(own: Profile, rival: Profile, peerUrl: string): void {
-    const record = unmergedOfRival(own, rival, { ...rival.position, clusterId: rival.clusterId, peerUrl });
-    if (record !== null) this.#options.unmerged(record);
+  #meet(own: Profile, other: Profile, peerUrl: string, isTrusted: boolean): Comparison {
+    const isLeftOut = isTrusted && this.#isLeftOutBy(own, other);
+    const lineage = lineageOf(this.#member.state);
+    const comparison = compareHistories({ own, other, lineage, peerUrl, isTrusted, isLeftOut });
+    this.#record(comparison.unmerged, isTrusted);
+    return comparison;
   }
 
-  #recordReplaced({ clusterId, memberId, position }: Profile, peerUrl: string): void {
-    const [record] = withCaller([], lineageOf(this.#member.state)!, { ...position, clusterId, memberId, peerUrl });
-    if (record !== undefined) this.#options.unmerged(record);
+  #record(record: UnmergedWrites | null | undefined, isTrusted: boolean): void {
+    if (record) this.#options.unmerged(isTrusted ? record : { ...record, isUnverified: true });
   }
 
   /**
-   * Returns true if this member must stop because a disaster recovery has left it out. For example, this member is B,
-   * and an operator has recovered a new cluster, without B, from the data of member A. `other` is a member of that new
-   * cluster. The new cluster may have changed its address since, so B's Raft requests might never reach it.
-   *
-   * Returns false if A is still running in B's cluster. The new cluster is then only a copy, such as a test restore.
+   * Returns a caller's peer URL according to this member's own records. They come first, because a member that was
+   * restarted without its original flags advertises a default URL.
+   */
+  #knownUrlOf({ clusterId, memberId }: Pick<Sender, "clusterId" | "memberId">, claimedUrl: string): string | undefined {
+    const { clusterId: ownId, history } = this.#options.identity.record;
+    const listed = clusterId === ownId ? this.#member.state.membership.member(BigInt(`0x${memberId}`)) : undefined;
+    const removedUrl = history?.fork?.removedUrls[history.fork.removedIds.indexOf(memberId)];
+    return listed?.peerUrls[0] || removedUrl || history?.formerUrls.find((url) => url === claimedUrl);
+  }
+
+  /**
+   * True if a recovery has left this member out of the cluster of `other`. False if the member whose data it used is
+   * still running in this cluster, or was when the two first met: `other` is then only a copy, such as a test restore.
    */
   #isLeftOutBy(own: Profile, other: Profile): boolean {
-    const { history } = other;
-    if (!this.#options.canMove || history?.formerUrls.includes(own.claim.peerUrl) !== true) return false;
-    const isForced = history.fork !== undefined && other.clusterId === own.clusterId;
-    if (!(isForced ? areRivals(own, other) && yieldsTo(own, other) : other.replaces.includes(own.clusterId)))
-      return false;
+    const { canMove, identity } = this.#options;
+    if (!canMove || !leavesOut(other, own)) return false;
+    const { id, formerUrls } = other.history!;
+    const { copies = [] } = identity.record;
+    if (copies.includes(id)) return false;
     const { network, state } = this.#member;
-    // The recovery used the data of one member of this cluster, called the original here. `formerUrls` lists the
-    // members that the recovery left out, so the original is the member with no URL in that list. The member ID in
-    // `other` is no help, because `other` may have joined the recovered cluster later.
-    const isOriginal = ({ peerUrls }: ListedMember): boolean =>
-      !peerUrls.some((url) => history.formerUrls.includes(url));
+    // The original is the member that the recovery did not leave out. The member ID in `other` is no help, because
+    // `other` may have joined the recovered cluster later.
+    const isOriginal = ({ peerUrls }: ListedMember): boolean => !peerUrls.some((url) => formerUrls.includes(url));
     const hasOriginal = state.membership
       .members()
       .some((each) => isOriginal(each) && network.activeSinceMs(each.id) !== null);
-    const { identity } = this.#options;
-    const { copies = [] } = identity.record;
-    if (copies.includes(history.id)) return false;
-    // The other cluster was recovered from the data of one of our members, A. If A is still connected to us, that
-    // cluster is only a copy, such as a test restore. Store this fact on disk, because the copy keeps polling us for
-    // days. Otherwise, if we restarted before A after a power failure, we would mistake the copy for a real recovery.
-    if (hasOriginal) identity.update({ copies: [...copies, history.id].slice(-COPIES_MAX) });
-    // Stop this member only once clients have written to the recovered cluster. Otherwise a read-only test restore
-    // could stop a working cluster. A real recovery is not missed: the recovered cluster keeps polling this member, and
-    // a later request reports its client writes.
-    return !hasOriginal && other.use === "used";
-  }
-
-  /**
-   * Handles a response from a member of the old cluster, which disaster recovery has replaced with this cluster.
-   * Records any writes that only that old member holds, and warns if it still has a leader.
-   *
-   * The warning is needed because an old cluster that is configured with etcd's flags can keep running unnoticed. Its
-   * members are fenced only when they connect to this cluster, and this cluster may have moved away from the addresses
-   * that they know.
-   */
-  #metReplaced(other: Profile, peerUrl: string): void {
-    this.#recordReplaced(other, peerUrl);
-    if (!other.hasLeader) return;
-    this.#member.options.log.warn(
-      "the cluster that this one has replaced still takes writes: stop its members, unless this one is only a copy for a test",
-      {
-        "remote-peer-url": peerUrl,
-      },
-    );
+    // The copy keeps polling for days, and this member may restart before the original after a power failure.
+    if (hasOriginal) identity.update({ copies: [...copies, id].slice(-COPIES_MAX) });
+    return !hasOriginal;
   }
 
   #compareSoon(url: string): Promise<void> {
@@ -375,42 +398,45 @@ export class IdentityMonitor {
   }
 
   /**
-   * Asks the member at `url` whether it belongs to a second cluster that descends from the same data as this one. If
-   * so, only one cluster may continue, chosen by client writes and then by which began later (history.ts). Stops this
-   * member if the second cluster is chosen. Resolves with false if nothing responds at `url`.
+   * Compares histories with the member at `url`, and stops this member if it loses. Resolves with false if nothing
+   * responds there.
    */
   async #compare(url: string, isRepeated = false): Promise<boolean> {
     if (this.#member.isStopping) return false;
     const told = this.profile;
     const outcome = await this.ask(url);
-    if (outcome.kind === "unreachable" || this.#member.isStopping) return false;
-    if (outcome.kind !== "answered") return true;
+    if (this.#member.isStopping) return false;
+    const isTrusted = outcome.kind !== "untrusted";
+    const other = "answer" in outcome ? outcome.answer?.from : undefined;
     const own = this.profile;
-    const other = outcome.answer.from;
-    if (own.replaces.includes(other.clusterId)) this.#metReplaced(other, url);
-    // Our request included our log position, from which the peer records the writes that its cluster lacks. If our log
-    // has changed since we sent it, we may have acknowledged a write that the peer does not know about. The request is
-    // then repeated once before this member stops.
+    const comparison = other && this.#meet(own, other, url, isTrusted);
+    if (!isTrusted && (other === undefined || (comparison!.isRelated && other.hasLeader))) this.#unfenced.add(url);
+    else this.#unfenced.delete(url);
+    if (other === undefined || !comparison!.isRelated) return outcome.kind !== "unreachable";
+    // The peer has recorded our writes from the request. If we have acknowledged more since, it must hear of them first.
+    const isLost = comparison!.loser === "own";
     const isOutdated = !isRepeated && compareLogEnds(own.position.lastEntry, told.position.lastEntry) !== 0;
-    if (other.replaces.includes(own.clusterId) && this.#isLeftOutBy(own, other)) {
-      if (isOutdated) return this.#compare(url, true);
-      this.#yield(url, leftOutText(other.history!, url));
-    }
-    if (!areRivals(own, other)) return true;
-    if (own.use !== told.use || (isOutdated && yieldsTo(own, other))) return this.#compare(url, true);
-    // If the peer's cluster must stop and ours continues, record the writes that only the peer holds. We also do this
-    // when the peer sends us a request, but that request may never arrive if our address has changed.
-    if (losesWrites(other, own)) this.#record(own, other, url);
+    if (own.use !== told.use || (isOutdated && isLost)) return this.#compare(url, true);
+    if (isLost) this.#yield(url, yieldText(own, other, url));
+    else this.#warnOf(own, other, url);
+    return true;
+  }
+
+  #warnOf(own: Profile, other: Profile, url: string): void {
     const { log } = this.#member.options;
-    if (yieldsTo(own, other)) this.#yield(url, yieldText(own, other, url));
-    else if (own.history?.fork?.removedIds.includes(other.memberId) !== true) {
-      const fields = { "remote-peer-url": url, "history-id": own.history?.id, "remote-history-id": other.history?.id };
+    const fields = { "remote-peer-url": url, "history-id": own.history?.id, "remote-history-id": other.history?.id };
+    // Members with etcd's flags are fenced only at the addresses that they know, from which this cluster may have moved.
+    if (own.replaces.includes(other.clusterId) && other.hasLeader) {
+      log.warn(
+        "the cluster that this one has replaced still takes writes: stop its members, unless this one is only a copy for a test",
+        fields,
+      );
+    } else if (areRivals(own, other) && own.history?.fork?.removedIds.includes(other.memberId) !== true) {
       log.warn(
         "another member has a different history, as after a restore or a forced start; the two do not talk",
         fields,
       );
     }
-    return true;
   }
 
   /**
@@ -432,43 +458,17 @@ export function duplicateOf(memberId: bigint, peerUrl: string): Interruption {
   return { kind: "duplicate", text };
 }
 
-/**
- * Of two clusters that descend from the same data, one must stop. Returns true if both of these hold: `rival` must
- * stop, and `rival` might hold acknowledged writes that `own` lacks.
- */
-function losesWrites(rival: Profile, own: Profile): boolean {
-  return (useAgainst(rival, own) === "used" || hasRecoveredMore(rival, own)) && yieldsTo(rival, own);
-}
-
-/**
- * Compares the data from which two clusters were recovered. Returns true if the cluster of `caller` may have started
- * with acknowledged writes that this member's cluster (`own`) lacks. Assumes that no client has written to the cluster
- * of `caller` since its recovery.
- */
-function hasRecoveredMore(caller: Profile, own: Profile): boolean {
-  if (caller.clusterId !== own.clusterId) return hasRescuedMore(caller, own);
-  const [theirs, ours] = [caller.history?.fork, own.history?.fork];
-  // If `caller` left our cluster with --force-new-cluster, our cluster already has every entry that `caller` had
-  // committed before it left.
-  if (theirs?.formerId === own.history?.id) return false;
-  return theirs !== undefined && ours !== undefined && compareLogEnds(theirs.upTo, ours.upTo) > 0;
-}
-
 function since(history: History): string {
   return `${originText(history)} at ${timeText(history.atMs)}`;
 }
 
-function leftOutText(history: History, url: string): string {
-  return (
-    `the cluster has had ${since(history)}, as ${url} says, and goes on without this member. ` +
-    "Keep its data directory, which may have writes that the cluster lacks"
-  );
-}
-
 function yieldText(own: Profile, other: Profile, url: string): string {
-  if (useAgainst(own, other) === "used") {
+  if (other.replaces.includes(own.clusterId) || useAgainst(own, other) === "used") {
     assert(other.history !== null, "a used history yields only to a later one");
-    return leftOutText(other.history, url);
+    return (
+      `the cluster has had ${since(other.history)}, as ${url} says, and goes on without this member. ` +
+      "Keep its data directory, which may have writes that the cluster lacks"
+    );
   }
   assert(own.history !== null, "an unknown history counts as used");
   return `this member's data is from ${since(own.history)}, but the cluster goes on at ${url}, with a leader and another history`;

@@ -87,6 +87,11 @@ export type InquiryOutcome =
    * the peer belongs to the sender's cluster and reports its ID.
    */
   | { readonly kind: "earlierRelease"; readonly memberId: string | null }
+  /**
+   * The server's certificate is rejected. `answer` is present if that certificate is merely revoked, and the server has
+   * responded to the request.
+   */
+  | { readonly kind: "untrusted"; readonly answer?: IdentityResponse }
   | { readonly kind: "unreachable" };
 
 /** Sends an identity request to a peer URL. `limitMs` applies to each round trip. Never rejects. */

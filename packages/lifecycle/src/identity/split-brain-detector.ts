@@ -129,7 +129,8 @@ export class SplitDetector {
     const isSuccessor = own.lineage?.replaces.includes(caller.clusterId) === true;
     if (caller.clusterId !== idText(own.clusterId)) {
       const { isSuccessor: _, ...told } = caller;
-      const other: ForeignCluster = { ...told, isCaller: true, ...(isSuccessor ? { lineage: "predecessor" } : {}) };
+      // A restore may not know which cluster it replaces, and no caller may make a recovered cluster look reinstalled.
+      const other: ForeignCluster = { ...told, isCaller: true, ...(own.lineage && { lineage: "predecessor" }) };
       this.#callers.delete(caller.clusterId);
       if (this.#callers.size === CALLERS_MAX) this.#callers.delete(this.#callers.keys().next().value!);
       this.#callers.set(caller.clusterId, { other, atMs: this.#options.clock.monotonicMs() });

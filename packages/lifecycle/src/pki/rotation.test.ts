@@ -4,6 +4,7 @@ import { SeededRandom } from "@quorate/platform/simulated";
 import { FAKE_VERIFIER, fakeCa, fakeSigner } from "../testing/fake-ca.ts";
 import { trustOf } from "./ca-trust.ts";
 import { canonicalJson } from "./canonical-json.ts";
+import { isNewestCa, missedRotationOf, missesRotation } from "./recovered-ca.ts";
 import {
   type CaRotation,
   isCaDropped,
@@ -113,4 +114,26 @@ test("a member presents at most eight cross-certificates, and then the CA that s
   );
   const { chain, trusted, former } = trustOf(stateOf(...all), successionOf(stateOf(...all), "first")!);
   assert.deepEqual([chain.length, chain.at(-1), trusted.length, former.length], [9, "certificate of ca2", 0, 10]);
+});
+
+test("a backup's CA replaces a machine's only if that has signed it, and no later rotation is known", () => {
+  const rotated = stateOf(rotation("a", 1, "first", Phase.Dropped));
+  const isTaken = (ca: string, state: Rotation | null, known: Rotation | null = null): boolean =>
+    isNewestCa({ ca, rotation: state }, "first", known, FAKE_VERIFIER);
+  assert.equal(isTaken("a", rotated), true);
+  assert.equal(isTaken("a", stateOf(rotation("a", 1, "stranger", Phase.Dropped))), false);
+  assert.equal(isTaken("stranger", rotated), false);
+  assert.equal(isTaken("a", rotated, mergeRotations(rotated, stateOf(rotation("b", 2, "a", Phase.Retired)))), false);
+});
+
+test("a missed rotation is reported until it is learned or its old CA is dropped, and never on a retired key's word", () => {
+  const missed = missedRotationOf(null, "first", ["b", "a", "first"]);
+  const isReportedWith = (ca: string, phase: number): boolean =>
+    missesRotation(mergeRotations(missed, stateOf(rotation(ca, 1, "first", phase))));
+  assert.deepEqual(
+    [isReportedWith("own", Phase.Retired), isReportedWith("own", Phase.Dropped), isReportedWith("a", Phase.Trust)],
+    [true, false, false],
+  );
+  const own = stateOf(rotation("own", 1, "first", Phase.Retired));
+  for (const ca of ["own", "forged"]) assert.equal(missedRotationOf(own, "first", [ca, "first"]), null);
 });

@@ -93,6 +93,8 @@ export interface Rotation {
   readonly rotations: Readonly<Record<string, CaRotation>>;
   /** By CA fingerprint, then by member ID. */
   readonly keyHolders: Readonly<Record<string, Readonly<Record<string, KeyHolder>>>>;
+  /** The CAs that a machine outside the cluster has shown to succeed one of ours, each with that one (recovered-ca.ts). */
+  readonly successors?: Readonly<Record<string, string>>;
 }
 
 export const NO_ROTATION: Rotation = { rotations: {}, keyHolders: {} };
@@ -164,6 +166,7 @@ export function parseRotation(value: unknown): Rotation | null {
   const isValid =
     isObject(value) &&
     isMapOf(value.rotations, isRotation) &&
+    isMapOf(value.successors ?? {}, isText) &&
     isMapOf(value.keyHolders, (holders) => isMapOf(holders, isHolder));
   return isValid ? (value as unknown as Rotation) : null;
 }

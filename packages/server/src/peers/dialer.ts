@@ -36,6 +36,8 @@ export interface DialerOptions {
   readonly isObserver?: boolean;
   /** The negotiation that a member's dialers share. Default: a separate one. */
   readonly features?: FeatureNegotiation;
+  /** If true, servers with revoked certificates are accepted, and must not be trusted. Default: false. */
+  readonly acceptsRevoked?: boolean;
 }
 
 export class Dialer {
@@ -47,11 +49,13 @@ export class Dialer {
   readonly #from: { readonly localAddress?: string };
   readonly #isObserver: boolean;
   readonly #features: FeatureNegotiation;
+  readonly #acceptsRevoked: boolean;
 
   /** If `tls` is a {@link ServerCheck}, connections present no client certificate. */
   constructor(tls: Credentials | ServerCheck, electionTimeoutMs: number, timers: Timers, options: DialerOptions = {}) {
     const { followed = null, localAddress = null, isObserver = false, features = new FeatureNegotiation() } = options;
     this.#features = features;
+    this.#acceptsRevoked = options.acceptsRevoked === true;
     this.#isObserver = isObserver;
     this.#tracker = followed;
     this.#from = localAddress === null ? {} : { localAddress };
@@ -126,7 +130,13 @@ export class Dialer {
     socket =
       typeof this.#tls === "function"
         ? dialAnonymously(this.#tls, hostOf(url), raw)
-        : dialMember(this.#tls, hostOf(url), raw, this.#isObserver ? ["http/1.1", OBSERVER_MARK] : []);
+        : dialMember(
+            this.#tls,
+            hostOf(url),
+            raw,
+            this.#isObserver ? ["http/1.1", OBSERVER_MARK] : [],
+            this.#acceptsRevoked,
+          );
     keepAlive(raw instanceof Socket ? raw : socket);
     this.#limit(socket, "secureConnect", this.#dialMs + TLS_HANDSHAKE_MS);
     return socket;

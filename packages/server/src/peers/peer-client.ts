@@ -85,9 +85,12 @@ const REPORT_BYTES = 64 * 1024;
 
 export class PeerClient {
   readonly http: HttpClient;
+  /** Also accepts servers with revoked certificates. Only {@link inquire} uses it. */
+  readonly #untrusted: HttpClient;
 
   constructor({ tls, electionTimeoutMs, timers, ...options }: PeerClientOptions) {
     this.http = new HttpClient(new Dialer(tls, electionTimeoutMs, timers, options));
+    this.#untrusted = new HttpClient(new Dialer(tls, electionTimeoutMs, timers, { ...options, acceptsRevoked: true }));
   }
 
   /** Fetches the member list. Uses the first URL that responds with a cluster ID and at least one member. */
@@ -238,15 +241,17 @@ export class PeerClient {
   async inquire(url: string, question: IdentityRequest, timeoutMs: number): Promise<InquiryOutcome> {
     const limits = { timeoutMs, limitBytes: INQUIRY_BYTES_MAX };
     const body = Buffer.from(JSON.stringify(question));
-    const outcome = await this.http.request(
-      [url],
-      { method: "POST", path: ROUTES.identity.path, body, ...limits },
-      ({ status, body }) => {
+    const send = (http: HttpClient) =>
+      http.request([url], { method: "POST", path: ROUTES.identity.path, body, ...limits }, ({ status, body }) => {
         if (status === 404) return { kind: "earlierRelease" } as const;
         const answer = status === 200 ? parseIdentityResponse(body.toString("utf8")) : null;
         return answer && ({ kind: "answered", answer } as const);
-      },
-    );
+      });
+    const outcome = await send(this.http);
+    if (outcome.kind === "unreachable" && /x509: |revoked/.test(outcome.message) && question.move === undefined) {
+      const again = await send(this.#untrusted);
+      return { kind: "untrusted", ...(again.kind === "answered" && { answer: again.answer }) };
+    }
     if (outcome.kind !== "earlierRelease") return outcome;
     return this.http.request([url], { method: "GET", path: ROUTES.report.path, ...limits }, ({ status, body }) => {
       const id = status === 200 ? objectIn(body)?.id : null;

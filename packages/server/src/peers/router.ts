@@ -133,6 +133,24 @@ export function anonymousRouter(port: AnonymousPort): RequestListener {
   };
 }
 
+/**
+ * Creates the router for members whose certificates are revoked or expired. They may learn that their history has lost.
+ * Any other request gets no response, because a 403 would tell a member that it was removed. Each connection serves one
+ * request.
+ */
+export function formerPeerRouter(
+  port: Required<Pick<PeerPort, "timers" | "fence"> & Pick<RouteHandlers, "identity">>,
+): RequestListener {
+  return (request, response) => {
+    const call = callOf(request, response, port);
+    response.setHeader("connection", "close");
+    const fenced = port.fence(call);
+    if (fenced !== null) call.respond(fenced);
+    else if (request.method === "POST" && call.path === ROUTES.identity.path) port.identity(call);
+    else response.destroy();
+  };
+}
+
 function rejectionOf(name: RouteName, { request, response }: PeerCall, port: PeerPort): HttpResponse | null {
   const route = ROUTES[name];
   if (!hasCertificate(route.credential, request, port)) {
@@ -171,7 +189,7 @@ function mismatchOf(match: Match, { headers }: IncomingMessage, { local, log }: 
 function callOf(
   request: IncomingMessage,
   response: ServerResponse,
-  { timers, audit }: PeerPort | AnonymousPort,
+  { timers, audit }: Pick<PeerPort, "timers" | "audit">,
 ): PeerCall {
   response.on("error", ignoreReset);
   request.on("error", ignoreReset);

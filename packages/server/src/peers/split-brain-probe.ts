@@ -48,8 +48,8 @@ export async function exchangeSummary(
   const outcome = await client.summary(own, timeoutMs);
   if (outcome.kind === "answered") return outcome.summary;
   if (outcome.kind === "unreachable") {
-    const hasOtherCa = outcome.message.includes("signed by unknown authority");
-    return hasOtherCa ? exchangeWithoutCertificates(own, client.http.timers, timeoutMs) : null;
+    const isUntrusted = /signed by unknown authority|revoked/.test(outcome.message);
+    return isUntrusted ? exchangeWithoutCertificates(own, client.http.timers, timeoutMs) : null;
   }
   const list = await client.members([own.claimedUrl], timeoutMs);
   return list.kind === "answered" ? { clusterId: idText(list.clusterId), memberCount: list.members.length } : null;

@@ -11,6 +11,7 @@ import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
 import { handoverOf } from "@quorate/lifecycle/pki/key-handover";
 import { MemberKeys } from "@quorate/lifecycle/pki/member-keys";
 import { type OldClient, oldClientsOf, Sightings } from "@quorate/lifecycle/pki/old-clients";
+import { missesRotation } from "@quorate/lifecycle/pki/recovered-ca";
 import { type Pins, RotationAdmin } from "@quorate/lifecycle/pki/rotation-admin";
 import { ROTATION_TICK_MS, RotationController, type RotationHost } from "@quorate/lifecycle/pki/rotation-controller";
 import { presentedOf } from "@quorate/lifecycle/pki/verdict";
@@ -175,6 +176,7 @@ export class MemberRotation {
       waitingMembers: status?.waitingMembers ?? [],
       removedKeyHolders: this.#controller.removedHolders().map(({ id, name }) => name || id),
       heldKeys: this.#controller.heldKeys(),
+      ...(missesRotation(this.#deps.registry.service.current.rotation) && { missesRotation: true }),
     };
   }
 

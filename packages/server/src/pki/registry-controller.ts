@@ -11,6 +11,7 @@ import { headerOf, type ReceivedHeaders } from "@quorate/lifecycle/identity/comp
 import { callingObserverIn } from "@quorate/lifecycle/observer/resync";
 import { formerCasOf } from "@quorate/lifecycle/pki/ca-trust";
 import { type HolderFacts, makeRoom, recordFor, recordIdOf } from "@quorate/lifecycle/pki/issuance-records";
+import { missedRotationOf } from "@quorate/lifecycle/pki/recovered-ca";
 import { type Issued, Registry } from "@quorate/lifecycle/pki/registry";
 import type {
   FetchOutcome,
@@ -103,6 +104,12 @@ export class RegistryController {
       formerCas: (file) => (dirname(file) === directory ? formerCasOf(this.service.current.rotation, ownCa) : []),
       verdict: (presented) => this.verdict(presented),
       unsynced: () => this.unsynced(),
+      crossSigned: (chain) => {
+        const rotation = missedRotationOf(this.service.current.rotation, ownCa, chain);
+        // A starting member sees such chains until it has fetched the rotation from the other voters.
+        if (rotation !== null && this.service.isSynced && this.#running?.member.upstream === null)
+          this.service.record(Registry.EMPTY.with({ rotation }));
+      },
       admitted: (presented, remoteAddress) => {
         this.#see(presented, {});
         for (const listener of this.#seenListeners) listener(presented, remoteAddress);

@@ -23,6 +23,8 @@ export interface RegistryGateDeps {
   unsynced(): { readonly why: string; readonly isLasting: boolean } | null;
   /** Called for each admitted incoming connection. */
   admitted(presented: Presented, remoteAddress: string): void;
+  /** Called with the fingerprints of a verified chain's CAs if it has a cross-certificate, the leaf's issuer first. */
+  crossSigned?(chain: readonly string[]): void;
   readonly timers: Timers;
   readonly log: Log;
 }
@@ -55,6 +57,7 @@ export class RegistryGate implements CertificateGate {
     // With --cert-file or --trusted-ca-file, the client port trusts CAs that the registry knows nothing about.
     const issuer = chain.at(-1)!;
     if (!BUILT_IN_CA.test(issuer.x509.subject)) return null;
+    if (chain.length > 2) this.#deps.crossSigned?.(chain.slice(1).map(({ x509 }) => keyFingerprintOf(x509)));
     if (!this.#fingerprints.has(issuer)) this.#fingerprints.set(issuer, keyFingerprintOf(issuer.x509));
     return this.#fingerprints.get(issuer)!;
   }

@@ -50,6 +50,7 @@ export class Listeners {
   readonly #listening = new Set<Bound>();
   readonly #early = new EarlyRequests();
   #acceptJoiner: ((socket: TLSSocket) => void) | null = null;
+  #acceptFormerPeer = (socket: TLSSocket): void => void socket.destroy();
 
   constructor(config: Config, tls: PortCredentials, limiters: ConnectionLimiters, platform: ListenersDeps, log: Log) {
     const urls: Record<Traffic, readonly ServiceUrl[]> = {
@@ -147,20 +148,28 @@ export class Listeners {
     this.#acceptJoiner = accept;
   }
 
+  /** Passes the peer-port connections of members whose certificates are revoked or expired to `accept`. */
+  openToFormerPeers(accept: (socket: TLSSocket) => void): void {
+    this.#acceptFormerPeer = accept;
+  }
+
   /**
    * Returns the options for handling a rejected client certificate. Clients get an explanation over HTTP. Peers get no
    * response, because they would treat it as coming from this member, and a 403 would tell them that they were removed
-   * from the cluster. The exception is a revoked observer, which must learn that it is revoked.
+   * from the cluster. The exceptions are a revoked observer, which must learn that it is revoked, and the members of a
+   * replaced cluster.
    */
   #rejectionOptions(
     traffic: Traffic,
     { builtInCa }: Config,
     rejected: RejectedClients,
-  ): Pick<TlsAcceptorOptions, "explainRejection" | "expectsJoiningMembers"> {
+  ): Pick<TlsAcceptorOptions, "acceptFormer" | "explainRejection" | "expectsJoiningMembers"> {
     if (traffic !== "peer")
       return { explainRejection: (secure, error, why) => rejected.rejectCertificate(secure, error, why) };
-    if (builtInCa === null) return {};
+    const acceptFormer = (secure: TLSSocket): void => this.#acceptFormerPeer(secure);
+    if (builtInCa === null) return { acceptFormer };
     return {
+      acceptFormer,
       expectsJoiningMembers: true,
       explainRejection: (secure, error, { isObserver }) => {
         if (error === NO_CERTIFICATE && this.#acceptJoiner !== null) this.#acceptJoiner(secure);

@@ -460,9 +460,10 @@ function coreOf(
 /** Returns the process's part of the health report. */
 function reportOf(components: Components): ProcessReport {
   const { config, tls, limiters, audit, registry, member, splits, diverged, unmerged, rotation, backups } = components;
+  const foreignClusters = [...splits.foreignClusters, ...components.identityMonitor.foreignClusters];
   const links = member.network instanceof PeerTransport ? member.network.links : [];
   return {
-    ...(splits.foreignClusters.length === 0 ? {} : { foreignClusters: splits.foreignClusters }),
+    ...(foreignClusters.length === 0 ? {} : { foreignClusters }),
     ...(diverged.ids.length === 0 ? {} : { divergedPeers: diverged.ids }),
     ...processReportOf({ config, tls, clientLimiter: limiters.client, links }),
     ...(unmerged.records.length === 0 ? {} : { unmerged: unmerged.records }),
@@ -480,7 +481,7 @@ function reportOf(components: Components): ProcessReport {
 
 /** Returns the handler of the peer port's routes. */
 function peerListenerOf(components: Components, ofProcess: () => ProcessReport): RequestListener {
-  const { platform, audit, joinController, registry, member, splits, diverged, unmerged, witness } = components;
+  const { platform, audit, joinController, registry, member, splits, diverged, witness } = components;
   const { identityMonitor, rotation, guard } = components;
   const { network } = member;
   if (!(network instanceof PeerTransport)) return () => assert(false, "an observer has no peer port");
@@ -503,7 +504,7 @@ function peerListenerOf(components: Components, ofProcess: () => ProcessReport):
     },
     hasOwnKey: (request) => joinController?.hasOwnKey(request) === true,
     audit: audit?.peers,
-    fence: (call) => supersededResponse(member, unmerged, call),
+    fence: (call) => supersededResponse(identityMonitor, call),
     ...(joinController && { roleOf: (request) => joinController.roleOf(member, request) }),
   });
 }

@@ -19,6 +19,7 @@ import type { Config } from "../config/config.ts";
 import { logInsecureSettings } from "../diagnosis/security-report.ts";
 
 import type { ZapLog } from "../log/zap-log.ts";
+import { formerPeerAcceptor } from "../recovery/old-member-fencing.ts";
 import { RecoveryMonitor } from "../recovery/recovery-monitor.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { watchDescriptors } from "../system/process-stats.ts";
@@ -211,6 +212,7 @@ export class RunningServer {
     registry?.start(member, client, (error) => this.#failed(error));
     // Open the peer port first, because the member needs its peers to become ready. The client ports open afterwards.
     listeners.openToPeers(handlers);
+    listeners.openToFormerPeers(formerPeerAcceptor(identityMonitor, platform.timers));
     joinController?.start(member, client, this.#intervals, () => void this.#removed());
     if (config.builtInCa?.autoBootstrap) this.#openToJoiners();
     corruption.start();

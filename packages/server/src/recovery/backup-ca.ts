@@ -2,15 +2,18 @@
  * The built-in CA that an encrypted backup carries, as a source for the CA of a recovered cluster.
  *
  * Anyone who knows a recipient can encrypt a backup, and the CA certificate is public. So only a backup that has the
- * key of a machine's issuing CA may change that machine's CA files. A machine without a CA takes any backup's, and the
- * operator checks its fingerprint.
+ * key of a machine's issuing CA, or of a successor that this CA has signed, may change that machine's CA files. A machine
+ * without a CA takes any backup's, and the operator checks its fingerprint.
  */
 import { X509Certificate } from "node:crypto";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
-import type { CaFiles } from "@quorate/lifecycle/pki/recovered-ca";
+import { type CaFiles, isNewestCa } from "@quorate/lifecycle/pki/recovered-ca";
+import { mergeRotations, type Rotation } from "@quorate/lifecycle/pki/rotation";
 import { throwIfBroken } from "@quorate/platform";
 import { type ExportedCa, WITHOUT_CA_ADVICE } from "../offline-tools/encrypted-snapshot.ts";
+import type { BuiltInCa } from "../pki/built-in-ca.ts";
+import { ROTATION_VERIFIER } from "../pki/ca-certificates.ts";
 import { parseCaState } from "../pki/ca-state.ts";
 
 export class BackupCa implements CaFiles {
@@ -19,11 +22,12 @@ export class BackupCa implements CaFiles {
   /** The fingerprint of the issuing CA, whose key the backup has. */
   readonly fingerprint: Buffer;
   readonly state: ExportedCa;
+  readonly #rotation: Rotation | null;
 
   /** Throws RefusedError if `state`, from the backup `path`, is malformed or lacks the key of its issuing CA. */
   constructor(path: string, state: ExportedCa) {
     try {
-      parseCaState(state);
+      this.#rotation = parseCaState(state).registry.rotation;
     } catch (error) {
       throwIfBroken(error);
       throw new RefusedError(`cannot restore ${path}: ${(error as Error).message}; ${WITHOUT_CA_ADVICE}`, {
@@ -32,6 +36,14 @@ export class BackupCa implements CaFiles {
     }
     this.fingerprint = fingerprintOf(new X509Certificate(state["authority.pem"]!).publicKey);
     this.state = state;
+  }
+
+  /** True if this CA has replaced that of `own` by a rotation, and none of the `others` knows of a later one. */
+  succeeds(own: BuiltInCa, others: readonly BuiltInCa[]): boolean {
+    const [ownCa] = own.lineage().cas;
+    const known = [own, ...others].map((each) => each.lineage().registry.rotation).reduce(mergeRotations);
+    const backup = { ca: this.fingerprint.toString("hex"), rotation: this.#rotation };
+    return ownCa !== undefined && isNewestCa(backup, ownCa, known, ROTATION_VERIFIER);
   }
 
   /** Describes what a recovery does with this CA, as a step of the plan. */

@@ -372,7 +372,7 @@ export class RecoveryTarget {
     if (first === undefined) return null;
     const ca = this.#builtInCa();
     if (ca === null) return first.stepText("unused");
-    const source = ca.hasKey ? null : this.#caSource(ca, plan);
+    const source = this.#keylessCa(plan) === null ? null : this.#caSource(ca, plan);
     const kept = source?.kind === "copy" ? source.from : ca;
     if (kept instanceof BackupCa) return kept.stepText("taken");
     const position = kept.exists ? kept.allFingerprints.findIndex((each) => each.equals(first.fingerprint)) : -1;
@@ -506,7 +506,7 @@ export class RecoveryTarget {
    */
   #keylessCa(plan: NewClusterPlan): BuiltInCa | null {
     const ca = this.#builtInCa();
-    return ca === null || hasIssuingKey(ca, casOf(plan)) ? null : ca;
+    return ca === null || (hasIssuingKey(ca, casOf(plan)) && newerBackupCa(ca, plan) === undefined) ? null : ca;
   }
 
   /** Returns the built-in CA's files, which may not exist yet, or null if the local member does not use that CA. */
@@ -543,6 +543,8 @@ export class RecoveryTarget {
 
   #caSource(own: BuiltInCa, plan: NewClusterPlan): CaSource<BuiltInCa | BackupCa> {
     const { old, along } = plan;
+    const newer = newerBackupCa(own, plan);
+    if (newer !== undefined) return { kind: "copy", from: newer };
     const copies = casOf(plan).filter((each) => hasIssuingKey(each, [own, ...casOf(plan)]));
     const isVoterAlong = old?.members.some(({ id, isLearner }) => !isLearner && along.some((each) => each.id === id));
     return caSourceFor(own, [...copies, ...(own.hasKey ? [] : backupCasOf(plan))], isVoterAlong === true);
@@ -551,6 +553,10 @@ export class RecoveryTarget {
 
 function backupCasOf({ copy, others }: NewClusterPlan): BackupCa[] {
   return [copy, ...others].flatMap(({ path, ca }) => (ca === undefined ? [] : new BackupCa(path, ca)));
+}
+
+function newerBackupCa(own: BuiltInCa, plan: NewClusterPlan): BackupCa | undefined {
+  return backupCasOf(plan).find((each) => each.succeeds(own, casOf(plan)));
 }
 
 /** Returns the CA files of the data directories that a recovery has read, best first. */

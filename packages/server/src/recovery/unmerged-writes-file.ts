@@ -9,7 +9,6 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import type { ClusterReport, UnmergedWrites } from "@quorate/health";
-import type { Lineage } from "@quorate/lifecycle/disaster-recovery/lineage";
 import {
   type Ledger,
   recordsAmong,
@@ -17,7 +16,6 @@ import {
   withDismissal,
   withOpen,
 } from "@quorate/lifecycle/disaster-recovery/unmerged-ledger";
-import { type OldCaller, withCaller } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import type { Log } from "@quorate/platform";
 import { writePrivateFile } from "../system/private-file.ts";
 
@@ -53,17 +51,8 @@ export class UnmergedWritesFile {
   }
 
   /**
-   * Call when a member of the old cluster (the one that a disaster recovery replaced with this one) contacts this
-   * member. If that old member holds writes which this cluster lacks, records that durably. The file is written only if
+   * Durably records that a member of another history holds writes which this cluster lacks. The file is written only if
    * the information is new, which happens a few times after a recovery.
-   */
-  recordCaller(lineage: Lineage, caller: OldCaller): void {
-    for (const record of withCaller([], lineage, caller)) this.add(record);
-  }
-
-  /**
-   * Durably records that a member with a conflicting history holds writes which this cluster lacks. Compare
-   * {@link recordCaller}.
    */
   readonly add = (record: UnmergedWrites): void => this.#save(withOpen(this.#ledger, record));
 

@@ -37,6 +37,8 @@ export interface TlsAcceptorOptions {
    * client sent no certificate.
    */
   readonly explainRejection?: (secure: TLSSocket, error: string, rejection: Rejection) => void;
+  /** Takes over a connection whose rejection `isFormer`. Default: it is treated like any other rejection. */
+  readonly acceptFormer?: (secure: TLSSocket) => void;
   /** Whose connections wait until the certificate registry is synced. Default: "all". */
   readonly gateWait?: GateWait;
   /**
@@ -90,7 +92,7 @@ export class TlsAcceptor {
 
   #begin(socket: Socket, accepted: (secure: TLSSocket) => void, maySpeakHttp1: boolean): void {
     const { TLSSocket } = process.getBuiltinModule("node:tls");
-    const { protocols, handshakeMs, clock, explainRejection, gateWait = "all" } = this.#options;
+    const { protocols, handshakeMs, clock, explainRejection, acceptFormer, gateWait = "all" } = this.#options;
     const { config, gate } = this.#credentials;
     const files = this.#credentials.current();
     // Read the remote address now, because it is unavailable once the socket is closed.
@@ -134,6 +136,7 @@ export class TlsAcceptor {
         if (rejection !== null) {
           const isJoiningMember = this.#options.expectsJoiningMembers === true && rejection.error === NO_CERTIFICATE;
           reject(rejection, isJoiningMember ? "debug" : "warn");
+          if (rejection.isFormer && acceptFormer !== undefined && !secure.destroyed) return acceptFormer(secure);
           const isExplained = maySpeakHttp1 || rejection.isByRegistry === true;
           if (explainRejection === undefined || !isExplained || secure.destroyed) secure.destroy();
           else explainRejection(secure, rejection.error, rejection);

@@ -55,7 +55,7 @@ export function verifyDialedServer(
   return text === null ? null : { text, code: "CERT_REJECTED" };
 }
 
-const NOT_ALLOWED = "client certificate authentication failed";
+export const NOT_ALLOWED = "client certificate authentication failed";
 export const NO_CERTIFICATE = "tls: client didn't provide a certificate";
 
 export interface Rejection {
@@ -71,6 +71,8 @@ export interface Rejection {
   readonly isObserver?: boolean;
   /** True if the registry cannot decide yet, so that another member may admit the certificate. Default: false. */
   readonly isTransient?: boolean;
+  /** True if the certificate has an allowed name and a trusted issuer, but is revoked or expired. Default: false. */
+  readonly isFormer?: boolean;
 }
 
 interface Accepted {
@@ -99,17 +101,23 @@ export function checkAccepted(
   // A resumed session has no chain to verify, so the result of its full handshake applies.
   const resumed = secure.isSessionReused() ? files.verified.get(leaf, wallMs) : null;
   const chain = resumed === null ? chainOfClient(presented, files, wallMs) : [];
-  if (typeof chain === "string") return done({ error: chain, names: null });
+  if (typeof chain === "string") {
+    const notAfterMs = Date.parse(leaf.validTo);
+    const wasValid = notAfterMs < wallMs && typeof chainOfClient(presented, files, notAfterMs) !== "string";
+    return done({ error: chain, names: null, isFormer: wasValid && isAllowed(config, leaf) });
+  }
   const { names } = readCertificate(leaf);
   const issuer = resumed === null ? (gate?.issuerIn(chain) ?? null) : resumed.issuer;
   const finish = (error: string | null): void => {
     if (error !== null) return done({ error, names });
     if (issuer === null) return done(null);
-    gate!.checkAccepted(secure, leaf, issuer, gateWait, (why) => done(why && { ...why, names, isByRegistry: true }));
+    gate!.checkAccepted(secure, leaf, issuer, gateWait, (why) =>
+      done(why && { ...why, names, isByRegistry: true, isFormer: isAllowed(config, leaf) }),
+    );
   };
   const isAllowedName = isAllowed(config, leaf) || commonNameOf(leaf.raw) === config.callersCommonName;
   const rejection = isAllowedName ? revocationOf(files, presented, chain) : NOT_ALLOWED;
-  if (rejection !== null) return finish(rejection);
+  if (rejection !== null) return done({ error: rejection, names, isFormer: isAllowed(config, leaf) });
   if (resumed === null)
     files.verified.add(leaf, { untilMs: Math.min(...chain.map((each) => each.notAfterMs)), issuer });
   const remote = secure.remoteAddress;

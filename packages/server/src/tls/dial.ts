@@ -1,25 +1,29 @@
 /** Opens TLS connections to other members. */
 import type { TLSSocket } from "node:tls";
 import { clientContext, connectVerified, type Transport } from "@quorate/certificates/machine";
-import { verifyDialedServer } from "./certificate-verification.ts";
+import { NOT_ALLOWED, verifyDialedServer } from "./certificate-verification.ts";
 import type { Credentials } from "./credentials.ts";
 
 /**
  * Opens a TLS connection to a member over `raw`, which comes from `transportTo`. If the member's certificate is
  * rejected, the socket fails with the reason before any application data is sent. `protocols` are offered by ALPN;
- * default: none.
+ * default: none. With `acceptsRevoked`, a revoked certificate passes too.
  */
 export function dialMember(
   credentials: Credentials,
   host: string,
   raw: Transport,
   protocols: readonly string[] = [],
+  acceptsRevoked = false,
 ): TLSSocket {
   const files = credentials.current();
   const name = credentials.config.serverName ?? host;
   const secure: TLSSocket = connectVerified(
     { socket: raw, context: files.dialContext(), host: name, protocols },
-    (presented) => verifyDialedServer(credentials, files, secure, name, presented),
+    (presented) => {
+      const refusal = verifyDialedServer(credentials, files, secure, name, presented);
+      return acceptsRevoked && refusal?.code === "CERT_REJECTED" && refusal.text !== NOT_ALLOWED ? null : refusal;
+    },
   );
   return secure;
 }

@@ -59,7 +59,7 @@ export async function recreateCluster(
   if (witnessPlan.warning !== null) printLine(witnessPlan.warning);
   if (await recoveryTarget.mayMissRevocations(recreation)) {
     printLine(
-      "Warning: most of the old voters cannot be read, so a revocation that only they had stored would be lost. " +
+      "Warning: most of the old voters cannot be read, so a revocation or CA rotation that only they had stored would be lost. " +
         `Afterwards, check the list of "${ownCommand()} cluster certificates", and revoke again what it lacks.`,
     );
   }

@@ -1,0 +1,146 @@
+/** A recovery and a change of the CA meet, in either order, and the old members return while clients write. */
+import assert from "node:assert/strict";
+import { copyFileSync, readFileSync } from "node:fs";
+import { request } from "node:https";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
+import { withoutNamespaces } from "../harness/network.ts";
+import { NODE, until } from "../harness/processes.ts";
+import { LAST_RELEASE, release } from "../upgrades/release-builder.ts";
+import { type Machine, Machines, untilHealthy, Writer } from "./simulated-machines.ts";
+
+const READY = /ready to serve client requests/;
+
+/** Runs a scenario on a cluster of three. The two `old` members are started with `server`, if that is given. */
+function scenario(
+  name: string,
+  play: (t: TestContext, survivor: Machine, old: readonly [Machine, Machine], machines: Machines) => Promise<void>,
+): void {
+  test(name, { skip: withoutNamespaces() }, async (t) => {
+    const machines = new Machines();
+    t.after(() => machines.dispose());
+    const [survivor, ...old] = [await machines.add(), await machines.add(), await machines.add()] as const;
+    for (const each of [survivor, ...old]) each.settings = { ...each.settings, ETCD_ELECTION_TIMEOUT: "1000" };
+    await machines.during(async () => {
+      await survivor.serve(["--address", survivor.address]).untilLogged(READY);
+      const ca = new BuiltInCa(join(survivor.dataDirectory, "authority"));
+      for (const each of old) {
+        const token = ca.invite([`https://${survivor.address}:2380`], Date.now() + 3_600_000);
+        await each.serve(["--address", each.address, "--join", token]).untilLogged(/this member votes now/);
+      }
+      await survivor.run("cluster client app");
+      await play(t, survivor, old, machines);
+    });
+  });
+}
+
+async function writerAt(t: TestContext, at: readonly Machine[], file: string, prefix: string): Promise<Writer> {
+  const urls = at.map(({ address }) => `https://${address}:2379`);
+  const writer = new Writer(urls, { file, discover: false }, prefix);
+  t.after(() => writer.stop());
+  await writer.untilWritten();
+  return writer;
+}
+
+function untilStatus(machine: Machine, text: RegExp): Promise<string> {
+  return until(`status says ${text}`, async () => {
+    const { code, stdout } = await machine.type("cluster", "status").end();
+    const status = stdout.replace(/\s+/g, " ");
+    return code === 1 && text.test(status) && status;
+  });
+}
+
+/** Merges the old members' writes with the commands that status prints. */
+async function mergeAsAdvised(survivor: Machine, old: readonly Machine[]): Promise<void> {
+  const advice = /Run "quorate (.*?)".*? On the machine of https:\/\/([\d.]+).*?"quorate (cluster merge .*?)"/;
+  const [, issue, address, merge] = advice.exec(await untilStatus(survivor, advice))!;
+  const holder = old.find((each) => each.address === address)!;
+  await survivor.run(issue!);
+  copyFileSync(join(survivor.directory, "root.pem"), join(holder.directory, "root.pem"));
+  assert.match(await holder.run(`${merge} --yes`), /Done: \d+ changes applied/);
+}
+
+/** Resolves with the status of a GET with the certificate of `caller`, or with 0 if there is no response. */
+function peerStatus({ address }: Machine, { dataDirectory }: Machine, path: string): Promise<number> {
+  const [cert, key] = ["pem", "key"].map((each) => readFileSync(join(dataDirectory, "authority", `member.${each}`)));
+  const options = { host: address, port: 2380, path, cert, key, rejectUnauthorized: false, agent: false };
+  return new Promise((resolve) => {
+    const sent = request(options, (response) => resolve(response.resume().statusCode!));
+    sent.on("error", () => resolve(0)).end();
+  });
+}
+
+scenario(
+  "old members of the last release stop although the rescued cluster has rotated its CA twice, and their writes are merged",
+  async (t, survivor, old) => {
+    const file = join(survivor.directory, "app.pem");
+    await survivor.kill();
+    const oldSide = await writerAt(t, old, file, "old/");
+    for (const each of old) await each.kill();
+    await survivor.run("cluster rescue --yes");
+    await survivor.serve().untilLogged(READY);
+    const newSide = await writerAt(t, [survivor], file, "new/");
+    for (let count = 0; count < 2; count++) await survivor.run("cluster certificates --rotate-ca --yes");
+
+    old[0].server = [NODE, release(LAST_RELEASE), "serve"];
+    for (const each of old) each.serve();
+    for (const each of old) assert.match(await each.untilExited(), /the cluster was rescued at/);
+    for (const path of ["/members", "/members/report", "/members/database", "/members/authority"])
+      assert.equal(await peerStatus(survivor, old[1], path), 0, path);
+    assert.doesNotMatch(await untilStatus(survivor, /writes that are missing here/), /--dismiss/);
+    await mergeAsAdvised(survivor, old);
+    await oldSide.verifyAt(newSide.store);
+    await newSide.verify(t);
+  },
+);
+
+scenario("old members stop although a forced member has rotated its CA", async (t, survivor, old, machines) => {
+  const file = join(survivor.directory, "app.pem");
+  await survivor.kill();
+  for (const each of old) machines.network.cutBothWays(survivor.host, each.host);
+  const oldSide = await writerAt(t, old, file, "old/");
+  await survivor.serve([...survivor.flags, "--force-new-cluster"]).untilLogged(READY);
+  const newSide = await writerAt(t, [survivor], file, "new/");
+  await survivor.run("cluster certificates --rotate-ca --yes");
+  machines.network.heal();
+  for (const each of old) assert.match(await each.untilExited(), /a start with --force-new-cluster/);
+  await mergeAsAdvised(survivor, old);
+  await oldSide.verifyAt(newSide.store);
+  await newSide.verify(t);
+});
+
+scenario("a rescue that has missed a rotation says so when an old member returns", async (t, survivor, old) => {
+  await survivor.kill();
+  await until("the CA is rotated", async () => {
+    const { code } = await old[0].type("cluster", "certificates", "--rotate-ca", "--drop-old-clients", "--yes").end();
+    return code === 0;
+  });
+  await old[0].run("cluster client app");
+  const oldSide = await writerAt(t, old, join(old[0].directory, "app.pem"), "old/");
+  for (const each of old) await each.kill();
+  assert.match(await survivor.run("cluster rescue --yes"), /CA rotation that only they had stored would be lost/);
+  await survivor.serve().untilLogged(READY);
+  const dropped = await writerAt(t, [survivor], join(survivor.directory, "app.pem"), "new/");
+
+  for (const each of old) each.serve();
+  for (const each of old) await each.untilExited();
+  await untilStatus(survivor, /has missed a rotation.*certificates --rotate-ca/);
+  await mergeAsAdvised(survivor, old);
+  await oldSide.verifyAt(dropped.store);
+  await survivor.run("cluster certificates --rotate-ca --yes");
+  await untilStatus(survivor, /has missed a rotation.*certificates --drop-old-clients/);
+  await survivor.run("cluster certificates --drop-old-clients --yes");
+  await untilHealthy(survivor);
+  await assert.rejects(dropped.store.put("key", "", { timeout: "2s" }));
+});
+
+scenario("old members that cannot verify a restored cluster's new CA are reported by it", async (_, survivor, old) => {
+  await survivor.run("snapshot save backup.db");
+  for (const each of old) await each.kill();
+  await survivor.loseDisk();
+  assert.match(await survivor.run(`cluster restore backup.db --address ${survivor.address} --yes`), /create a new CA/);
+  await survivor.serve().untilLogged(READY);
+  for (const each of old) each.serve();
+  assert.doesNotMatch(await untilStatus(survivor, /split brain.*stop the old cluster's members/), /cluster replace/);
+});
