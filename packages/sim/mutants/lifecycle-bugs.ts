@@ -1,7 +1,7 @@
 /** Mutants that inject bugs into fencing, the reporting of unmerged writes, and the replacement of a member's files. */
 import type { KnownBug, Mutant } from "./mutant.ts";
 
-const LINEAGE = "lifecycle/src/disaster-recovery/lineage.ts";
+const MONITOR = "lifecycle/src/identity/identity-monitor.ts";
 const UNMERGED = "lifecycle/src/disaster-recovery/unmerged-writes.ts";
 
 const MUTANTS: readonly Mutant[] = [
@@ -11,10 +11,10 @@ const MUTANTS: readonly Mutant[] = [
       "An old member ignores the rejection of its connection and sends a query instead, with a fixed timeout that a slow link exceeds.",
     losesData: true,
     edits: [
-      { file: LINEAGE, find: "else this.#onSuperseded(news, id, peerUrls);", put: "else this.#ask(id, peerUrls);" },
+      { file: MONITOR, find: "else this.#superseded(url, news);", put: "else void this.#compareSoon(url);" },
       {
-        file: LINEAGE,
-        find: "Math.max(TIMEOUT_MS_MIN, member.options.heartbeatMs * member.options.electionTicks)",
+        file: MONITOR,
+        find: "Math.max(TIMEOUT_MS_MIN, heartbeatMs * electionTicks)",
         put: "200",
       },
     ],

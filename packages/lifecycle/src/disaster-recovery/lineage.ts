@@ -3,22 +3,19 @@
  * cluster with a new cluster. If members of the old cluster come back, they could elect their own leader. So the new
  * cluster stores its lineage, a record of the clusters that it replaces, and fences each old member that connects.
  *
- * An old member learns that its cluster was replaced in one of two ways, neither of which relies on a timeout:
- * 1. It sends a Raft request. The new cluster responds with 410 or 403, "removed", on which etcd exits. A header has
- *    the reason, and the ID under which the new cluster expects the member, if any.
- * 2. It sends GET /members/lineage before it serves clients. The 200 response has the same information. Commands use
- *    this route too.
+ * The new cluster responds to every peer request from an old member with 410 or 403, "removed", on which etcd exits. A
+ * header has the reason, and the ID under which the new cluster expects the member, if any. GET /members/lineage gets
+ * the same information with status 200, for commands, observers and earlier releases.
  *
  * The lineage is a row of the "cluster" table that no other code reads. Snapshots carry the row to every later member,
  * so it needs no Raft log entry. The lineage applies only in the cluster whose ID it records, because a backup may be
  * restored with any IDs, including the old cluster's.
  */
-import { type BackupSettings, compareLogEnds, type LogEnd, type RescueRevisions } from "@quorate/health";
-import type { Member, MemberView } from "@quorate/member";
+import { type BackupSettings, type LogEnd, type RescueRevisions } from "@quorate/health";
+import type { MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
-import type { Superseded } from "../supervisor/actions.ts";
-import { type LineagePoint, positionText, type RescuedFork } from "./unmerged-writes.ts";
+import { type LineagePoint, type RescuedFork } from "./unmerged-writes.ts";
 
 /**
  * The notice that a cluster created by disaster recovery sends to a member of the old cluster, to say that the old
@@ -126,107 +123,4 @@ export function isForming({ state }: Pick<MemberView, "state">): boolean {
   return state.membership
     .members()
     .some(({ id, clientUrls }) => clientUrls.length === 0 && expected.includes(idText(id)));
-}
-
-interface LineageInquiryOptions {
-  readonly member: Member;
-  readonly client: {
-    /**
-     * Sends GET /members/lineage as member `memberId` of cluster `clusterId`, to learn whether the peer's cluster has
-     * replaced that cluster. Never rejects.
-     */
-    supersession(
-      urls: readonly string[],
-      clusterId: bigint,
-      memberId: bigint,
-      limitMs: number,
-      caller: { readonly peerUrls: readonly string[]; readonly position: string },
-    ): Promise<{ readonly kind: "answered"; readonly news: Supersession } | { readonly kind: "unreachable" }>;
-  };
-  /**
-   * Called, possibly more than once, when this member learns that its cluster has been replaced. The server disconnects
-   * the member's clients immediately.
-   */
-  readonly replaced: (news: Superseded) => void;
-}
-
-/** The minimum timeout per round trip. If the election timeout is longer, it is used instead. */
-const TIMEOUT_MS_MIN = 1000;
-
-/** Queries the peers to find out whether disaster recovery has replaced this member's cluster with a new cluster. */
-export class LineageInquiry {
-  readonly #options: LineageInquiryOptions;
-  /** The requests in flight, by target member ID. */
-  readonly #pendingRequests = new Map<bigint, Promise<void>>();
-  /**
-   * After disaster recovery has replaced this member's cluster, this member sends the position of its last Raft entry
-   * to the new cluster. These are those requests, keyed by the receiving member's ID.
-   */
-  readonly #finalReports = new Map<bigint, Promise<unknown>>();
-
-  constructor(options: LineageInquiryOptions) {
-    this.#options = options;
-  }
-
-  /**
-   * Handles a Raft request that peer `id` has rejected because disaster recovery has replaced this member's cluster.
-   * `news` describes the new cluster. If `news` is null, as with a peer that runs the build of commit f942494b, this
-   * method requests the description separately.
-   */
-  rejectedBy(id: bigint, news: Supersession | null): void {
-    const peerUrls = this.#options.member.state.membership.member(id)?.peerUrls;
-    if (peerUrls === undefined) return;
-    if (news === null) this.#ask(id, peerUrls);
-    else this.#onSuperseded(news, id, peerUrls);
-  }
-
-  /**
-   * Asks each disconnected peer whether its cluster has replaced this member's cluster. Resolves when all requests have
-   * completed or failed.
-   */
-  async askOthers(): Promise<void> {
-    const { member } = this.#options;
-    for (const { id, peerUrls } of member.state.membership.members()) {
-      if (id !== member.id && member.network.activeSinceMs(id) === null) this.#ask(id, peerUrls);
-    }
-    await Promise.all(this.#pendingRequests.values());
-  }
-
-  /**
-   * After disaster recovery has replaced this member's cluster, this member sends the position of its last Raft entry
-   * to the new cluster. Resolves when those requests have completed or failed.
-   */
-  async reported(): Promise<void> {
-    await Promise.all(this.#finalReports.values());
-  }
-
-  #ask(id: bigint, peerUrls: readonly string[]): void {
-    if (this.#pendingRequests.has(id)) return;
-    const answered = this.#request(peerUrls).then((answer) => {
-      this.#pendingRequests.delete(id);
-      if (answer.kind === "answered") this.#onSuperseded(answer.news, id, peerUrls);
-    });
-    this.#pendingRequests.set(id, answered);
-  }
-
-  #request(peerUrls: readonly string[]): ReturnType<LineageInquiryOptions["client"]["supersession"]> {
-    const { member, client } = this.#options;
-    const limitMs = Math.max(TIMEOUT_MS_MIN, member.options.heartbeatMs * member.options.electionTicks);
-    const { membership } = member.state;
-    const caller = { peerUrls: membership.member(member.id)?.peerUrls ?? [], position: positionText(member) };
-    return client.supersession(peerUrls, membership.clusterId, member.id, limitMs, caller);
-  }
-
-  #onSuperseded(news: Supersession, id: bigint, peerUrls: readonly string[]): void {
-    const { member, replaced } = this.#options;
-    // Disaster recovery has replaced this member's cluster with a new cluster. This member may have acknowledged more
-    // writes since it last sent its log position there, so send the position again. Skip this after a restore from
-    // backup (`upTo` is undefined), where the new cluster does not track the writes that it lacks.
-    if (news.upTo !== undefined && !member.isStopping && !this.#finalReports.has(id))
-      this.#finalReports.set(id, this.#request(peerUrls));
-    // Check whether this member's Raft log goes beyond the log from which the new cluster was built. If it does,
-    // joining the new cluster would silently lose the later writes.
-    const hasMore = news.upTo !== undefined && compareLogEnds(member.consensus.lastEntry, news.upTo) > 0;
-    replaced({ ...news, memberId: hasMore ? null : news.memberId, kind: "superseded", peerUrl: peerUrls[0]! });
-  }
 }

@@ -5,9 +5,11 @@ import type { UnmergedWrites } from "@quorate/health";
 import type { Member, MemberResources } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { SimDisk } from "@quorate/wal/testing";
-import type { Lineage } from "../disaster-recovery/lineage.ts";
+import type { Lineage, Supersession } from "../disaster-recovery/lineage.ts";
+import type { Interruption } from "../supervisor/actions.ts";
 import { bootstrapHistory, type History } from "./history.ts";
 import { IdentityMonitor } from "./identity-monitor.ts";
+import type { InquiryOutcome } from "./identity-protocol.ts";
 import { MemberIdentity } from "./member-identity.ts";
 import { depsOn, newDisk } from "./testing/identities.ts";
 
@@ -55,7 +57,7 @@ function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
   Object.assign(lineage, { successors: {} });
   const members = memberIds.map((each) => ({ id: each, peerUrls: [urlOf(each)], isLearner: false }));
   const state = {
-    membership: { clusterId, members: () => members, member: () => undefined },
+    membership: { clusterId, members: () => members, member: (id: bigint) => members.find((each) => each.id === id) },
     backend: {
       revisionMetadata: { of: () => [] },
       storage: { get: () => (isRescued ? Buffer.from(JSON.stringify(lineage)) : undefined) },
@@ -233,4 +235,62 @@ test("a caller with a revoked certificate gets no profile of its own history, an
     own.records.map(({ peerUrl }) => peerUrl.includes("unlisted")),
     [true, true],
   );
+});
+
+const NEWS: Supersession = { clusterId: "d", by: "rescue", atMs: 1, memberId: "a" };
+
+/** Creates member 1 of a replaced cluster, whose requests to member 2 have this outcome. */
+function replacedMember(outcome: InquiryOutcome) {
+  const { member, connected } = memberIn(new Map(), { id: 1n, clusterId: 0xcn, memberIds: [1n, 2n], history: null });
+  connected.add(2n);
+  const [toldIndexes, told]: [unknown[], Interruption[]] = [[], []];
+  const monitor = new IdentityMonitor({
+    identity: new MemberIdentity(member as unknown as MemberResources, urlOf(1n), "/data", depsOn(newDisk())),
+    member: () => member,
+    inquire: async (_url, _question, _limitMs, sender) => {
+      toldIndexes.push(sender?.position.split(",")[2]);
+      return outcome;
+    },
+    firstPeers: [],
+    canMove: false,
+    unmerged: () => {},
+    interrupt: (interruption) => told.push(interruption),
+  });
+  return { member, monitor, toldIndexes, told };
+}
+
+test("a rejection that carries the supersession fences the member immediately, even if no request succeeds", () => {
+  const { monitor, told } = replacedMember({ kind: "unreachable" });
+  monitor.rejectedBy(2n, NEWS);
+  assert.deepEqual(told, [{ ...NEWS, kind: "superseded", peerUrl: urlOf(2n) }]);
+});
+
+test("a peer that rejects without a supersession is queried, one request at a time, and its response fences the member", async () => {
+  const { monitor, toldIndexes, told } = replacedMember({ kind: "superseded", news: NEWS });
+  for (const id of [2n, 2n, 99n]) monitor.rejectedBy(id, null);
+  assert.equal(toldIndexes.length, 1);
+  await monitor.askOthers();
+  assert.deepEqual(told, [{ ...NEWS, kind: "superseded", peerUrl: urlOf(2n) }]);
+});
+
+test("a member whose Raft log has grown since the rescue does not accept the offered ID", () => {
+  const { monitor, told } = replacedMember({ kind: "unreachable" });
+  for (const index of [20, 19]) monitor.rejectedBy(2n, { ...NEWS, upTo: { term: 3, index } });
+  assert.deepEqual(
+    told.map((each) => each.kind === "superseded" && each.memberId),
+    ["a", null],
+  );
+});
+
+test("a member fenced by a rescue reports the writes that it accepted while its request was in flight", async () => {
+  const news = { ...NEWS, upTo: UP_TO };
+  for (const isRejected of [false, true]) {
+    const { member, monitor, toldIndexes } = replacedMember(isRejected ? { kind: "unreachable" } : { kind: "superseded", news });
+    monitor.rejectedBy(2n, null);
+    Object.assign(member.consensus, { lastEntry: { term: 3, index: 22 } });
+    if (isRejected) monitor.rejectedBy(2n, news);
+    await monitor.askOthers();
+    await monitor.reported();
+    assert.deepEqual(toldIndexes, ["20", "22"]);
+  }
 });

@@ -23,7 +23,7 @@ import { idText, type Member as ListedMember } from "@quorate/membership";
 import { assert, Backoff } from "@quorate/platform";
 import { AddressFence } from "../address/address-fence.ts";
 import { lineageOf, type Supersession, supersessionFor } from "../disaster-recovery/lineage.ts";
-import { positionIn, positionOf, withCaller } from "../disaster-recovery/unmerged-writes.ts";
+import { positionIn, positionOf, positionText, withCaller } from "../disaster-recovery/unmerged-writes.ts";
 import type { Interruption } from "../supervisor/actions.ts";
 import { timeText } from "../time-text.ts";
 import { areRivals, type History, originText, useAgainst } from "./history.ts";
@@ -36,9 +36,11 @@ import type {
   InquiryOutcome,
   MoveRequest,
   Profile,
+  Sender,
 } from "./identity-protocol.ts";
 import type { MemberIdentity } from "./member-identity.ts";
 import { PeerGate } from "./peer-gate.ts";
+import { disconnectedFrom } from "./split-brain-detector.ts";
 import { mayHoldWrites, rivalAmong } from "./stranded-member.ts";
 
 export interface IdentityMonitorOptions {
@@ -63,15 +65,6 @@ export interface IdentityMonitorOptions {
    * immediately.
    */
   readonly interrupt: (interruption: Interruption) => void;
-}
-
-/** The sender of a peer request, as its headers describe it. IDs are hexadecimal, and a missing header is "". */
-export interface Sender {
-  readonly clusterId: string;
-  readonly memberId: string;
-  readonly peerUrl: string;
-  /** Its log position, in the format of `positionText`. */
-  readonly position: string;
 }
 
 /** Stands for an address that only an untrusted caller has named, to which no operator must be sent. */
@@ -168,12 +161,7 @@ export class IdentityMonitor {
     this.#isReady = true;
     this.#completeRecord();
     if (member.upstream !== null) return this.tick();
-    const others = member.state.membership.members().filter(({ id }) => id !== member.id);
-    const unconnected = others.filter(({ id }) => member.network.activeSinceMs(id) === null);
-    const urls = [
-      ...unconnected.flatMap(({ peerUrls }) => peerUrls),
-      ...(this.#tracker.use === "used" ? [] : this.#formerUrls),
-    ];
+    const urls = [...this.#disconnectedUrls, ...(this.#tracker.use === "used" ? [] : this.#formerUrls)];
     // Query these peers even if they were queried during startup. If one of them belongs to a second cluster with the
     // same origin, which cluster must stop depends on whether clients have written to ours, and that was unknown during
     // startup.
@@ -181,12 +169,21 @@ export class IdentityMonitor {
     this.tick();
   }
 
-  /**
-   * Resolves when all pending identity checks have completed. Each check asks whether a peer belongs to a second
-   * cluster that descends from the same data as this one.
-   */
-  async settled(): Promise<void> {
+  /** Compares histories with each disconnected peer. Resolves when all pending comparisons have completed. */
+  async askOthers(): Promise<void> {
+    for (const url of this.#disconnectedUrls) void this.#compareSoon(url);
     await Promise.all([...this.#comparisons.values()].map(({ done }) => done));
+  }
+
+  /**
+   * Handles a Raft request that the peer `id` has rejected as coming from a removed member. `news` is null unless the
+   * peer has said that its cluster replaces this one, which the build of commit f942494b says only when asked.
+   */
+  rejectedBy(id: bigint, news: Supersession | null): void {
+    const url = this.#member.state.membership.member(id)?.peerUrls[0];
+    if (url === undefined) return;
+    if (news === null) void this.#compareSoon(url);
+    else this.#superseded(url, news);
   }
 
   /**
@@ -246,11 +243,11 @@ export class IdentityMonitor {
    * Sends this member's description of itself (POST /members/identity) to the peer at `url`. `roundTripCount`
    * multiplies the timeout, to allow for work that the peer does before it responds.
    */
-  ask(url: string, move?: MoveRequest, roundTripCount = 1): Promise<InquiryOutcome> {
+  ask(url: string, move?: MoveRequest, roundTripCount = 1, sender?: Sender): Promise<InquiryOutcome> {
     const { heartbeatMs, electionTicks } = this.#member.options;
     if (this.#member.isStopping) return Promise.resolve({ kind: "unreachable" });
     const limitMs = roundTripCount * Math.max(TIMEOUT_MS_MIN, heartbeatMs * electionTicks);
-    return this.#options.inquire(url, { from: this.profile, move }, limitMs);
+    return this.#options.inquire(url, { from: this.profile, move }, limitMs, sender);
   }
 
   /**
@@ -268,6 +265,10 @@ export class IdentityMonitor {
 
   get #member(): Member {
     return this.#options.member();
+  }
+
+  get #disconnectedUrls(): string[] {
+    return disconnectedFrom(this.#member).flatMap(({ peerUrls }) => peerUrls);
   }
 
   get #formerUrls(): string[] {
@@ -404,8 +405,9 @@ export class IdentityMonitor {
   async #compare(url: string, isRepeated = false): Promise<boolean> {
     if (this.#member.isStopping) return false;
     const told = this.profile;
-    const outcome = await this.ask(url);
+    const outcome = await this.#exchange(url);
     if (this.#member.isStopping) return false;
+    if (outcome.kind === "superseded") this.#superseded(url, outcome.news);
     const isTrusted = outcome.kind !== "untrusted";
     const other = "answer" in outcome ? outcome.answer?.from : undefined;
     const own = this.profile;
@@ -417,9 +419,27 @@ export class IdentityMonitor {
     const isLost = comparison!.loser === "own";
     const isOutdated = !isRepeated && compareLogEnds(own.position.lastEntry, told.position.lastEntry) !== 0;
     if (own.use !== told.use || (isOutdated && isLost)) return this.#compare(url, true);
-    if (isLost) this.#yield(url, yieldText(own, other, url));
+    if (isLost) this.#yield(url, { kind: "historyReplaced", text: yieldText(own, other, url) });
     else this.#warnOf(own, other, url);
     return true;
+  }
+
+  /**
+   * Sends the identity request of a comparison. A successor at a listed peer's address fences this member at once. One
+   * at another address may be a copy, so it is only asked for its profile.
+   */
+  #exchange(url: string): Promise<InquiryOutcome> {
+    const { id, state } = this.#member;
+    if (!state.membership.members().some(({ peerUrls }) => peerUrls.includes(url))) return this.ask(url);
+    const { clusterId, memberId } = this.#options.identity.record;
+    const peerUrl = state.membership.member(id)?.peerUrls[0] ?? "";
+    return this.ask(url, undefined, 1, { clusterId, memberId, peerUrl, position: positionText(this.#member) });
+  }
+
+  #superseded(peerUrl: string, news: Supersession): void {
+    // A member whose Raft log goes beyond the recovered one would silently lose those writes if it joined.
+    const hasMore = news.upTo !== undefined && compareLogEnds(this.#member.consensus.lastEntry, news.upTo) > 0;
+    this.#yield(peerUrl, { ...news, memberId: hasMore ? null : news.memberId, kind: "superseded", peerUrl });
   }
 
   #warnOf(own: Profile, other: Profile, url: string): void {
@@ -447,9 +467,9 @@ export class IdentityMonitor {
    * merge`. The record must include this member's last acknowledged write. Otherwise merging another member's older
    * data would close the record too early.
    */
-  #yield(url: string, text: string): void {
-    this.#finalReport = Promise.all([this.#finalReport, this.ask(url)]);
-    this.#options.interrupt({ kind: "historyReplaced", text });
+  #yield(url: string, interruption: Interruption): void {
+    if (!this.#member.isStopping) this.#finalReport = Promise.all([this.#finalReport, this.#exchange(url)]);
+    this.#options.interrupt(interruption);
   }
 }
 

@@ -4,6 +4,7 @@
  * sent only when Raft traffic has revealed one of these, during an address change, and after a recovery.
  */
 import type { LogEnd } from "@quorate/health";
+import type { Supersession } from "../disaster-recovery/lineage.ts";
 import type { Position } from "../disaster-recovery/unmerged-writes.ts";
 import type { History, HistoryView } from "./history.ts";
 import type { Claim } from "./identity-header.ts";
@@ -92,10 +93,24 @@ export type InquiryOutcome =
    * responded to the request.
    */
   | { readonly kind: "untrusted"; readonly answer?: IdentityResponse }
+  /** The peer's cluster has replaced that of the request's `sender`. */
+  | { readonly kind: "superseded"; readonly news: Supersession }
   | { readonly kind: "unreachable" };
 
-/** Sends an identity request to a peer URL. `limitMs` applies to each round trip. Never rejects. */
-export type Inquire = (url: string, question: IdentityRequest, limitMs: number) => Promise<InquiryOutcome>;
+/** The sender of a peer request, as its headers describe it. IDs are hexadecimal, and a missing header is "". */
+export interface Sender {
+  readonly clusterId: string;
+  readonly memberId: string;
+  readonly peerUrl: string;
+  /** Its log position, in the format of `positionText`. */
+  readonly position: string;
+}
+
+/**
+ * Sends an identity request to a peer URL. `limitMs` applies to each round trip. With `sender`, a cluster that has
+ * replaced the sender's fences the request like a Raft request. Never rejects.
+ */
+export type Inquire = (url: string, question: IdentityRequest, limitMs: number, sender?: Sender) => Promise<InquiryOutcome>;
 
 /** The size limit of a request or response, in bytes. */
 export const INQUIRY_BYTES_MAX: number = 64 * 1024;

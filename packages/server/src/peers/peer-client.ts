@@ -6,12 +6,13 @@ import type { SelfReport } from "@quorate/health";
 import type { LockAnswer } from "@quorate/lifecycle";
 import type { Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
-import { headerOf, idOf, type LocalIdentity, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
+import { headerOf, idOf, type LocalIdentity, SUPERSEDED_HEADER, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
 import {
   type IdentityRequest,
   INQUIRY_BYTES_MAX,
   type InquiryOutcome,
   parseIdentityResponse,
+  type Sender,
 } from "@quorate/lifecycle/identity/identity-protocol";
 import { type CallerSummary, type Summary, summaryIn } from "@quorate/lifecycle/identity/split-brain-detector";
 import type { VoterState } from "@quorate/lifecycle/stateful-set/stop-decision";
@@ -189,10 +190,8 @@ export class PeerClient {
     clusterId: bigint,
     memberId: bigint,
     timeoutMs: number,
-    caller?: { readonly peerUrls: readonly string[]; readonly position: string },
   ): Promise<{ readonly kind: "answered"; readonly news: Supersession } | Unreachable> {
-    const own = caller && { "X-PeerURLs": caller.peerUrls.join(","), [POSITION_HEADER]: caller.position };
-    const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId), ...own };
+    const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId) };
     const spec: RequestSpec = {
       method: "GET",
       path: ROUTES.lineage.path,
@@ -238,12 +237,21 @@ export class PeerClient {
   /**
    * Asks the process at `url` to identify itself. Implements `Inquire` of lifecycle/src/identity/identity-protocol.ts.
    */
-  async inquire(url: string, question: IdentityRequest, timeoutMs: number): Promise<InquiryOutcome> {
+  async inquire(url: string, question: IdentityRequest, timeoutMs: number, sender?: Sender): Promise<InquiryOutcome> {
     const limits = { timeoutMs, limitBytes: INQUIRY_BYTES_MAX };
     const body = Buffer.from(JSON.stringify(question));
+    const headers = sender && {
+      "X-Etcd-Cluster-ID": sender.clusterId,
+      "X-Server-From": sender.memberId,
+      "X-PeerURLs": sender.peerUrl,
+      [POSITION_HEADER]: sender.position,
+    };
+    const spec: RequestSpec = { method: "POST", path: ROUTES.identity.path, body, headers: headers ?? {}, ...limits };
     const send = (http: HttpClient) =>
-      http.request([url], { method: "POST", path: ROUTES.identity.path, body, ...limits }, ({ status, body }) => {
-        if (status === 404) return { kind: "earlierRelease" } as const;
+      http.request([url], spec, ({ status, headers, body }) => {
+        const news = supersessionIn(headerOf(headers, SUPERSEDED_HEADER));
+        if (news !== null && sender !== undefined) return { kind: "superseded", news } as const;
+        if (status === 404 || textOf(body) === SUPERSEDED_TEXT) return { kind: "earlierRelease" } as const;
         const answer = status === 200 ? parseIdentityResponse(body.toString("utf8")) : null;
         return answer && ({ kind: "answered", answer } as const);
       });
@@ -253,6 +261,8 @@ export class PeerClient {
       return { kind: "untrusted", ...(again.kind === "answered" && { answer: again.answer }) };
     }
     if (outcome.kind !== "earlierRelease") return outcome;
+    const told = sender && (await this.supersession([url], idOf(sender.clusterId)!, idOf(sender.memberId)!, timeoutMs));
+    if (told?.kind === "answered") return { kind: "superseded", news: told.news };
     return this.http.request([url], { method: "GET", path: ROUTES.report.path, ...limits }, ({ status, body }) => {
       const id = status === 200 ? objectIn(body)?.id : null;
       return { kind: "earlierRelease", memberId: typeof id === "string" ? id : null } as const;

@@ -384,7 +384,7 @@ function coreOf(
   const identityMonitor = new IdentityMonitor({
     identity,
     member: () => member,
-    inquire: (url, question, limitMs) => client.inquire(url, question, limitMs),
+    inquire: (...request) => client.inquire(...request),
     firstPeers: parts.initialPeers,
     canMove,
     unmerged: unmerged.add,

@@ -19,6 +19,7 @@ import type { Config } from "../config/config.ts";
 import { logInsecureSettings } from "../diagnosis/security-report.ts";
 
 import type { ZapLog } from "../log/zap-log.ts";
+import { supersessionIn } from "../peers/peer-client.ts";
 import { formerPeerAcceptor } from "../recovery/old-member-fencing.ts";
 import { RecoveryMonitor } from "../recovery/recovery-monitor.ts";
 import { NodeDisk } from "../system/disk.ts";
@@ -105,7 +106,7 @@ export class RunningServer {
       corrupted: (why) => server.#obsolete("damaged", why),
       removed: () => void server.#removed(),
       fenced: (interruption) => server.#fenced(interruption),
-      streamRejected: (by, supersession) => server.#recovery.streamRejected(by, supersession),
+      streamRejected: (by, supersession) => opened.identityMonitor.rejectedBy(by, supersessionIn(supersession)),
     });
     const server: RunningServer = new RunningServer(opened);
     return server;
@@ -119,8 +120,7 @@ export class RunningServer {
       client: opened.client,
       dataDirectory: opened.config.dataDirectory,
       log: opened.log.for("recovery"),
-      replaced: (interruption) =>
-        interruption.kind === "superseded" ? this.#fenced(interruption) : this.#interrupt(interruption),
+      replaced: (interruption) => this.#interrupt(interruption),
     });
     this.#ready = new Promise((resolve, reject) => {
       this.#becameReady = resolve;
@@ -224,7 +224,7 @@ export class RunningServer {
     await Promise.all([this.#ready, this.#warmUp(), move?.updateMemberList()]).finally(() => waiting.end());
     // After a disaster recovery, returning old members may have elected their own leader (split brain). Check for that
     // before serving clients.
-    if (!this.#isStopping) await Promise.all([isMember && this.#recovery.askOthers(), identityMonitor.ready()]);
+    if (!this.#isStopping) await identityMonitor.ready();
     if (config.rootPassword !== undefined && !this.#isStopping) {
       const { enableAuthentication } = await import("../auth/root-password.ts");
       await enableAuthentication(member, config.rootPassword, log.for("auth"));
@@ -268,7 +268,7 @@ export class RunningServer {
         // While the member waits to change its address, a disaster recovery might replace the cluster. Check for a
         // recovery on this host, and ask the other members about a recovery on another host.
         this.#recovery.checkForStagedDirectory();
-        void this.#recovery.askOthers();
+        void identityMonitor.askOthers();
         if (text === lastLogged) return;
         lastLogged = text;
         log.warn(text);
@@ -429,7 +429,7 @@ export class RunningServer {
     // Peers also respond "removed" if a disaster recovery has replaced this member's cluster. The new cluster may then
     // expect this member under another ID. So ask the peers first, unless the member's own Raft log contains its
     // removal.
-    if (!this.isRemoved) await Promise.all([this.#recovery.askOthers(), this.#opened.identityMonitor.settled()]);
+    if (!this.isRemoved) await this.#opened.identityMonitor.askOthers();
     if (!this.#isStopping) await this.#giveUpKeys(this.isRemoved);
     this.#interrupt({ kind: "removed" });
   }
@@ -491,7 +491,6 @@ export class RunningServer {
     await Promise.all([
       this.#opened.backups?.stop(),
       this.#opened.identityMonitor.reported(),
-      this.#recovery.reported(),
       new Promise<void>((resolve) => rpc.drain(DRAIN_MS, resolve)),
       new Promise<void>((resolve) => member.prepareStop(LEADER_TRANSFER_MS, resolve)),
     ]);

@@ -23,13 +23,11 @@ import { Move } from "@quorate/lifecycle/address/address-change";
 import { cachedMemberListOf, encodeCachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import {
   isForming,
-  LineageInquiry,
   lineageOf,
   type Supersession,
-  supersessionFor,
 } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
-import { positionIn, positionText, withCaller, withRecord } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import { positionText, withRecord } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { IdentityMonitor } from "@quorate/lifecycle/identity/identity-monitor";
 import {
   type IdentityRequest,
@@ -129,7 +127,6 @@ export class MemberServer implements Routing, Caller {
   readonly #diverged: DivergedPeers;
   readonly #listedMembers: readonly Peer[];
   #isListed = false;
-  #inquiry: LineageInquiry | null = null;
   #savedMemberCache = "";
   #isReady = false;
 
@@ -149,7 +146,7 @@ export class MemberServer implements Routing, Caller {
     this.#monitor = new IdentityMonitor({
       identity: this.#identity,
       member: () => this.member,
-      inquire: (asked, request, limitMs) => this.#inquire(asked, request, limitMs),
+      inquire: (...request) => this.#inquire(...request),
       firstPeers: parts.initialPeers,
       canMove: true,
       unmerged: (record) => {
@@ -202,24 +199,7 @@ export class MemberServer implements Routing, Caller {
   }
 
   start(): void {
-    const { process, member } = this;
-    this.#inquiry = new LineageInquiry({
-      member,
-      client: {
-        supersession: async (urls, _clusterId, _memberId, limitMs, { position }) => {
-          const sender = { ...this.#sender(), position };
-          const news = await this.#fleet.request(
-            this,
-            urls,
-            limitMs,
-            (to) => to.running?.supersessionFor(sender) ?? null,
-          );
-          return news === null ? { kind: "unreachable" } : { kind: "answered", news };
-        },
-      },
-      replaced: (news) => this.#interrupt(news),
-    });
-    process.deliver(() => this.#fleet.watch(this.#moveAndStart()));
+    this.process.deliver(() => this.#fleet.watch(this.#moveAndStart()));
   }
 
   /** Call after each event of the process. */
@@ -238,8 +218,7 @@ export class MemberServer implements Routing, Caller {
       sim.trace.line(this.#machine.name, () => "opens to clients");
       this.#fleet.watch(this.#machine.joiner.untilVoter(this));
     };
-    const asked = Promise.all([this.#inquiry!.askOthers(), this.#monitor.ready()]);
-    this.#fleet.watch(asked.then(() => this.process.deliver(open)));
+    this.#fleet.watch(this.#monitor.ready().then(() => this.process.deliver(open)));
   }
 
   saveMemberCache(): void {
@@ -283,15 +262,8 @@ export class MemberServer implements Routing, Caller {
    * Checks whether a request comes from a member of an old cluster that this server's cluster replaced in a disaster
    * recovery. If so, returns the rejection that informs the sender of the replacement. Otherwise returns null.
    */
-  supersessionFor({ clusterId, memberId, peerUrl, position }: Sender): Supersession | null {
-    const { directory } = this.#machine;
-    const news = supersessionFor(this.member, clusterId, memberId);
-    const reached = positionIn(position);
-    if (news !== null && reached !== null) {
-      const caller = { ...reached, clusterId, memberId, peerUrl };
-      directory.unmerged = withCaller(directory.unmerged, lineageOf(this.member.state)!, caller);
-    }
-    return news;
+  supersessionFor(sender: Sender, isTrusted = true): Supersession | null {
+    return this.#monitor.noticeFor(sender, isTrusted);
   }
 
   /**
@@ -358,14 +330,16 @@ export class MemberServer implements Routing, Caller {
   }
 
   /** Sends an identity query. Requests and responses are serialized, so that they go through the production parsers. */
-  async #inquire(url: string, request: IdentityRequest, limitMs: number): Promise<InquiryOutcome> {
+  async #inquire(url: string, request: IdentityRequest, limitMs: number, sender?: Sender): Promise<InquiryOutcome> {
     const text = JSON.stringify(request);
-    const answer = await this.#fleet.request(this, [url], limitMs, async ({ openServer }) =>
-      openServer === null
-        ? null
-        : parseIdentityResponse(JSON.stringify(await openServer.#monitor.answer(parseIdentityRequest(text)!))),
-    );
-    return answer === null ? { kind: "unreachable" } : { kind: "answered", answer };
+    const respond = async ({ openServer }: ServerMachine): Promise<InquiryOutcome | null> => {
+      if (openServer === null) return null;
+      const news = sender && openServer.supersessionFor(sender);
+      if (news) return { kind: "superseded", news };
+      const answer = await openServer.#monitor.answer(parseIdentityRequest(text)!);
+      return { kind: "answered", answer: parseIdentityResponse(JSON.stringify(answer))! };
+    };
+    return (await this.#fleet.request(this, [url], limitMs, respond)) ?? { kind: "unreachable" };
   }
 
   /** Requests a stream from a peer. A dial across a partition fails after an election timeout. */
@@ -384,7 +358,7 @@ export class MemberServer implements Routing, Caller {
       if (answer.kind === "rejected") gate.dialRejected(url, answer.header, answer.duplicateOf);
       else if (answer.kind === "superseded") {
         fleet.sim.count("dialsRejectedWithNews");
-        this.#inquiry!.rejectedBy(id, answer.news);
+        this.#monitor.rejectedBy(id, answer.news);
       } else if (gate.acceptsStream(id, answer.header, url)) this.#streams.set(id, answer.server);
     });
     fleet.watch(dialled);

@@ -17,7 +17,10 @@
  * (docs/internals/decisions/0011-recovery-makes-a-new-cluster.md).
  */
 import type { Superseded } from "@quorate/lifecycle";
-import { LineageInquiry, type Supersession, supersessionFor } from "@quorate/lifecycle/disaster-recovery/lineage";
+import { type Supersession, supersessionFor } from "@quorate/lifecycle/disaster-recovery/lineage";
+import { IdentityMonitor } from "@quorate/lifecycle/identity/identity-monitor";
+import type { InquiryOutcome } from "@quorate/lifecycle/identity/identity-protocol";
+import { MemberIdentity } from "@quorate/lifecycle/identity/member-identity";
 import { idText, type Member } from "@quorate/membership";
 import type { Actor, PendingCondition } from "../actor.ts";
 import { probe } from "../clients/liveness-probe.ts";
@@ -40,7 +43,7 @@ interface Rescued {
 
 /** The state of one process of an old member. */
 interface Running {
-  readonly inquiry: LineageInquiry;
+  readonly inquiry: IdentityMonitor;
   isReady: boolean;
   /**
    * True if this old member has tried and failed to ask the new cluster's first member whether the old cluster was
@@ -48,8 +51,6 @@ interface Running {
    */
   mayBeUnaware: boolean;
 }
-
-type SupersessionResponse = { kind: "answered"; news: Supersession } | { kind: "unreachable"; message: string };
 
 const DIAL_EVERY_MS = 500;
 const FOLLOWING = `${DATA}/member.following`;
@@ -127,10 +128,15 @@ export class OldMembers implements Actor {
 
   #watch(node: SimNode): Running {
     const { process, member } = node;
-    const inquiry = new LineageInquiry({
-      member,
-      client: { supersession: (urls, clusterId, _id, limitMs) => this.#ask(node, urls, clusterId, limitMs) },
-      replaced: (news) => process.deliver(() => this.#replaced(node, news)),
+    const platform = node.machine.platformOf({ clock: process, timers: process });
+    const inquiry = new IdentityMonitor({
+      identity: new MemberIdentity({ id: member.id, state: member.state, hasBootstrapped: false }, peerUrlOf(node.name), DATA, platform),
+      member: () => member,
+      inquire: (url, _question, limitMs) => this.#ask(node, [url], member.state.membership.clusterId, limitMs),
+      firstPeers: [],
+      canMove: false,
+      unmerged: () => {},
+      interrupt: (news) => process.deliver(() => this.#replaced(node, news as Superseded)),
     });
     node.follow = (memberId) => this.#follow(node, idText(memberId));
     const running = { inquiry, isReady: false, mayBeUnaware: false };
@@ -149,7 +155,7 @@ export class OldMembers implements Actor {
    * Requests a Raft stream from a peer, without a timeout. If the peer belongs to the new cluster, its rejection tells
    * the old member that its cluster was replaced.
    */
-  #dial(node: SimNode, inquiry: LineageInquiry, { id, peerUrls }: Member): void {
+  #dial(node: SimNode, inquiry: IdentityMonitor, { id, peerUrls }: Member): void {
     const { time, config } = this.#next.sim;
     const { process, member } = node;
     const asked = this.#next.runningMembers().find(({ name }) => peerUrls.includes(peerUrlOf(name)));
@@ -161,7 +167,7 @@ export class OldMembers implements Actor {
     time.after(config.network.delayMs, answer, asked.process);
   }
 
-  #ask(asker: SimNode, urls: readonly string[], clusterId: bigint, limitMs: number): Promise<SupersessionResponse> {
+  #ask(asker: SimNode, urls: readonly string[], clusterId: bigint, limitMs: number): Promise<InquiryOutcome> {
     const { time, config } = this.#next.sim;
     const { delayMs } = config.network;
     const { process } = asker;
@@ -174,7 +180,7 @@ export class OldMembers implements Actor {
         isOver = true;
         running.mayBeUnaware ||= !isReached && urls.includes(peerUrlOf(this.#first.name));
         time.wantMicrotasks();
-        resolve(news === null ? { kind: "unreachable", message: "no news" } : { kind: "answered", news });
+        resolve(news === null ? { kind: "unreachable" } : { kind: "superseded", news });
       };
       process.after(asked === undefined ? 2 * delayMs : limitMs, () => end(null, false));
       if (asked === undefined) return;
