@@ -11,11 +11,11 @@
  * so it needs no Raft log entry. The lineage applies only in the cluster whose ID it records, because a backup may be
  * restored with any IDs, including the old cluster's.
  */
-import { type BackupSettings, type LogEnd, type RescueRevisions } from "@quorate/health";
+import type { BackupSettings, LogEnd, RescueRevisions } from "@quorate/health";
 import type { MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
-import { type LineagePoint, type RescuedFork } from "./unmerged-writes.ts";
+import type { LineagePoint, RescuedFork } from "./unmerged-writes.ts";
 
 /**
  * The notice that a cluster created by disaster recovery sends to a member of the old cluster, to say that the old

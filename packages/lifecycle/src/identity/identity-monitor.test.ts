@@ -285,7 +285,9 @@ test("a member whose Raft log has grown since the rescue does not accept the off
 test("a member fenced by a rescue reports the writes that it accepted while its request was in flight", async () => {
   const news = { ...NEWS, upTo: UP_TO };
   for (const isRejected of [false, true]) {
-    const { member, monitor, toldIndexes } = replacedMember(isRejected ? { kind: "unreachable" } : { kind: "superseded", news });
+    const { member, monitor, toldIndexes } = replacedMember(
+      isRejected ? { kind: "unreachable" } : { kind: "superseded", news },
+    );
     monitor.rejectedBy(2n, null);
     Object.assign(member.consensus, { lastEntry: { term: 3, index: 22 } });
     if (isRejected) monitor.rejectedBy(2n, news);

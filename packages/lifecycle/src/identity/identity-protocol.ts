@@ -110,7 +110,12 @@ export interface Sender {
  * Sends an identity request to a peer URL. `limitMs` applies to each round trip. With `sender`, a cluster that has
  * replaced the sender's fences the request like a Raft request. Never rejects.
  */
-export type Inquire = (url: string, question: IdentityRequest, limitMs: number, sender?: Sender) => Promise<InquiryOutcome>;
+export type Inquire = (
+  url: string,
+  question: IdentityRequest,
+  limitMs: number,
+  sender?: Sender,
+) => Promise<InquiryOutcome>;
 
 /** The size limit of a request or response, in bytes. */
 export const INQUIRY_BYTES_MAX: number = 64 * 1024;

@@ -6,7 +6,13 @@ import type { SelfReport } from "@quorate/health";
 import type { LockAnswer } from "@quorate/lifecycle";
 import type { Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
-import { headerOf, idOf, type LocalIdentity, SUPERSEDED_HEADER, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
+import {
+  headerOf,
+  idOf,
+  type LocalIdentity,
+  SUPERSEDED_HEADER,
+  SUPERSEDED_TEXT,
+} from "@quorate/lifecycle/identity/compatibility";
 import {
   type IdentityRequest,
   INQUIRY_BYTES_MAX,

@@ -21,11 +21,7 @@ import {
 } from "@quorate/lifecycle";
 import { Move } from "@quorate/lifecycle/address/address-change";
 import { cachedMemberListOf, encodeCachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
-import {
-  isForming,
-  lineageOf,
-  type Supersession,
-} from "@quorate/lifecycle/disaster-recovery/lineage";
+import { isForming, lineageOf, type Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import { positionText, withRecord } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { IdentityMonitor } from "@quorate/lifecycle/identity/identity-monitor";

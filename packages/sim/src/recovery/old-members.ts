@@ -130,7 +130,12 @@ export class OldMembers implements Actor {
     const { process, member } = node;
     const platform = node.machine.platformOf({ clock: process, timers: process });
     const inquiry = new IdentityMonitor({
-      identity: new MemberIdentity({ id: member.id, state: member.state, hasBootstrapped: false }, peerUrlOf(node.name), DATA, platform),
+      identity: new MemberIdentity(
+        { id: member.id, state: member.state, hasBootstrapped: false },
+        peerUrlOf(node.name),
+        DATA,
+        platform,
+      ),
       member: () => member,
       inquire: (url, _question, limitMs) => this.#ask(node, [url], member.state.membership.clusterId, limitMs),
       firstPeers: [],
