@@ -73,7 +73,9 @@ export class MemberIdentity {
    * of how the cluster began (history.ts). `canMove` is true if the member updates its peer URL automatically.
    */
   constructor(
-    parts: Pick<MemberResources, "hasBootstrapped" | "id"> & { readonly state: Pick<MemberResources["state"], "membership"> },
+    parts: Pick<MemberResources, "hasBootstrapped" | "id"> & {
+      readonly state: Pick<MemberResources["state"], "membership">;
+    },
     peerUrl: string,
     dataDirectory: string,
     deps: IdentityDeps,
