@@ -196,8 +196,10 @@ export class PeerClient {
     clusterId: bigint,
     memberId: bigint,
     timeoutMs: number,
+    caller?: { readonly peerUrls: readonly string[]; readonly position: string },
   ): Promise<{ readonly kind: "answered"; readonly news: Supersession } | Unreachable> {
-    const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId) };
+    const own = caller && { "X-PeerURLs": caller.peerUrls.join(","), [POSITION_HEADER]: caller.position };
+    const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId), ...own };
     const spec: RequestSpec = {
       method: "GET",
       path: ROUTES.lineage.path,
