@@ -80,9 +80,11 @@ describe("members that serve no client", { skip: withoutNamespaces(), timeout: 2
         /has a new address, and waits for 1 more .* stop this member, run \\?"quorate (cluster rescue)\\?" here, and start it again/;
       await moved.serve(["--address", moved.address]).untilLogged(wait);
       const [, command] = await untilStatus(moved, 2, wait);
+      assert.match(await moved.run(`${command} --yes`, 1), wait);
 
       await moved.kill();
-      await moved.run(`${command} --yes`);
+      const said = await moved.run(`${command} --yes`);
+      assert.equal(said.includes("needs no rescue"), said.includes(`can be started at https://${a.address}:2380`));
       await moved.serve().untilLogged(READY);
       assert.match(await moved.run("get greeting"), /hello/);
       assert.deepEqual((await untilHealthy(moved)).voters, [moved.address]);

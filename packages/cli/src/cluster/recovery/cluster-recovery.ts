@@ -35,7 +35,7 @@ import { printable } from "./witness-recovery.ts";
  * RefusedError.
  */
 export async function recover(context: RecoveryContext, isRescue: boolean, names: readonly string[]): Promise<void> {
-  const { recoveryTarget: target, cachedMembers, isRunning, local } = context;
+  const { recoveryTarget: target, cachedMembers, waitNotice, isRunning, local } = context;
   await rejectIfRemoved(target, cachedMembers);
   if (isRescue && cachedMembers !== null && (await hasLeaderStill(context, cachedMembers))) return;
   const backup = isRescue ? null : await readBackup(context, names[0]!);
@@ -110,7 +110,7 @@ export async function recover(context: RecoveryContext, isRescue: boolean, names
   const { copy } = plan;
   if (isRunning && !running.some(({ member, report }) => member.id === own.id && report?.lastEntry !== undefined)) {
     throw new CommandFailure(
-      `the member of ${target.config.dataDirectory} is running, but does not report its state: ${NO_REPORT_ADVICE}`,
+      `the member of ${target.config.dataDirectory} is running, but does not report its state: ${waitNotice ?? NO_REPORT_ADVICE}`,
     );
   }
   if (reading !== null && !isRunning && canStart(running) && compareLogEnds(ownCopy!.lastEntry, copy.lastEntry) >= 0)

@@ -7,6 +7,8 @@ import { join, resolve } from "node:path";
 import { lacksSpace, throwIfBroken } from "@quorate/platform";
 import { directoryWithData } from "@quorate/server/local-ca";
 import type { CachedMemberList, RecoveryTarget } from "@quorate/server/recovery";
+import { waitNoticeAt } from "@quorate/server/wait-notice";
+import { escapeForTerminal } from "../../ctl/terminal.ts";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { givenDirectory } from "../connection/connection-options.ts";
 import { peerUrl as peerUrlOf, readClusterConfig } from "../local/cluster-config.ts";
@@ -29,6 +31,8 @@ export interface RecoveryContext {
   readonly recoveryTarget: RecoveryTarget;
   readonly values: OptionValues;
   readonly isRunning: boolean;
+  /** Why the running member does not serve; null if it serves, or does not say. */
+  readonly waitNotice: string | null;
   /** The cached member list of this machine's member; null if there is none. */
   readonly cachedMembers: CachedMemberList | null;
   /**
@@ -95,13 +99,12 @@ export async function openRecoveryContext(values: OptionValues, allowsObserver =
   const identityFiles = [values.identity ?? []].flat().map(String);
   const recoveryTarget = await RecoveryTarget.open({ settings: new Map(defined), tls, identityFiles, allowsObserver });
   const isRunning = await isRunningIn(recoveryTarget.config.dataDirectory);
-  return {
-    recoveryTarget,
-    values,
-    isRunning,
-    cachedMembers: readCachedMemberList(recoveryTarget.config.dataDirectory),
-    local,
-  };
+  const cachedMembers = readCachedMemberList(recoveryTarget.config.dataDirectory);
+  const clientUrl = cachedMembers?.members.find(({ id }) => id === cachedMembers.memberId)?.clientUrls[0] ?? "";
+  const port = Number(/\d+$/.exec(clientUrl) ?? 0);
+  const notice = isRunning ? await waitNoticeAt({ host: "127.0.0.1", port }) : null;
+  const waitNotice = notice && escapeForTerminal(Buffer.from(notice));
+  return { recoveryTarget, values, isRunning, waitNotice, cachedMembers, local };
 }
 
 /** Returns the local cluster in the directory `given`, or null if there is none. Throws ClusterConfigError. */

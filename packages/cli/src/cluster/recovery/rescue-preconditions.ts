@@ -35,11 +35,11 @@ export async function rejectIfElectable(
   // A copy must not be started, because it would compete with its original for the witness.
   if ((await witness.drillSign(member.peerUrls)) !== null)
     return printLine(
-      `${memberName(member)} needs no rescue if its original data directory can be started: the witness would vote for it.`,
+      `${memberName(member)} needs no rescue if its original data directory can be started at ${member.peerUrls[0]}: the witness would vote for it there.`,
     );
   throw new CommandFailure(
     "start the member here instead: the witness's record shows that it has every acknowledged write, so it can lead with the " +
-      "witness. If it cannot use the witness, run this command again while it runs",
+      `witness at its listed address, ${member.peerUrls[0]}. If it cannot use the witness, run this command again while it runs`,
   );
 }
 
