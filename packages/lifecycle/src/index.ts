@@ -16,8 +16,8 @@ export {
 export { asideName, type Files } from "./directory/file-operations.ts";
 export { layoutProblem, needsSwap, quarantineDirectoryOf } from "./directory/in-place-swap.ts";
 export { exportObstacle, type Inspection, inspect } from "./directory/inspect.ts";
-export { hasWalElsewhere, type Marker, type MemberPaths, markerPath, observerFilePath } from "./directory/layout.ts";
-export { readMarker, removeMarker, writeMarker } from "./directory/markers.ts";
+export { hasWalElsewhere, type MemberPaths, observerFilePath } from "./directory/layout.ts";
+export { type Marker, markerPath, readMarker, removeMarker, writeMarker } from "./directory/markers.ts";
 export {
   adopt,
   buildFollower,

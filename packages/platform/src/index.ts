@@ -36,6 +36,7 @@ export type {
 export { HIDDEN, silentLog, sleep, UNLIMITED_VOLUME, withoutUrlPasswords } from "./io-interfaces.ts";
 export { plainAddress } from "./ip-address.ts";
 export { ShardedMap } from "./sharded-map.ts";
+export { readSmallFile, writeFileDurably } from "./small-files.ts";
 export { type Ascending, SortedStringSet } from "./sorted-string-set.ts";
 export { NOT_ON_WINDOWS } from "./supported-platforms.ts";
 export { runToCompletion, SlicedTask, type SlicedWork, unlimitedBudget, WorkBudget } from "./work-budget.ts";

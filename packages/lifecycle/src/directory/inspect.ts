@@ -6,8 +6,8 @@ import { databasesIn, isRepairUnfinished } from "@quorate/member";
 import { type Disk, throwIfBroken } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import { hasEtcdSnapshot, hasEtcdWal, isConversionUnfinished } from "./etcd-conversion.ts";
-import { type Marker, type MemberPaths, markerPath, observerFilePath } from "./layout.ts";
-import { readMarker } from "./markers.ts";
+import { type MemberPaths, observerFilePath } from "./layout.ts";
+import { type Hold, holdIn } from "./markers.ts";
 import { type StagedKind, stagedIn } from "./staging.ts";
 
 /** The state of a data directory. If several kinds apply, the first one listed wins. */
@@ -17,13 +17,7 @@ export type Contents =
   /** A conversion from or to etcd's format was interrupted, or another process is running it. */
   | { readonly kind: "conversionUnfinished" }
   | { readonly kind: "staged"; readonly staged: StagedKind }
-  /** The member holds committed entries that its cluster has lost. */
-  | { readonly kind: "diverged"; readonly text: string; readonly isMerged: boolean }
-  | { readonly kind: "superseded"; readonly text: string }
-  | { readonly kind: "removed" }
-  | { readonly kind: "rolledBack"; readonly markerPath: string }
-  /** An operator has asked the member to leave its cluster for another (join/cluster-switch.ts). */
-  | { readonly kind: "switchRequested" }
+  | Hold
   | { readonly kind: "databaseWithoutWal" }
   /** A crash has interrupted the repair of the database. */
   | { readonly kind: "repairUnfinished" }
@@ -81,24 +75,8 @@ function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): C
   if (isConversionUnfinished(disk, dataDirectory)) return { kind: "conversionUnfinished" };
   const staged = stagedIn(dataDirectory, disk);
   if (staged !== null) return { kind: "staged", staged };
-  if (disk.exists(markerPath(dataDirectory, "diverged"))) {
-    const text = markerText(
-      disk,
-      dataDirectory,
-      "diverged",
-      "this member holds committed entries that the leader lacks",
-    );
-    return { kind: "diverged", text, isMerged: disk.exists(markerPath(dataDirectory, "merged")) };
-  }
-  if (disk.exists(markerPath(dataDirectory, "superseded")))
-    return {
-      kind: "superseded",
-      text: markerText(disk, dataDirectory, "superseded", "another cluster has replaced this member's"),
-    };
-  if (disk.exists(markerPath(dataDirectory, "removed"))) return { kind: "removed" };
-  const rolledBack = markerPath(dataDirectory, "rolledBack");
-  if (disk.exists(rolledBack)) return { kind: "rolledBack", markerPath: rolledBack };
-  if (disk.exists(markerPath(dataDirectory, "switchRequested"))) return { kind: "switchRequested" };
+  const hold = holdIn(dataDirectory, disk);
+  if (hold !== null) return hold;
   const memberDirectory = `${dataDirectory}/member`;
   if (Wal.exists({ disk, directory: walDirectory })) {
     return { kind: isRepairUnfinished(disk, memberDirectory) ? "repairUnfinished" : "member" };
@@ -107,17 +85,4 @@ function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): C
   if (hasDatabase) return { kind: "databaseWithoutWal" };
   const hasEtcdState = disk.exists(`${memberDirectory}/snap/db`) || hasEtcdSnapshot(disk, memberDirectory);
   return { kind: hasEtcdState || hasEtcdWal(disk, walDirectory) ? "etcd" : "empty" };
-}
-
-/**
- * Returns the text of a marker file (a small file that records why a member must not start), or a fallback text if the
- * file is unreadable. The file's existence alone must keep the member from starting.
- */
-function markerText(disk: Disk, dataDirectory: string, marker: Marker, meaning: string): string {
-  try {
-    return readMarker(dataDirectory, marker, disk) ?? "";
-  } catch (error) {
-    throwIfBroken(error);
-    return `${meaning}, as ${markerPath(dataDirectory, marker)} says`;
-  }
 }

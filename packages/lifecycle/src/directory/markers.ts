@@ -1,10 +1,69 @@
 /**
- * Writes, reads and removes marker files, on a real or simulated disk. A marker file is a small file in the data
- * directory that records one fact about the member, such as that it was removed. layout.ts lists them.
+ * The markers: small files in member/ that each record one fact about the member across restarts.
+ *
+ *   diverged         the member holds committed entries that its cluster has lost; the text has the proof
+ *   merged           an operator has merged or dismissed those writes, so the member may rejoin
+ *   superseded       another cluster has replaced this member's cluster; the text says when and which
+ *   removed          the member has learned that it was removed
+ *   forgetful        the WAL was rolled back, and lacks entries that the member had acknowledged
+ *   rejoin           an operator asks the member to switch to another cluster; the text says which
+ *   damaged          the database is corrupt; the text says where. The member serves until it is repaired
+ *   diverged-peers   the IDs of other members that have diverged, for `cluster status`
+ *   identity         the history ID, and the incarnations of members that have moved (identity/member-identity.ts)
+ *
+ * The first six decide whether the member may start, which {@link holdIn} sums up.
  */
 import type { Platform } from "@quorate/member";
-import { type Disk, throwIfBroken } from "@quorate/platform";
-import { type Marker, markerPath } from "./layout.ts";
+import { type Disk, readSmallFile, throwIfBroken, writeFileDurably } from "@quorate/platform";
+
+export const MARKER_FILES = {
+  superseded: "superseded",
+  removed: "removed",
+  rolledBack: "forgetful",
+  diverged: "diverged",
+  merged: "merged",
+  divergedPeers: "diverged-peers",
+  corrupt: "damaged",
+  switchRequested: "rejoin",
+  identity: "identity",
+} as const;
+
+/** The name of a marker file, which persists a fact about the member across restarts. */
+export type Marker = keyof typeof MARKER_FILES;
+
+export function markerPath(dataDirectory: string, marker: Marker): string {
+  return `${dataDirectory}/member/${MARKER_FILES[marker]}`;
+}
+
+/** Why the markers keep a member from starting as it is. If several kinds apply, the first one listed wins. */
+export type Hold =
+  | { readonly kind: "diverged"; readonly text: string; readonly isMerged: boolean }
+  | { readonly kind: "superseded"; readonly text: string }
+  | { readonly kind: "removed" }
+  | { readonly kind: "rolledBack"; readonly markerPath: string }
+  | { readonly kind: "switchRequested" };
+
+/** Returns null if no marker keeps the member from starting. A marker counts even if its text is unreadable. */
+export function holdIn(dataDirectory: string, disk: Disk): Hold | null {
+  const has = (marker: Marker): boolean => disk.exists(markerPath(dataDirectory, marker));
+  const textOf = (marker: Marker, meaning: string): string => {
+    try {
+      return readMarker(dataDirectory, marker, disk) ?? "";
+    } catch (error) {
+      throwIfBroken(error);
+      return `${meaning}, as ${markerPath(dataDirectory, marker)} says`;
+    }
+  };
+  if (has("diverged")) {
+    const text = textOf("diverged", "this member holds committed entries that the leader lacks");
+    return { kind: "diverged", text, isMerged: has("merged") };
+  }
+  if (has("superseded"))
+    return { kind: "superseded", text: textOf("superseded", "another cluster has replaced this member's") };
+  if (has("removed")) return { kind: "removed" };
+  if (has("rolledBack")) return { kind: "rolledBack", markerPath: markerPath(dataDirectory, "rolledBack") };
+  return has("switchRequested") ? { kind: "switchRequested" } : null;
+}
 
 type MarkerDeps = Pick<Platform, "disk" | "log">;
 
@@ -16,20 +75,8 @@ const MARKER_BYTES_MAX = 64 * 1024;
  * about to exit anyway, or will detect the condition again.
  */
 export function writeMarker(dataDirectory: string, marker: Marker, text: string, { disk, log }: MarkerDeps): boolean {
-  const path = markerPath(dataDirectory, marker);
-  const temporary = `${path}.new`;
   try {
-    if (disk.exists(temporary)) disk.remove(temporary);
-    const file = disk.open(temporary, "create");
-    try {
-      const bytes = new TextEncoder().encode(text);
-      file.write(bytes, 0, bytes.length, 0);
-      file.sync();
-    } finally {
-      file.close();
-    }
-    disk.rename(temporary, path);
-    disk.syncDirectory(`${dataDirectory}/member`);
+    writeFileDurably(disk, markerPath(dataDirectory, marker), text);
     return true;
   } catch (error) {
     throwIfBroken(error);
@@ -38,20 +85,9 @@ export function writeMarker(dataDirectory: string, marker: Marker, text: string,
   }
 }
 
-/**
- * Returns the text of a marker file (a small file that records one fact about the member); null if the file does not
- * exist. Throws the system's error.
- */
+/** Returns the text of a marker; null if the file does not exist. Throws the system's error. */
 export function readMarker(dataDirectory: string, marker: Marker, disk: Disk): string | null {
-  const path = markerPath(dataDirectory, marker);
-  if (!disk.exists(path)) return null;
-  const file = disk.open(path, "read");
-  try {
-    const bytes = new Uint8Array(MARKER_BYTES_MAX);
-    return new TextDecoder().decode(bytes.subarray(0, file.read(bytes, bytes.length, 0)));
-  } finally {
-    file.close();
-  }
+  return readSmallFile(disk, markerPath(dataDirectory, marker), MARKER_BYTES_MAX);
 }
 
 /** Removes a marker file if it exists. A failure only logs a warning, and the next start then acts on the marker. */

@@ -16,9 +16,8 @@
 import { crc32c } from "@quorate/crc32c";
 import type { ForceNewClusterPlan, MemberResources, Platform } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { assert, type Disk, throwIfBroken } from "@quorate/platform";
-import { MARKER_FILES, markerPath } from "../directory/layout.ts";
-import { readMarker, writeMarker } from "../directory/markers.ts";
+import { assert, type Disk, throwIfBroken, writeFileDurably } from "@quorate/platform";
+import { MARKER_FILES, markerPath, readMarker, writeMarker } from "../directory/markers.ts";
 import { authVersionOf } from "../disaster-recovery/auth-differences.ts";
 import { bootstrapHistory, type ForcedHistory, type History } from "./history.ts";
 import { type Claim, encodeClaim, type Incarnation } from "./identity-header.ts";
@@ -199,19 +198,9 @@ export function newIdentity({ clusterId, memberId }: Ids, history: History | nul
   return { ...ids, history, forced: null, incarnation: null, others: {} };
 }
 
-/**
- * Writes the identity file into a member directory that is being built. The caller fsyncs the directory. Throws the
- * system's error.
- */
+/** Durably writes the identity file into a member directory that is being built. Throws the system's error. */
 export function writeFirstIdentity(memberDirectory: string, record: IdentityRecord, disk: Disk): void {
-  const bytes = new TextEncoder().encode(encodeIdentity(record));
-  const file = disk.open(`${memberDirectory}/${MARKER_FILES.identity}`, "create");
-  try {
-    file.write(bytes, 0, bytes.length, 0);
-    file.sync();
-  } finally {
-    file.close();
-  }
+  writeFileDurably(disk, `${memberDirectory}/${MARKER_FILES.identity}`, encodeIdentity(record));
 }
 
 export function encodeIdentity(record: IdentityRecord): string {

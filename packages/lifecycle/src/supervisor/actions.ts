@@ -3,7 +3,7 @@
  * passes the actions to a host (the real or simulated server process), and passes the events back.
  */
 import type { Inspection } from "../directory/inspect.ts";
-import type { Marker } from "../directory/layout.ts";
+import type { Marker } from "../directory/markers.ts";
 import type { StagedKind } from "../directory/staging.ts";
 
 /**

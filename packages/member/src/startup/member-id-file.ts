@@ -3,12 +3,12 @@
  * operator may swap the WALs of two members by mistake. The database would then apply the other member's entries and
  * never match its own WAL again.
  *
- *   owner.tmp ── written and fsynced ──▶ owner      the member ID as 16 hexadecimal digits, and a line feed
+ *   owner      the member ID as 16 hexadecimal digits, and a line feed
  *
  * Data directories of earlier releases lack this file. It is created when they are opened.
  */
 import { idText } from "@quorate/membership";
-import { type Disk, type Log, throwIfBroken } from "@quorate/platform";
+import { type Disk, type Log, readSmallFile, throwIfBroken, writeFileDurably } from "@quorate/platform";
 
 const ID_TEXT = /^[0-9a-f]{16}\n$/;
 const FILE_BYTES = 17;
@@ -37,32 +37,14 @@ export class MemberIdFile {
    * Returns the ID of the member that owns the database, or null if it is unknown. Throws if the file cannot be read.
    */
   read(): bigint | null {
-    if (!this.#disk.exists(this.#path)) return null;
-    const file = this.#disk.open(this.#path, "read");
-    try {
-      const bytes = Buffer.alloc(FILE_BYTES + 1);
-      const text = bytes.toString("latin1", 0, file.read(bytes, bytes.length, 0));
-      return ID_TEXT.test(text) ? BigInt(`0x${text.trim()}`) : null;
-    } finally {
-      file.close();
-    }
+    const text = readSmallFile(this.#disk, this.#path, FILE_BYTES + 1) ?? "";
+    return ID_TEXT.test(text) ? BigInt(`0x${text.trim()}`) : null;
   }
 
   /** Writes the file durably. A failure, such as a full disk, is only a warning, because the next start retries. */
   write(memberId: bigint): void {
-    const temporary = `${this.#path}.tmp`;
-    const bytes = Buffer.from(`${memberId.toString(16).padStart(16, "0")}\n`, "latin1");
     try {
-      if (this.#disk.exists(temporary)) this.#disk.remove(temporary);
-      const file = this.#disk.open(temporary, "create");
-      try {
-        file.write(bytes, 0, bytes.length, 0);
-        file.sync();
-      } finally {
-        file.close();
-      }
-      this.#disk.rename(temporary, this.#path);
-      this.#disk.syncDirectory(this.#directory);
+      writeFileDurably(this.#disk, this.#path, `${memberId.toString(16).padStart(16, "0")}\n`);
     } catch (error) {
       throwIfBroken(error);
       this.#log.warn("cannot record which member owns this database", { "local-member-id": idText(memberId), error });

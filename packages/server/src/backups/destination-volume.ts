@@ -3,11 +3,11 @@
  * (system/mount-points.ts), a member remembers the mount point at which it last found its destination, in the file
  * `backup-volume` of its data directory. It stores the path, because device numbers change with each mount.
  */
-import { readFile, writeFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { parseDestination } from "../config/backup-names.ts";
-import { syncDirectory } from "../system/directory-sync.ts";
 import { checkMounted, expectedMounts, isMissing, isWithin, placementOf } from "../system/mount-points.ts";
+import { writePrivateFileInBackground } from "../system/private-file.ts";
 
 /**
  * Rejects if the destination's volume is known to be missing. Otherwise resolves with true if the destination is on the
@@ -32,9 +32,7 @@ export async function checkVolume(destination: string, dataDirectory: string): P
     expected.filter((each) => !isMissing(data, each)),
   );
   const isOnOwnDisk = place.mountPoint === "/" || place.device === data.device;
-  if (place.mountPoint !== remembered && !isWithin(data.path, place.mountPoint)) {
-    await writeFile(file, `${place.mountPoint}\n`, { mode: 0o600, flush: true });
-    await syncDirectory(dataDirectory);
-  }
+  if (place.mountPoint !== remembered && !isWithin(data.path, place.mountPoint))
+    await writePrivateFileInBackground(file, `${place.mountPoint}\n`);
   return isOnOwnDisk;
 }

@@ -14,14 +14,13 @@
 
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { BackupSeries } from "@quorate/health";
 import { assert } from "@quorate/platform";
 import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
 import type { Location } from "../data-directory/directory-location.ts";
-import { syncDirectory } from "../system/directory-sync.ts";
+import { writePrivateFileInBackground } from "../system/private-file.ts";
 import { merged, type Policy, recordsIn, seriesToContinue } from "./backup-ownership.ts";
 
 export interface StoredLedger {
@@ -95,10 +94,7 @@ export class Ledger {
       const { dataDirectory, clusterId, location } = this.#options;
       const text = `${JSON.stringify({ clusterId, location, records: this.#records } satisfies StoredLedger)}\n`;
       if (text === this.#savedText) return;
-      const path = pathIn(dataDirectory);
-      await writeFile(`${path}.new`, text, { mode: 0o600, flush: true });
-      await rename(`${path}.new`, path);
-      await syncDirectory(dataDirectory);
+      await writePrivateFileInBackground(pathIn(dataDirectory), text);
       this.#savedText = text;
     };
     this.#saving = this.#saving.then(write, write);

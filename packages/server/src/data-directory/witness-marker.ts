@@ -7,11 +7,12 @@
  * other text for corruption and start a repair, so the file is renamed into place.
  */
 import { existsSync } from "node:fs";
-import { mkdir, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { WITNESS_MARKER_DIRECTORY, type WitnessMarker } from "@quorate/member";
 import type { Log } from "@quorate/platform";
 import { syncDirectory } from "../system/directory-sync.ts";
+import { writePrivateFileInBackground } from "../system/private-file.ts";
 
 const FORMAT_WITH_WITNESS = "quorate-storage 3";
 
@@ -48,9 +49,7 @@ export class WitnessMarkerFile implements WitnessMarker {
     await mkdir(directory, { mode: 0o700 }).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== "EEXIST") throw error;
     });
-    await writeFile(`${directory}/version.new`, `${FORMAT_WITH_WITNESS}\n`, { mode: 0o600, flush: true });
-    await rename(`${directory}/version.new`, `${directory}/version`);
-    await syncDirectory(directory);
+    await writePrivateFileInBackground(`${directory}/version`, `${FORMAT_WITH_WITNESS}\n`);
     await syncDirectory(dirname(directory));
     this.#isWritten = true;
   }

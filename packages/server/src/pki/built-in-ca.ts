@@ -38,7 +38,7 @@ import {
 } from "@quorate/lifecycle/pki/renewal";
 import type { Clock } from "@quorate/platform";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
-import { syncDirectory } from "../system/private-file.ts";
+import { NodeDisk } from "../system/disk.ts";
 import { type Issuer, issue, KeyUsage, Purpose } from "../tls/certificate-issuer.ts";
 import { commonNameOf } from "../tls/certificate-verification.ts";
 import { keyFingerprintOf, nameIn, newCa, newKeys, ORGANIZATION, pemOf, selfSigned } from "./ca-certificates.ts";
@@ -81,7 +81,7 @@ export class BuiltInCa extends CaFiles {
     // The marker comes first, so that a start after a crash can tell why the key is missing.
     if (this.hasMemberCertificate) this.write("removed.pem", this.read("member.pem"));
     this.remove("member.key");
-    syncDirectory(this.directory);
+    new NodeDisk().syncDirectory(this.directory);
   }
 
   /** Completes a {@link deleteAllKeys} that a crash has interrupted. Keeps a key that was generated for a rejoin. */

@@ -6,7 +6,7 @@ import { X509Certificate } from "node:crypto";
 import { accessSync, constants, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
-import { markerPath } from "@quorate/lifecycle/directory/layout";
+import { markerPath } from "@quorate/lifecycle/directory/markers";
 import { successionOf } from "@quorate/lifecycle/pki/rotation";
 import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import { MachineClock } from "../system/clock.ts";

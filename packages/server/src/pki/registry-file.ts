@@ -7,12 +7,12 @@
  */
 import { randomBytes } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
-import { open, readdir, readFile, rename, rm } from "node:fs/promises";
+import { readdir, readFile, rm } from "node:fs/promises";
 import { Registry } from "@quorate/lifecycle/pki/registry";
 import { decodeRegistry, encodeRegistry } from "@quorate/lifecycle/pki/registry-codec";
 import type { RegistryStorage, StoredRegistry } from "@quorate/lifecycle/pki/registry-deps";
 import { type Log, silentLog, throwIfBroken } from "@quorate/platform";
-import { writePrivateFile } from "../system/private-file.ts";
+import { writePrivateFile, writePrivateFileInBackground } from "../system/private-file.ts";
 
 export const REGISTRY_FILE = "registry";
 const MARKER_FILE = "has-registry";
@@ -56,8 +56,9 @@ export class RegistryFile implements RegistryStorage {
   }
 
   async save(encoded: string): Promise<void> {
-    await this.#replace(REGISTRY_FILE, encoded);
-    if (!(await readdir(this.#directory)).includes(MARKER_FILE)) await this.#replace(MARKER_FILE, "");
+    await writePrivateFileInBackground(`${this.#directory}/${REGISTRY_FILE}`, encoded);
+    if (!(await readdir(this.#directory)).includes(MARKER_FILE))
+      await writePrivateFileInBackground(`${this.#directory}/${MARKER_FILE}`, "");
   }
 
   async readSpool(): ReturnType<RegistryStorage["readSpool"]> {
@@ -85,21 +86,6 @@ export class RegistryFile implements RegistryStorage {
       path: `${this.#directory}/${name}`,
       error,
     });
-  }
-
-  /** Does what `writePrivateFile` does, off the event loop. */
-  async #replace(name: string, text: string): Promise<void> {
-    const path = `${this.#directory}/${name}`;
-    const file = await open(`${path}.new`, "w", 0o600);
-    try {
-      await file.writeFile(text);
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await rename(`${path}.new`, path);
-    const directory = await open(this.#directory, "r");
-    await directory.sync().finally(() => directory.close());
   }
 }
 

@@ -11,7 +11,7 @@
  * in between, the next start finds a former member without data, and asks for a join token.
  */
 
-import { chownSync, cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { shellQuote } from "@quorate/health";
 import { markerPath } from "@quorate/lifecycle";
@@ -70,12 +70,8 @@ const RESPONSE_TIMEOUT_MS_MIN = 2000;
  * errors.
  */
 export function requestSwitch(dataDirectory: string, text: string): void {
-  const path = markerPath(dataDirectory, "switchRequested");
-  for (const each of [outcomePath(dataDirectory), `${path}.new`]) rmSync(each, { force: true });
-  writeFileSync(`${path}.new`, text, { mode: 0o600, flag: "wx", flush: true });
-  const { uid, gid } = ownerFor(dataDirectory);
-  if (isRoot()) chownSync(`${path}.new`, uid, gid);
-  renameSync(`${path}.new`, path);
+  rmSync(outcomePath(dataDirectory), { force: true });
+  writePrivateFile(markerPath(dataDirectory, "switchRequested"), text, isRoot() ? ownerFor(dataDirectory) : undefined);
 }
 
 /** Deletes the request to switch clusters. Returns false if the member has already picked up the request. */

@@ -1,5 +1,5 @@
 /**
- * Persists across restarts that a member's database is corrupt, in a marker file (lifecycle/src/directory/layout.ts).
+ * Persists across restarts that a member's database is corrupt, in a marker file (lifecycle/src/directory/markers.ts).
  */
 import { recallCorruption } from "@quorate/lifecycle";
 import type { Member } from "@quorate/member";

@@ -1,33 +1,22 @@
 /**
- * Atomically writes files that only the owner can read, such as private keys. After a crash, a file has either its old
- * or its new content.
+ * Durably replaces files on the real disk that only the owner can read, such as private keys. After a crash, a file has
+ * either its old or its new content.
  */
-import { closeSync, fchownSync, fsyncSync, openSync, renameSync, writeFileSync } from "node:fs";
+import { lchownSync } from "node:fs";
+import { rename, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
+import { writeFileDurably } from "@quorate/platform";
+import { syncDirectory } from "./directory-sync.ts";
+import { NodeDisk } from "./disk.ts";
 
-/**
- * Replaces the file atomically and durably. `owner` is the user and group to give it to; default: this process's. Throws
- * system errors.
- */
+/** `owner` is the user and group to give the file to; default: this process's. Throws system errors. */
 export function writePrivateFile(path: string, text: string | Uint8Array, owner?: { uid: number; gid: number }): void {
-  const file = openSync(`${path}.new`, "w", 0o600);
-  try {
-    if (owner !== undefined) fchownSync(file, owner.uid, owner.gid);
-    writeFileSync(file, text);
-    fsyncSync(file);
-  } finally {
-    closeSync(file);
-  }
-  renameSync(`${path}.new`, path);
-  syncDirectory(dirname(path));
+  writeFileDurably(new NodeDisk(), path, text, (temporary) => owner && lchownSync(temporary, owner.uid, owner.gid));
 }
 
-/** Makes the renames and deletions in a directory durable. Throws system errors. */
-export function syncDirectory(path: string): void {
-  const directory = openSync(path, "r");
-  try {
-    fsyncSync(directory);
-  } finally {
-    closeSync(directory);
-  }
+/** Like {@link writePrivateFile}, but off the event loop. One call at a time for each path. */
+export async function writePrivateFileInBackground(path: string, text: string): Promise<void> {
+  await writeFile(`${path}.new`, text, { mode: 0o600, flush: true });
+  await rename(`${path}.new`, path);
+  await syncDirectory(dirname(path));
 }
