@@ -77,7 +77,7 @@ function build(commit: string, into: string): void {
 }
 
 /** Links third-party dependencies from this checkout, and workspace packages from the release itself. */
-function linkModules(directory: string): void {
+export function linkModules(directory: string): void {
   const modules = join(directory, "node_modules");
   mkdirSync(join(modules, "@quorate"), { recursive: true });
   for (const name of readdirSync(MODULES)) {

@@ -14,7 +14,6 @@ export {
   isConversionUnfinished,
 } from "./directory/etcd-conversion.ts";
 export { asideName, type Files } from "./directory/file-operations.ts";
-export { layoutProblem, needsSwap, quarantineDirectoryOf } from "./directory/in-place-swap.ts";
 export { exportObstacle, type Inspection, inspect } from "./directory/inspect.ts";
 export { hasWalElsewhere, type MemberPaths, observerFilePath } from "./directory/layout.ts";
 export { type Marker, markerPath, readMarker, removeMarker, writeMarker } from "./directory/markers.ts";
@@ -28,6 +27,8 @@ export {
   stagedIn,
   withdraw,
 } from "./directory/staging.ts";
+export { isMemberApart, isWalApart, layoutProblem, quarantineDirectoryOf } from "./directory/swap.ts";
+export { planWriteBack } from "./directory/write-back.ts";
 export { DivergedPeers } from "./disaster-recovery/diverged-peers.ts";
 export { type LockAnswer, RecoveryLock, takeRecoveryLocks } from "./disaster-recovery/recovery-lock.ts";
 export { RepairMonitor, recallCorruption } from "./repair/repair-monitor.ts";

@@ -87,13 +87,13 @@ const MUTANTS: readonly Mutant[] = [
   },
   {
     id: "swap-ignores-wal-mount",
-    fault: "A restore renames member/ although member/wal is a mount point or a symbolic link.",
+    fault: "A restore renames member/wal although it is a mount point or a symbolic link.",
     losesData: false,
     edits: [
       {
-        file: "lifecycle/src/directory/in-place-swap.ts",
-        find: '["member", "member/wal"].some(',
-        put: '["member"].some(',
+        file: "lifecycle/src/directory/swap.ts",
+        find: "hasWalElsewhere(paths) || isAnchored(",
+        put: "hasWalElsewhere(paths) && isAnchored(",
       },
     ],
   },

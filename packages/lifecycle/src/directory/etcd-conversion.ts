@@ -14,13 +14,11 @@
  * 4. Rename outgoing.<name>/ to incoming/. Then move the new files into member/ and the WAL directory.
  * 5. Remove incoming/, the fence and conversion/, in this order.
  *
- * Files move one by one. member/, member/snap/ and the WAL directory stay, because each may be a mount point or a
- * symbolic link.
+ * member/, member/snap/ and the WAL directory stay, because each may be a mount point or a symbolic link.
  *
- * in-place-swap.ts also replaces a member's files, and shares file-operations.ts with this file, but records its
- * progress separately. A conversion differs because etcd ignores any record of progress. So it needs the fence, can be
- * rolled back until the commit, and tolerates files that an etcd process has created in the meantime. It also builds
- * the new files in place, because a second copy would double the disk usage.
+ * The files move as in a swap (swap.ts), but the progress is recorded separately, because etcd ignores any journal. So
+ * a conversion needs the fence, can be rolled back until the commit, and tolerates files that an etcd process has
+ * created in the meantime. It also builds the new files in place, because a second copy would double the disk usage.
  *
  * Invariants:
  * - without the fence, the data directory holds all of the old files or all of the new files;
@@ -29,12 +27,11 @@
  * - new files that were not committed are never used, because the old server may have run after they were built;
  * - no old file is deleted. The old files get a separate fence, so that no server starts on stale data.
  *
- * These must hold after any crash, so etcd-conversion.test.ts checks them with a crash before each disk call.
+ * These must hold after any crash, so crash-points.test.ts checks them with a crash before each disk call.
  */
-import { posix } from "node:path";
 import { databasesIn } from "@quorate/member";
 import { assert, type Disk } from "@quorate/platform";
-import { asideName, type Files, holdsWal, movableNames, namesIn, unusedName } from "./file-operations.ts";
+import { asideName, type Files, move, moveContents, moveOut, namesIn, unusedName } from "./file-operations.ts";
 import type { MemberPaths } from "./layout.ts";
 
 /**
@@ -83,7 +80,7 @@ export function isConversionUnfinished(disk: Disk, dataDirectory: string): boole
 export function beginConversion({ dataDirectory }: MemberPaths, files: Files): string {
   assert(!isConversionUnfinished(files.disk, dataDirectory), "a directory has one conversion at a time");
   const built = builtPath(dataDirectory);
-  for (const directory of [conversionPath(dataDirectory), built, `${built}/wal`]) files.makeDurably(directory);
+  files.makeDurably(`${built}/wal`);
   return built;
 }
 
@@ -105,13 +102,14 @@ export function commitConversion(
   const built = builtPath(dataDirectory);
   const hasWal = disk.readDirectory(`${built}/wal`).some((name) => name.endsWith(".wal"));
   assert(hasWal, "the new files have a WAL segment, which stays when the fence goes");
-  for (const directory of [`${built}/wal`, built]) disk.syncDirectory(directory);
+  disk.syncDirectory(`${built}/wal`);
+  disk.syncDirectory(built);
   files.makeDurably(`${walDirectory}/${FENCE_NAME}`);
   verify();
   const name = unusedName(disk, `${dataDirectory}/aside`, asideName(from, files));
   // Create the directory that will receive the old files now, so that a failure happens before the conversion is
-  // committed.
-  files.makeDurably(quarantinePath(dataDirectory, name));
+  // committed. A killed process may have created aside/ without making it durable.
+  for (const directory of [`${dataDirectory}/aside`, quarantinePath(dataDirectory, name)]) files.makeDurably(directory);
   disk.rename(built, `${conversionPath(dataDirectory)}/${OUTGOING}${name}`);
   return quarantinePath(dataDirectory, name);
 }
@@ -139,7 +137,7 @@ export function finishConversion(paths: MemberPaths, files: Files): void {
   // A killed process may have left a rename that is not durable yet.
   disk.syncDirectory(conversion);
   if (outgoing !== undefined) {
-    moveOut(paths, `${quarantinePath(dataDirectory, outgoing.slice(OUTGOING.length))}/member`, files);
+    moveOldFiles(paths, `${quarantinePath(dataDirectory, outgoing.slice(OUTGOING.length))}/member`, files);
     disk.rename(`${conversion}/${outgoing}`, incoming);
     disk.syncDirectory(conversion);
   }
@@ -165,7 +163,7 @@ function wrongWalDirectory({ dataDirectory, walDirectory }: MemberPaths): Conver
   );
 }
 
-function moveOut(paths: MemberPaths, aside: string, files: Files): void {
+function moveOldFiles(paths: MemberPaths, aside: string, files: Files): void {
   const { dataDirectory, walDirectory } = paths;
   const { disk } = files;
   const member = `${dataDirectory}/member`;
@@ -178,12 +176,8 @@ function moveOut(paths: MemberPaths, aside: string, files: Files): void {
   const leftover = namesIn(disk, `${member}/wal`);
   const hasLeftover = leftover.some((name) => WAL_FILE.test(name)) || disk.exists(`${aside}/wal.leftover`);
   if (hasLeftover && !leftover.includes(FENCE_NAME)) moveWalOut(`${member}/wal`, `${aside}/wal.leftover`, files);
-  for (const name of movableNames(paths, files)) {
-    if (name === "conversion" || holdsWal(paths, name)) continue;
-    if (name === "snap") moveContents(`${member}/snap`, `${aside}/snap`, "keep", files);
-    else move(`${member}/${name}`, `${aside}/${name}`, "keep", files);
-  }
-  for (const directory of [aside, member]) disk.syncDirectory(directory);
+  if (disk.exists(`${member}/snap`)) moveContents(`${member}/snap`, `${aside}/snap`, "keep", files);
+  moveOut(member, aside, [conversionPath(dataDirectory), `${member}/snap`, `${member}/wal`, walDirectory], files);
 }
 
 /**
@@ -191,64 +185,8 @@ function moveOut(paths: MemberPaths, aside: string, files: Files): void {
  * starts on the moved files.
  */
 function moveWalOut(from: string, to: string, files: Files): void {
-  const { disk } = files;
   for (const directory of [to, `${to}/${FENCE_NAME}`]) files.makeDurably(directory);
-  for (const name of disk.readDirectory(from)) {
-    if (WAL_FILE.test(name) && !isDirectory(disk, `${from}/${name}`))
-      move(`${from}/${name}`, `${to}/${name}`, "keep", files);
-  }
-  for (const directory of [to, from]) disk.syncDirectory(directory);
-}
-
-/**
- * What a file move does if the destination exists: "keep" the destination, or "replace" it.
- *
- * If someone starts etcd during a conversion, etcd creates an empty snap/db before it exits. The old files are moved
- * out with "keep", so that this empty file cannot overwrite the old database at its destination. The new files are
- * moved in with "replace", so that the new database overwrites the empty file.
- */
-type IfExists = "keep" | "replace";
-
-/** Moves a file, or merges a directory into `to`, also across file systems. The caller syncs the two parents. */
-function move(from: string, to: string, ifExists: IfExists, files: Files): void {
-  const { disk } = files;
-  if (isDirectory(disk, from)) {
-    moveContents(from, to, ifExists, files);
-    // An empty mount point cannot be removed, and stays.
-    succeeds(() => disk.remove(from), "EBUSY");
-    return;
-  }
-  if (ifExists === "replace" || !disk.exists(to)) {
-    if (succeeds(() => disk.rename(from, to), "EXDEV")) return;
-    files.copyFile(from, `${to}.partial`);
-    disk.rename(`${to}.partial`, to);
-  }
-  disk.syncDirectory(posix.dirname(to));
-  assert(disk.exists(to), "a file is deleted only after it has been copied");
-  disk.remove(from);
-}
-
-function moveContents(from: string, to: string, ifExists: IfExists, files: Files): void {
-  files.makeDurably(to);
-  for (const name of files.disk.readDirectory(from)) {
-    if (name !== "lost+found") move(`${from}/${name}`, `${to}/${name}`, ifExists, files);
-  }
-  for (const directory of [to, from]) files.disk.syncDirectory(directory);
-}
-
-function isDirectory(disk: Disk, path: string): boolean {
-  return succeeds(() => disk.readDirectory(path), "ENOTDIR", "ENOENT");
-}
-
-/** Runs `call`, and returns false if it fails with one of the error `codes`. Rethrows any other error. */
-function succeeds(call: () => unknown, ...codes: string[]): boolean {
-  try {
-    call();
-    return true;
-  } catch (error) {
-    if (codes.includes((error as NodeJS.ErrnoException).code ?? "")) return false;
-    throw error;
-  }
+  moveContents(from, to, "keep", files, WAL_FILE);
 }
 
 /** Returns the path of the directory that exists while a conversion is in progress. */

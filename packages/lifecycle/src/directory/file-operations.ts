@@ -1,9 +1,8 @@
-/** The file system interface and helpers that staging.ts, in-place-swap.ts and etcd-conversion.ts share. */
+/** The file system interface, and the resumable moves with which swap.ts and etcd-conversion.ts exchange files. */
 import { posix } from "node:path";
 import type { Platform } from "@quorate/member";
-import type { Disk, Log } from "@quorate/platform";
+import { assert, type Disk } from "@quorate/platform";
 import { timeText } from "../time-text.ts";
-import type { MemberPaths } from "./layout.ts";
 
 /** The disk, plus higher-level file operations. All of them throw the system's error. */
 export interface Files extends Pick<Platform, "clock" | "disk" | "log"> {
@@ -14,15 +13,8 @@ export interface Files extends Pick<Platform, "clock" | "disk" | "log"> {
   /** Copies a file, replacing `to` if it exists, and fsyncs the copy. */
   copyFile(from: string, to: string): void;
   isLockName(name: string): boolean;
-  /** Queries about mount points and symbolic links. Absent for a disk that has neither. */
-  readonly mounts?: MountFiles;
-}
-
-export interface MountFiles {
-  /** Null if the path is neither a mount point nor a symbolic link, or does not exist. */
-  kindOf(path: string): "mount" | "link" | null;
-  /** Returns true if the path is a directory, following symbolic links. */
-  isDirectory(path: string): boolean;
+  /** Returns null if the path is neither a mount point nor a symbolic link. Absent for a disk that has neither. */
+  readonly mountKindOf?: (path: string) => "mount" | "link" | null;
 }
 
 /** Returns the entries of a directory; none if the directory is missing. */
@@ -30,22 +22,9 @@ export function namesIn(disk: Disk, directory: string): string[] {
   return disk.exists(directory) ? disk.readDirectory(directory) : [];
 }
 
-/**
- * Returns the entries of member/ that may be moved out when a member's files are replaced: all except lock files, the
- * quarantine directory aside/, and lost+found.
- */
-export function movableNames({ dataDirectory }: MemberPaths, files: Files): string[] {
-  const stays = (name: string): boolean => name === "aside" || name === "lost+found" || files.isLockName(name);
-  return files.disk.readDirectory(`${dataDirectory}/member`).filter((name) => !stays(name));
-}
-
-/**
- * Returns true if the entry `name` in member/ is the default WAL directory, is the --wal-dir directory, or contains the
- * --wal-dir directory.
- */
-export function holdsWal({ dataDirectory, walDirectory }: MemberPaths, name: string): boolean {
-  const path = posix.resolve(dataDirectory, "member", name);
-  return name === "wal" || `${posix.resolve(walDirectory)}/`.startsWith(`${path}/`);
+/** Returns true if the path is a directory, following symbolic links. */
+export function isDirectory(disk: Disk, path: string): boolean {
+  return succeeds(() => disk.readDirectory(path), "ENOTDIR", "ENOENT");
 }
 
 /**
@@ -66,21 +45,74 @@ export function unusedName(disk: Disk, directory: string, name: string): string 
   return unused;
 }
 
-/** The names of the WAL's segments in order; none if the directory is missing. */
-export function walFilesIn(directory: string, disk: Disk): string[] {
-  return namesIn(disk, directory).filter((name) => name.endsWith(".wal"));
+/**
+ * Returns the entries of a member directory that move when its files are replaced: all except lock files, aside/,
+ * lost+found, and those that are or contain a path of `staying`.
+ */
+export function movableNames(member: string, staying: readonly string[], files: Files): string[] {
+  const holds = (name: string, path: string): boolean =>
+    `${posix.resolve(path)}/`.startsWith(`${posix.resolve(member, name)}/`);
+  const stays = (name: string): boolean =>
+    name === "aside" || name === "lost+found" || files.isLockName(name) || staying.some((path) => holds(name, path));
+  return namesIn(files.disk, member).filter((name) => !stays(name));
+}
+
+/** Durably moves the {@link movableNames} of `member` into the existing directory `to`. */
+export function moveOut(member: string, to: string, staying: readonly string[], files: Files): void {
+  for (const name of movableNames(member, staying, files)) move(`${member}/${name}`, `${to}/${name}`, "keep", files);
+  files.disk.syncDirectory(member);
 }
 
 /**
- * Durably copies the WAL segments, since `from` and `to` may be on different disks. Returns the file names in order.
+ * What a move does with a file whose destination exists. Old files move out with "keep": the destination is their copy,
+ * or the real database if an etcd that someone started meanwhile has created an empty snap/db. New files move in with
+ * "replace".
  */
-export function copyWal(from: string, to: string, files: Files): string[] {
-  const names = walFilesIn(from, files.disk);
-  for (const name of names) files.copyFile(posix.join(from, name), posix.join(to, name));
-  files.disk.syncDirectory(to);
-  return names;
+type IfExists = "keep" | "replace";
+
+/**
+ * Moves a file or a directory, also across file systems, and merges directories. An fsync of the parent of `from` makes
+ * the move durable: a rename is atomic, and a copy is durable before its source is deleted.
+ */
+export function move(from: string, to: string, ifExists: IfExists, files: Files): void {
+  const { disk } = files;
+  const isFree = !disk.exists(to);
+  if (isFree && succeeds(() => disk.rename(from, to), "EXDEV", "EBUSY")) return;
+  if (isDirectory(disk, from)) {
+    moveContents(from, to, ifExists, files);
+    // An empty mount point cannot be removed, and stays.
+    succeeds(() => disk.remove(from), "EBUSY");
+    return;
+  }
+  if (isFree || ifExists === "replace") {
+    if (succeeds(() => disk.rename(from, to), "EXDEV")) return;
+    files.copyFile(from, `${to}.partial`);
+    disk.rename(`${to}.partial`, to);
+  }
+  disk.syncDirectory(posix.dirname(to));
+  assert(disk.exists(to), "a file is deleted only after it has been copied");
+  disk.remove(from);
 }
 
-export function logQuarantined(directory: string, log: Log): void {
-  log.warn("the files of the previous member are quarantined; delete them when they are not needed", { directory });
+/** Durably moves the entries of `from` into `to`, which is created. With a `pattern`, only the files that match it. */
+export function moveContents(from: string, to: string, ifExists: IfExists, files: Files, pattern?: RegExp): void {
+  const { disk } = files;
+  files.makeDurably(to);
+  for (const name of disk.readDirectory(from)) {
+    const path = `${from}/${name}`;
+    if (pattern ? pattern.test(name) && !isDirectory(disk, path) : name !== "lost+found")
+      move(path, `${to}/${name}`, ifExists, files);
+  }
+  disk.syncDirectory(from);
+}
+
+/** Runs `call`, and returns false if it fails with one of the error `codes`. Rethrows any other error. */
+function succeeds(call: () => unknown, ...codes: string[]): boolean {
+  try {
+    call();
+    return true;
+  } catch (error) {
+    if (codes.includes((error as NodeJS.ErrnoException).code ?? "")) return false;
+    throw error;
+  }
 }

@@ -6,7 +6,7 @@
  *                     superseded, ...     the markers (markers.ts)
  *                     conversion/         the directory is being converted from or to etcd's format (etcd-conversion.ts)
  *                     snap/db             etcd's database
- *                     swap/               journal of an in-place replacement, if member/ or member/wal is a mount point or link (in-place-swap.ts)
+ *                     swap/               the journal of a replacement that is under way (swap.ts)
  *                     aside/              like <data-dir>/aside/, used if member/ is a mount point or link
  *              member.rescued/            a staged directory, complete and durable, which replaces member/ at the next start.
  *              member.restored/             A running member restarts to use it (staging.ts)

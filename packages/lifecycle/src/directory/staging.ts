@@ -1,32 +1,26 @@
 /**
- * Replaces a member's files, on a real or simulated disk. The new files are first prepared in a "staged directory": a
- * complete new member/, next to the current one. layout.ts describes the data directory.
+ * Prepares a member's new files as a "staged directory": a complete new member/, next to the current one. layout.ts
+ * describes the data directory.
  *
- * Steps:
- * 1. {@link stage} gives the prepared directory the name that the next start looks for.
- * 2. {@link adopt} claims the staged directory by renaming it, so that no other process can cancel the replacement.
- * 3. The current member/ and its WAL move to aside/, where they are kept (quarantined).
- * 4. If --wal-dir is outside member/, the new WAL is copied there.
- * 5. The staged directory is renamed to member/.
+ * 1. {@link stage} gives the prepared directory the name that the next start looks for. Until the next step,
+ *    {@link withdraw} cancels that.
+ * 2. {@link adopt} claims the staged directory by renaming it, and swaps it in (swap.ts).
  *
- * A crash between any two steps is harmless: the next start performs the remaining steps. in-place-swap.ts handles a
- * member/ that cannot be renamed. The server's data-directory/staging-and-quarantine.test.ts injects a crash at every
- * step.
+ * A crash at any point is harmless: the next start performs the remaining steps.
  */
-import { posix } from "node:path";
 import { createWal, ForceNewClusterMarker, type Platform, type WalIdentity } from "@quorate/member";
 import { assert, type Disk, silentLog } from "@quorate/platform";
-import { asideName, copyWal, type Files, logQuarantined } from "./file-operations.ts";
-import { beginSwap, finishSwap, isSwapUnfinished, needsSwap } from "./in-place-swap.ts";
-import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
+import { asideName, type Files } from "./file-operations.ts";
+import type { MemberPaths } from "./layout.ts";
+import { beginSwap, finishSwap, isSwapUnfinished } from "./swap.ts";
 
 /**
  * Where a staged directory (a prepared directory that replaces member/ at the next start) comes from.
  * - "rescued": `cluster rescue` (recovery from quorum loss) built it.
  * - "restored": `cluster restore` built it.
  * - "following": disaster recovery on another machine has created a new cluster, which expects this member to join. The
- *   directory has an empty WAL, with the cluster ID and member ID to join with. A member whose files were
- *   deleted while it ran also stages its copy of them under this name.
+ *   directory has an empty WAL, with the cluster ID and member ID to join with. On disk, every claimed directory
+ *   has this name, whatever its origin.
  */
 export type StagedKind = "rescued" | "restored" | "following";
 const STAGED_KINDS: readonly StagedKind[] = ["rescued", "restored", "following"];
@@ -47,7 +41,7 @@ function stagedPath(dataDirectory: string, kind: StagedKind): string {
  */
 export function stagedIn(dataDirectory: string, disk: Disk): StagedKind | null {
   const found = STAGED_KINDS.find((kind) => disk.exists(stagedPath(dataDirectory, kind))) ?? null;
-  // The order of the two checks matters, because another process may be replacing member/ right now (in-place-swap.ts).
+  // The order of the two checks matters, because another process may be replacing member/ right now (swap.ts).
   // That process first creates member/swap/, and then removes the staged directory. So look for the staged directory
   // first and for member/swap/ second. In the opposite order, both checks could miss.
   return isSwapUnfinished(dataDirectory, disk) ? "following" : found;
@@ -59,17 +53,21 @@ export function stagedIn(dataDirectory: string, disk: Disk): StagedKind | null {
  */
 export function withdraw(dataDirectory: string, kind: StagedKind, files: Pick<Files, "disk" | "removeAll">): boolean {
   const withdrawn = `${dataDirectory}/member.withdrawn`;
-  files.removeAll(withdrawn);
+  const discard = (): void => {
+    if (!files.disk.exists(withdrawn)) return;
+    // Fsync the rename, which may be that of a killed process, before deleting the files. Otherwise a power failure could
+    // bring the directory back with files missing, and the next start would replace member/ with it.
+    files.disk.syncDirectory(dataDirectory);
+    files.removeAll(withdrawn);
+  };
+  discard();
   try {
     files.disk.rename(stagedPath(dataDirectory, kind), withdrawn);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return false;
     throw error;
   }
-  // Fsync the directory's removal before deleting its files. Otherwise a power failure could bring it back with files
-  // missing, and the next start would replace member/ with it.
-  files.disk.syncDirectory(dataDirectory);
-  files.removeAll(withdrawn);
+  discard();
   return true;
 }
 
@@ -109,45 +107,30 @@ export function stage(directory: string, dataDirectory: string, kind: StagedKind
 }
 
 /**
- * Replaces the member's files with the staged directory (a prepared replacement for member/). Does nothing if that
- * directory has been removed. If an earlier replacement (in-place-swap.ts) was interrupted, finishes only that one, so
- * a staged directory may remain. The caller has created member/ if it was missing, and holds the member's lock. `why`
- * names the quarantined files.
+ * Finishes an interrupted swap, and then replaces the member's files with the staged directory, unless that has been
+ * removed. The caller has created member/ if it was missing, and holds the member's lock. `why` names the quarantined
+ * files.
  */
 export function adopt(paths: MemberPaths, kind: StagedKind, files: Files, why: string = REPLACED_AS[kind]): void {
-  const { dataDirectory, walDirectory } = paths;
+  const { dataDirectory } = paths;
   const { disk } = files;
   const staged = stagedPath(dataDirectory, kind);
-  if (isSwapUnfinished(dataDirectory, disk)) {
-    disk.syncDirectory(dataDirectory);
-    finishSwap(paths, files);
-    return;
-  }
+  if (isSwapUnfinished(dataDirectory, disk)) finishSwap(paths, files);
   if (!disk.exists(staged)) return;
   // Rename the replacement directory first, so that no other process can cancel the replacement after the member's
   // current files have been moved away.
   const claimed = stagedPath(dataDirectory, "following");
   if (staged !== claimed) disk.rename(staged, claimed);
+  disk.syncDirectory(dataDirectory);
   // A file in member/ records that --force-new-cluster has already been applied. Carry that record over to the new
   // files. Otherwise the flag, if left in a systemd unit file, would take effect a second time.
   if (new ForceNewClusterMarker(`${dataDirectory}/member`, files).exists())
     new ForceNewClusterMarker(claimed, files).write();
-  if (needsSwap(paths, files)) {
-    beginSwap(paths, claimed, asideName(why, files), files);
-    withdraw(dataDirectory, "following", files);
-    assert(stagedIn(dataDirectory, disk) !== null, "an unfinished swap counts as a staged directory");
-    finishSwap(paths, files);
-    return;
-  }
-  quarantine(paths, why, files);
-  if (hasWalElsewhere(paths) && disk.exists(`${claimed}/wal`)) {
-    files.makeDurably(walDirectory);
-    copyWal(`${claimed}/wal`, walDirectory, files);
-    disk.rename(`${claimed}/wal`, `${claimed}/wal.copied`);
-    files.removeAll(`${claimed}/wal.copied`);
-  }
-  disk.rename(claimed, `${dataDirectory}/member`);
-  disk.syncDirectory(dataDirectory);
+  disk.syncDirectory(claimed);
+  beginSwap(paths, claimed, asideName(why, files), files);
+  withdraw(dataDirectory, "following", files);
+  assert(stagedIn(dataDirectory, disk) !== null, "an unfinished swap counts as a staged directory");
+  finishSwap(paths, files);
 }
 
 /**
@@ -155,23 +138,6 @@ export function adopt(paths: MemberPaths, kind: StagedKind, files: Files, why: s
  * {@link adopt}.
  */
 export function quarantine(paths: MemberPaths, why: string, files: Files): void {
-  const { dataDirectory, walDirectory } = paths;
-  const { disk } = files;
-  const member = `${dataDirectory}/member`;
-  if (needsSwap(paths, files)) {
-    beginSwap(paths, null, asideName(why, files), files);
-    return finishSwap(paths, files);
-  }
-  if (disk.readDirectory(member).every(files.isLockName)) return files.removeAll(member);
-  if (hasWalElsewhere(paths) && disk.exists(walDirectory)) {
-    files.makeDurably(`${member}/wal`);
-    // Delete the oldest segments first, so that the WAL that remains after a crash still has its newest entries.
-    for (const name of copyWal(walDirectory, `${member}/wal`, files)) disk.remove(posix.join(walDirectory, name));
-    disk.syncDirectory(walDirectory);
-  }
-  const aside = `${dataDirectory}/aside/${asideName(why, files)}`;
-  files.makeDurably(aside);
-  disk.rename(member, `${aside}/member`);
-  for (const directory of [aside, posix.dirname(member)]) disk.syncDirectory(directory);
-  logQuarantined(aside, files.log);
+  beginSwap(paths, null, asideName(why, files), files);
+  finishSwap(paths, files);
 }

@@ -5,7 +5,7 @@ import { join } from "node:path";
 
 /** Identifies a data directory and its machine. The strings are only compared for equality. */
 export interface Location {
-  /** The inode and birth time of `member/`, which change when the files are copied or replaced. */
+  /** The inode and birth time of `member/`, which change when the directory is copied. */
   readonly directory: string;
   /** The kernel's boot ID and the device number, or "" on systems without a boot ID. */
   readonly mount: string;

@@ -1,10 +1,8 @@
 /**
  * Handles a closed member whose files were deleted, moved or replaced while it ran (held-files.ts).
  *
- * If a whole directory was moved, or its volume is gone, the files are intact elsewhere and the member must exit: with
- * a copy it would go on in the wrong place, and make the original an old copy. Otherwise the held bytes become a staged
- * directory, which replaces what is left, as after a restore. The result is the member as a crash would have left it.
- * Other data that has been put in the member's place, such as a restored backup, is never modified.
+ * `planWriteBack` decides what to do. To write the files back, the held bytes are copied into a new member directory,
+ * which is swapped for what is left. The result is the member as a crash would have left it.
  */
 import {
   createReadStream,
@@ -21,7 +19,7 @@ import { basename, dirname, relative, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
 import { shellQuote } from "@quorate/health";
-import { asideName, hasEtcdWal, type MemberPaths, markerPath } from "@quorate/lifecycle";
+import { asideName, hasEtcdWal, type MemberPaths, markerPath, planWriteBack } from "@quorate/lifecycle";
 import { DataDirectoryError, MemberIdFile, type Platform } from "@quorate/member";
 import { sleep, throwIfBroken } from "@quorate/platform";
 import { Wal, walIdentityOf } from "@quorate/wal";
@@ -29,7 +27,7 @@ import { DirectoryLock } from "../system/directory-lock.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { type HeldFile, type HeldFiles, isInPlace } from "./held-files.ts";
 import { makeDurably } from "./open-data-directory.ts";
-import { adoptStaged, stage, stagedIn } from "./staging-and-quarantine.ts";
+import { stagedIn, swapIn } from "./staging-and-quarantine.ts";
 
 const RETRY_MS = 2000;
 const CHUNK_BYTES = 1024 * 1024;
@@ -56,23 +54,32 @@ export async function saveHeldFiles(
   const ownerFile = new MemberIdFile({ disk, directory: member, log });
   await held.freeze();
   const isIntact = [...held.files.values()].every((file) => file.descriptor === null || isLinked(file));
-  for (const [path, directory] of isIntact ? held.directories : []) {
-    if (isInPlace(path, directory) || !isLinked(directory)) continue;
-    const hasCopy = path === member ? ownerFile.read() === memberId : Wal.exists({ disk, directory: walDirectory });
-    if (hasOtherWal(held, walDirectory, platform)) {
-      const place = placeOf(directory) ?? "the place to which they were moved";
-      throw new DataDirectoryError(
-        `${path} now holds other data, which the next start uses; this member's files are in ${place}`,
-      );
-    }
-    if (hasCopy) continue;
+  const moved = [...held.directories].filter(([path, each]) => isIntact && !isInPlace(path, each) && isLinked(each));
+  const uncopied = moved.find(([path]) =>
+    path === member ? ownerFile.read() !== memberId : !Wal.exists({ disk, directory: walDirectory }),
+  );
+  const found = {
+    files: moved.length === 0 ? "lost" : uncopied === undefined ? "copied" : "moved",
+    hasOtherWal: hasOtherWal(held, walDirectory, platform),
+  } as const;
+  // Whether the place is claimed or staged matters only once the copy is complete.
+  const first = planWriteBack({ ...found, isClaimed: false, isStaged: false });
+  if (first.kind === "exit" && first.cause === "replaced") {
+    const [path, directory] = moved[0]!;
+    const place = placeOf(directory) ?? "the place to which they were moved";
+    throw new DataDirectoryError(
+      `${path} now holds other data, which the next start uses; this member's files are in ${place}`,
+    );
+  }
+  if (first.kind === "exit") {
+    const [path, directory] = uncopied!;
     const advice = adviceFor(resolve(path), directory, resolve(member));
     // Without a trace of the member, the next start would begin an empty cluster here. A returning volume hides it.
     if (path === member && ownerFile.read() === null) leaveOwnerFile(member, memberId, platform);
     throw new DataDirectoryError(`${path} ${advice}`);
   }
   // The process may be killed before the copy is complete, and the locks may have been deleted too.
-  const isMarked = ownerFile.read() === null && !hasOtherWal(held, walDirectory, platform);
+  const isMarked = ownerFile.read() === null && !found.hasOtherWal;
   if (isMarked) leaveOwnerFile(member, memberId, platform);
   const copy = `${dataDirectory}/member.unfinished`;
   for (let logged = ""; ; await sleep(timers, RETRY_MS)) {
@@ -94,18 +101,19 @@ export async function saveHeldFiles(
   for (const lock of locks) lock.release();
   const isReplaced = hasOtherWal(held, walDirectory, platform);
   if (isReplaced && isMarked && ownerFile.read() === memberId) ownerFile.remove();
-  const isTaken = isReplaced || (ownerFile.read() ?? memberId) !== memberId || (await DirectoryLock.isHeld(member));
-  if (isTaken || stagedIn(dataDirectory) !== null) {
+  const isClaimed = isReplaced || (ownerFile.read() ?? memberId) !== memberId || (await DirectoryLock.isHeld(member));
+  const isStaged = stagedIn(dataDirectory) !== null;
+  const plan = planWriteBack({ files: "lost", hasOtherWal: isReplaced, isClaimed, isStaged });
+  if (plan.kind === "saveBeside") {
     const kept = `${dataDirectory}/aside/${asideName("saved", platform)}`;
     makeDurably(kept, platform);
     disk.rename(copy, `${kept}/member`);
     disk.syncDirectory(kept);
     log.warn("other data has taken this member's place, so its own files are saved beside it", { directory: kept });
-    if (!isTaken) return;
+    if (!plan.mustExit) return;
     throw new DataDirectoryError(`${member} now belongs to another member or process; this one's files are in ${kept}`);
   }
-  stage(copy, dataDirectory, "following", platform);
-  await adoptStaged(paths, platform, "damaged");
+  await swapIn(paths, copy, "damaged", platform);
   log.warn("the member's files are written back", { "data-dir": dataDirectory });
 }
 

@@ -18,11 +18,6 @@ import { makeDurably } from "./open-data-directory.ts";
 
 type FileDeps = Pick<Platform, "clock" | "disk" | "log">;
 
-const MOUNTS: NonNullable<lifecycle.Files["mounts"]> = {
-  kindOf: mountKindOf,
-  isDirectory: (path) => statSync(path, { throwIfNoEntry: false })?.isDirectory() === true,
-};
-
 /** Runs `lifecycle.writeMarker` on the real disk. */
 export function writeMarker(dataDirectory: string, marker: Marker, text: string, log: Log): void {
   lifecycle.writeMarker(dataDirectory, marker, text, { disk: new NodeDisk(), log });
@@ -76,6 +71,15 @@ export async function adoptStaged(paths: MemberPaths, platform: FileDeps, why?: 
 }
 
 /**
+ * Replaces the member's files with `directory` at once, and names the old ones `why`. Rejects like {@link adoptStaged}.
+ * The directory waits under the name of any claimed one, so that an earlier release would adopt it too.
+ */
+export async function swapIn(paths: MemberPaths, directory: string, why: string, platform: FileDeps): Promise<void> {
+  stage(directory, paths.dataDirectory, "following", platform);
+  await adoptStaged(paths, platform, why);
+}
+
+/**
  * Moves the member's files into quarantine, which leaves the data directory without a member. `why` becomes part of the
  * new directory's name. Rejects like {@link adoptStaged}.
  */
@@ -85,7 +89,7 @@ export function quarantine(paths: MemberPaths, why: string, platform: FileDeps):
 
 /** Returns the directory into which {@link quarantine} moves members. */
 export function quarantineDirectoryOf(dataDirectory: string): string {
-  return lifecycle.quarantineDirectoryOf(dataDirectory, { mounts: MOUNTS });
+  return lifecycle.quarantineDirectoryOf(dataDirectory, { mountKindOf });
 }
 
 /** Returns why mount points or symbolic links prevent replacing the member's files, or null if they do not. */
@@ -99,10 +103,12 @@ export function layoutProblem(paths: MemberPaths, platform: FileDeps): string | 
  * is made in advance, because a failure at startup would keep the member down until space is freed.
  */
 export function requireSpaceToAdopt(paths: MemberPaths, directory: string): void {
-  if (!lifecycle.needsSwap(paths, { mounts: MOUNTS })) return;
   const member = `${paths.dataDirectory}/member`;
-  const isWalCopied = lifecycle.hasWalElsewhere(paths) || mountKindOf(paths.walDirectory) !== null;
-  const neededBytes = bytesIn(directory) + (isWalCopied ? bytesIn(paths.walDirectory) : 0) + SPARE_BYTES;
+  const copiedBytes =
+    (lifecycle.isMemberApart(paths.dataDirectory, { mountKindOf }) ? bytesIn(directory) : 0) +
+    (lifecycle.isWalApart(paths, { mountKindOf }) ? bytesIn(paths.walDirectory) : 0);
+  if (copiedBytes === 0 || !existsSync(member)) return;
+  const neededBytes = copiedBytes + SPARE_BYTES;
   const { freeBytes } = volumeSpace(member);
   if (freeBytes >= neededBytes) return;
   throw Object.assign(new Error(`${member} has ${freeBytes} bytes free, and needs ${neededBytes}`), { code: "ENOSPC" });
@@ -144,7 +150,7 @@ export function filesOf(platform: FileDeps): lifecycle.Files {
     disk,
     log,
     isLockName,
-    mounts: MOUNTS,
+    mountKindOf,
     removeAll,
     copyFile,
     makeDurably: (directory) => makeDurably(directory, platform),

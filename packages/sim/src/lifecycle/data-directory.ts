@@ -7,7 +7,7 @@ import { SimDisk } from "@quorate/wal/testing";
 import type { SimNode } from "../cluster/node.ts";
 import { DATA } from "../cluster/supervisor-host.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
-import { copyDirectory, filesOn, isDirectory, makeDurably, removeAll, writeFile } from "../recovery/file-operations.ts";
+import { copyDirectory, filesOn, makeDurably, removeAll, writeFile } from "../recovery/file-operations.ts";
 
 const WAL_DIRECTORY = `${MEMBER_DIRECTORY}/wal`;
 const MEMBER_CACHE = `${MEMBER_DIRECTORY}/roster.json`;
@@ -38,9 +38,8 @@ export class DataDirectory {
 
   get files(): Files {
     const { disk, process } = this.#node;
-    const kindOf = (path: string) => (path === this.#mount?.path ? this.#mount.kind : null);
-    const mounts = { kindOf, isDirectory: (path: string) => disk.exists(path) && isDirectory(disk, path) };
-    return { ...filesOn(disk), clock: process, mounts };
+    const mountKindOf = (path: string) => (path === this.#mount?.path ? this.#mount.kind : null);
+    return { ...filesOn(disk), clock: process, mountKindOf };
   }
 
   get isMounted(): boolean {

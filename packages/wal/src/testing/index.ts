@@ -3,4 +3,11 @@
  * implementations.
  */
 export { type DiskUnderTest, diskSuite } from "./disk-suite.ts";
-export { SECTOR_BYTES, SimDisk, type SimDiskCall, type SimDiskOptions, systemError } from "./sim-disk.ts";
+export {
+  type DiskImage,
+  SECTOR_BYTES,
+  SimDisk,
+  type SimDiskCall,
+  type SimDiskOptions,
+  systemError,
+} from "./sim-disk.ts";

@@ -17,6 +17,7 @@
  * Nothing completes automatically: a `writeDurably` completes when the caller runs the function passed to `defer` or,
  * without `defer`, calls `runPending`.
  */
+import { Buffer } from "node:buffer";
 import { posix } from "node:path";
 import { type Disk, type DiskFile, type Random, UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/platform";
 import { SparseBytes } from "./sparse-bytes.ts";
@@ -44,6 +45,9 @@ export interface SimDiskOptions {
    */
   readonly defer?: (run: () => void) => void;
 }
+
+/** The contents of each file as Latin-1 text, and null for each directory, by path. A parent precedes its entries. */
+export type DiskImage = ReadonlyMap<string, string | null>;
 
 interface Inode {
   readonly memory: SparseBytes;
@@ -160,19 +164,42 @@ export class SimDisk implements Disk {
     this.#boot++;
     this.#pending = [];
     const changes = this.#changes.splice(0);
-    const kept = new Set(changes.filter(() => this.#flip()));
-    // Keep renames atomic: if a change that reuses a file name survives the crash, the earlier rename that freed that
-    // name must survive too.
-    for (let at = changes.length - 1; at >= 0; at--) {
-      const { from, to } = changes[at]!;
-      const takesItsName = (later: NameChange): boolean =>
-        kept.has(later) && later.to?.directory === from?.directory && later.to?.name === from?.name;
-      if (from !== null && to !== null && changes.slice(at + 1).some(takesItsName)) kept.add(changes[at]!);
-    }
-    for (const change of changes) if (kept.has(change)) applyChange(change);
+    for (const change of survivors(changes, () => this.#flip())) applyChange(change);
     revert(this.#root);
     this.#indexDirectories();
     for (const inode of new Set(this.#files().values())) this.#crashInode(inode);
+  }
+
+  /**
+   * For tests: returns everything that {@link crash} could leave now, perhaps with repeats, and changes nothing. The
+   * number of images is exponential in what is not durable.
+   */
+  crashImages(): DiskImage[] {
+    // Changes inside a directory whose removal is durable stay pending forever, and make no difference.
+    const reachable = new Set<Inode | Directory>([this.#root]);
+    for (const each of reachable) {
+      for (const entry of each instanceof Directory ? each.medium.values() : []) reachable.add(entry);
+      for (const { to, entry } of this.#changes) if (to?.directory === each) reachable.add(entry);
+    }
+    const visible = this.#changes.filter(({ from, to }) => [from, to].some((at) => at && reachable.has(at.directory)));
+    return distinctSubsetsOf(visible, new Set()).flatMap((kept) => {
+      const copies = new Map<Directory, Directory["medium"]>();
+      const mediumOf = (directory: Directory): Directory["medium"] =>
+        copies.get(directory) ?? copies.set(directory, new Map(directory.medium)).get(directory)!;
+      for (const change of survivors(visible, (each) => kept.includes(each))) applyChange(change, mediumOf);
+      let images = [new Map<string, string | null>()];
+      const list = (path: string, directory: Directory): void => {
+        for (const [name, entry] of copies.get(directory) ?? directory.medium) {
+          const [first, ...others] = entry instanceof Directory ? [null] : crashedContents(entry);
+          const child = pathIn(path, name);
+          for (const image of images) image.set(child, first!);
+          images = images.concat(...others.map((text) => images.map((image) => new Map(image).set(child, text))));
+          if (entry instanceof Directory) list(child, entry);
+        }
+      };
+      list("/", this.#root);
+      return images;
+    });
   }
 
   /** Simulates a process kill: the page cache survives, open files are closed, and pending writes never complete. */
@@ -508,15 +535,56 @@ function pathIn(directory: string, name: string): string {
   return directory === "/" ? `/${name}` : `${directory}/${name}`;
 }
 
+/** Returns the changes that survive a crash: those that `keeps` selects, and those on which they depend. */
+function survivors(changes: readonly NameChange[], keeps: (change: NameChange) => boolean): NameChange[] {
+  const kept = new Set(changes.filter(keeps));
+  // Keep renames atomic: if a change that reuses a file name survives the crash, the earlier rename that freed that
+  // name must survive too.
+  for (let at = changes.length - 1; at >= 0; at--) {
+    const { from, to } = changes[at]!;
+    const takesItsName = (later: NameChange): boolean =>
+      kept.has(later) && later.to?.directory === from?.directory && later.to?.name === from?.name;
+    if (from !== null && to !== null && changes.slice(at + 1).some(takesItsName)) kept.add(changes[at]!);
+  }
+  return changes.filter((change) => kept.has(change));
+}
+
+/** Returns each text that a crash could leave in the file. */
+function crashedContents({ memory, medium, dirty, sizeBytes, mediumSizeBytes }: Inode): string[] {
+  return subsetsOf([...dirty]).flatMap((sectors) => {
+    const bytes = Buffer.allocUnsafe(Math.max(sizeBytes, mediumSizeBytes));
+    medium.read(bytes, 0, bytes.length, 0);
+    for (const at of sectors.map((sector) => sector * SECTOR_BYTES))
+      memory.read(bytes, at, Math.min(SECTOR_BYTES, bytes.length - at), at);
+    return [...new Set([mediumSizeBytes, sizeBytes])].map((size) => bytes.toString("latin1", 0, size));
+  });
+}
+
+/**
+ * Returns the subsets of `changes`, but for those that differ only inside a directory that is gone. Otherwise the removal
+ * of a tree of n files would have 2^n outcomes, of which few are distinct.
+ */
+function distinctSubsetsOf(changes: readonly NameChange[], gone: ReadonlySet<Inode | Directory>): NameChange[][] {
+  const [last, earlier] = [changes.at(-1), changes.slice(0, -1)];
+  if (last === undefined) return [[]];
+  const removes = last.to === null && !earlier.some(({ entry, from }) => entry === last.entry && from !== null);
+  const kept = distinctSubsetsOf(earlier, removes ? new Set([...gone, last.entry]) : gone);
+  const isHidden = [last.from, last.to].every((name) => name === null || gone.has(name.directory));
+  return [...kept.map((subset) => [...subset, last]), ...(isHidden ? [] : distinctSubsetsOf(earlier, gone))];
+}
+
+function subsetsOf<T>(items: readonly T[]): T[][] {
+  return items.reduce<T[][]>((subsets, item) => subsets.flatMap((subset) => [subset, [...subset, item]]), [[]]);
+}
+
 /** Makes a file creation, rename or removal durable, by applying it to the directory in stable storage. */
-function applyChange({ from, to, entry }: NameChange): void {
+function applyChange({ from, to, entry }: NameChange, mediumOf = (directory: Directory) => directory.medium): void {
   // Skip a rename whose source file is not in stable storage, because the crash lost the change that created the
   // source.
-  if (from !== null && !from.directory.medium.has(from.name)) return;
-  from?.directory.medium.delete(from.name);
+  if (from !== null && !mediumOf(from.directory).delete(from.name)) return;
   // Point the new name at the file that was actually renamed, even if stable storage still had an older file under the
   // source name.
-  to?.directory.medium.set(to.name, entry);
+  if (to !== null) mediumOf(to.directory).set(to.name, entry);
 }
 
 /** Resets the in-memory entries of a directory and its subdirectories to their durable state. */
