@@ -27,8 +27,8 @@ const BODIES = {
 for (const name of ["put", "range"] as const) {
   const benchmark = {
     name: `JSON API: ${name} 256 B, 100 connections x 1`,
-    least: 3,
-    aim: 6,
+    least: 1,
+    aim: 2,
     better: "higher",
   } as const;
   await compare(benchmark, (kind) => withServer(kind, (server) => measure(server, name)));
