@@ -7,7 +7,7 @@ const SOURCE = fileURLToPath(new URL("src/", import.meta.url));
 const AS_THEY_ARE = ["index.html", "icon.svg"];
 
 /**
- * Returns the built files as bytes, by name. Each has a precompressed NAME.gz, so that members spend no CPU time on
+ * Returns the built files as bytes, by name. Each is precompressed as NAME.gz, so that members spend no CPU time on
  * compression. Brotli would save an eighth, and only over TLS. `build` is the esbuild function of build/bundler.js.
  */
 export async function consoleFiles(build) {
@@ -26,6 +26,5 @@ export async function consoleFiles(build) {
   });
   const copied = AS_THEY_ARE.map((name) => [name, readFileSync(`${SOURCE}${name}`)]);
   const files = [...copied, ...outputFiles.map(({ path, contents }) => [path.slice(SOURCE.length), contents])];
-  const compressed = files.map(([name, contents]) => [`${name}.gz`, gzipSync(contents, { level: 9 })]);
-  return new Map([...files, ...compressed]);
+  return new Map(files.map(([name, contents]) => [`${name}.gz`, gzipSync(contents, { level: 9 })]));
 }

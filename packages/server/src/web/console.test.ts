@@ -26,7 +26,6 @@ after(() => rmSync(directory, { recursive: true }));
 build(PAGE);
 
 function build(page: string): void {
-  writeFileSync(join(directory, "index.html"), page);
   writeFileSync(join(directory, "index.html.gz"), gzipSync(page));
 }
 

@@ -6,6 +6,7 @@
 
 import { createHash } from "node:crypto";
 import { extname, join } from "node:path";
+import { promisify } from "node:util";
 import { certificateUserOf, type Services } from "@quorate/gateway";
 import type { Clock, Timer, Timers } from "@quorate/platform";
 import type { HeaderFields, HttpExchange } from "@quorate/rpc";
@@ -71,9 +72,10 @@ const SAFETY: HeaderFields = {
 };
 const PLAIN: HeaderFields = { "content-type": "text/plain; charset=utf-8", ...SAFETY };
 
+type ConsoleFile = Readonly<Record<"plain" | "compressed", Buffer>>;
+
 /**
- * Serves the console's static files, which `npm run build` writes to dist/console/, both plain and compressed as
- * NAME.gz.
+ * Serves the console's static files, which `npm run build` writes to dist/console/ as NAME.gz.
  *
  * Browsers revalidate each file by its ETag on every use, so after an upgrade nobody sees a stale page or script. The
  * files are cached in memory while the console is in use.
@@ -82,7 +84,7 @@ export class ConsoleFiles {
   readonly #timers: Timers;
   readonly #directory: string;
   /** The cached files by name, or null if they are not in memory. */
-  #files: Promise<ReadonlyMap<string, Buffer>> | null = null;
+  #files: Promise<ReadonlyMap<string, ConsoleFile>> | null = null;
   #evictionTimer: Timer | null = null;
 
   constructor(timers: Timers, directory: string = DIRECTORY) {
@@ -103,26 +105,25 @@ export class ConsoleFiles {
 
   async #send(exchange: HttpExchange, name: string): Promise<void> {
     const files = await this.#read();
-    const file = files.get(name);
+    const file = files.get(`${name}.gz`);
     const type = TYPES[extname(name)];
     if (files.size === 0) exchange.respond(503, PLAIN, "the console has not been built yet: run `npm run build`\n");
     else if (file === undefined || type === undefined) exchange.respond(404, PLAIN, "404 page not found\n");
     else {
-      const accepted = exchange.request.header("accept-encoding") ?? "";
-      const compressed = acceptsGzip(accepted) ? files.get(`${name}.gz`) : undefined;
-      const body = compressed ?? file;
+      const isCompressed = acceptsGzip(exchange.request.header("accept-encoding") ?? "");
+      const body = isCompressed ? file.compressed : file.plain;
       const etag = `"${createHash("sha256").update(body).digest("base64url").slice(0, 22)}"`;
       const headers = { ...SAFETY, etag, "cache-control": "no-cache", vary: "accept-encoding" };
       if (exchange.request.header("if-none-match")?.includes(etag) === true) exchange.respond(304, headers, "");
       else {
-        const coding = compressed === undefined ? {} : { "content-encoding": "gzip" };
+        const coding = isCompressed ? { "content-encoding": "gzip" } : {};
         exchange.respond(200, { ...headers, ...coding, "content-type": type }, body);
       }
     }
   }
 
   /** Returns the cached files, loading them if needed. The map is empty if the console has not been built. */
-  #read(): Promise<ReadonlyMap<string, Buffer>> {
+  #read(): Promise<ReadonlyMap<string, ConsoleFile>> {
     this.#files ??= readAll(this.#directory);
     this.#evictionTimer?.cancel();
     this.#evictionTimer = this.#timers.after(KEPT_MS, () => {
@@ -132,14 +133,17 @@ export class ConsoleFiles {
   }
 }
 
-async function readAll(directory: string): Promise<ReadonlyMap<string, Buffer>> {
+async function readAll(directory: string): Promise<ReadonlyMap<string, ConsoleFile>> {
   // Load node:fs/promises only when it is needed. A static import of it would also load node:readline at every startup.
   const { readdir, readFile } = process.getBuiltinModule("node:fs/promises");
+  const gunzip = promisify(process.getBuiltinModule("node:zlib").gunzip);
   try {
-    const names = await readdir(directory);
-    return new Map(
-      await Promise.all(names.map(async (name) => [name, await readFile(join(directory, name))] as const)),
-    );
+    const files = new Map<string, ConsoleFile>();
+    for (const name of (await readdir(directory)).filter((each) => each.endsWith(".gz"))) {
+      const compressed = await readFile(join(directory, name));
+      files.set(name, { compressed, plain: await gunzip(compressed) });
+    }
+    return files;
   } catch {
     return new Map();
   }
