@@ -39,7 +39,12 @@ import {
 } from "../option-parser.ts";
 import { collectStatus } from "../status/status-collector.ts";
 import type { MemberStatus, StatusReport } from "../status/status-report.ts";
-import { IDENTITY_OPTIONS, openRecoveryContext, type RecoveryContext } from "./recovery-context.ts";
+import {
+  IDENTITY_OPTIONS,
+  openRecoveryContext,
+  type RecoveryContext,
+  throwUnlessAboutCopy,
+} from "./recovery-context.ts";
 
 export const MERGE_OPTIONS: OptionTable = {
   overwrite: { type: "boolean", help: "Use the copy's value in conflicts, and also put keys that have a lease." },
@@ -177,8 +182,13 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
     if (path === undefined) {
       // An observer has moved the old cluster's files aside by itself.
       for (const each of target.records.length === 0 ? [] : recoveryTarget.quarantines) {
-        const copy = each.includes("-observer-superseded") ? await recoveryTarget.read(each) : null;
-        if (copy !== null && target.records.some(({ clusterId }) => clusterId === idText(copy.roster!.clusterId)))
+        if (!each.includes("-observer-superseded")) continue;
+        const copy = await recoveryTarget.read(each).catch((error: Error) => {
+          throwUnlessAboutCopy(error);
+          printLine(`${each} is left out, because it cannot be read: ${error.message}`);
+          return undefined;
+        });
+        if (copy !== undefined && target.records.some(({ clusterId }) => clusterId === idText(copy.roster!.clusterId)))
           return await mergeFrom(copy, context, target, values);
       }
       if (!existsSync(`${source}/member`)) return finishWithoutWork(target, "no member's data directory is here");
