@@ -47,19 +47,27 @@ export function unusedName(disk: Disk, directory: string, name: string): string 
 
 /**
  * Returns the entries of a member directory that move when its files are replaced: all except lock files, aside/,
- * lost+found, and those that are or contain a path of `staying`.
+ * aside.*, lost+found, and those that are or contain a path of `staying`.
  */
 export function movableNames(member: string, staying: readonly string[], files: Files): string[] {
   const holds = (name: string, path: string): boolean =>
     `${posix.resolve(path)}/`.startsWith(`${posix.resolve(member, name)}/`);
   const stays = (name: string): boolean =>
-    name === "aside" || name === "lost+found" || files.isLockName(name) || staying.some((path) => holds(name, path));
+    /^(aside($|\.)|lost\+found$)/.test(name) || files.isLockName(name) || staying.some((path) => holds(name, path));
   return namesIn(files.disk, member).filter((name) => !stays(name));
 }
 
-/** Durably moves the {@link movableNames} of `member` into the existing directory `to`. */
+/**
+ * Durably moves the {@link movableNames} of `member` into the existing directory `to`. A directory that this user may
+ * not write to, such as a copy that root has made, cannot get another parent: it becomes aside.<name> in `member`.
+ */
 export function moveOut(member: string, to: string, staying: readonly string[], files: Files): void {
-  for (const name of movableNames(member, staying, files)) move(`${member}/${name}`, `${to}/${name}`, "keep", files);
+  for (const name of movableNames(member, staying, files)) {
+    if (succeeds(() => move(`${member}/${name}`, `${to}/${name}`, "keep", files), "EACCES")) continue;
+    const directory = `${member}/${unusedName(files.disk, member, `aside.${name}`)}`;
+    files.disk.rename(`${member}/${name}`, directory);
+    files.log.warn("this user may not move an old directory into quarantine, so it is only renamed", { directory });
+  }
   files.disk.syncDirectory(member);
 }
 

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { dirname } from "node:path/posix";
 import { test } from "node:test";
 import { Machine } from "../testing/crash-points.ts";
 import { filesOf, LAYOUTS, whoseIn } from "../testing/directory-scenarios.ts";
@@ -31,4 +32,31 @@ test("a WAL in --wal-dir is quarantined even if member/ is empty, so that it doe
   adopt({ dataDirectory: "/data", walDirectory: "/log" }, "restored", machine.files);
   assert.equal(whoseIn(machine.image(), MEMBER, "/log"), "new");
   assert.deepEqual(machine.readDirectory(`${ASIDE}/wal`), ["1.wal", "2.wal"]);
+});
+
+function denied(): never {
+  throw Object.assign(new Error("EACCES: permission denied"), { code: "EACCES" });
+}
+
+test("another user's directory in member/ is renamed there, and does not stop the swap", () => {
+  const machine = new Machine(
+    Object.entries({ ...filesOf("old", MEMBER), [`${MEMBER}/copy/1.wal`]: "root", ...STAGED }),
+  );
+  const rename = machine.rename.bind(machine);
+  machine.rename = (from, to) => (from.endsWith("/copy") && dirname(to) !== MEMBER ? denied() : rename(from, to));
+  adopt(PATHS, "restored", machine.files);
+  assert.deepEqual([whoseIn(machine.image(), MEMBER), whoseIn(machine.image(), ASIDE)], ["new", "old"]);
+  quarantine(PATHS, "superseded", machine.files);
+  assert.deepEqual(machine.readDirectory(MEMBER), ["aside.copy"]);
+  assert.equal(machine.image().get(`${MEMBER}/aside.copy/1.wal`), "root");
+});
+
+test("a journal that this user may not read stays, so that the half-swapped member is not opened", () => {
+  const journal = `${MEMBER}/swap`;
+  const machine = new Machine(Object.entries({ [`${MEMBER}/wal/1.wal`]: "old", ...filesOf("new", `${journal}/new`) }));
+  const [exists, readDirectory] = [machine.exists.bind(machine), machine.readDirectory.bind(machine)];
+  machine.exists = (path) => !path.startsWith(`${journal}/`) && exists(path);
+  machine.readDirectory = (path) => (path.startsWith(journal) ? denied() : readDirectory(path));
+  assert.throws(() => adopt(PATHS, "following", machine.files), { code: "EACCES" });
+  assert.ok(exists(journal));
 });
