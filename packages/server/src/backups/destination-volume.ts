@@ -32,7 +32,11 @@ export async function checkVolume(destination: string, dataDirectory: string): P
     expected.filter((each) => !isMissing(data, each)),
   );
   const isOnOwnDisk = place.mountPoint === "/" || place.device === data.device;
-  if (place.mountPoint !== remembered && !isWithin(data.path, place.mountPoint))
-    await writePrivateFileInBackground(file, `${place.mountPoint}\n`);
+  if (place.mountPoint !== remembered && !isWithin(data.path, place.mountPoint)) {
+    await writePrivateFileInBackground(file, `${place.mountPoint}\n`).catch((error: NodeJS.ErrnoException) => {
+      // The workers of a listing and of a backup may write the same text at once, and only one can rename it.
+      if (error.code !== "ENOENT" || error.syscall !== "rename") throw error;
+    });
+  }
   return isOnOwnDisk;
 }
