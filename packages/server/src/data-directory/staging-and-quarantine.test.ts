@@ -7,7 +7,7 @@ import { after, test } from "node:test";
 import { silentLog } from "@quorate/platform";
 import { machinePlatform } from "../offline-tools/staging-directory.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
-import { adoptStaged, stagedIn, withdraw } from "./staging-and-quarantine.ts";
+import { adoptStaged, requireSpaceToAdopt, stagedIn, withdraw } from "./staging-and-quarantine.ts";
 
 const root = fs.mkdtempSync(join(tmpdir(), "directories-"));
 after(() => fs.rmSync(root, { recursive: true }));
@@ -94,4 +94,15 @@ test("a running member is not modified, and its staged directory can be withdraw
   assert.ok(!withdraw(at.dataDirectory, "restored"));
   await adoptStaged(at, platform);
   assert.deepEqual(contents(at.dataDirectory), ["member/db/data old", "member/wal/1.wal old", "member/wal/2.wal old"]);
+});
+
+test("only the segments in --wal-dir need space in the quarantine", () => {
+  const at = paths(true);
+  const { bavail, bsize } = fs.statfsSync(root);
+  const other = `${at.walDirectory}/other`;
+  fs.writeFileSync(other, "");
+  fs.truncateSync(other, 2 * bavail * bsize);
+  requireSpaceToAdopt(at, `${at.dataDirectory}/member.restored`);
+  fs.renameSync(other, `${at.walDirectory}/3.wal`);
+  assert.throws(() => requireSpaceToAdopt(at, `${at.dataDirectory}/member.restored`), { code: "ENOSPC" });
 });

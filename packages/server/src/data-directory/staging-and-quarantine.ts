@@ -106,7 +106,7 @@ export function requireSpaceToAdopt(paths: MemberPaths, directory: string): void
   const member = `${paths.dataDirectory}/member`;
   const copiedBytes =
     (lifecycle.isMemberApart(paths.dataDirectory, { mountKindOf }) ? bytesIn(directory) : 0) +
-    (lifecycle.isWalApart(paths, { mountKindOf }) ? bytesIn(paths.walDirectory) : 0);
+    (lifecycle.isWalApart(paths, { mountKindOf }) ? bytesIn(paths.walDirectory, /\.wal$/) : 0);
   if (copiedBytes === 0 || !existsSync(member)) return;
   const neededBytes = copiedBytes + SPARE_BYTES;
   const { freeBytes } = volumeSpace(member);
@@ -117,11 +117,11 @@ export function requireSpaceToAdopt(paths: MemberPaths, directory: string): void
 /** A margin for directory entries and for partly used file system blocks. */
 const SPARE_BYTES = 1024 * 1024;
 
-function bytesIn(directory: string): number {
+function bytesIn(directory: string, pattern = /./): number {
   const entries = existsSync(directory) ? readdirSync(directory, { withFileTypes: true }) : [];
   // Skip lost+found, because only root can read it.
   return entries
-    .filter(({ name }) => name !== "lost+found")
+    .filter(({ name }) => name !== "lost+found" && pattern.test(name))
     .reduce((sum, entry) => {
       const path = `${directory}/${entry.name}`;
       return sum + (entry.isDirectory() ? bytesIn(path) : (statSync(path, { throwIfNoEntry: false })?.size ?? 0));
