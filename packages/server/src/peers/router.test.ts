@@ -6,13 +6,20 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer, type OutgoingHttpHeaders, type RequestListener } from "node:http";
-import type { AddressInfo } from "node:net";
+import { type AddressInfo, connect } from "node:net";
 import { type TestContext, test } from "node:test";
 import { silentLog } from "@quorate/platform";
 import { text } from "../http/responses.ts";
 import { MachineTimers } from "../system/clock.ts";
 import { peerHeaders, requestPeerPort } from "../testing/peer-requests.ts";
-import { anonymousRouter, type PeerCall, type PeerPort, peerRouter, type RouteHandlers } from "./router.ts";
+import {
+  anonymousRouter,
+  formerPeerRouter,
+  type PeerCall,
+  type PeerPort,
+  peerRouter,
+  type RouteHandlers,
+} from "./router.ts";
 import { type Credential, ROUTES, type Route } from "./routes.ts";
 
 const ROWS = Object.entries(ROUTES);
@@ -108,4 +115,16 @@ test("docs/guides/security.md lists each route with its credential", () => {
       name,
     );
   }
+});
+
+test("a caller with a revoked certificate gets one request per connection, even if it pipelines more", async (t) => {
+  let count = 0;
+  const fence = () => text(410, `${++count}`);
+  const server = createServer(formerPeerRouter({ timers, fence, identity: () => {} })).listen(0, "127.0.0.1");
+  t.after(() => void server.close());
+  await once(server, "listening");
+  const socket = connect((server.address() as AddressInfo).port, "127.0.0.1");
+  socket.write("GET /members HTTP/1.1\r\nHost: m1\r\n\r\n".repeat(500));
+  assert.match((await socket.toArray()).join(""), /^HTTP\/1.1 410 /);
+  assert.equal(count, 1);
 });

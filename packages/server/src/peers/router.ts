@@ -141,7 +141,11 @@ export function anonymousRouter(port: AnonymousPort): RequestListener {
 export function formerPeerRouter(
   port: Required<Pick<PeerPort, "timers" | "fence"> & Pick<RouteHandlers, "identity">>,
 ): RequestListener {
+  const served = new WeakSet<object>();
   return (request, response) => {
+    // Node emits pipelined requests despite "connection: close", and each could cost a synchronous fsync.
+    if (served.has(request.socket)) return;
+    served.add(request.socket);
     const call = callOf(request, response, port);
     response.setHeader("connection", "close");
     const fenced = port.fence(call);
