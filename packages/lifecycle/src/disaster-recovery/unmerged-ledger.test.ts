@@ -55,3 +55,10 @@ test("a malformed record does not discard the other records", () => {
   assert.deepEqual(recordsAmong([null, 1, { ...RECORD, upTo: null }, RECORD]), [RECORD]);
   assert.deepEqual(recordsAmong({}), []);
 });
+
+test("the dismissal of an exaggerated claim by a revoked certificate hides no real writes", () => {
+  const real: UnmergedWrites = { ...RECORD, isUnverified: true };
+  const claim = { ...real, revision: 1e15, lastEntry: { term: 1e9, index: 1e15 } };
+  for (const record of [RECORD, real]) assert.deepEqual(withOpen(dismissing(claim), record).open, [record]);
+  assert.deepEqual(withOpen(dismissing(real), real).open, []);
+});

@@ -95,7 +95,8 @@ function covers(dismissed: UnmergedWrites, record: UnmergedWrites): boolean {
   const order = compareLogEnds(record.lastEntry, dismissed.lastEntry);
   // A shorter Raft log is normally covered by the dismissal of a longer one. But index 0 means that the old member has
   // no Raft log in common with this cluster. A shorter log may then hold different writes, so require an exact match.
-  if (upTo.index === 0) return order === 0 && record.revision === dismissed.revision;
+  // The same holds for an unverified claim, which may be exaggerated in order to hide real writes.
+  if (upTo.index === 0 || dismissed.isUnverified) return order === 0 && record.revision === dismissed.revision;
   return order <= 0 && record.revision <= dismissed.revision;
 }
 
