@@ -4,7 +4,8 @@
  *
  * While it does not serve, the process listens on an abstract Unix socket that is named after its client port, and
  * sends its reason to whoever connects. Such a socket needs no file, certificate or quorum, and ends with its process.
- * Only Linux has them; elsewhere the reason is only in the log output. A notice is shown, and never acted on.
+ * Only Linux has them; elsewhere the reason is only in the log output. Any local user can take the name, so
+ * a notice is shown as an unverified quotation, and never acted on.
  */
 import { connect, createServer, type Server } from "node:net";
 import { networkInterfaces } from "node:os";
@@ -37,7 +38,7 @@ export class WaitNotice {
   }
 }
 
-/** Resolves with the notice of the member at this client address; null unless it is on this machine and has posted one. */
+/** Resolves with a quotation of the notice for this client address; null unless that is on this machine, and has one. */
 export async function waitNoticeAt({ host, port }: { host: string; port: number }): Promise<string | null> {
   if (process.platform !== "linux") return null;
   const socket = connect({ path: socketNameOf(port), signal: AbortSignal.timeout(READ_TIMEOUT_MS) });
@@ -50,7 +51,8 @@ export async function waitNoticeAt({ host, port }: { host: string; port: number 
   } catch {
     return null;
   }
-  return text !== "" && (await leadsToThisMachine(host)) ? text.slice(0, NOTICE_CHARACTERS_MAX) : null;
+  if (text === "" || !(await leadsToThisMachine(host))) return null;
+  return `Unverified, from a process on this machine: ${JSON.stringify(text.slice(0, NOTICE_CHARACTERS_MAX))}`;
 }
 
 /** True if `host` resolves to a loopback address, or to one of this machine's interfaces. */
