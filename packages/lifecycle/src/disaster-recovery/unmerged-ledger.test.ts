@@ -62,3 +62,11 @@ test("the dismissal of an exaggerated claim by a revoked certificate hides no re
   for (const record of [RECORD, real]) assert.deepEqual(withOpen(dismissing(claim), record).open, [record]);
   assert.deepEqual(withOpen(dismissing(real), real).open, []);
 });
+
+test("claims under invented cluster IDs leave room for an old member whose certificate is revoked", () => {
+  const real: UnmergedWrites = { ...RECORD, isUnverified: true };
+  let ledger = EMPTY;
+  for (let id = 0; id < UNMERGED_MAX; id++)
+    ledger = withOpen(ledger, { ...real, clusterId: `f${id}`, cause: "secondRecovery" });
+  assert.deepEqual(withOpen(ledger, real).open.at(-1), real);
+});

@@ -250,8 +250,8 @@ export function withRecord(known: readonly UnmergedWrites[], record: UnmergedWri
     ({ clusterId, peerUrl, leftAtMs }) =>
       clusterId === record.clusterId && peerUrl === record.peerUrl && leftAtMs === record.leftAtMs,
   );
-  // Callers with rejected certificates must not crowd out the others.
-  const countMax = record.isUnverified ? UNMERGED_MAX / 2 : UNMERGED_MAX;
+  // Callers with rejected certificates must not crowd out the others, least of all under cluster IDs of their choice.
+  const countMax = record.isUnverified ? UNMERGED_MAX / (record.cause === "secondRecovery" ? 4 : 2) : UNMERGED_MAX;
   if (earlier === undefined) return known.length < countMax ? [...known, record] : known;
   const isLonger = compareLogEnds(record.lastEntry, earlier.lastEntry) > 0;
   if (!isLonger && earlier.revision >= record.revision) return known;
