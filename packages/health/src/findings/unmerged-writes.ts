@@ -49,7 +49,7 @@ export function unmergedWritesFindings(members: readonly ReportedMember[]): Find
       `On the machine of ${peerUrl}, this lists the changes and offers to apply them: ` +
       `"quorate cluster merge --endpoints=${asWord(endpoint, "URL")}${needsFile ? " --client-file=root.pem" : ""}". ` +
       (isUnverified
-        ? "That member's certificate is no longer accepted, so only its data directory proves what it holds."
+        ? "That member's certificate is no longer accepted, so only its data directory proves what it holds. Give no client file to a machine that may be in other hands."
         : "With --dismiss it discards them.");
     return finding("unmerged-writes", title, { advice });
   });
