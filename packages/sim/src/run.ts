@@ -1,17 +1,16 @@
 /** The command line of the simulator; `npm run sim -- --help` shows it. */
 import { appendFileSync } from "node:fs";
 import { parseArgs } from "node:util";
+import { describePairs } from "./engine/features.ts";
 import { PrngRegistry } from "./engine/prng.ts";
-import { FAULT_PROFILES, type FaultProfile, runConfigOf } from "./engine/run-config.ts";
+import { EXTRA_PROFILES, FAULT_PROFILES, type FaultProfile, runConfigOf } from "./engine/run-config.ts";
 import {
   DEFAULT_SECONDS,
   formatRunSpec,
-  lifecycleRunSpecOf,
   parseRunSpec,
-  pkiRunSpecOf,
+  type RunKind,
   type RunSpec,
   runSpecOf,
-  witnessRunSpecOf,
 } from "./engine/run-spec.ts";
 import { Search } from "./search/search.ts";
 import { shrink } from "./search/shrink.ts";
@@ -23,7 +22,7 @@ const USAGE = `usage: npm run sim -- SPEC | --seeds FROM..TO | --search SECONDS
     --shrink          first removes all steps that the failure does not need
   --seeds FROM..TO    runs each seed, every fourth again with observers, every second as a life-cycle run, and every fourth as a PKI run and as a witness run
     --seconds N       the simulated seconds of faults in each run (default ${DEFAULT_SECONDS})
-    --counts          prints the event counters
+    --counts          prints the event counters, and how many life-cycle runs had each pair of features
   --search SECONDS    runs a coverage-guided search, until a guarantee is violated or this much CPU time is used
     --from SEED       the seed of the search (default 1)
     --blind           tries only new seeds, without coverage guidance
@@ -43,20 +42,13 @@ const REGRESSION_SEEDS = new URL("../regression-seeds.txt", import.meta.url);
 const SHRINK_SECONDS = 30;
 /** The trace of a shrunk run is limited to this many final lines. */
 const TRACE_LINES = 150;
-/**
- * One in this many seeds of a range is simulated a second time with observers (read replicas outside the Raft
- * membership).
- */
-const OBSERVED_EVERY = 4;
-/**
- * One in this many seeds also gets a life-cycle run (a simulation of restores, cloned VMs and similar incidents). With
- * --theme lifecycle every seed does.
- */
-const LIFECYCLE_EVERY = 2;
-/** One in this many seeds also gets a PKI run (revocation and CA rotation). With --theme pki every seed does. */
-const PKI_EVERY = 4;
-/** One in this many seeds also gets a run with a witness. With --theme witness every seed does. */
-const WITNESS_EVERY = 4;
+/** The kinds of run that the seeds of a range get, by the seed's remainder modulo 4. */
+const KINDS: readonly (readonly RunKind[])[] = [
+  ["", "o"],
+  ["", "l", "w"],
+  ["", "p"],
+  ["", "l"],
+];
 /** For each command-line option, the modes in which the option is allowed. In other modes it would have no effect. */
 const ONLY_WITH: Readonly<Record<string, readonly string[]>> = {
   seconds: ["--seeds"],
@@ -102,11 +94,13 @@ async function runSeeds(text: string): Promise<void> {
   const profiles = chosenProfiles();
   const counts = new Map<string, number>();
   const total = { runs: 0, failed: 0, events: 0, simulatedMs: 0, servedAfterMs: 0 };
+  const lifecycleCounts: Outcome["counts"][] = [];
   let first: Outcome | null = null;
   for (const spec of runSpecsOf(Number(from), Number(to), seconds)) {
     if (!profiles.includes(runConfigOf(new PrngRegistry(spec.seed), spec.profile).profile)) continue;
     const outcome = await simulate(spec);
     total.runs++;
+    if (spec.profile === "lifecycle") lifecycleCounts.push(outcome.counts);
     total.events += outcome.events;
     total.simulatedMs += outcome.simulatedMs;
     total.servedAfterMs = Math.max(total.servedAfterMs, outcome.servedAfterMs ?? 0);
@@ -117,13 +111,15 @@ async function runSeeds(text: string): Promise<void> {
     printFailure(outcome);
   }
   if (total.runs === 0) usageError(`no seed in ${text} has the fault profile ${values.theme}`);
-  if (values.counts === true)
+  if (values.counts === true) {
     console.log(
       [...counts]
         .sort()
-        .map(([name, count]) => `${name} ${count}`)
+        .map((each) => each.join(" "))
         .join(", "),
     );
+    if (lifecycleCounts.length > 0) console.log(describePairs(lifecycleCounts));
+  }
   const used = cpuSeconds();
   console.log(
     `${total.runs} runs, ${total.failed} failed; ${total.events} events and ${(total.simulatedMs / 1000).toFixed(0)} simulated seconds in ${used.toFixed(1)} s of CPU time, ` +
@@ -133,17 +129,11 @@ async function runSeeds(text: string): Promise<void> {
 }
 
 function* runSpecsOf(from: number, to: number, seconds: number): Generator<RunSpec> {
-  const isOnlyObserved = values.observers === true;
-  for (let seed = from; seed <= to; seed++) {
-    if (!isOnlyObserved) yield runSpecOf(seed, seconds);
-    if (isOnlyObserved || seed % OBSERVED_EVERY === 0) yield runSpecOf(seed, seconds, true);
-    const hasLifecycle = values.theme === "lifecycle" || seed % LIFECYCLE_EVERY === 1;
-    if (hasLifecycle && !isOnlyObserved) yield lifecycleRunSpecOf(seed, seconds);
-    const hasPki = values.theme === "pki" || seed % PKI_EVERY === 2;
-    if (hasPki && !isOnlyObserved) yield pkiRunSpecOf(seed, seconds);
-    const hasWitness = values.theme === "witness" || seed % WITNESS_EVERY === 1;
-    if (hasWitness && !isOnlyObserved) yield witnessRunSpecOf(seed, seconds);
-  }
+  const only = values.observers
+    ? "o"
+    : (EXTRA_PROFILES.find((each) => each === values.theme)?.[0] as RunKind | undefined);
+  for (let seed = from; seed <= to; seed++)
+    for (const kind of only === undefined ? KINDS[seed % KINDS.length]! : [only]) yield runSpecOf(seed, seconds, kind);
 }
 
 async function runSearch(seconds: number): Promise<void> {
@@ -247,9 +237,8 @@ function parseArguments() {
 }
 
 function chosenProfiles(): readonly FaultProfile[] {
-  if (values.theme === "lifecycle" && values.observers === true) usageError("life-cycle runs have no observers");
-  if (values.theme === "pki" && values.observers === true) usageError("PKI runs bring their own observers");
-  if (values.theme === "witness" && values.observers === true) usageError("witness runs have no observers");
+  if (values.observers && EXTRA_PROFILES.some((each) => each === values.theme))
+    usageError(`--observers is not allowed with --theme ${values.theme}`);
   const profiles = FAULT_PROFILES.filter((profile) => profile === (values.theme ?? profile));
   return profiles.length > 0 ? profiles : usageError(`there is no fault profile ${values.theme}`);
 }

@@ -8,16 +8,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { drawFeatures } from "./engine/features.ts";
 import { PrngRegistry } from "./engine/prng.ts";
-import {
-  formatRunSpec,
-  lifecycleRunSpecOf,
-  parseRunSpec,
-  pkiRunSpecOf,
-  type RunSpec,
-  runSpecOf,
-  witnessRunSpecOf,
-} from "./engine/run-spec.ts";
+import { formatRunSpec, parseRunSpec, type RunSpec, runSpecOf } from "./engine/run-spec.ts";
 import { FAULTS } from "./faults/nemesis.ts";
 import { chooseIncident, INCIDENTS } from "./lifecycle/incidents.ts";
 import { ORACLES } from "./oracles/verdict.ts";
@@ -27,7 +20,6 @@ const SEEDS = 56;
 const SECONDS = 15;
 const OBSERVED_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
 const OBSERVED_SECONDS = 10;
-const RUNS_PER_INCIDENT = 2;
 const PKI_SEEDS = [160, 168, 173, 266];
 const PKI_SECONDS = 30;
 const WITNESS_SEEDS = [5, 7, 17, 43, 54, 62, 121, 154];
@@ -63,7 +55,7 @@ test(`no guarantee is violated, and the cluster recovers, in ${SEEDS} runs`, asy
 test(`no guarantee is violated in ${OBSERVED_SEEDS.length} runs with observers`, async () => {
   const happened = new Set<string>();
   for (const seed of OBSERVED_SEEDS) {
-    for (const name of Object.keys((await expectNoViolation(runSpecOf(seed, OBSERVED_SECONDS, true))).counts))
+    for (const name of Object.keys((await expectNoViolation(runSpecOf(seed, OBSERVED_SECONDS, "o"))).counts))
       happened.add(name);
   }
   const wanted = ["sourcesChosen", "linesBroken", "databasesFetched", "blockadesServed", "boundsKept", "boundsRefused"];
@@ -73,19 +65,23 @@ test(`no guarantee is violated in ${OBSERVED_SEEDS.length} runs with observers`,
   );
 });
 
-test(`no guarantee is violated in ${RUNS_PER_INCIDENT} life-cycle runs for each incident`, async () => {
+test("no guarantee is violated in a life-cycle run of each incident with the built-in CA, and of the frequent ones without it", async () => {
   const happened = new Set<string>();
-  const seeds = Array.from({ length: 500 }, (_each, at) => at + 1);
+  const draws = Array.from({ length: 500 }, (_each, at) => {
+    const prngs = new PrngRegistry(at + 1);
+    return { seed: at + 1, first: chooseIncident(prngs.forStep("incidents", 1)), hasCa: drawFeatures(prngs).has("ca") };
+  });
   const chosen = INCIDENTS.flatMap((incident) =>
-    seeds
-      .filter((seed) => chooseIncident(new PrngRegistry(seed).forStep("incidents", 1)) === incident)
-      .slice(0, RUNS_PER_INCIDENT),
+    (incident.weight > 1 ? [true, false] : [true]).map(
+      (wantsCa) => draws.find(({ first, hasCa }) => first === incident && hasCa === wantsCa)!.seed,
+    ),
   );
   for (const seed of chosen) {
-    for (const name of Object.keys((await expectNoViolation(lifecycleRunSpecOf(seed, 1))).counts)) happened.add(name);
+    for (const name of Object.keys((await expectNoViolation(runSpecOf(seed, 1, "l"))).counts)) happened.add(name);
   }
   const wanted = `bootstrapsBySecret dialsRejectedWithNews incidentsOnSlowLinks joinedByToken mergesAfterRescue mergesOfDiverged
-    copiesRejected recoveriesOnMounts restoresRejected splitsEnded stepsCut writesHeldElsewhere`;
+    copiesRejected recoveriesOnMounts restoresRejected splitsEnded stepsCut writesHeldElsewhere witnessesAdded faultsInjected membersAdded
+    revocations rotationsBegun observersAdmitted`;
   assert.deepEqual(
     [...INCIDENTS.map(({ name }) => name), ...wanted.split(/\s+/)].filter((name) => !happened.has(name)),
     [],
@@ -95,7 +91,7 @@ test(`no guarantee is violated in ${RUNS_PER_INCIDENT} life-cycle runs for each 
 test(`no guarantee is violated in ${PKI_SEEDS.length} runs with revocations and CA rotations`, async () => {
   const happened = new Set<string>();
   for (const seed of PKI_SEEDS) {
-    for (const name of Object.keys((await expectNoViolation(pkiRunSpecOf(seed, PKI_SECONDS))).counts))
+    for (const name of Object.keys((await expectNoViolation(runSpecOf(seed, PKI_SECONDS, "p"))).counts))
       happened.add(name);
   }
   const wanted = `revokedName revokedToken reissuedAfterRevocation issuedWhileStopped observersRenewed laterRotations
@@ -109,7 +105,7 @@ test(`no guarantee is violated in ${PKI_SEEDS.length} runs with revocations and 
 test(`no guarantee is violated in ${WITNESS_SEEDS.length} runs with a witness`, async () => {
   const happened = new Set<string>();
   for (const seed of WITNESS_SEEDS) {
-    for (const name of Object.keys((await expectNoViolation(witnessRunSpecOf(seed, WITNESS_SECONDS))).counts))
+    for (const name of Object.keys((await expectNoViolation(runSpecOf(seed, WITNESS_SECONDS, "w"))).counts))
       happened.add(name);
   }
   const wanted = `witnessVotes witnessEngagements witnessReleases witnessWritesUnconfirmed witnessWritesLate witnessesRemoved
@@ -130,10 +126,10 @@ test("the regression seeds pass", async () => {
 test("a run replays exactly, line by line, regardless of earlier runs and of tracing", async () => {
   for (const spec of [
     runSpecOf(2, 8),
-    runSpecOf(3, 8, true),
-    lifecycleRunSpecOf(1, 1),
-    pkiRunSpecOf(1, 3),
-    witnessRunSpecOf(1, 4),
+    runSpecOf(3, 8, "o"),
+    runSpecOf(1, 1, "l"),
+    runSpecOf(1, 3, "p"),
+    runSpecOf(1, 4, "w"),
   ]) {
     const traces: string[][] = [[], []];
     const silent = await simulate(spec);

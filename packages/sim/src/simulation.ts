@@ -19,7 +19,6 @@ import type { TraceListener } from "./engine/trace.ts";
 import { Deployment } from "./lifecycle/deployment.ts";
 import { createLifecycleActors } from "./lifecycle/lifecycle-actors.ts";
 import type { Violation } from "./oracles/verdict.ts";
-import { createPkiActors } from "./pki/pki-actors.ts";
 
 export interface Outcome {
   readonly spec: RunSpec;
@@ -80,7 +79,7 @@ class Simulation implements ActiveCluster {
     const actors =
       cluster instanceof Cluster
         ? [cluster.invariants, ...createActors(cluster, this)]
-        : (profile === "pki" ? createPkiActors : createLifecycleActors)(cluster);
+        : createLifecycleActors(cluster);
     this.#nodes = cluster.nodes;
     this.serviceManager = cluster.serviceManager;
     this.actors = [cluster.serviceManager, ...actors];

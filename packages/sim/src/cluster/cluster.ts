@@ -12,7 +12,7 @@ import { Durability } from "../oracles/durability.ts";
 import { RaftInvariants } from "../oracles/raft-invariants.ts";
 import { Ledger } from "../oracles/revision-ledger.ts";
 import { SimRepairs } from "./database-repair.ts";
-import { addListeners, type ClusterHooks, type ClusterView, type Listeners, noListeners } from "./hooks.ts";
+import { ClusterView } from "./hooks.ts";
 import { simLeaderLink } from "./leader-link.ts";
 import { SimNetwork } from "./network.ts";
 import { type NodeHost, peerUrlOf, SimNode, type SimNodeListener } from "./node.ts";
@@ -21,12 +21,7 @@ import { ServiceManager } from "./service-manager.ts";
 import { SimHost } from "./supervisor-host.ts";
 import { SimWitnesses } from "./witness-storage.ts";
 
-export class Cluster implements ClusterView, SimNodeListener {
-  readonly sim: SimRun;
-  readonly nodes: SimNode[] = [];
-  /** The machines of all observers (read replicas outside the Raft membership), including decommissioned machines. */
-  readonly observers: SimNode[] = [];
-  readonly on: Listeners = noListeners();
+export class Cluster extends ClusterView implements SimNodeListener {
   readonly network: SimNetwork;
   readonly streams: SimReplicationStreams;
   readonly witnesses: SimWitnesses;
@@ -43,7 +38,7 @@ export class Cluster implements ClusterView, SimNodeListener {
    * configured size.
    */
   constructor(sim: SimRun, initialMembers: ReadonlyMap<string, Bootstrap> = initialMembersOf(sim.config.memberCount)) {
-    this.sim = sim;
+    super(sim);
     this.network = new SimNetwork(this);
     this.streams = new SimReplicationStreams(this, this.network, () =>
       this.operator.history.latest.members.map(({ peerUrls }) => peerUrls[0]!),
@@ -57,23 +52,11 @@ export class Cluster implements ClusterView, SimNodeListener {
     this.operator = new Operator(this);
   }
 
-  listen(hooks: ClusterHooks): () => void {
-    return addListeners(this.on, hooks);
-  }
-
-  trigger(node: SimNode, name: string): void {
-    for (const listener of this.on.trigger) listener(node, name);
-  }
-
   /** Creates a machine. The caller starts its member. */
   addNode(name: string, identity: Bootstrap): SimNode {
     const node = new SimNode(this, name, identity);
     (node.isObserver ? this.observers : this.nodes).push(node);
     return node;
-  }
-
-  get machines(): readonly SimNode[] {
-    return this.observers.length === 0 ? this.nodes : [...this.nodes, ...this.observers];
   }
 
   /** Returns the members whose machines are not retired, whether or not they are running. */

@@ -33,41 +33,47 @@ export interface ClusterHooks {
   ended?(node: SimNode, process: SimProcess): void;
 }
 
-export type Listeners = { readonly [Name in keyof ClusterHooks]-?: NonNullable<ClusterHooks[Name]>[] };
+type Listeners = { readonly [Name in keyof ClusterHooks]-?: NonNullable<ClusterHooks[Name]>[] };
 
-export function noListeners(): Listeners {
-  return { opening: [], started: [], afterEvent: [], sent: [], applying: [], trigger: [], ended: [] };
-}
-
-/** Registers the hooks, and returns a function that removes them. */
-export function addListeners(on: Listeners, hooks: ClusterHooks): () => void {
-  const ends = (Object.keys(on) as (keyof ClusterHooks)[]).map((name) => {
-    const listeners: unknown[] = on[name];
-    const listener = hooks[name]?.bind(hooks);
-    if (listener === undefined) return null;
-    listeners.push(listener);
-    return () => listeners.splice(listeners.indexOf(listener), 1);
-  });
-  return () => {
-    for (const end of ends.splice(0)) end?.();
-  };
-}
-
-/** The part of a simulated cluster's interface that the cluster's own components depend on. */
-export interface ClusterView {
+/** The machines of a run, as the network, the clients and the service manager see them. */
+export abstract class ClusterView {
   readonly sim: SimRun;
   /** All member machines, including retired ones, in creation order. */
-  readonly nodes: readonly SimNode[];
-  /** The machines of all members, followed by the machines of all observers (read replicas). */
-  readonly machines: readonly SimNode[];
-  readonly on: Listeners;
-  readonly ledger: { readonly inheritedIndex: number };
+  readonly nodes: SimNode[] = [];
+  /** The machines of all observers (read replicas outside the Raft membership), including retired ones. */
+  readonly observers: SimNode[] = [];
+  readonly on: Listeners = { opening: [], started: [], afterEvent: [], sent: [], applying: [], trigger: [], ended: [] };
+  abstract readonly ledger: { readonly inheritedIndex: number };
+
+  constructor(sim: SimRun) {
+    this.sim = sim;
+  }
+
+  abstract nameOf(id: NodeId): string;
+
+  get machines(): readonly SimNode[] {
+    return this.observers.length === 0 ? this.nodes : [...this.nodes, ...this.observers];
+  }
+
   /** Registers the hooks, and returns a function that removes them. */
-  listen(hooks: ClusterHooks): () => void;
+  listen(hooks: ClusterHooks): () => void {
+    const ends = (Object.keys(this.on) as (keyof ClusterHooks)[]).map((name) => {
+      const listeners: unknown[] = this.on[name];
+      const listener = hooks[name]?.bind(hooks);
+      if (listener === undefined) return null;
+      listeners.push(listener);
+      return () => listeners.splice(listeners.indexOf(listener), 1);
+    });
+    return () => {
+      for (const end of ends.splice(0)) end?.();
+    };
+  }
+
   /**
    * Reports that something has just happened at this member, under a constant name such as "elected". Faults can wait
    * for these triggers.
    */
-  trigger(node: SimNode, name: string): void;
-  nameOf(id: NodeId): string;
+  trigger(node: SimNode, name: string): void {
+    for (const listener of this.on.trigger) listener(node, name);
+  }
 }

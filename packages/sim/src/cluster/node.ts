@@ -132,7 +132,11 @@ export class SimNode {
   constructor(listener: SimNodeListener, name: string, identity: Bootstrap) {
     const { config, prngs } = listener.sim;
     const { settings, raftLimits, segmentBytes, fileBytes, clockDrift } = config;
-    const leaderPriority = config.hasLeaderPriorities ? prngs.parameter(`priority of ${name}`, [0, 1, 2, 3]) : 0;
+    const leaderPriority = config.features.has("priorities") ? prngs.parameter(`priority of ${name}`, [0, 1, 2, 3]) : 0;
+    // The oracles allow for the configured timeout, so that is the longest.
+    const timeout = config.features.has("unequalTimeouts") && {
+      electionTicks: prngs.parameter(`timeout of ${name}`, [5, 7, 10]),
+    };
     this.#listener = listener;
     this.name = name;
     this.id = identity.memberId;
@@ -144,7 +148,7 @@ export class SimNode {
     this.process.end();
     this.machine = new SimulatedMachine({
       random: prngs.get(`machine of ${name}`),
-      settings: { ...settings, name, ...(leaderPriority > 0 && { leaderPriority }) },
+      settings: { ...settings, ...timeout, name, ...(leaderPriority > 0 && { leaderPriority }) },
       raftLimits,
       segmentBytes,
       fileBytes,

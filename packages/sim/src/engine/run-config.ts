@@ -7,14 +7,15 @@
  * at once makes no progress, so each run has some faults often and others not at all.
  */
 import type { MachineSettings, RaftLimits, ReplicationStreamLimits, WatchLimits } from "@quorate/member/testing";
+import { drawFeatures, type Feature, PKI_FEATURES } from "./features.ts";
 import type { PrngRegistry } from "./prng.ts";
 
 /** The fault profiles (mixes of faults) from which a simulation's seed chooses one. */
 const SEED_PROFILES = ["elections", "reads", "members", "storage", "leases", "recovery", "everything"] as const;
 /**
  * The fault profiles that a seed never chooses. Instead, every seed has an additional run for each: "lifecycle" tests
- * member identity and data directories, "pki" tests revocation and CA rotation, and "witness" tests clusters with a
- * witness.
+ * member identity and data directories, "pki" is a life-cycle run with the features that test revocation and CA
+ * rotation, and "witness" tests clusters with a witness.
  */
 export const EXTRA_PROFILES = ["lifecycle", "pki", "witness"] as const;
 export type ExtraProfile = (typeof EXTRA_PROFILES)[number];
@@ -63,8 +64,7 @@ export interface RunConfig {
    */
   readonly isExtreme: boolean;
   readonly memberCount: number;
-  /** True if each member has a random --leader-priority. */
-  readonly hasLeaderPriorities: boolean;
+  readonly features: ReadonlySet<Feature>;
   readonly heartbeatMs: number;
   readonly electionMs: number;
   readonly settings: Partial<MachineSettings>;
@@ -118,7 +118,7 @@ export function runConfigOf(prngs: PrngRegistry, given: ExtraProfile | null = nu
   const config: RunConfig = {
     profile,
     isExtreme: false,
-    hasLeaderPriorities: false,
+    features: new Set(),
     memberCount: parameter("members", isAboutRaft ? [3, 3, 3, 3, 4, 5] : [1, 2, 3, 3, 3, 3, 3, 5]),
     heartbeatMs,
     electionMs,
@@ -203,19 +203,21 @@ function extremeOf(usual: RunConfig): RunConfig {
 
 /**
  * Returns the variant of the configuration for life-cycle runs (simulations of restores, cloned VMs and similar
- * incidents) and PKI runs. A third of the life-cycle runs have slow links, with round trips of 0.5 or 1.2 s and matching timeouts. As with
- * TCP, a link loses nothing unless it is cut. The checkers rely on that to know when two machines can communicate.
+ * incidents). A third of those without the built-in CA have slow links, with round trips of 0.5 or 1.2 s and matching
+ * timeouts. As with TCP, a link loses nothing unless it is cut. The checkers rely on that to know when two machines
+ * can communicate.
  */
 function lifecycleOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
+  const features = usual.profile === "pki" ? PKI_FEATURES : drawFeatures(prngs);
   // A revocation takes several round trips, so its 2 s cannot hold on slow links.
-  const isPki = usual.profile === "pki";
-  const delayMs = prngs.parameter("distance", isPki ? [0.5, 5, 25] : [0.5, 5, 25, 25, 250, 600]);
+  const delayMs = prngs.parameter("distance", features.has("ca") ? [0.5, 5, 25] : [0.5, 5, 25, 25, 250, 600]);
   const heartbeatMs = Math.max(100, delayMs);
   const electionTicks = 10;
   const reliable = { lostOneIn: 0, duplicatedOneIn: 0, reorderedOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 };
   return {
     ...usual,
-    memberCount: prngs.parameter("machines", [3, 3, 3, 3, 5]),
+    features,
+    memberCount: prngs.parameter("machines", [3, 3, 3, 3, 5]) - Number(features.has("witness")),
     heartbeatMs,
     electionMs: heartbeatMs * electionTicks,
     settings: { ...usual.settings, heartbeatMs, electionTicks, preVote: true, strictReconfigCheck: true },
@@ -233,7 +235,7 @@ function witnessOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
   return {
     ...usual,
     memberCount: prngs.parameter("voters beside the witness", [2, 2, 2, 2, 4]),
-    hasLeaderPriorities: prngs.parameter("leader priorities", [true, false]),
+    features: new Set(prngs.parameter<Feature[]>("leader priorities", [["priorities"], []])),
     settings: { ...usual.settings, flushIntervalMs: prngs.parameter("flush interval", [100, 1000, 1000, 1000]) },
     // Each reordered message makes the leader resend its whole window. With one entry per message, a member that is far
     // behind would get tens of thousands of messages.
@@ -260,7 +262,7 @@ export function describeRunConfig(config: RunConfig): string {
   const { profile, memberCount, settings, raftLimits, applyBudget, network, machine, clockDrift, fileBytes } = config;
   const list = (values: object): string => JSON.stringify(values).replace(/["{}]/g, "").replace(/[:,]/g, "$& ");
   return [
-    `fault profile ${profile}, ${memberCount} members${config.hasLeaderPriorities ? " with leader priorities" : ""}, clocks ±${clockDrift * 100} %`,
+    `fault profile ${profile}, ${memberCount} members, features [${[...config.features]}], clocks ±${clockDrift * 100} %`,
     `members   ${list({ ...settings, ...raftLimits, applyBudget, fileBytes })}`,
     `network   ${list(network)}`,
     `machines  ${list(machine)}`,

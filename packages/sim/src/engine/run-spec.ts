@@ -41,20 +41,12 @@ const STEP_MAX = 10_000_000;
 const RUN_SPEC = /^([olpw]?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
 const STEPS = /^([a-zA-Z][a-zA-Z\d]*)((?:\.\d+(?:-\d+)?)+)$/;
 
-export function runSpecOf(seed: number, seconds: number = DEFAULT_SECONDS, hasObservers = false): RunSpec {
-  return { seed, hasObservers, profile: null, seconds, branches: [], only: null };
-}
+/** The letter before the seed. */
+export type RunKind = "" | "o" | "l" | "p" | "w";
 
-export function lifecycleRunSpecOf(seed: number, seconds: number = DEFAULT_SECONDS): RunSpec {
-  return { ...runSpecOf(seed, seconds), profile: "lifecycle" };
-}
-
-export function pkiRunSpecOf(seed: number, seconds: number = DEFAULT_SECONDS): RunSpec {
-  return { ...runSpecOf(seed, seconds), profile: "pki" };
-}
-
-export function witnessRunSpecOf(seed: number, seconds: number = DEFAULT_SECONDS): RunSpec {
-  return { ...runSpecOf(seed, seconds), profile: "witness" };
+export function runSpecOf(seed: number, seconds: number = DEFAULT_SECONDS, kind: RunKind = ""): RunSpec {
+  const profile = EXTRA_PROFILES.find((each) => each[0] === kind) ?? null;
+  return { seed, hasObservers: kind === "o", profile, seconds, branches: [], only: null };
 }
 
 /** Parses a run spec. Returns null if the text is invalid. */
@@ -66,14 +58,7 @@ export function parseRunSpec(text: string): RunSpec | null {
     .sort((a, b) => a.atMs - b.atMs);
   const only = onlyText === undefined ? null : parseSteps(onlyText);
   if (onlyText !== undefined && only === null) return null;
-  return {
-    seed: Number(seed),
-    hasObservers: mark === "o",
-    profile: EXTRA_PROFILES.find((profile) => profile[0] === mark) ?? null,
-    seconds: Number(seconds),
-    branches,
-    only,
-  };
+  return { ...runSpecOf(Number(seed), Number(seconds), mark as RunKind), branches, only };
 }
 
 export function formatRunSpec({ seed, hasObservers, profile, seconds, branches, only }: RunSpec): string {

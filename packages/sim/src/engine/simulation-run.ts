@@ -54,14 +54,14 @@ export class SimRun {
   #areActorsPaused = false;
   readonly #only: ReadonlyMap<string, ReadonlySet<number>> | null;
   readonly #numbers: Map<string, number>;
-  readonly #spec: RunSpec;
+  readonly spec: RunSpec;
 
   /**
    * Creates the shared state of a simulation run. After a simulated disaster, `before` is the state that belonged to
    * the destroyed cluster; see {@link forNextCluster}.
    */
   constructor(spec: RunSpec, listener: TraceListener | null, before: SimRun | null = null) {
-    this.#spec = spec;
+    this.spec = spec;
     this.time = before?.time ?? new SimTime();
     this.verdict = before?.verdict ?? new Verdict();
     this.coverage = before?.coverage ?? new Coverage(this.time);
@@ -78,7 +78,7 @@ export class SimRun {
   }
 
   get hasObservers(): boolean {
-    return this.#spec.hasObservers;
+    return this.spec.hasObservers;
   }
 
   get isHighLoad(): boolean {
@@ -91,7 +91,7 @@ export class SimRun {
    */
   forNextCluster(): SimRun {
     this.phase = "stopped";
-    return new SimRun(this.#spec, null, this);
+    return new SimRun(this.spec, null, this);
   }
 
   /**

@@ -34,7 +34,7 @@ const TOKEN_TTL_MS = 24 * 60 * 60_000;
 export class Joiner {
   /** The join token that an operator has passed with --join. Null once it has been used. */
   flag: string | null = null;
-  /** A learner requests its promotion only once this returns true. PKI runs make it wait for the certificate registry. */
+  /** A learner requests its promotion only once this returns true. The built-in CA makes it wait for the certificate registry. */
   mayBePromoted: () => boolean = () => true;
   readonly #fleet: Fleet<JoiningMachine>;
   readonly #machine: JoiningMachine;
@@ -130,16 +130,15 @@ export class Joiner {
     if (roster === null) return "never";
     const views = await Promise.all(
       roster.members.map(async (member) => {
-        const hasLeader = ({ running }: JoiningMachine): boolean =>
-          running?.clusterId === idText(roster.clusterId) && running.report().leader !== null;
-        return { ...member, hasLeader: (await this.#request(member.peerUrls, hasLeader)) === true };
+        const report = await this.#request(member.peerUrls, ({ running }) =>
+          running?.clusterId === idText(roster.clusterId) ? running.report() : null,
+        );
+        return { ...member, report, hasLeader: (report?.leader ?? null) !== null, witness: report?.witness };
       }),
     );
-    const when = whenToRejoin(
-      roster.memberId,
-      views,
-      !views.some(({ id, peerUrls }) => id === roster.memberId && peerUrls.includes(this.#machine.url)),
-    );
+    const isListed = views.some(({ id, peerUrls }) => id === roster.memberId && peerUrls.includes(this.#machine.url));
+    const hadWitness = roster.witness !== undefined && views.every(({ report }) => report === null);
+    const when = whenToRejoin(roster.memberId, views, !isListed, hadWitness);
     if (when === "now")
       directory.joinToken = this.issueToken(views.flatMap((each) => (each.hasLeader ? each.peerUrls : [])));
     return when;
@@ -195,8 +194,10 @@ export class Joiner {
     const { url, name, node, sim } = this.#machine;
     const { process } = node;
     const post: PostJoin = async (peer, request) => {
-      const answerAt = ({ serving, node: at, joiner }: JoiningMachine): Promise<JoinAnswer> | null =>
-        serving && joinServiceAt(at, sim, joiner.#peerClient()).answer(request);
+      const answerAt = (at: JoiningMachine): Promise<JoinAnswer> | null =>
+        at.serving === null || (wants === "place" && !this.#fleet.certify(this.#machine, at))
+          ? null
+          : joinServiceAt(at.node, sim, at.joiner.#peerClient()).answer(request);
       const answer = await this.#request([`http://${peer}`], answerAt, 5);
       if (answer === null) throw new Error("no response");
       sim.trace.line(name, () => `asks ${peer} for a ${wants}: ${"why" in answer ? answer.why : answer.kind}`);

@@ -20,6 +20,8 @@ const JOIN_TOKEN = `${DATA}/join-token`;
 
 export class DataDirectory {
   readonly paths: MemberPaths = { dataDirectory: DATA, walDirectory: WAL_DIRECTORY };
+  /** Called when the whole directory has been replaced. */
+  onReplaced: () => void = () => {};
   readonly #node: SimNode;
   readonly #sim: SimRun;
   /** The mount point or symbolic link inside the data directory, or null if there is neither. */
@@ -92,6 +94,7 @@ export class DataDirectory {
     for (const name of disk.readDirectory(DATA)) removeAll(disk, `${DATA}/${name}`);
     copyDirectory(copy, DATA, disk, DATA);
     this.#isMounted = true;
+    this.onReplaced();
   }
 
   /** Deletes everything except the mount point. No process may be running on the disk. */

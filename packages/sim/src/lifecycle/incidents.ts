@@ -32,24 +32,31 @@ export interface Incident {
   /** A single word that names the incident's counter. */
   readonly name: string;
   readonly weight: number;
+  /** True if the incident needs an odd number of voters, and so no witness. */
+  readonly needsOddCount?: true;
+  /**
+   * When the operator may issue and revoke credentials and rotate the CA during the incident: at any time, or in the
+   * cluster that a recovery creates. By default never, because the incident may undo what the commands acknowledge.
+   */
+  readonly commands?: "always" | "afterRecovery" | undefined;
   run(context: IncidentContext): Promise<void>;
 }
 
 export const INCIDENTS: readonly Incident[] = [
-  { name: "rescueBesideMajority", weight: 3, run: rescueWhileMajorityRuns },
-  { name: "rescueOfMinority", weight: 1, run: rescueOfMinority },
-  { name: "restoreOfBackup", weight: 2, run: restoreOfBackup },
+  { name: "rescueBesideMajority", weight: 3, run: rescueWhileMajorityRuns, commands: "afterRecovery" },
+  { name: "rescueOfMinority", weight: 1, run: rescueOfMinority, commands: "afterRecovery" },
+  { name: "restoreOfBackup", weight: 2, run: restoreOfBackup, commands: "afterRecovery" },
   { name: "twoOperators", weight: 2, run: twoOperators },
-  { name: "forcedStart", weight: 2, run: forcedStart },
+  { name: "forcedStart", weight: 2, run: forcedStart, needsOddCount: true },
   { name: "twoRestoresOfStopped", weight: 2, run: twoRestoresOfStopped },
   { name: "clonedVm", weight: 2, run: clonedVm },
-  { name: "movedMember", weight: 2, run: movedMember },
+  { name: "movedMember", weight: 2, run: movedMember, needsOddCount: true },
   { name: "movedCluster", weight: 1, run: movedCluster },
   { name: "revertedVm", weight: 1, run: revertedVm },
-  { name: "revertedVmWithLoss", weight: 2, run: revertedVmWithLoss },
+  { name: "revertedVmWithLoss", weight: 2, run: revertedVmWithLoss, needsOddCount: true },
   { name: "reinstalledMachine", weight: 1, run: reinstalledMachine },
-  { name: "corruptWal", weight: 1, run: corruptWal },
-  { name: "etcdDirectory", weight: 1, run: etcdDirectory },
+  { name: "corruptWal", weight: 1, run: corruptWal, commands: "always" },
+  { name: "etcdDirectory", weight: 1, run: etcdDirectory, commands: "always", needsOddCount: true },
 ];
 
 export function chooseIncident(rng: Prng): Incident {
@@ -98,9 +105,12 @@ async function rescueWhileMajorityRuns(context: IncidentContext): Promise<void> 
  */
 async function rescueOfMinority(context: IncidentContext): Promise<void> {
   const [minority, majority] = sidesOf(context);
+  const heal = context.deployment.partition(minority);
+  if (context.rng.oneIn(2)) await context.writers.writeUntilAcknowledged(majority);
   for (const machine of majority) machine.powerOff();
   await rescue(context, minority);
   await context.pause(4);
+  heal();
   for (const machine of majority) machine.powerOn();
 }
 

@@ -1,65 +1,131 @@
 /**
- * Creates the clients, operator and checkers of a life-cycle run (a simulation of restores, cloned VMs and similar
- * incidents). Incidents happen one after another, and the operator resolves each before the next begins:
+ * Creates the clients, operators, faults and oracles of a life-cycle run, from the features that its seed has drawn
+ * (engine/features.ts). Random faults, changes of the cluster and the commands of the built-in CA overlap with each
+ * other. Incidents happen one after another, and the operator resolves each before the next begins:
  *
- *   1. The cluster bootstraps and settles.
+ *   1. The random faults and changes pause, and the cluster settles.
  *   2. An incident happens. Once only one cluster remains, its data is checked.
  *   3. The operator copies missing writes into that cluster (`cluster merge`), and all machines rejoin it.
- *   4. The data is checked again, and the next incident begins.
+ *   4. The data is checked again, and the random faults and changes resume.
  *
  * The first incident always runs to completion, so a simulation may last longer than requested.
  */
-import type { Actor } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import type { Prng } from "../engine/prng.ts";
+import { BuiltInCa } from "../pki/pki-actors.ts";
+import { PkiCluster } from "../pki/pki-cluster.ts";
+import { ClusterChanges, MEMBERS_MAX } from "./cluster-changes.ts";
 import type { Deployment } from "./deployment.ts";
-import { chooseIncident, faultyBootstrap, type IncidentContext } from "./incidents.ts";
+import { chooseIncident, faultyBootstrap, type Incident } from "./incidents.ts";
 import { Operator } from "./operator.ts";
+import { RandomFaults } from "./random-faults.ts";
 import { SilentLossOracle } from "./silent-loss-oracle.ts";
 import { SplitBrainOracle } from "./split-brain-oracle.ts";
 import { Writers } from "./write-clients.ts";
 
 const INCIDENTS_MAX = 3;
+/** The longest time before an incident in which the random faults, changes and commands run alone. */
+const GAP_MS_MAX = 6000;
 
 export function createLifecycleActors(deployment: Deployment): Actor[] {
   const { sim, all } = deployment;
+  const { features } = sim.config;
+  const cluster = new PkiCluster(deployment);
+  const faults = new RandomFaults(cluster);
+  const ca = features.has("ca") ? new BuiltInCa(cluster, faults) : null;
   const writers = new Writers(deployment);
   new SplitBrainOracle(deployment, writers);
   const operator = new Operator(deployment, writers, new SilentLossOracle(deployment, writers));
-  let isBusy = true;
+  const changes = new ClusterChanges(cluster, ca, faults, operator);
+  for (const feature of features) sim.count(feature);
+  if (features.has("changes")) {
+    deployment.every("members", [0, 1000, 1000], (rng) => changes.change(rng.pick(["add", "remove"] as const), rng));
+    deployment.every("recoveries", [0, 0, 6000], (rng) =>
+      changes.change(rng.pick(["restore", "rescue"] as const), rng),
+    );
+  }
+  let hasIncidents = features.has("incidents");
 
-  const runIncident = async (run: (context: IncidentContext) => Promise<void>, rng: Prng): Promise<void> => {
+  /** Runs `work` without random faults, changes and commands of the CA. */
+  const undisturbed = async (work: () => Promise<void>): Promise<void> => {
+    const resume = faults.pause("all");
+    if (changes.isBusy) await deployment.until("a change of the cluster ends", () => !changes.isBusy);
+    changes.isBusy = writers.isBusy = true;
+    cluster.takesCommands = () => false;
+    // A join token would expire by a wrong clock.
+    for (const { node } of all) node.clock.wallAheadMs = 0;
+    await work();
+    cluster.takesCommands = () => true;
+    writers.isBusy = features.has("steadyWrites");
+    changes.isBusy = false;
+    resume();
+  };
+
+  const settle = async (): Promise<void> => {
+    ca?.heal();
+    await deployment.until("the commands of the CA end", () => cluster.commandCount === 0);
+    await operator.settle();
+    await deployment.until("the hosts of the CA converge", () => (ca?.pending() ?? null) === null);
+  };
+
+  const runIncident = async ({ run, commands }: Pick<Incident, "run" | "commands">, rng: Prng): Promise<void> => {
     const ranks = new Map(all.map((machine) => [machine, rng.below(1000)]));
     const machines = all.toSorted((a, b) => ranks.get(a)! - ranks.get(b)!);
     const pause = (timeouts: number): Promise<void> =>
       deployment.sleep(rng.between(0, timeouts * sim.config.electionMs));
     for (const machine of all) machine.crashesLeft = rng.pick([0, 0, 1, 3]);
+    const oldId = all[0]!.server?.clusterId ?? "";
+    cluster.takesCommands = ({ machine: { serving } }, isRotation) => {
+      if (commands !== "afterRecovery") return commands === "always";
+      if (serving?.replaces.includes(oldId)) return !isRotation || features.has("rotationAfterRecovery");
+      return features.has("caChangesBeforeRecovery") && !cluster.replacedMs.has(oldId);
+    };
     await run({ deployment, operator, writers, rng, machines, pause });
-    await operator.settle();
+    cluster.takesCommands = () => false;
+    await settle();
     for (const machine of all) machine.isFailureAllowed = () => false;
+    for (const machine of all) machine.crashesLeft = 0;
   };
 
   const runIncidents = async (): Promise<void> => {
-    await deployment.sleep(0);
-    writers.isBusy = true;
-    const bootstrap = deployment.admission === "secret" ? sim.step("bootstrap") : null;
-    await (bootstrap === null ? operator.settle() : runIncident(faultyBootstrap, bootstrap));
-    for (let count = 0; count < INCIDENTS_MAX && sim.phase === "faults"; count++) {
-      // Stop if a clone has joined as an additional member: the incidents need an odd number of machines.
-      if (all.length % 2 === 0) break;
+    await undisturbed(async () => {
+      await deployment.sleep(0);
+      const bootstrap = features.has("secret") ? sim.step("bootstrap") : null;
+      await (bootstrap === null ? settle() : runIncident({ run: faultyBootstrap }, bootstrap));
+      await changes.completeQuorum(features.has("witness"), sim.prngs.get("quorums"));
+    });
+    const hasGaps = ca !== null || features.has("randomFaults") || features.has("changes");
+    const untilMs = sim.spec.seconds * 1000;
+    for (let count = 0; count < INCIDENTS_MAX && (count === 0 || sim.time.nowMs < untilMs); count++) {
       const rng = sim.step("incidents");
-      if (rng === null) continue;
-      const { name, run } = chooseIncident(rng);
-      isBusy = writers.isBusy = true;
-      sim.trace.line("", () => `INCIDENT ${name}`);
-      sim.count(name);
-      if (sim.config.network.delayMs >= 250) sim.count("incidentsOnSlowLinks");
-      await runIncident(run, rng);
-      // Pause between incidents, so that the simulation loop can end the fault phase if the phase's time is over.
-      isBusy = writers.isBusy = false;
-      await deployment.sleep(sim.config.heartbeatMs);
+      if (rng === null || all.length > MEMBERS_MAX) continue;
+      const incident = chooseIncident(rng);
+      if (hasGaps) await deployment.sleep(sim.prngs.get("gaps").between(0, GAP_MS_MAX));
+      await undisturbed(async () => {
+        // The end of the faults starts all stopped machines in the next event.
+        await (hasGaps ? settle() : deployment.sleep(0));
+        await changes.completeQuorum(features.has("witness") && incident.needsOddCount !== true, rng);
+        if (ca !== null) await deployment.until("the hosts of the CA converge", () => ca.pending() === null);
+        sim.trace.line("", () => `INCIDENT ${incident.name}`);
+        sim.count(incident.name);
+        if (sim.config.network.delayMs >= 250) sim.count("incidentsOnSlowLinks");
+        await runIncident(incident, rng);
+      });
     }
-    isBusy = writers.isBusy = false;
+    hasIncidents = false;
   };
-  deployment.watch(runIncidents());
-  return [{ delaysHealing: () => isBusy }];
+  if (hasIncidents) deployment.watch(runIncidents());
+
+  // The writes since the last incident are checked after the faults have healed. Each wait of that check has its own limit.
+  let lastCheck: PendingCondition | null = null;
+  const heal = (): void => {
+    if (!features.has("steadyWrites")) return;
+    lastCheck = { oracle: "liveness", rule: "the last check ends", detail: "", extensionMs: Number.POSITIVE_INFINITY };
+    const done = (): void => {
+      lastCheck = null;
+    };
+    deployment.watch(operator.settle().then(done));
+  };
+  const own = { delaysHealing: () => hasIncidents || changes.isBusy, heal, pendingForService: () => lastCheck };
+  return [faults, own, ...(ca === null ? [] : [ca])];
 }

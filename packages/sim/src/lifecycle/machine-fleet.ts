@@ -5,11 +5,12 @@
  */
 import type { NodeId } from "@quorate/raft";
 import { Calls } from "../clients/rpc-calls.ts";
-import { addListeners, type ClusterHooks, type ClusterView, type Listeners, noListeners } from "../cluster/hooks.ts";
+import { ClusterView } from "../cluster/hooks.ts";
 import { SimNetwork } from "../cluster/network.ts";
 import type { SimNode } from "../cluster/node.ts";
 import { SimProcess } from "../cluster/process.ts";
 import { ServiceManager } from "../cluster/service-manager.ts";
+import { SimWitnesses } from "../cluster/witness-storage.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 
@@ -29,16 +30,14 @@ export interface Addressed {
   describe(): string;
 }
 
-export class Fleet<Machine extends Addressed> implements ClusterView {
-  readonly sim: SimRun;
+export class Fleet<Machine extends Addressed> extends ClusterView {
   /** The machines that have not been decommissioned. */
   readonly all: Machine[] = [];
-  readonly nodes: SimNode[] = [];
-  readonly on: Listeners = noListeners();
   readonly ledger = { inheritedIndex: 0 };
   readonly network: SimNetwork;
   readonly serviceManager: ServiceManager;
   readonly calls: Calls;
+  readonly witnesses: SimWitnesses;
   /**
    * How machines are admitted to the cluster. With "secret" they discover each other through --join-secret. With
    * "token" they start as one cluster, and rejoin with join tokens.
@@ -54,15 +53,24 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
    * apart. A list is deleted if its one-member cluster gives up and the removed members continue.
    */
   forcedOut: readonly (readonly NodeId[])[] = [];
+  onAdded: () => void = () => {};
+  onScrapped: (machine: Addressed) => void = () => {};
+  /** False if the member on `at` rejects the other machine's certificate. */
+  admits: (at: Addressed, other: Addressed) => boolean = () => true;
+  /** Has the voter `at` issue the certificate of a machine that joins. Returns false if it cannot do that yet. */
+  certify: (machine: Addressed, at: Addressed) => boolean = () => true;
+  /** For each partition, the machines that it separates from the witness's storage. */
+  readonly #withoutWitness = new Set<readonly Machine[]>();
 
   constructor(sim: SimRun) {
+    super(sim);
     const { time, prngs, config } = sim;
-    this.sim = sim;
     this.network = new SimNetwork(this);
     this.serviceManager = new ServiceManager(this);
     this.calls = new Calls(this);
-    this.admission =
-      config.profile === "pki" ? "token" : prngs.parameter("admission", ["token", "token", "secret"] as const);
+    this.witnesses = new SimWitnesses(this);
+    this.admission = config.features.has("secret") ? "secret" : "token";
+    this.witnesses.intercept(({ node, fail }) => !this.reachesWitness(node) && (fail() ?? true));
     const machine = { timing: config.machine, clock: { rate: 1, wallAheadMs: 0 } };
     this.outside = new SimProcess(time, prngs.get("outside"), machine, () => time.wantMicrotasks());
   }
@@ -70,6 +78,7 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
   add(machine: Machine): void {
     this.all.push(machine);
     this.nodes.push(machine.node);
+    this.onAdded();
   }
 
   /** Powers the machine off permanently. */
@@ -77,23 +86,12 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     this.sim.trace.line(machine.name, () => "IS DECOMMISSIONED");
     machine.node.retire();
     this.all.splice(this.all.indexOf(machine), 1);
-  }
-
-  get machines(): readonly SimNode[] {
-    return this.nodes;
-  }
-
-  listen(hooks: ClusterHooks): () => void {
-    return addListeners(this.on, hooks);
-  }
-
-  trigger(node: SimNode, name: string): void {
-    for (const listener of this.on.trigger) listener(node, name);
+    this.onScrapped(machine);
   }
 
   nameOf(id: NodeId): string {
     const found = this.all.find(({ server }) => server?.memberId === id) ?? this.all.find(({ node }) => node.id === id);
-    return found?.name ?? id.toString(16);
+    return found?.name ?? this.witnesses.get(id)?.name ?? id.toString(16);
   }
 
   machineAt(urls: readonly string[]): Machine | undefined {
@@ -105,7 +103,11 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     return this.all.map((machine) => machine.describe()).join("; ");
   }
 
-  /** Partitions these machines from the others, until the returned function is called. */
+  reachesWitness(node: SimNode): boolean {
+    return ![...this.#withoutWitness].flat().some((each) => each.node === node);
+  }
+
+  /** Partitions these machines from the others and from the witness, until the returned function is called. */
   partition(side: readonly Machine[]): () => void {
     const { network, sim } = this;
     sim.trace.line("", () => `${side.map(({ name }) => name).join(" ")} PARTITIONED`);
@@ -113,8 +115,10 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     const cuts = side.flatMap(({ node: a }) =>
       others.flatMap(({ node: b }) => [network.cut(a.id, b.id), network.cut(b.id, a.id)]),
     );
+    this.#withoutWitness.add(side);
     return () => {
       sim.trace.line("", () => "THE PARTITION HEALS");
+      this.#withoutWitness.delete(side);
       this.healedMs = sim.time.nowMs;
       for (const undo of cuts) undo();
     };
@@ -159,6 +163,14 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     const { time, verdict } = this.sim;
     time.wantMicrotasks();
     work.catch((cause: unknown) => verdict.violate("no-failure", "nothing is thrown", `${cause}`, { cause }));
+  }
+
+  /** Starts an actor whose steps are, depending on the seed, one of `intervalsMs` apart on average. 0 means never. */
+  every(actor: string, intervalsMs: readonly number[], act: (rng: Prng) => unknown): void {
+    const { sim } = this;
+    const meanMs = sim.prngs.parameter(`${actor} every`, intervalsMs);
+    if (meanMs > 0)
+      sim.every(actor, meanMs, (rng) => void (sim.phase === "faults" && this.watch(Promise.resolve(act(rng)))));
   }
 
   sleep(forMs: number): Promise<void> {

@@ -84,6 +84,10 @@ export class Machine implements SimNodeListener, HostEnvironment {
     return this.running?.isOpenToClients === true ? this.server : null;
   }
 
+  get isVoter(): boolean {
+    return this.running?.member.state.membership.voters().some(({ id }) => id === this.server!.memberId) === true;
+  }
+
   get contents(): Inspection["kind"] {
     return inspect(this.node.disk, this.directory.paths).kind;
   }
@@ -162,6 +166,7 @@ export class Machine implements SimNodeListener, HostEnvironment {
       },
       peerDeps: {
         network: (owner) => network.endpoint(node, owner, this.server),
+        openWitness: ({ id }) => fleet.witnesses.open(node, id),
         fetchVersions: (members, done) => {
           const versions = members.map(({ peerUrls }) => fleet.machineAt(peerUrls)?.node.serverVersion ?? null);
           node.process.after(2 * network.conditions.delayMs, () => done(versions));

@@ -236,7 +236,8 @@ export class MemberServer implements Routing, Caller {
   admits(sender: Routing): boolean {
     const server = sender as MemberServer;
     const { memberId } = server;
-    if (!this.hasStarted) return false;
+    const [own, other] = [this.#machine, server.#machine];
+    if (!this.hasStarted || !this.#fleet.admits(own, other) || !this.#fleet.admits(other, own)) return false;
     if (this.#streams.get(memberId) === server || this.member.state.membership.isRemoved(memberId)) return true;
     return this.#monitor.gate.judgeRequest(memberId, server.#identity.header, server.#machine.url).kind === "admitted";
   }
@@ -245,7 +246,7 @@ export class MemberServer implements Routing, Caller {
     const other = this.#streams.get(memberId) ?? null;
     if (other === null) return false;
     const isOpen = !other.process.isEnded && other.#callers.get(this.memberId) === this;
-    if (isOpen && this.#fleet.network.isConnected(this.id, other.id)) return true;
+    if (isOpen && this.#fleet.network.isConnected(this.id, other.id) && this.admits(other)) return true;
     this.#closeStream(memberId);
     return false;
   }
@@ -328,12 +329,16 @@ export class MemberServer implements Routing, Caller {
   /** Sends an identity query. Requests and responses are serialized, so that they go through the production parsers. */
   async #inquire(url: string, request: IdentityRequest, limitMs: number, sender?: Sender): Promise<InquiryOutcome> {
     const text = JSON.stringify(request);
-    const respond = async ({ openServer }: ServerMachine): Promise<InquiryOutcome | null> => {
+    const respond = async (to: ServerMachine): Promise<InquiryOutcome | null> => {
+      const { openServer } = to;
       if (openServer === null) return null;
-      const news = sender && openServer.supersessionFor(sender);
-      if (news) return { kind: "superseded", news };
-      const answer = await openServer.#monitor.answer(parseIdentityRequest(text)!);
-      return { kind: "answered", answer: parseIdentityResponse(JSON.stringify(answer))! };
+      const isTrusted = this.#fleet.admits(to, this.#machine);
+      const news = sender && openServer.supersessionFor(sender, isTrusted);
+      const [monitor, asked] = [openServer.#monitor, parseIdentityRequest(text)!];
+      const response = news ? null : isTrusted ? await monitor.answer(asked) : monitor.answerUntrusted(asked);
+      const answer = response && parseIdentityResponse(JSON.stringify(response))!;
+      if (!this.#fleet.admits(this.#machine, to)) return { kind: "untrusted", ...(answer && { answer }) };
+      return news ? { kind: "superseded", news } : answer && { kind: "answered", answer };
     };
     return (await this.#fleet.request(this, [url], limitMs, respond)) ?? { kind: "unreachable" };
   }
@@ -345,8 +350,10 @@ export class MemberServer implements Routing, Caller {
     const { gate } = this.#monitor;
     const url = fleet.sim.prngs.get("dials").pick(gate.urlsOf(id, peerUrls));
     const [sender, header] = [this.#sender(), gate.header];
-    const respond = ({ running }: ServerMachine) =>
-      running === null ? null : running.#respondToDial(this, sender, header, id);
+    const respond = (to: ServerMachine) =>
+      to.running === null || !fleet.admits(this.#machine, to)
+        ? null
+        : to.running.#respondToDial(this, sender, header, id);
     this.#streams.set(id, null);
     const dialled = fleet.request(this, [url], fleet.sim.config.electionMs, respond).then((answer) => {
       this.#streams.delete(id);
@@ -362,9 +369,10 @@ export class MemberServer implements Routing, Caller {
 
   #respondToDial(caller: MemberServer, sender: Sender, claim: string, to: NodeId): DialResponse | null {
     const { gate } = this.#monitor;
-    const news = this.supersessionFor(sender);
+    const isTrusted = this.#fleet.admits(this.#machine, caller.#machine);
+    const news = this.supersessionFor(sender, isTrusted);
     if (news !== null) return { kind: "superseded", news };
-    if (sender.clusterId !== this.clusterId) return null;
+    if (sender.clusterId !== this.clusterId || !isTrusted) return null;
     if (to !== this.memberId || this.member.state.membership.isRemoved(caller.memberId))
       return { kind: "rejected", header: gate.header, duplicateOf: "" };
     const verdict = gate.judgeRequest(caller.memberId, claim, sender.peerUrl);

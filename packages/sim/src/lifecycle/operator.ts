@@ -77,8 +77,14 @@ export class Operator {
       { by: "restore", copy: backup, old, own, along: [], revision: backup.revision + RAISED_BY },
       rng,
     );
+    this.#fenceWitness(at);
     stage(BUILT, DATA, "restored", at.directory.files);
     this.#loss.declareRestore(idText(old.clusterId), backup.keys);
+  }
+
+  /** Call when all other disks are destroyed, and with them the writes that `survivor` lacks. */
+  async acceptLossOfOthers(survivor: Machine): Promise<void> {
+    this.#loss.declareRestore(survivor.server!.clusterId, (await readCopy(this.#deployment, survivor)).keys);
   }
 
   /**
@@ -143,10 +149,18 @@ export class Operator {
     if (obstacle !== null) return obstacle;
     if (await this.#hasSuccessor(at, old)) return "the cluster goes on without this member already";
 
+    this.#fenceWitness(at);
     stage(BUILT, DATA, backup === null ? "rescued" : "restored", at.directory.files);
     if (backup !== null) this.#loss.declareRestore(clusterId, backup.keys);
     await deployment.until("a running member adopts a staged directory", () => stagedIn(DATA, at.node.disk) === null);
     return at.directory.memberCache?.clusterId === old.clusterId ? "the member has called the rescue off" : null;
+  }
+
+  /** Deletes the record of the old cluster's witness, as a recovery does if it reaches the storage. */
+  #fenceWitness({ node }: Machine): void {
+    const { witnesses } = this.#deployment;
+    const { witness } = node.member.state.membership;
+    if (witness !== null && this.#deployment.reachesWitness(node)) witnesses.delete(node, witnesses.get(witness.id)!);
   }
 
   async #build(at: Machine, options: NewClusterOptions & { readonly copy: Copy }, rng: Prng): Promise<void> {

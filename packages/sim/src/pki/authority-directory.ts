@@ -45,7 +45,11 @@ export class AuthorityDirectory {
 
   constructor(disk: SimDisk) {
     this.#disk = disk;
-    makeDurably(disk, DIRECTORY);
+  }
+
+  /** False until the machine has a certificate. */
+  get exists(): boolean {
+    return this.#json(CERTIFICATE) !== null;
   }
 
   get trust(): StoredTrust {
@@ -70,6 +74,7 @@ export class AuthorityDirectory {
   accept(certificate: Certificate, process: SimProcess): void {
     const { anchors = [], chain = [] } = this.#json<StoredTrust>(TRUST) ?? {};
     const issuer = certificate.signer;
+    if (!this.exists) makeDurably(this.#disk, DIRECTORY);
     this.#update(TRUST, { issuer, anchors: [...new Set([issuer, ...anchors])], chain }, process);
     this.#update(CERTIFICATE, certificate, process);
   }
@@ -167,7 +172,7 @@ export class AuthorityDirectory {
   }
 
   #spoolNames(): string[] {
-    return this.#disk.readDirectory(DIRECTORY).filter((name) => name.endsWith(".spool"));
+    return (this.exists ? this.#disk.readDirectory(DIRECTORY) : []).filter((name) => name.endsWith(".spool"));
   }
 
   #merged(names: readonly string[]): Registry {

@@ -7,13 +7,15 @@ const POLL_EVERY_MS = 250;
 
 /** Resolves with the result of `request`, or with null if the member refuses it or exits first. */
 export function ask<Result>(
-  { sim, deployment }: PkiCluster,
+  cluster: PkiCluster,
   at: MemberPki,
   what: string,
   request: () => Promise<Result>,
 ): Promise<{ readonly result: Result } | null> {
+  const { sim, deployment } = cluster;
   sim.trace.line(at.host.name, () => `is asked to ${what}`);
-  return new Promise((resolve, reject) => {
+  cluster.commandCount++;
+  return new Promise<{ readonly result: Result } | null>((resolve, reject) => {
     const poll = (): void => {
       if (at.process.isEnded) resolve(null);
       else timer = deployment.outside.after(POLL_EVERY_MS, poll);
@@ -30,5 +32,5 @@ export function ask<Result>(
         .then((result) => resolve(at.process.isEnded ? null : { result }), refused)
         .finally(() => timer.cancel());
     });
-  });
+  }).finally(() => cluster.commandCount--);
 }

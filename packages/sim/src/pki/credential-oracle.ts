@@ -12,7 +12,6 @@ import { revocationOf } from "@quorate/lifecycle/pki/verdict";
 import { anchorOf, type Certificate, describeCertificate, FIRST_CA, presentedAs } from "./certificates.ts";
 import type { PkiCluster } from "./pki-cluster.ts";
 import type { Host, PkiProcess } from "./pki-process.ts";
-import type { RotationOracle } from "./rotation-oracle.ts";
 
 export class Credential {
   /** True if a revocation that was attempted may cover it. */
@@ -43,19 +42,15 @@ const CHECK_EVERY_MS = 250;
 export class CredentialOracle {
   readonly credentials: Credential[] = [];
   readonly #cluster: PkiCluster;
-  readonly #rotations: RotationOracle;
   readonly #ofHosts = new Map<Host, Credential>();
   /** When each process was last seen with a lost registry or a full disk, with which it passes nothing on. */
   readonly #impairedMs = new WeakMap<PkiProcess, number>();
-  /** The observers that followed a member of the last release until their sync, which may then lack revocations. */
-  readonly #startedUnchecked = new WeakSet<PkiProcess>();
+  /** The processes that could not learn all facts at their start, such as an observer that followed the last release. */
+  readonly #knownUntilMs = new WeakMap<PkiProcess, number>();
   readonly #seenSynced = new WeakSet<PkiProcess>();
-  /** The verdicts of each process, for as long as the parts of its state that decide them stay the same. */
-  readonly #verdicts = new WeakMap<PkiProcess, { state: unknown[]; known: Map<Certificate, string | null> }>();
 
-  constructor(cluster: PkiCluster, rotations: RotationOracle) {
+  constructor(cluster: PkiCluster) {
     this.#cluster = cluster;
-    this.#rotations = rotations;
     cluster.onChanged.push((process) => this.#check(process));
     const tick = (): void => {
       for (const process of cluster.processes) this.#check(process);
@@ -101,25 +96,32 @@ export class CredentialOracle {
     if (at.service.loss !== null || at.host.files.isFull) this.#impairedMs.set(at, time.nowMs);
     const followsLastRelease =
       at.certificate.kind === "observer" && [...at.links.keys()].some((each) => each.isLastRelease);
-    if (followsLastRelease && !this.#seenSynced.has(at)) this.#startedUnchecked.add(at);
+    if (followsLastRelease && !this.#seenSynced.has(at)) this.#knownUntilMs.set(at, 0);
     if (at.service.isSynced) this.#seenSynced.add(at);
-    const knownUntilMs = this.#startedUnchecked.has(at) ? 0 : at.startedMs;
-    const dueUntilMs = this.#isConnected(at) ? Math.max(knownUntilMs, time.nowMs - WITHIN_MS) : knownUntilMs;
+    // A cluster that a recovery has replaced learns nothing more, and neither does an observer that starts in it.
+    const replacedMs = this.#cluster.replacedMs.get(at.clusterId) ?? Number.POSITIVE_INFINITY;
+    if (replacedMs < at.startedMs)
+      this.#knownUntilMs.set(at, Math.min(replacedMs, this.#knownUntilMs.get(at) ?? replacedMs));
+    const knownUntilMs = this.#knownUntilMs.get(at) ?? at.startedMs;
+    const heardUntilMs = this.#isConnected(at) ? Math.min(replacedMs, time.nowMs - WITHIN_MS) : 0;
+    const dueUntilMs = Math.max(knownUntilMs, heardUntilMs);
     const isDue = (ms: number | null | undefined): boolean => typeof ms === "number" && ms < dueUntilMs;
-    const rejectionOf = this.#verdictsOf(at);
-    const all = [...this.#cluster.hosts.map((host) => this.of(host)), ...this.credentials];
+    const all = [
+      ...this.#cluster.certified.flatMap((host) => (this.#isUnpinned(host) ? [] : this.of(host))),
+      ...this.credentials,
+    ];
     for (const credential of all) {
       const { certificate, stolenMs } = credential;
       // Before its registry is synced, a process admits only members.
       if (!at.service.isSynced && (certificate.kind !== "member" || stolenMs !== null)) continue;
-      const rejection = rejectionOf(certificate);
+      const rejection = at.rejectionOf(certificate);
       const violate = (oracle: "revocation" | "ca-rotation", rule: string): void =>
         void verdict.violate(
           oracle,
           rule,
           `${at.host.name}, ${describeCertificate(certificate)}: ${rejection ?? "admitted"}`,
         );
-      const later = this.#rotations.after(certificate.signer);
+      const later = this.#cluster.rotations.after(certificate.signer);
       if (rejection === null) {
         if (isDue(credential.revokedMs)) violate("revocation", "an acknowledged revocation is enforced");
         if (credential.confirmedBy.has(at.host))
@@ -135,7 +137,7 @@ export class CredentialOracle {
       }
       if (credential.mayBeRevoked || stolenMs !== null || this.#mayBeRetired(certificate)) continue;
       if (rejection !== null && this.#isOfForgottenCa(at, certificate)) continue;
-      const ca = this.#rotations.cas.get(certificate.signer);
+      const ca = this.#cluster.rotations.cas.get(certificate.signer);
       const isKnown = ca === undefined || certificate.chain.length > 0 || isDue(ca.issuesSinceMs);
       const isAwaited = credential.supersedesMs !== null && !isDue(credential.supersedesMs);
       // A machine that has just joined trusts only the CA of its join token, until it has a registry.
@@ -153,9 +155,9 @@ export class CredentialOracle {
   /** True if a rotation or a drop that was attempted may have made the certificate invalid. */
   #mayBeRetired(certificate: Certificate): boolean {
     const { kind, signer } = certificate;
-    const later = this.#rotations.after(signer);
+    const later = this.#cluster.rotations.after(signer);
     if (kind.endsWith("Token")) return later.length > 0;
-    const isDroppable = kind === "client" || (kind === "observer" && this.#rotations.isUnpinned(certificate));
+    const isDroppable = kind === "client" || (kind === "observer" && this.#cluster.rotations.isUnpinned(certificate));
     return isDroppable && later.some(({ isDropRequested }) => isDropRequested);
   }
 
@@ -164,11 +166,11 @@ export class CredentialOracle {
    * issued was destroyed before `at` heard of it. Nothing that remains shows that the CA has issued (decision 0016).
    */
   #isOfForgottenCa(at: PkiProcess, { kind, signer }: Certificate): boolean {
-    const ca = this.#rotations.cas.get(signer);
+    const ca = this.#cluster.rotations.cas.get(signer);
     if (ca === undefined || kind !== "client") return false;
     return (
       at.service.current.rotation?.rotations[signer]?.phase === Phase.Trust &&
-      this.#rotations.after(signer).length > 0 &&
+      this.#cluster.rotations.after(signer).length > 0 &&
       !this.#cluster.members.some((each) => ca.issuers.has(each))
     );
   }
@@ -185,15 +187,9 @@ export class CredentialOracle {
     return voters.length >= majorityOf(Math.max(listed.length, this.#cluster.members.length));
   }
 
-  #verdictsOf(at: PkiProcess): (certificate: Certificate) => string | null {
-    const state = [at.service.current, at.cas()];
-    if (this.#verdicts.get(at)?.state.every((each, i) => each === state[i]) !== true)
-      this.#verdicts.set(at, { state, known: new Map() });
-    const { known } = this.#verdicts.get(at)!;
-    return (certificate) => {
-      if (!known.has(certificate)) known.set(certificate, at.rejectionOf(certificate));
-      return known.get(certificate) as string | null;
-    };
+  /** True for a member that a recovery has left out, if the CA has been rotated since its certificate was issued. */
+  #isUnpinned(host: Host): boolean {
+    return this.#cluster.isLeftOut(host) && this.#cluster.rotations.after(host.files.certificate.signer).length > 0;
   }
 }
 

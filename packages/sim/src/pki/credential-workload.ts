@@ -1,16 +1,16 @@
 /**
- * The operator who issues and revokes credentials in a PKI run: `cluster client`, `cluster invite --observer` and
+ * The operator who issues and revokes credentials: `cluster client`, `cluster invite --observer` and
  * `cluster revoke`. Clients share a few names, so a name is often issued again after it was revoked.
  */
 import { recordFor } from "@quorate/lifecycle/pki/issuance-records";
 import { Registry, type RevocationTarget } from "@quorate/lifecycle/pki/registry";
 import type { Prng } from "../engine/prng.ts";
+import type { RandomFaults } from "../lifecycle/random-faults.ts";
 import { type Certificate, describeCertificate, presentedAs, randomHex, signed } from "./certificates.ts";
 import { ask } from "./commands.ts";
 import type { Credential, CredentialOracle } from "./credential-oracle.ts";
 import { ObserverHost } from "./observer-pki.ts";
 import type { PkiCluster } from "./pki-cluster.ts";
-import type { PkiFaults } from "./pki-faults.ts";
 import type { Host } from "./pki-process.ts";
 
 /** One attempt to revoke a client name or an observer address. */
@@ -27,10 +27,10 @@ const CREDENTIALS_MAX = 30;
 export class CredentialWorkload {
   readonly #cluster: PkiCluster;
   readonly #oracle: CredentialOracle;
-  readonly #faults: PkiFaults;
+  readonly #faults: RandomFaults;
   readonly #nameRevocations: NameRevocation[] = [];
 
-  constructor(cluster: PkiCluster, oracle: CredentialOracle, faults: PkiFaults) {
+  constructor(cluster: PkiCluster, oracle: CredentialOracle, faults: RandomFaults) {
     this.#faults = faults;
     this.#cluster = cluster;
     this.#oracle = oracle;
@@ -42,9 +42,9 @@ export class CredentialWorkload {
 
   /** Creates a join token for observers, and often starts an observer with it at any voter. */
   inviteObserver(rng: Prng): void {
-    const { sim, observers, voters, deployment } = this.#cluster;
+    const { sim, observers, deployment } = this.#cluster;
     const token = this.#issue(rng, "observerToken", "");
-    const at = rng.pickIfAny(voters);
+    const at = rng.pickIfAny(this.#cluster.commandable());
     if (token === null || at === null || observers.length >= OBSERVERS_MAX || rng.oneIn(4)) return;
     const taken = observers.flatMap((each) =>
       this.#oracle.of(each).revokedMs === null ? each.files.certificate.hosts : [],
@@ -64,7 +64,7 @@ export class CredentialWorkload {
   async revoke(rng: Prng): Promise<void> {
     const cluster = this.#cluster;
     const { sim } = cluster;
-    const at = rng.pickIfAny(cluster.voters.filter(({ isLastRelease }) => !isLastRelease));
+    const at = rng.pickIfAny(cluster.commandable().filter(({ isLastRelease }) => !isLastRelease));
     const all = [...this.#oracle.credentials, ...cluster.observers.map((host) => this.#oracle.of(host))];
     const victim = rng.pickIfAny(all.filter(({ revokedMs }) => revokedMs === null));
     if (at === null || victim === null) return;
@@ -80,6 +80,7 @@ export class CredentialWorkload {
     const confirmed = outcome.result.holders.filter(({ state }) => state === "confirmed").map(({ id }) => id);
     const hosts = cluster.processes.filter((each) => confirmed.includes(each.selfId())).map(({ host }) => host);
     sim.trace.line(at.host.name, () => `ACKNOWLEDGES ${target.value}, confirmed by ${hosts.map(({ name }) => name)}`);
+    sim.count("revocations");
     sim.count(`revoked ${target.kind}`.replace(/ ./, (letter) => letter[1]!.toUpperCase()));
     for (const { confirmedBy } of [attempt, ...covered]) for (const host of hosts) confirmedBy.add(host);
     this.#oracle.acknowledged(at, covered);
@@ -90,6 +91,7 @@ export class CredentialWorkload {
   #issue(rng: Prng, kind: "client" | "observerToken", name: string): Certificate | null {
     const { sim, members } = this.#cluster;
     const host = rng.pick(members);
+    if (!this.#cluster.takesCommands(host, false)) return null;
     const { files, isLastRelease } = host;
     const { registry, spooled, loss } = files.load();
     const { issuer } = files.trust;

@@ -1,5 +1,5 @@
 /**
- * The holder of a removed voter's disk in a PKI run. It has that voter's own key and the CA keys, forges credentials of
+ * The holder of a removed voter's disk. It has that voter's own key and the CA keys, forges credentials of
  * every kind, and asks the members for CA keys and certificates. It must get nothing of a CA that was created after the
  * removal. credential-oracle.ts checks when the members have to reject its forgeries.
  */
@@ -9,28 +9,19 @@ import { type Certificate, randomHex, type Subject, signed } from "./certificate
 import type { CredentialOracle } from "./credential-oracle.ts";
 import type { MemberHost, PkiCluster } from "./pki-cluster.ts";
 import type { PeerCaller, PeerRoutes } from "./pki-process.ts";
-import type { RotationOracle } from "./rotation-oracle.ts";
 
 export class KeyThief {
   /** The public key for which it forges observer certificates. */
   readonly observerKey: string;
   readonly #cluster: PkiCluster;
-  readonly #rotations: RotationOracle;
   readonly #caller: PeerCaller;
   readonly #keys: Set<string>;
   readonly #stolenMs: number;
 
-  constructor(
-    cluster: PkiCluster,
-    rotations: RotationOracle,
-    oracle: CredentialOracle,
-    { files }: MemberHost,
-    rng: Prng,
-  ) {
+  constructor(cluster: PkiCluster, oracle: CredentialOracle, { files }: MemberHost, rng: Prng) {
     const { sim, deployment, members } = cluster;
     const { certificate, keys } = files;
     this.#cluster = cluster;
-    this.#rotations = rotations;
     this.#keys = new Set(keys);
     this.#stolenMs = sim.time.nowMs;
     this.#caller = { id: randomId(rng), process: deployment.outside, certificate, rejectionOf: () => null };
@@ -48,7 +39,7 @@ export class KeyThief {
   async act(rng: Prng): Promise<void> {
     const { sim, members } = this.#cluster;
     const signer = rng.pickIfAny([...this.#keys]);
-    const wanted = rng.pickIfAny([...this.#rotations.cas.keys()].slice(-2));
+    const wanted = rng.pickIfAny([...this.#cluster.rotations.cas.keys()].slice(-2));
     if (signer === null) return;
     const key = rng.oneIn(2) ? this.#caller.certificate.key : this.observerKey;
     const member = signed({ kind: "member", key, hosts: [rng.pick(members).name] }, signer, rng);
@@ -82,6 +73,6 @@ export class KeyThief {
   }
 
   #isForbidden(ca: string): boolean {
-    return (this.#rotations.cas.get(ca)?.createdMs ?? 0) > this.#stolenMs;
+    return (this.#cluster.rotations.cas.get(ca)?.createdMs ?? 0) > this.#stolenMs;
   }
 }

@@ -43,6 +43,8 @@ export class MemberPki extends PkiProcess implements PeerRoutes {
   readonly #keys: MemberKeys;
   readonly #rotationHost: RotationHost;
   readonly #keyFetcher: KeyFetcher;
+  /** The member names under which this process has recorded certificates. */
+  readonly #dialed = new Map<Certificate, string>();
   #isFetchingKey = false;
   /** The processes of the observers that replicate from this member. */
   readonly downstream: Set<PkiProcess> = new Set();
@@ -88,6 +90,7 @@ export class MemberPki extends PkiProcess implements PeerRoutes {
   }
 
   start(): void {
+    if (this.certificate.hosts[0] !== this.host.name) this.#reissue();
     this.intervals.every(ROTATION_TICK_MS, () => void this.#fetchIssuersKey());
     if (this.isLastRelease) return;
     const tick = (): void => {
@@ -103,6 +106,10 @@ export class MemberPki extends PkiProcess implements PeerRoutes {
   get canSign(): boolean {
     const { keys, trust } = this.host.files;
     return keys.includes(trust.issuer) && (this.isLastRelease || this.service.isSynced);
+  }
+
+  hasWitness(): boolean {
+    return this.member.state.membership.witness !== null;
   }
 
   selfId(): string {
@@ -182,15 +189,20 @@ export class MemberPki extends PkiProcess implements PeerRoutes {
   }
 
   protected dialed({ id, name }: RegistryMember, certificate: Certificate): void {
-    this.record(certificate, { memberId: id, name, isDiscovered: true });
+    // The server records once for each connection. A clone that has joined has its original's key, so recording at each
+    // response would change the registry for ever.
+    const isRecorded = this.#dialed.get(certificate) === name && this.service.current.find("member", certificate.key);
+    if (!isRecorded) this.record(certificate, { memberId: id, name, isDiscovered: true });
+    this.#dialed.set(certificate, name);
     this.#keys.record(id, certificate.key, this.#rotationHost.isRemoved);
   }
 
   #reissue(): void {
-    const { files } = this.host;
+    const { files, name } = this.host;
     const { certificate, trust, keys } = files;
     const isCurrent = certificate.signer === trust.issuer && `${certificate.chain}` === `${trust.chain}`;
-    if (!isCurrent && keys.includes(trust.issuer)) files.accept(this.sign(certificate), this.process);
+    if ((isCurrent && certificate.hosts[0] === name) || !keys.includes(trust.issuer)) return;
+    files.accept(this.sign({ ...certificate, hosts: [name] }), this.process);
   }
 
   async #fetchKey(urls: readonly string[], ca: string): Promise<string | null> {

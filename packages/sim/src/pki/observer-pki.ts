@@ -1,5 +1,5 @@
 /**
- * An observer in a PKI run. It runs the production registry service and CA installer, but holds no data: its replication
+ * An observer in a life-cycle run. It runs the production registry service and CA installer, but holds no data: its replication
  * stream is a link to one voter, from which it copies the member list.
  */
 import { CaInstaller } from "@quorate/lifecycle/pki/ca-installer";
@@ -31,6 +31,10 @@ export class ObserverHost implements Host {
     this.files = new AuthorityDirectory(this.#disk);
   }
 
+  get process(): SimProcess | null {
+    return this.running?.process ?? null;
+  }
+
   /** Starts the process, unless it runs. */
   start(): void {
     const { time, prngs, config, trace } = this.#network.sim;
@@ -57,6 +61,7 @@ export class ObserverHost implements Host {
 export class ObserverPki extends PkiProcess {
   clusterId = "";
   #members: readonly RegistryMember[] = [];
+  #hasWitness = false;
   #isRenewing = false;
 
   constructor(network: PeerNetwork, host: Host, process: SimProcess) {
@@ -77,6 +82,7 @@ export class ObserverPki extends PkiProcess {
   /** Copies the member list of the upstream member, which has caught up with its cluster. */
   follow(upstream: MemberPki): void {
     this.#members = upstream.members();
+    this.#hasWitness = upstream.hasWitness();
     this.clusterId = upstream.clusterId;
     upstream.downstream.add(this);
     this.service.caughtUp();
@@ -99,6 +105,10 @@ export class ObserverPki extends PkiProcess {
     sim.trace.line(host.name, () => `is renewed by CA ${renewed.signer}`);
     sim.count("observersRenewed");
     host.files.accept(renewed, this.process);
+  }
+
+  hasWitness(): boolean {
+    return this.#hasWitness;
   }
 
   selfId(): string {

@@ -1,82 +1,134 @@
 /**
- * Creates the actors of a PKI run, which tests revocation and CA rotation on the machines of a life-cycle deployment. The
- * operator's commands overlap with each other and with the faults. After the faults have healed, all hosts must converge.
+ * The operator's commands and the oracles in a life-cycle run with the built-in CA. The commands overlap with each other,
+ * with the faults and with some incidents. After the faults have healed, all hosts must converge.
  */
 import { Phase } from "@quorate/lifecycle/pki/rotation";
 import type { Actor, PendingCondition } from "../actor.ts";
 import type { Prng } from "../engine/prng.ts";
-import type { Deployment } from "../lifecycle/deployment.ts";
-import { ClusterOperator } from "./cluster-operator.ts";
+import type { RandomFaults } from "../lifecycle/random-faults.ts";
+import { randomHex } from "./certificates.ts";
 import { CredentialOracle } from "./credential-oracle.ts";
 import { CredentialWorkload } from "./credential-workload.ts";
-import { PkiCluster } from "./pki-cluster.ts";
-import { PkiFaults } from "./pki-faults.ts";
-import { RotationOracle } from "./rotation-oracle.ts";
+import { KeyThief } from "./key-thief.ts";
+import type { MemberPki } from "./member-pki.ts";
+import type { MemberHost, PkiCluster } from "./pki-cluster.ts";
+import { RotationOperator } from "./rotation-operator.ts";
+import type { RotatedCa } from "./rotation-oracle.ts";
 
 /** How long the hosts stay converged before the run ends, so that every revocation becomes due everywhere. */
 const QUIET_MS = 2500;
 
-export function createPkiActors(deployment: Deployment): Actor[] {
-  const { sim } = deployment;
-  const rotations = new RotationOracle(sim);
-  const cluster = new PkiCluster(deployment, rotations);
-  const oracle = new CredentialOracle(cluster, rotations);
-  const faults = new PkiFaults(cluster);
-  const workload = new CredentialWorkload(cluster, oracle, faults);
-  const operator = new ClusterOperator(cluster, rotations, oracle, faults);
+export class BuiltInCa implements Actor {
+  readonly oracle: CredentialOracle;
+  readonly #cluster: PkiCluster;
+  readonly #operator: RotationOperator;
+  readonly #thieves: KeyThief[] = [];
+  #isResuming = false;
+  #pendingMs = 0;
 
-  const upgrade = (): void => {
-    const host = cluster.members.find(({ isLastRelease }) => isLastRelease);
+  constructor(cluster: PkiCluster, faults: RandomFaults) {
+    const { deployment } = cluster;
+    this.#cluster = cluster;
+    this.oracle = new CredentialOracle(cluster);
+    const workload = new CredentialWorkload(cluster, this.oracle, faults);
+    this.#operator = new RotationOperator(cluster, this.oracle, faults);
+    deployment.certify = (machine, at) => this.#certifyAgain(cluster.hostOf(machine), cluster.hostOf(at).running);
+    deployment.every("clients", [500, 1000], (rng) => workload.issueClient(rng));
+    deployment.every("invitations", [0, 2000, 2000], (rng) => workload.inviteObserver(rng));
+    deployment.every("renewals", [1500], (rng) => rng.pickIfAny(cluster.observers)?.running?.renew());
+    deployment.every("revocations", [500, 1000, 3000], (rng) => workload.revoke(rng));
+    deployment.every("rotations", [0, 500, 1000, 2500], (rng) => this.#operator.rotate(rng));
+    deployment.every("drops", [0, 1500], (rng) => this.#operator.dropOldClients(rng));
+    deployment.every("thieves", [300], (rng) => rng.pickIfAny(this.#thieves)?.act(rng));
+    deployment.every("upgrades", [4000], () => this.#upgrade());
+  }
+
+  /** Returns the function that gives a new machine its certificate, or null if no voter would issue a join token now. */
+  invite(rng: Prng): ((host: MemberHost) => void) | null {
+    const at = rng.pickIfAny(this.#cluster.voters.filter(({ canSign }) => canSign));
+    return at !== null && this.#mayInvite(at) ? (host) => this.#certify(host, at, randomHex(rng, 32)) : null;
+  }
+
+  /** Gives the disk to a thief, unless it has a current member's key too, as after a clone has joined. */
+  steal(host: MemberHost, rng: Prng): void {
+    if (this.#cluster.members.some(({ files }) => files.certificate.key === host.files.certificate.key)) return;
+    this.#thieves.push(new KeyThief(this.#cluster, this.oracle, host, rng));
+  }
+
+  /** True if the host has stored the key of every CA that has issued since its own. */
+  hasAllKeys(host: MemberHost): boolean {
+    const later = this.#cluster.rotations.after(host.files.trust.issuer);
+    return later.every(({ holders, issuesSinceMs }) => issuesSinceMs === null || holders.has(host));
+  }
+
+  /** Upgrades all members. */
+  heal(): void {
+    for (const _ of this.#cluster.members) this.#upgrade();
+  }
+
+  /** Returns what keeps the hosts from having converged; null if nothing does. */
+  pending(): PendingCondition | null {
+    const { members, observers, rotations } = this.#cluster;
+    this.#resumeRotation();
+    const admitted = observers.filter(
+      (each) => !this.oracle.of(each).mayBeRevoked && !rotations.isUnpinned(each.files.certificate),
+    );
+    return rotations.pending(members, admitted);
+  }
+
+  pendingForQuiescence(): PendingCondition | null {
+    const { sim, deployment } = this.#cluster;
+    const pending = this.pending();
+    if (pending !== null || this.#pendingMs === 0) this.#pendingMs = sim.time.nowMs;
+    if (pending !== null || sim.time.nowMs > this.#pendingMs + QUIET_MS) return pending;
+    return { oracle: "liveness", rule: "registries stop changing", detail: deployment.describe() };
+  }
+
+  /** A rotation revokes the join tokens of the old CA. */
+  #mayInvite({ host, admin, service }: MemberPki): boolean {
+    const { rotations, members } = this.#cluster;
+    const hasBegun = ({ fingerprint }: RotatedCa): boolean =>
+      members.some(
+        ({ running, files }) => (running?.service.current ?? files.load().registry).rotation?.rotations[fingerprint],
+      );
+    const { issuer } = host.files.trust;
+    const hasLost = ({ fingerprint }: RotatedCa): boolean =>
+      admin.status()?.ca === issuer && service.current.rotation?.rotations[fingerprint] !== undefined;
+    return this.#operator.beginCount === 0 && !rotations.after(issuer).some((ca) => hasBegun(ca) && !hasLost(ca));
+  }
+
+  #certify(host: MemberHost, at: MemberPki, key: string): void {
+    host.files.accept(at.sign({ kind: "member", key, hosts: [host.name] }), this.#cluster.deployment.outside);
+    this.#operator.joining.add(host);
+  }
+
+  /** A machine that joins for the second time keeps its key, unless it was reinstalled. */
+  #certifyAgain(host: MemberHost, at: MemberPki | null): boolean {
+    if (host.machine.server === null) return true;
+    if (at === null || !at.canSign || !this.#mayInvite(at)) return false;
+    const rng = this.#cluster.sim.prngs.get("first certificates");
+    this.#certify(host, at, host.files.exists ? host.files.certificate.key : randomHex(rng, 32));
+    return true;
+  }
+
+  #upgrade(): void {
+    const host = this.#cluster.members.find(({ isLastRelease }) => isLastRelease);
     if (host === undefined) return;
     host.isLastRelease = false;
     host.end("kill", 100);
-    sim.count("upgradesToRegistry");
-  };
-  /** Starts an actor whose steps are, depending on the seed, one of `intervalsMs` apart on average. 0 means never. */
-  const every = (actor: string, intervalsMs: readonly number[], act: (rng: Prng) => unknown): void => {
-    const meanMs = sim.prngs.parameter(`${actor} every`, intervalsMs);
-    const step = (rng: Prng): void => {
-      if (sim.phase === "faults") deployment.watch(Promise.resolve(act(rng)));
-    };
-    if (meanMs > 0) sim.every(actor, meanMs, step);
-  };
-  every("clients", [500, 1000], (rng) => workload.issueClient(rng));
-  every("invitations", [0, 2000, 2000], (rng) => workload.inviteObserver(rng));
-  every("renewals", [1500], (rng) => rng.pickIfAny(cluster.observers)?.running?.renew());
-  every("revocations", [500, 1000, 3000], (rng) => workload.revoke(rng));
-  every("rotations", [0, 500, 1000, 2500], (rng) => operator.rotate(rng));
-  every("drops", [0, 1500], (rng) => operator.dropOldClients(rng));
-  every("thieves", [300], (rng) => rng.pickIfAny(operator.thieves)?.act(rng));
-  every("upgrades", [4000], upgrade);
-  every("members", [0, 1000, 1000], (rng) => operator.change(rng.pick(["add", "remove"] as const), rng));
-  every("recoveries", [0, 0, 6000], (rng) => operator.change(rng.pick(["restore", "rescue"] as const), rng));
+    this.#cluster.sim.count("upgradesToRegistry");
+  }
 
-  let isResuming = false;
   /** Runs `--rotate-ca` again if no remaining voter has the new key, which is the one case that needs the operator. */
-  const resumeRotation = (): void => {
-    const [at] = cluster.voters;
-    const status = at?.admin.status();
-    if (isResuming || status?.phase !== Phase.Trust) return;
-    if (cluster.members.some(({ files }) => files.keys.includes(status.ca))) return;
-    isResuming = true;
+  #resumeRotation(): void {
+    const { voters, members, deployment } = this.#cluster;
+    const status = voters[0]?.admin.status();
+    if (this.#isResuming || status?.phase !== Phase.Trust) return;
+    if (members.some(({ files }) => files.keys.includes(status.ca))) return;
+    this.#isResuming = true;
     const done = (): void => {
-      isResuming = false;
+      this.#isResuming = false;
     };
-    deployment.watch(operator.rotateAt(at!).then(done));
-  };
-  let pendingMs = 0;
-  const pendingForQuiescence = (): PendingCondition | null => {
-    resumeRotation();
-    const observers = cluster.observers.filter(
-      (each) => !oracle.of(each).mayBeRevoked && !rotations.isUnpinned(each.files.certificate),
-    );
-    const pending = rotations.pending(cluster.members, observers);
-    if (pending !== null || pendingMs === 0) pendingMs = sim.time.nowMs;
-    if (pending !== null || sim.time.nowMs > pendingMs + QUIET_MS) return pending;
-    return { oracle: "liveness", rule: "registries stop changing", detail: deployment.describe() };
-  };
-  const heal = (): void => {
-    for (const _ of cluster.members) upgrade();
-  };
-  return [faults, { delaysHealing: () => operator.isBusy, heal, pendingForQuiescence }];
+    deployment.watch(this.#operator.rotateAt(voters[0]!).then(done));
+  }
 }

@@ -1,18 +1,20 @@
 /**
- * The hosts of a PKI run, and the connections between them. Each machine of a life-cycle deployment gets an `authority`
- * directory, and each of its members a {@link MemberPki}. Raft messages carry no certificates; instead an oracle checks
- * that members would admit each other.
+ * The hosts of a life-cycle run, and the connections between them. With the built-in CA, each machine gets an `authority`
+ * directory, each of its members a {@link MemberPki}, and two members talk only if each admits the other's certificate.
  */
+import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import type { Actor } from "../actor.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import type { Deployment } from "../lifecycle/deployment.ts";
 import type { Machine } from "../lifecycle/machine.ts";
+import type { Addressed } from "../lifecycle/machine-fleet.ts";
 import { AuthorityDirectory } from "./authority-directory.ts";
-import { type Certificate, FIRST_CA, randomHex, signed } from "./certificates.ts";
-import { type KeyEvents, MemberPki } from "./member-pki.ts";
+import { FIRST_CA, randomHex, signed } from "./certificates.ts";
+import { MemberPki } from "./member-pki.ts";
 import type { ObserverHost, ObserverPki } from "./observer-pki.ts";
 import type { Host, PeerCaller, PeerNetwork, PeerRoutes, PkiProcess, Respond } from "./pki-process.ts";
+import { RotationOracle } from "./rotation-oracle.ts";
 
 export interface MemberHost extends Host {
   readonly machine: Machine;
@@ -32,23 +34,37 @@ export class PkiCluster implements PeerNetwork, Actor {
   readonly members: MemberHost[] = [];
   readonly observers: ObserverHost[] = [];
   readonly onChanged: ((process: PkiProcess) => void)[] = [];
-  readonly #events: KeyEvents;
+  readonly rotations: RotationOracle;
+  /** For each cluster that a recovery has replaced, when its successor first opened. */
+  readonly replacedMs: Map<string, number> = new Map();
+  /** Whether the operator may run a command of the CA on this machine now. */
+  takesCommands: (host: MemberHost, isRotation: boolean) => boolean = () => true;
+  /** The number of such commands in progress. */
+  commandCount = 0;
 
-  constructor(deployment: Deployment, events: KeyEvents) {
+  constructor(deployment: Deployment) {
     const { sim, all, outside } = deployment;
     this.sim = sim;
     this.deployment = deployment;
-    this.#events = events;
+    this.rotations = new RotationOracle(sim);
+    for (const machine of all) this.#add(machine);
+    deployment.onAdded = () => this.#add(all.at(-1)!);
+    deployment.onScrapped = (machine) => this.members.splice(this.members.indexOf(this.hostOf(machine)), 1);
+    if (!sim.config.features.has("ca")) return;
     const lastReleaseCount = sim.prngs.parameter("members of the last release", [0, 0, 0, 0, 1, 2]);
-    for (const [at, machine] of all.entries()) {
+    for (const [at, host] of this.members.entries()) {
       const rng = sim.prngs.get("first certificates");
-      const host = this.add(
-        machine,
-        signed({ kind: "member", key: randomHex(rng, 32), hosts: [machine.name] }, FIRST_CA, rng),
+      host.files.accept(
+        signed({ kind: "member", key: randomHex(rng, 32), hosts: [host.name] }, FIRST_CA, rng),
+        outside,
       );
       host.files.becomeVoter(outside);
       host.isLastRelease = at < lastReleaseCount;
     }
+    deployment.admits = (at, other) => {
+      const [a, b] = [at, other].map((machine) => this.members.find((each) => each.machine === machine)?.running);
+      return !a || !b || a.rejectionOf(b.certificate) === null;
+    };
     deployment.listen(this);
     const tick = (): void => {
       this.updateLinks();
@@ -70,32 +86,51 @@ export class PkiCluster implements PeerNetwork, Actor {
     return this.members.flatMap(({ running }) => (running?.isVoter && !running.process.isSuspended ? running : []));
   }
 
-  add(machine: Machine, certificate: Certificate): MemberHost {
-    const { serviceManager, outside } = this.deployment;
-    const { name, node } = machine;
-    const end: Host["end"] = (how, downMs) => serviceManager.end(node, how, downMs);
-    const files = new AuthorityDirectory(node.disk);
-    const host: MemberHost = { name, id: node.id, machine, files, running: null, isLastRelease: false, end };
-    files.accept(certificate, outside);
-    machine.joiner.mayBePromoted = () => host.running?.service.isSynced === true;
-    this.members.push(host);
-    return host;
+  /** The hosts that have a certificate. */
+  get certified(): Host[] {
+    return this.hosts.filter(({ files }) => files.exists);
   }
 
-  /** Powers the machine off permanently. */
-  scrap(host: MemberHost): void {
-    this.deployment.scrap(host.machine);
-    this.members.splice(this.members.indexOf(host), 1);
+  /** Returns the voters on which the operator may run a command now. */
+  commandable(isRotation = false): MemberPki[] {
+    return this.voters.filter(({ host }) => this.takesCommands(host as MemberHost, isRotation));
+  }
+
+  hostOf(machine: Addressed): MemberHost {
+    return this.members.find((each) => each.machine === machine)!;
+  }
+
+  /** True if the host last ran a member of a cluster that a recovery has replaced. */
+  isLeftOut(host: Host | MemberHost): boolean {
+    return "machine" in host && this.replacedMs.has(host.machine.server?.clusterId ?? "");
+  }
+
+  #add(machine: Machine): void {
+    const { name, node, joiner, directory } = machine;
+    const files = new AuthorityDirectory(node.disk);
+    const hasCa = this.sim.config.features.has("ca");
+    const host: MemberHost = {
+      ...{ name, id: node.id, machine, files, running: null, isLastRelease: false },
+      end: (how, downMs) => this.deployment.serviceManager.end(node, how, downMs),
+      get process() {
+        return (hasCa ? host.running : machine.running)?.process ?? null;
+      },
+    };
+    joiner.mayBePromoted = () => !hasCa || host.running?.service.isSynced === true;
+    directory.onReplaced = () => files.dropCache();
+    this.members.push(host);
   }
 
   trigger(node: SimNode, name: string): void {
     const host = this.members.find(({ machine }) => machine.node === node)!;
     const { time } = this.sim;
+    if (!host.files.exists || (name !== "caught up" && name !== "peer port opens")) return;
     node.process.deliver(() => {
       time.wantMicrotasks();
-      if (name === "caught up") host.running!.service.caughtUp();
-      if (name !== "peer port opens") return;
-      host.running = new MemberPki(this, host, host.machine.server!, host.isLastRelease, this.#events);
+      if (name === "caught up") return host.running!.service.caughtUp();
+      for (const id of lineageOf(node.member.state)?.replaces ?? [])
+        if (!this.replacedMs.has(id)) this.replacedMs.set(id, time.nowMs);
+      host.running = new MemberPki(this, host, host.machine.server!, host.isLastRelease, this.rotations);
       host.running.start();
     });
   }
@@ -175,9 +210,7 @@ export class PkiCluster implements PeerNetwork, Actor {
 
   #feeds(member: MemberPki, observer: ObserverPki): boolean {
     const isServing = (member.isLastRelease || member.service.isSynced) && member.member.consensus.leader !== 0n;
-    const isAdmitted = (): boolean =>
-      member.rejectionOf(observer.certificate) === null && observer.rejectionOf(member.certificate) === null;
-    return isServing && member.isVoter && this.#canTalk(member, observer) && isAdmitted();
+    return isServing && member.isVoter && this.#canTalk(member, observer) && admitEachOther(member, observer);
   }
 
   #canTalk(a: PkiProcess, b: PkiProcess): boolean {
@@ -185,4 +218,8 @@ export class PkiCluster implements PeerNetwork, Actor {
     const isRunning = ({ process }: PkiProcess): boolean => !process.isEnded && !process.isSuspended;
     return isRunning(a) && isRunning(b) && !network.isCut(a.id, b.id) && !network.isCut(b.id, a.id);
   }
+}
+
+function admitEachOther(a: PkiProcess, b: PkiProcess): boolean {
+  return a.rejectionOf(b.certificate) === null && b.rejectionOf(a.certificate) === null;
 }

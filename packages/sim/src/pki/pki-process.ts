@@ -1,5 +1,5 @@
 /**
- * What a member's and an observer's process have in common in a PKI run: the production registry service, the check of
+ * What a member's and an observer's process have in common with the built-in CA: the production registry service, the check of
  * certificates that stands in for server/src/pki/registry-gate.ts, and requests to the members' peer ports.
  */
 import { type HolderFacts, recordFor } from "@quorate/lifecycle/pki/issuance-records";
@@ -22,13 +22,16 @@ import type { SimRun } from "../engine/simulation-run.ts";
 import type { AuthorityDirectory } from "./authority-directory.ts";
 import { anchorOf, type Certificate, presentedAs, randomHex } from "./certificates.ts";
 
-/** A machine of a PKI run. It outlives its processes. */
+/** The machine of a member or observer. It outlives its processes. */
 export interface Host {
   readonly name: string;
   /** Its ID on the simulated network. */
   readonly id: NodeId;
   readonly files: AuthorityDirectory;
+  /** Null while no process runs, and always without the built-in CA. */
   readonly running: PkiProcess | null;
+  /** The process whose peer port is open, or null. */
+  readonly process: SimProcess | null;
   /** Terminates the process, if one runs, and starts the next after `downMs`. */
   end(how: "crash" | "kill", downMs: number): void;
 }
@@ -80,6 +83,8 @@ export abstract class PkiProcess implements PeerCaller, RegistryCluster {
   protected readonly network: PeerNetwork;
   protected readonly intervals: Intervals;
   protected readonly log: Log;
+  /** The verdicts so far, for as long as the state that decides them stays the same. */
+  #verdicts: { registry: Registry; cas: readonly string[]; known: Map<Certificate, string | null> } | null = null;
 
   constructor(network: PeerNetwork, host: Host, process: SimProcess, isLastRelease: boolean) {
     const { time, trace, prngs } = network.sim;
@@ -124,15 +129,11 @@ export abstract class PkiProcess implements PeerCaller, RegistryCluster {
 
   abstract readonly clusterId: string;
   abstract selfId(): string;
+  abstract hasWitness(): boolean;
   abstract members(): readonly RegistryMember[];
   abstract observers(): ReturnType<RegistryCluster["observers"]>;
   /** Called when a member has responded at its peer URL with this certificate. */
   protected abstract dialed(member: RegistryMember, certificate: Certificate): void;
-
-  /** The runs with the built-in CA add no witness. */
-  hasWitness(): boolean {
-    return false;
-  }
 
   cas(): readonly string[] {
     return this.host.files.trust.anchors;
@@ -148,8 +149,15 @@ export abstract class PkiProcess implements PeerCaller, RegistryCluster {
 
   /** Returns why a credential is rejected once the registry is synced, or null if it is admitted. */
   rejectionOf(certificate: Certificate): string | null {
-    const ca = anchorOf(certificate, this.cas());
-    return ca === null ? "its CA is unknown" : verdictOf(this.service.current, presentedAs(certificate, ca));
+    const [registry, cas] = [this.service.current, this.cas()];
+    if (this.#verdicts?.registry !== registry || this.#verdicts.cas !== cas)
+      this.#verdicts = { registry, cas, known: new Map() };
+    const { known } = this.#verdicts;
+    if (!known.has(certificate)) {
+      const ca = anchorOf(certificate, cas);
+      known.set(certificate, ca === null ? "its CA is unknown" : verdictOf(registry, presentedAs(certificate, ca)));
+    }
+    return known.get(certificate) as string | null;
   }
 
   /** Records a certificate that this process has issued or seen. */

@@ -1,5 +1,5 @@
 /**
- * Records every CA of a PKI run and who has stored its key, and checks the guarantees about keys: a CA issues only once a
+ * Records every CA of a run and who has stored its key, and checks the guarantees about keys: a CA issues only once a
  * majority has its key, and in the end every host uses the newest CA and has no other key.
  */
 import type { Registry } from "@quorate/lifecycle/pki/registry";

@@ -9,7 +9,7 @@
 
 import { hashOf, Prng, PrngRegistry } from "../engine/prng.ts";
 import { EXTRA_PROFILES, FAULT_PROFILES, type FaultProfile, runConfigOf } from "../engine/run-config.ts";
-import { lifecycleRunSpecOf, pkiRunSpecOf, type RunSpec, runSpecOf, witnessRunSpecOf } from "../engine/run-spec.ts";
+import { type RunSpec, runSpecOf } from "../engine/run-spec.ts";
 import { type Outcome, simulate } from "../simulation.ts";
 
 interface Situation {
@@ -111,15 +111,12 @@ class ProfileSearch {
 
   #newRun(): RunSpec {
     let seed = this.#rng.below(1e6);
-    if (this.#profile === "lifecycle") return lifecycleRunSpecOf(seed, LIFECYCLE_SECONDS);
-    if (this.#profile === "pki") return pkiRunSpecOf(seed, PKI_SECONDS);
-    if (this.#profile === "witness") return witnessRunSpecOf(seed, this.#rng.pick(WITNESS_SECONDS));
+    if (this.#profile === "lifecycle") return runSpecOf(seed, LIFECYCLE_SECONDS, "l");
+    if (this.#profile === "pki") return runSpecOf(seed, PKI_SECONDS, "p");
+    if (this.#profile === "witness") return runSpecOf(seed, this.#rng.pick(WITNESS_SECONDS), "w");
     while (runConfigOf(new PrngRegistry(seed)).profile !== this.#profile) seed++;
-    return runSpecOf(
-      seed,
-      Math.ceil((this.#rng.pick(NEW_RUN_TIMEOUTS) * electionMsOf(seed)) / 1000),
-      this.#hasObservers,
-    );
+    const seconds = Math.ceil((this.#rng.pick(NEW_RUN_TIMEOUTS) * electionMsOf(seed)) / 1000);
+    return runSpecOf(seed, seconds, this.#hasObservers ? "o" : "");
   }
 
   #branch(): RunSpec {

@@ -1,12 +1,13 @@
-/** The faults of a PKI run. Each seed enables some of them. They hit members and observers alike. */
+/** The faults between the incidents of a life-cycle run. Each seed enables some of them. They hit members and observers alike. */
 import type { Actor } from "../actor.ts";
 import type { Prng } from "../engine/prng.ts";
-import { LINK_EVERY_MS, type PkiCluster } from "./pki-cluster.ts";
-import type { Host } from "./pki-process.ts";
+import { LINK_EVERY_MS, type PkiCluster } from "../pki/pki-cluster.ts";
+import type { Host } from "../pki/pki-process.ts";
 
 const DAY_MS = 24 * 60 * 60_000;
+const CA_FAULTS = ["crashPointsSet", "registriesLost", "registryDisksFull"];
 
-export class PkiFaults implements Actor {
+export class RandomFaults implements Actor {
   readonly #cluster: PkiCluster;
   /** The functions that end the faults in progress. */
   readonly #undos = new Set<() => void>();
@@ -28,11 +29,15 @@ export class PkiFaults implements Actor {
   constructor(cluster: PkiCluster) {
     const { sim } = cluster;
     this.#cluster = cluster;
-    const enabled = Object.entries(this.#faults).filter(([name]) => sim.prngs.parameter(name, [true, true, false]));
+    const { features } = sim.config;
+    if (!features.has("randomFaults")) this.#pauseCounts.all++;
+    const enabled = Object.entries(this.#faults).filter(
+      ([name]) => (features.has("ca") || !CA_FAULTS.includes(name)) && sim.prngs.parameter(name, [true, true, false]),
+    );
     sim.every("faults", sim.prngs.parameter("PKI faults every", [400, 1000, 2500]), (rng) => {
       const [name, inject] = rng.pickIfAny(enabled) ?? [];
-      if (sim.phase === "faults" && this.#pauseCounts.all === 0 && inject?.(rng.pick(cluster.hosts), rng))
-        sim.count(name!);
+      if (sim.phase !== "faults" || this.#pauseCounts.all > 0 || !inject?.(rng.pick(cluster.hosts), rng)) return;
+      for (const counter of [name!, "faultsInjected"]) sim.count(counter);
     });
   }
 
@@ -87,7 +92,7 @@ export class PkiFaults implements Actor {
   }
 
   #end(host: Host, rng: Prng, downMs: number): boolean {
-    if (host.running === null) return false;
+    if (host.process === null) return false;
     host.end(rng.pick(["crash", "crash", "kill"] as const), downMs);
     return true;
   }
@@ -121,15 +126,15 @@ export class PkiFaults implements Actor {
     });
   }
 
-  #suspend({ name, running }: Host, rng: Prng): boolean {
+  #suspend({ name, process }: Host, rng: Prng): boolean {
     const { trace } = this.#cluster.sim;
-    if (running === null || running.process.isSuspended) return false;
+    if (process === null || process.isSuspended) return false;
     trace.line(name, () => "IS SUSPENDED");
-    running.process.suspend(rng.oneIn(2));
+    process.suspend(rng.oneIn(2));
     this.#cluster.updateLinks();
     return this.#undoAfter(rng.between(2 * LINK_EVERY_MS, 8000), () => {
       trace.line(name, () => "RESUMES");
-      running.process.resume();
+      process.resume();
     });
   }
 

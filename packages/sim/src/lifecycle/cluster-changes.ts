@@ -1,0 +1,193 @@
+/**
+ * The operator who changes the cluster between the incidents of a life-cycle run: adds and removes members and the
+ * witness, and runs `cluster rescue` and `cluster restore`. One change runs at a time, beside the random faults and the
+ * commands of the built-in CA.
+ */
+import { MemberRemoveRequest } from "@quorate/api/messages";
+import { encodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
+import { Registry } from "@quorate/lifecycle/pki/registry";
+import type { MembershipChange } from "@quorate/membership";
+import { newWitnessRecord } from "@quorate/raft";
+import { TOKEN_SECRET } from "../cluster/join-service.ts";
+import type { Prng } from "../engine/prng.ts";
+import type { BuiltInCa } from "../pki/pki-actors.ts";
+import type { MemberHost, PkiCluster } from "../pki/pki-cluster.ts";
+import { type Copy, readCopy } from "./cluster-status.ts";
+import type { Machine } from "./machine.ts";
+import { randomId } from "./machine-fleet.ts";
+import type { Operator } from "./operator.ts";
+import type { RandomFaults } from "./random-faults.ts";
+
+export const MEMBERS_MAX = 5;
+const TOKEN_UNTIL_MS = 2e12;
+
+export class ClusterChanges {
+  /** True during a change or an incident. */
+  isBusy = false;
+  readonly #cluster: PkiCluster;
+  readonly #ca: BuiltInCa | null;
+  readonly #faults: RandomFaults;
+  readonly #operator: Operator;
+  #backup: Copy | null = null;
+
+  constructor(cluster: PkiCluster, ca: BuiltInCa | null, faults: RandomFaults, operator: Operator) {
+    this.#cluster = cluster;
+    this.#ca = ca;
+    this.#faults = faults;
+    this.#operator = operator;
+  }
+
+  /** Runs a membership change or a recovery, unless one is running or a member runs the last release. */
+  async change(what: "add" | "remove" | "restore" | "rescue", rng: Prng): Promise<void> {
+    const { members } = this.#cluster;
+    if (this.isBusy || members.some((each) => each.isLastRelease || each.running?.isLastRelease)) return;
+    this.isBusy = true;
+    if (what === "add") await this.#add(rng);
+    else if (what === "remove") await this.#remove(rng);
+    else await this.#recover(what, rng);
+    this.isBusy = false;
+  }
+
+  /**
+   * Lets the cluster survive the loss of a machine: with a witness beside an even number of voters if `mayUseWitness`, and
+   * otherwise with an odd number of at least three. Call it while no fault is injected.
+   */
+  async completeQuorum(mayUseWitness: boolean, rng: Prng): Promise<void> {
+    const { sim, deployment } = this.#cluster;
+    const { all, witnesses } = deployment;
+    const wantsWitness = (): boolean => mayUseWitness && all.length % 2 === 0;
+    const { witness: old } = all[0]!.node.member.state.membership;
+    if (old !== null && (!wantsWitness() || old.voterCount !== all.length || witnesses.get(old.id)!.isDeleted))
+      await this.#propose({ kind: "remove", id: old.id }, null);
+    while (!wantsWitness() && (all.length < 3 || all.length % 2 === 0)) {
+      if (!(await this.#add(rng)))
+        throw sim.verdict.violate("liveness", "a settled cluster admits a member", deployment.describe());
+      await this.#operator.settle();
+    }
+    const { clusterId, witness } = all[0]!.node.member.state.membership;
+    if (!wantsWitness() || witness !== null) return;
+    const id = randomId(rng);
+    witnesses.create(all[0]!.node, "/share", newWitnessRecord({ clusterId, witnessId: id }));
+    const added = { id, location: "/share", voterCount: all.length, sequence: 0 };
+    await this.#propose({ kind: "addWitness", witness: added }, id);
+    await deployment.sleep(2 * sim.config.electionMs);
+    sim.count("witnessesAdded");
+  }
+
+  /** Proposes the change until every member has the witness `id`. */
+  #propose(change: MembershipChange, id: bigint | null): Promise<void> {
+    const { deployment } = this.#cluster;
+    const isDone = ({ node }: Machine): boolean => (node.member.state.membership.witness?.id ?? null) === id;
+    let isWaiting = false;
+    const end = (): void => {
+      isWaiting = false;
+    };
+    return deployment.until("a change of the witness takes effect", () => {
+      const at = deployment.all.find(({ serving }) => serving?.member.consensus.isLeader);
+      if (at === undefined || isWaiting || isDone(at)) return deployment.all.every(isDone);
+      isWaiting = true;
+      at.node.process.deliver(() =>
+        at.node.member.proposals.proposeChange(change, { applied: end, failed: end }, null),
+      );
+      return false;
+    });
+  }
+
+  async #add(rng: Prng): Promise<boolean> {
+    const { sim, deployment, members } = this.#cluster;
+    const certify = this.#ca === null ? () => {} : this.#ca.invite(rng);
+    if (certify === null || members.length >= MEMBERS_MAX) return false;
+    const peers = deployment.all.map(({ url }) => peerOf(url));
+    const machine = deployment.addEmpty();
+    certify(members.at(-1)!);
+    const token = { memberId: randomId(rng), replaces: 0n, untilMs: TOKEN_UNTIL_MS, authority: Buffer.alloc(16) };
+    sim.trace.line(machine.name, () => "JOINS");
+    machine.directory.joinToken = encodeJoinToken({ ...token, peers }, TOKEN_SECRET);
+    machine.powerOn();
+    await this.#until("a new member becomes a voter", () => machine.isVoter);
+    sim.count("membersAdded");
+    return true;
+  }
+
+  /** Removes a voter. If it is switched off first, it keeps the CA key, and a thief gets its disk. */
+  async #remove(rng: Prng): Promise<void> {
+    const { sim, deployment, members } = this.#cluster;
+    const host = rng.pick(members);
+    const id = host.machine.server?.memberId;
+    if (members.length < 3 || id === undefined || !this.#faults.mayLoseDisk()) return;
+    // A removed member that has the join secret would join again.
+    const isStolen = !rng.oneIn(3) || deployment.admission === "secret";
+    const resumeLosses = this.#faults.pause("losses");
+    sim.trace.line(host.name, () => "IS TO BE REMOVED");
+    if (this.#ca !== null) this.#ca.oracle.of(host).mayBeRevoked = true;
+    if (isStolen) deployment.scrap(host.machine);
+    const isRemoved = (): boolean =>
+      deployment.all.some(({ running }) => running?.member.state.membership.isRemoved(id));
+    let isCalling = false;
+    await this.#until("a member is removed", () => {
+      const { serving, node } = rng.pick(deployment.all);
+      if (isRemoved() || isCalling || serving === null) return isRemoved();
+      isCalling = true;
+      deployment.calls.call(node, "/etcdserverpb.Cluster/MemberRemove", MemberRemoveRequest, { ID: id }, 2000, () => {
+        isCalling = false;
+      });
+      return false;
+    });
+    sim.trace.line(host.name, () => "IS REMOVED");
+    sim.count(isStolen ? "disksStolen" : "membersRemoved");
+    if (isStolen) this.#ca?.steal(host, rng);
+    else deployment.scrap(host.machine);
+    resumeLosses();
+  }
+
+  /**
+   * Restores the run's first backup into the running cluster, or rescues it after all voters but one are destroyed. Both
+   * give every member a new ID. The other faults end first, and the new cluster gets the registries of all old members.
+   */
+  async #recover(by: "restore" | "rescue", rng: Prng): Promise<void> {
+    const { sim, deployment, members } = this.#cluster;
+    const resume = this.#faults.pause("all");
+    const isReady = ({ machine: { serving }, running }: MemberHost): boolean =>
+      (this.#ca === null || running?.canSign === true) &&
+      serving?.member.state.membership.members().length === members.length &&
+      serving.member.state.membership.voters().length === members.length;
+    await this.#until("all members serve", () => members.every(isReady));
+    const host = rng.pick(members);
+    const { machine: at, files } = host;
+    if (by === "restore" && this.#backup === null) {
+      this.#backup = await readCopy(deployment, at);
+      await deployment.sleep(rng.between(0, 3000));
+    }
+    // The survivor must have every key that has issued, or the cluster's CA is lost with the others.
+    if (by === "rescue") await this.#until("a voter fetches the CA key", () => this.#ca?.hasAllKeys(host) !== false);
+    if (this.#ca !== null)
+      files.spool(members.reduce((all, each) => all.merge(each.files.load().registry), Registry.EMPTY));
+    const { clusterId, member } = at.server!;
+    const heal = by === "rescue" ? deployment.partition([at]) : null;
+    if (by === "rescue") {
+      for (const machine of deployment.all.filter((each) => each !== at)) deployment.scrap(machine);
+      const isAlone = member.state.membership.members().length === 1 && member.state.membership.witness === null;
+      await this.#until("a minority loses its leader", () => isAlone || at.running?.report().leader === null);
+      if (sim.config.features.has("incidents")) await this.#operator.acceptLossOfOthers(at);
+    }
+    if (await this.#operator.recover(at, by === "restore" ? this.#backup : null, rng)) {
+      await this.#until("all members serve the recovered cluster", () =>
+        members.every((each) => isReady(each) && each.machine.server!.clusterId !== clusterId),
+      );
+      sim.count(`${by}sBetweenIncidents`);
+    }
+    heal?.();
+    resume();
+  }
+
+  /** Waits for a condition that faults may delay. If it takes long, the faults end until it holds. */
+  async #until(rule: string, condition: () => boolean): Promise<void> {
+    const { deployment, sim } = this.#cluster;
+    const patientUntilMs = sim.time.nowMs + 10_000;
+    await deployment.until(rule, () => condition() || sim.time.nowMs > patientUntilMs);
+    if (condition()) return;
+    const resume = this.#faults.pause("all");
+    await deployment.until(rule, condition);
+    resume();
+  }
+}
