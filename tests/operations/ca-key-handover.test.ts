@@ -18,7 +18,7 @@ const keyOf = ({ dataDirectory }: Voter): string => join(dataDirectory, "authori
 /** Deletes a voter's CA key, and makes it fail to store the key again until the returned function is called. */
 function withholdKey(machine: Voter): () => void {
   const temporaryFile = `${keyOf(machine)}.new`;
-  mkdirSync(temporaryFile);
+  mkdirSync(join(temporaryFile, "occupied"), { recursive: true });
   rmSync(keyOf(machine));
   return () => rmSync(temporaryFile, { recursive: true });
 }
