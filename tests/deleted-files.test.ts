@@ -125,10 +125,12 @@ test("a member loses nothing if its files are deleted again while it writes them
     losesNoWrite(cluster, async () => {
       const member = cluster.members[0]!;
       const data = join(member.directory, "data");
+      // The swap moves the WAL into place after the database.
+      const segment = "member/wal/0000000000000001.wal";
       for (const [sign, line] of [
         ["member.unfinished/db/manifest", "rm -rf data/member.unfinished"],
         ["member/db/manifest", "rm -rf data/member"],
-        ["member/db/manifest", "rm data/member/wal/*.wal"],
+        [segment, "rm data/member/wal/*.wal"],
       ] as const) {
         await untilWrittenBack([member], () => {
           const asideCount = (): number => (existsSync(`${data}/aside`) ? readdirSync(`${data}/aside`).length : 0);
@@ -136,7 +138,7 @@ test("a member loses nothing if its files are deleted again while it writes them
           whilePaused([member], "rm -rf data/member");
           // Polling without a pause nearly always catches the moment. Any later one must be as harmless.
           const deadline = performance.now() + 30_000;
-          const isOver = (): boolean => asideCount() > before && existsSync(`${data}/member/db/manifest`);
+          const isOver = (): boolean => asideCount() > before && existsSync(`${data}/${segment}`);
           while (!existsSync(`${data}/${sign}`) && !isOver() && performance.now() < deadline);
           whilePaused([member], line);
         });

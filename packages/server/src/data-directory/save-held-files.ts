@@ -30,6 +30,7 @@ import { makeDurably } from "./open-data-directory.ts";
 import { stagedIn, swapIn } from "./staging-and-quarantine.ts";
 
 const RETRY_MS = 2000;
+const SWAP_ATTEMPTS_MAX = 5;
 const CHUNK_BYTES = 1024 * 1024;
 const readAt = promisify(read);
 
@@ -47,6 +48,7 @@ export async function saveHeldFiles(
   paths: MemberPaths,
   platform: Platform,
   isStopping: () => boolean,
+  attempt = 1,
 ): Promise<void> {
   const { dataDirectory, walDirectory } = paths;
   const { disk, log, timers } = platform;
@@ -113,7 +115,14 @@ export async function saveHeldFiles(
     if (!plan.mustExit) return;
     throw new DataDirectoryError(`${member} now belongs to another member or process; this one's files are in ${kept}`);
   }
-  await swapIn(paths, copy, "damaged", platform);
+  try {
+    await swapIn(paths, copy, "damaged", platform);
+  } catch (error) {
+    // Whatever deleted the files may have struck again, and the swap keeps the copy inside member/.
+    const { code } = ((error as Error).cause ?? error) as NodeJS.ErrnoException;
+    if (code !== "ENOENT" || attempt === SWAP_ATTEMPTS_MAX) throw error;
+    return saveHeldFiles(held, locks, memberId, paths, platform, isStopping, attempt + 1);
+  }
   log.warn("the member's files are written back", { "data-dir": dataDirectory });
 }
 
