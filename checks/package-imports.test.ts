@@ -54,6 +54,6 @@ describe("the table of allowed imports", () => {
   });
 
   it("allows no imports in a package without a row", () => {
-    assert.equal(advices("packages/console/src/a.ts", 'import "@quorate/platform";').length, 1);
+    assert.equal(advices("packages/unlisted/src/a.ts", 'import "@quorate/platform";').length, 1);
   });
 });
