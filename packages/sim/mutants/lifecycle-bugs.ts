@@ -68,6 +68,19 @@ const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: "fencing-needs-valid-certificate",
+    fault: "After a CA rotation, a recovered cluster does not tell the old members that it has replaced theirs.",
+    losesData: true,
+    edits: [
+      {
+        file: MONITOR,
+        find: "const news = supersessionFor(",
+        put: "const news = !isTrusted ? null : supersessionFor(",
+      },
+      { file: MONITOR, find: "this.#meetCaller(own, from, false).isRelated", put: "false" },
+    ],
+  },
+  {
     id: "recovery-lock-open",
     fault: "Two concurrent restores both acquire the recovery locks.",
     losesData: false,

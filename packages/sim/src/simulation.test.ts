@@ -65,16 +65,14 @@ test(`no guarantee is violated in ${OBSERVED_SEEDS.length} runs with observers`,
   );
 });
 
-test("no guarantee is violated in a life-cycle run of each incident with the built-in CA, and of the frequent ones without it", async () => {
+test("no guarantee is violated in a life-cycle run of each incident, with the built-in CA and without", async () => {
   const happened = new Set<string>();
   const draws = Array.from({ length: 500 }, (_each, at) => {
     const prngs = new PrngRegistry(at + 1);
     return { seed: at + 1, first: chooseIncident(prngs.forStep("incidents", 1)), hasCa: drawFeatures(prngs).has("ca") };
   });
   const chosen = INCIDENTS.flatMap((incident) =>
-    (incident.weight > 1 ? [true, false] : [true]).map(
-      (wantsCa) => draws.find(({ first, hasCa }) => first === incident && hasCa === wantsCa)!.seed,
-    ),
+    [true, false].map((wantsCa) => draws.find(({ first, hasCa }) => first === incident && hasCa === wantsCa)!.seed),
   );
   for (const seed of chosen) {
     for (const name of Object.keys((await expectNoViolation(runSpecOf(seed, 1, "l"))).counts)) happened.add(name);

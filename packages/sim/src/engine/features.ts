@@ -14,8 +14,8 @@ const ONE_IN = {
   steadyWrites: 2,
   randomFaults: 2,
   changes: 2,
-  // No seed draws these two; see docs/concepts/how-it-is-tested.md.
-  rotationAfterRecovery: 0,
+  rotationAfterRecovery: 1,
+  // No seed draws this; see docs/concepts/how-it-is-tested.md.
   caChangesBeforeRecovery: 0,
 };
 
