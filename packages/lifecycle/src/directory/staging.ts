@@ -129,7 +129,8 @@ export function adopt(paths: MemberPaths, kind: StagedKind, files: Files, why: s
   disk.syncDirectory(claimed);
   beginSwap(paths, claimed, asideName(why, files), files);
   withdraw(dataDirectory, "following", files);
-  assert(stagedIn(dataDirectory, disk) !== null, "an unfinished swap counts as a staged directory");
+  const isPending = stagedIn(dataDirectory, disk) !== null;
+  assert(isPending || !isSwapUnfinished(dataDirectory, disk), "an unfinished swap counts as a staged directory");
   finishSwap(paths, files);
 }
 

@@ -124,9 +124,9 @@ export function finishSwap(paths: MemberPaths, files: Files): void {
   const member = `${dataDirectory}/member`;
   const journal = `${member}/${JOURNAL}`;
   const aside = quarantineDirectoryOf(dataDirectory, files);
-  assert(isSwapUnfinished(dataDirectory, disk), "files are swapped only while the journal exists");
-  // This throws if the journal is another user's. Its contents would seem to be missing, and the swap to be done.
+  // This throws if the journal is another user's, or was just deleted. The swap would otherwise seem to be done.
   disk.readDirectory(journal);
+  assert(isSwapUnfinished(dataDirectory, disk), "files are swapped only while the journal exists");
   // The journal, and that the staged directory is gone, may not be durable yet.
   disk.syncDirectory(member);
   disk.syncDirectory(dataDirectory);

@@ -155,15 +155,21 @@ test("the database's writer commits nothing to a directory that has taken the me
 });
 
 test("files that are deleted again in the middle of the swap are written back again", async (t) => {
-  const { held, member } = await started(t);
-  fs.rmSync(member, { recursive: true });
-  assert.equal(await held.check(), true);
-  let swapCount = 0;
-  const warn = (text: string): void => {
-    if (text.includes("quarantined") && ++swapCount === 1) fs.rmSync(member, { recursive: true });
-  };
-  const paths = { dataDirectory: dirname(member), walDirectory: `${member}/wal` };
-  await saveHeldFiles(held, [], 1n, paths, machinePlatform({ ...silentLog, warn }), () => true);
-  assert.equal(swapCount, 2);
-  for (const name of ["wal/1.wal", "db/1.rev"]) assert.equal(fs.readFileSync(`${member}/${name}`, "utf8"), name);
+  for (const [first, second] of [
+    ["", ""],
+    ["", "/swap/new/wal/1.wal"],
+    ["/identity", ""],
+  ]) {
+    const { held, member } = await started(t);
+    fs.rmSync(member + first, { recursive: true });
+    assert.equal(await held.check(), true);
+    let swapCount = 0;
+    const warn = (text: string): void => {
+      if (text.includes("quarantined") && ++swapCount === 1) fs.rmSync(member + second, { recursive: true });
+    };
+    const paths = { dataDirectory: dirname(member), walDirectory: `${member}/wal` };
+    await saveHeldFiles(held, [], 1n, paths, machinePlatform({ ...silentLog, warn }), () => true);
+    assert.equal(swapCount, 2);
+    for (const name of ["wal/1.wal", "db/1.rev"]) assert.equal(fs.readFileSync(`${member}/${name}`, "utf8"), name);
+  }
 });

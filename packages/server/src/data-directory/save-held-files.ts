@@ -115,14 +115,18 @@ export async function saveHeldFiles(
     if (!plan.mustExit) return;
     throw new DataDirectoryError(`${member} now belongs to another member or process; this one's files are in ${kept}`);
   }
-  try {
-    await swapIn(paths, copy, "damaged", platform);
-  } catch (error) {
-    // Whatever deleted the files may have struck again, and the swap keeps the copy inside member/.
-    const { code } = ((error as Error).cause ?? error) as NodeJS.ErrnoException;
-    if (code !== "ENOENT" || attempt === SWAP_ATTEMPTS_MAX) throw error;
-    return saveHeldFiles(held, locks, memberId, paths, platform, isStopping, attempt + 1);
-  }
+  // From here on, it is the member itself that moves its directories.
+  held.releaseDirectories();
+  // Whatever deleted the files may strike again, and the swap keeps the copy inside member/.
+  const mayRetry = attempt < SWAP_ATTEMPTS_MAX;
+  const isComplete = await swapIn(paths, copy, "damaged", platform).then(
+    () => held.missingPaths().length === 0,
+    (error: Error) => {
+      if (mayRetry && ((error.cause ?? error) as NodeJS.ErrnoException).code === "ENOENT") return false;
+      throw error;
+    },
+  );
+  if (!isComplete && mayRetry) return saveHeldFiles(held, locks, memberId, paths, platform, isStopping, attempt + 1);
   log.warn("the member's files are written back", { "data-dir": dataDirectory });
 }
 
