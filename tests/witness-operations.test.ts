@@ -74,7 +74,8 @@ test("two members and a witness are diagnosed, restarted, replaced and removed",
     renameSync(join(directory, "m1"), join(cwd, "m1"));
     up = new ClusterUpProcess(directory, FLAGS);
     await statusWith(/DOWN: m2 refuses to lead: m1 continued with the witness.* Start m1.* would lose/);
-    await up.dispose();
+    // The command waits for its members. If it were killed, m2 would still be stopping when its directory is deleted.
+    await up.stop("SIGTERM");
     renameSync(join(cwd, "m1"), join(directory, "m1"));
   });
 
