@@ -60,9 +60,7 @@ function inClient(path) {
 function published(name, text, ending) {
   const path = posix.relative(posix.dirname(name), DISPOSABLE);
   const reference = text.includes("[Symbol.asyncDispose]") ? `/// <reference path="${path}" />\n` : "";
-  // tsc indents by four spaces. Tabs are as readable, and make the package smaller.
-  const indented = text.replaceAll(/^(?: {4})+/gm, (spaces) => "\t".repeat(spaces.length / 4));
-  return Buffer.from(reference + indented.replaceAll(IMPORTED, (_, path) => `"${path}${ending}"`));
+  return Buffer.from(reference + text.replaceAll(IMPORTED, (_, path) => `"${path}${ending}"`));
 }
 
 /**
