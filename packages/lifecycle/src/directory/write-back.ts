@@ -10,7 +10,7 @@
  */
 import { assert } from "@quorate/platform";
 
-/** What is left of the member's files, and what is in their place. */
+/** The state in which a member finds its data directory after its files were deleted, moved or replaced. */
 export interface Remains {
   /**
    * "moved": no file is deleted, and member/ or the WAL's directory is intact elsewhere, or its volume is gone.

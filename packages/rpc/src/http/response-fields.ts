@@ -15,7 +15,7 @@ export class HttpDate {
     const second = Math.floor(this.#clock.wallMs() / 1000);
     if (second !== this.#second) {
       this.#second = second;
-      // biome-ignore lint/style/noRestrictedGlobals: it formats the time of the clock, and asks for none.
+      // biome-ignore lint/style/noRestrictedGlobals: Date only formats the injected clock's time.
       this.#text = new Date(second * 1000).toUTCString();
     }
     return this.#text;

@@ -47,7 +47,7 @@ export const CHUNKED = -1;
 
 /** Returns node:http, which the first call loads. An import would load more, and earlier (decision 0004). */
 export function nodeHttp(): { createServer: typeof createServer; STATUS_CODES: typeof STATUS_CODES } {
-  // biome-ignore lint/style/noRestrictedGlobals: Parsing is a computation; only its loading is put off.
+  // biome-ignore lint/style/noRestrictedGlobals: process only loads the module; its parser opens no socket.
   return process.getBuiltinModule("node:http");
 }
 

@@ -3,7 +3,7 @@
  * connections until the member is ready, as clients of etcd expect.
  *
  * While it does not serve, the process listens on an abstract Unix socket that is named after its client port, and
- * sends its reason to whoever connects. Such a socket needs no file, certificate or quorum, and ends with its process.
+ * sends its reason to any local caller. Such a socket needs no file, certificate or quorum, and ends with its process.
  * Only Linux has them; elsewhere the reason is only in the log output. Any local user can take the name, so
  * a notice is shown as an unverified quotation, and never acted on.
  */
