@@ -1,6 +1,11 @@
 /** Formats times, durations and sizes for people: in commands' output, findings, log lines and the console. */
 // biome-ignore-all lint/style/noRestrictedGlobals: these functions format a time that is given, and read no clock.
 
+/** Formats a Unix time as ISO 8601 in UTC, like "2030-01-31T00:00:00.000Z". */
+export function isoTimeText(timeMs: number): string {
+  return new Date(timeMs).toISOString();
+}
+
 /** Formats a Unix time like "2030-01-31 00:00 UTC". */
 export function utcTimeText(timeMs: number): string {
   return `${new Date(timeMs).toISOString().slice(0, 16).replace("T", " ")} UTC`;

@@ -2,7 +2,7 @@
 import { posix } from "node:path";
 import type { Platform } from "@quorate/member";
 import { assert, type Disk } from "@quorate/platform";
-import { timeText } from "../time-text.ts";
+import { isoTimeText } from "@quorate/platform/formats";
 
 /** The disk, plus higher-level file operations. All of them throw the system's error. */
 export interface Files extends Pick<Platform, "clock" | "disk" | "log"> {
@@ -32,7 +32,7 @@ export function isDirectory(disk: Disk, path: string): boolean {
  * instead of deleted.
  */
 export function asideName(why: string, { clock }: Pick<Files, "clock">): string {
-  return `${timeText(clock.wallMs()).replaceAll(/[:-]/g, "")}-${why}`;
+  return `${isoTimeText(clock.wallMs()).replaceAll(/[:-]/g, "")}-${why}`;
 }
 
 /**

@@ -21,11 +21,11 @@ import { compareLogEnds, type ForeignCluster, type UnmergedWrites } from "@quora
 import type { Member, MemberResources } from "@quorate/member";
 import { idText, type Member as ListedMember } from "@quorate/membership";
 import { assert, Backoff } from "@quorate/platform";
+import { isoTimeText } from "@quorate/platform/formats";
 import { AddressFence } from "../address/address-fence.ts";
 import { lineageOf, type Supersession, supersessionFor } from "../disaster-recovery/lineage.ts";
 import { positionIn, positionOf, positionText, withCaller } from "../disaster-recovery/unmerged-writes.ts";
 import type { Interruption } from "../supervisor/actions.ts";
-import { timeText } from "../time-text.ts";
 import { areRivals, type History, originText, useAgainst } from "./history.ts";
 import { type Comparison, compareHistories, leavesOut } from "./history-comparison.ts";
 import { HistoryTracker } from "./history-tracker.ts";
@@ -479,7 +479,7 @@ export function duplicateOf(memberId: bigint, peerUrl: string): Interruption {
 }
 
 function since(history: History): string {
-  return `${originText(history)} at ${timeText(history.atMs)}`;
+  return `${originText(history)} at ${isoTimeText(history.atMs)}`;
 }
 
 function yieldText(own: Profile, other: Profile, url: string): string {

@@ -7,8 +7,8 @@
  */
 import { BootstrapError } from "@quorate/member";
 import { assert, type Clock, type Log, sleep, type Timers, throwIfBroken } from "@quorate/platform";
+import { isoTimeText } from "@quorate/platform/formats";
 import { UNREACHABLE_JOINER } from "../bootstrap/operator-advice.ts";
-import { timeText } from "../time-text.ts";
 import type { JoinAnswer, JoinRequest, ObserverRequest } from "./join-service.ts";
 
 export interface JoinClientDeps {
@@ -141,7 +141,7 @@ export class JoinClient {
         // appears expired or not yet valid, a clock must be wrong.
         const { code } = error as NodeJS.ErrnoException;
         if (code === "CERT_NOT_YET_VALID" || code === "CERT_HAS_EXPIRED") {
-          const now = timeText(this.#deps.clock.wallMs());
+          const now = isoTimeText(this.#deps.clock.wallMs());
           return { kind: "refused", why: clockText(code, peer, now) };
         }
         const isTooOld = asked.wants === "observer" && (error as Error).cause === UNKNOWN_REQUEST;

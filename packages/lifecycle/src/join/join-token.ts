@@ -21,8 +21,8 @@
  * instead of adding a member with ID 0.
  */
 import { createHash, createHmac, type KeyObject, timingSafeEqual } from "node:crypto";
+import { isoTimeText } from "@quorate/platform/formats";
 import type { Presented } from "../pki/verdict.ts";
-import { timeText } from "../time-text.ts";
 
 export interface JoinToken {
   /** The ID that the new member will have; {@link FOR_OBSERVERS} if the token admits only observers. */
@@ -167,7 +167,7 @@ export function notGenuineText(code: string, registry?: { checkToken(token: stri
 }
 
 export function expiredText(untilMs: number): string {
-  return `the join token expired at ${timeText(untilMs)}; create a new one`;
+  return `the join token expired at ${isoTimeText(untilMs)}; create a new one`;
 }
 
 /**
@@ -177,7 +177,7 @@ export function clockProblem(theirsMs: number, ownMs: number): string | null {
   if (Math.abs(theirsMs - ownMs) <= CLOCKS_APART_MS) return null;
   const minutes = Math.round(Math.abs(theirsMs - ownMs) / 60_000);
   const apart = minutes < 48 * 60 ? `${minutes} minutes` : `${Math.round(minutes / (24 * 60))} days`;
-  const time = timeText(ownMs);
+  const time = isoTimeText(ownMs);
   return `this machine's clock is ${apart} off the cluster's, which says ${time}: set the one that is wrong`;
 }
 

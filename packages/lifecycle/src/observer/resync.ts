@@ -20,10 +20,10 @@ import type { CallingObserver } from "@quorate/health";
 import { fanOut } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert } from "@quorate/platform";
+import { isoTimeText } from "@quorate/platform/formats";
 import { POSITION_HEADER, positionIn } from "../disaster-recovery/unmerged-writes.ts";
 import { idOf } from "../identity/compatibility.ts";
 import type { ResyncCause } from "../supervisor/actions.ts";
-import { timeText } from "../time-text.ts";
 
 export interface Quarantined {
   readonly isCorrupt: boolean;
@@ -104,7 +104,7 @@ export async function findReplacement(
   const strangers = seeds.filter((url) => !connected.includes(url));
   const [news] = (await fanOut(strangers, (url) => search.supersession(url))).answers.values();
   if (news !== undefined) {
-    const why = `the cluster was ${news.by === "rescue" ? "rescued" : "restored"} at ${timeText(news.atMs)}`;
+    const why = `the cluster was ${news.by === "rescue" ? "rescued" : "restored"} at ${isoTimeText(news.atMs)}`;
     return { clusterId: news.clusterId, why };
   }
   if (connected.length > 0 || !(await search.isOtherCaFound())) return null;

@@ -33,8 +33,8 @@
  */
 import { BootstrapError, isDatabaseCorruption } from "@quorate/member";
 import { assert, Backoff } from "@quorate/platform";
+import { isoTimeText } from "@quorate/platform/formats";
 import type { Inspection } from "../directory/inspect.ts";
-import { timeText } from "../time-text.ts";
 import type { Action, Event, Exit, Interruption, RejoinCause, Superseded } from "./actions.ts";
 
 /**
@@ -323,7 +323,7 @@ function afterSuperseded(state: State, news: Superseded, hasServed: boolean, { i
     const ids = { clusterId: BigInt(`0x${news.clusterId}`), memberId: BigInt(`0x${news.memberId}`) };
     return take(state, CLOSE, { kind: "follow", ...ids });
   }
-  const why = `the cluster was ${news.by === "rescue" ? "rescued" : "restored"} at ${timeText(news.atMs)}`;
+  const why = `the cluster was ${news.by === "rescue" ? "rescued" : "restored"} at ${isoTimeText(news.atMs)}`;
   if (isObserver) return take(state, CLOSE, { kind: "resync", cause: "superseded", why });
   const text =
     `${why}, as ${news.peerUrl} says, and goes on without this member. ` +
