@@ -173,3 +173,18 @@ test("files that are deleted again in the middle of the swap are written back ag
     for (const name of ["wal/1.wal", "db/1.rev"]) assert.equal(fs.readFileSync(`${member}/${name}`, "utf8"), name);
   }
 });
+
+test("a stopping member reports a write-back that stays incomplete, and keeps its own small files meanwhile", async (t) => {
+  const { held, member } = await started(t);
+  fs.rmSync(member, { recursive: true });
+  assert.equal(await held.check(), true);
+  const warn = (text: string): void => {
+    if (!text.includes("quarantined")) return;
+    fs.rmSync(`${member}/swap/new/db/1.rev`);
+    fs.writeFileSync(`${member}/swap/new/identity`, "foreign");
+  };
+  const paths = { dataDirectory: dirname(member), walDirectory: `${member}/wal` };
+  const saved = saveHeldFiles(held, [], 1n, paths, machinePlatform({ ...silentLog, warn }), () => true);
+  await assert.rejects(saved, /deleted again each time/);
+  assert.equal(String(held.smallFiles.get(`${member}/identity`)!.contents), "identity");
+});

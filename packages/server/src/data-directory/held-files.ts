@@ -188,6 +188,8 @@ export class HeldFiles implements FileObserver, DatabaseHolder {
 
   /** Ignores all further reports, so that the files can be copied. The member must be closed. */
   async freeze(): Promise<void> {
+    // By a second call, the small files on disk may be another member's.
+    if (this.#isFrozen) return;
     this.#isFrozen = true;
     await this.#readSmallFiles();
   }

@@ -127,6 +127,8 @@ export async function saveHeldFiles(
     },
   );
   if (!isComplete && mayRetry) return saveHeldFiles(held, locks, memberId, paths, platform, isStopping, attempt + 1);
+  if (!isComplete && isStopping())
+    throw new DataDirectoryError(`files in ${member} were deleted again each time this member wrote them back`);
   log.warn("the member's files are written back", { "data-dir": dataDirectory });
 }
 
