@@ -167,7 +167,14 @@ export class ClusterChanges {
     if (by === "rescue") {
       for (const machine of deployment.all.filter((each) => each !== at)) deployment.scrap(machine);
       const isAlone = member.state.membership.members().length === 1 && member.state.membership.witness === null;
-      await this.#until("a minority loses its leader", () => isAlone || at.running?.report().leader === null);
+      const hasNoLeader = (): boolean => isAlone || at.running?.report().leader === null;
+      // A leader that has engaged the witness keeps leading without its storage, until it restarts.
+      if (member.state.membership.witness !== null) {
+        const untilMs = sim.time.nowMs + 5 * sim.config.electionMs;
+        await this.#until("a leader checks its quorum", () => hasNoLeader() || sim.time.nowMs > untilMs);
+        if (!hasNoLeader()) host.end("kill", 0);
+      }
+      await this.#until("a minority loses its leader", hasNoLeader);
       if (sim.config.features.has("incidents")) await this.#operator.acceptLossOfOthers(at);
     }
     if (await this.#operator.recover(at, by === "restore" ? this.#backup : null, rng)) {
