@@ -123,7 +123,7 @@ switch (command) {
     const npmFlags = process.env.npm_package_name === undefined ? null : await import("./command-line/flags.ts");
     const errorMessage = npmFlags?.flagConsumedByNpmError(FLAG_BY_NAME.keys()) ?? null;
     if (errorMessage !== null) process.stderr.write(`quorate serve: ${errorMessage}\n`);
-    process.exitCode = errorMessage === null ? await serve(args, {}, IS_ETCD) : 2;
+    process.exitCode = errorMessage === null ? await serve(args, IS_ETCD) : 2;
     break;
   }
   case "cluster": {

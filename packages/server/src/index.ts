@@ -1,9 +1,7 @@
 /** The entry points for starting the server, used by the CLI and by tests that run a member in their own process. */
 
 export { FLAG_BY_NAME } from "./config/flags.ts";
-export type { PeerHooks, PeerRequest } from "./peers/request-hooks.ts";
 export { runMemberThread } from "./process/embedded-member.ts";
 export { serve } from "./process/serve.ts";
-export type { ServerHooks } from "./process/server-hooks.ts";
 export { SERVING } from "./process/server-hooks.ts";
 export { withStartupFlags } from "./system/garbage-collection.ts";

@@ -15,11 +15,13 @@ export const LACKED_FEATURES = "the peer asks for a declaration of witness suppo
 
 export class FeatureNegotiation {
   /** Returns true while this member rejects peers without witness support. Default: never, as before a member exists. */
-  isRequiredLocally: () => boolean;
-  #isDeclared = false;
+  readonly isRequiredLocally: () => boolean;
+  #isDeclared: boolean;
 
-  constructor(isRequiredLocally: () => boolean = () => false) {
+  /** `isDeclared` carries over what the process has learned from its peers before it had a member. */
+  constructor(isRequiredLocally: () => boolean = () => false, isDeclared = false) {
     this.isRequiredLocally = isRequiredLocally;
+    this.#isDeclared = isDeclared;
   }
 
   /** Returns true if a request that starts now carries the features header. */

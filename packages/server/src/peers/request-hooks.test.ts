@@ -1,31 +1,28 @@
-/** Tests the request hooks over a real connection. */
+/** Tests the debug log of peer requests over a real connection. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, request as requestOver } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
-import { type Log, silentLog } from "@quorate/platform";
+import { type Log, type LogFields, silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import { type PeerHooks, type PeerRequest, RequestTracker } from "./request-hooks.ts";
+import { RequestTracker } from "./request-hooks.ts";
 
-/** Records the hook calls as text. Each request's `trace` field carries its sequence number from start to finish. */
-class RecordingHooks implements PeerHooks {
+/** Records the logged requests as text, each with its sequence number. */
+class RecordingLog {
   readonly ended: string[] = [];
   readonly sizes: { readonly receivedBytes: number; readonly sentBytes: number }[] = [];
-  #count = 0;
   #wake: () => void = () => {};
-
-  requestStarted(request: PeerRequest): void {
-    request.trace = ++this.#count;
-    assert.equal(request.status, 0);
-  }
-
-  requestEnded(request: PeerRequest, endedMs: number): void {
-    const { direction, method, path, remote, status, startedMs, receivedBytes, sentBytes, trace } = request;
-    this.ended.push(`${trace} ${direction} ${method} ${path} ${remote} ${status} ${endedMs - startedMs}`);
-    this.sizes.push({ receivedBytes, sentBytes });
-    this.#wake();
-  }
+  readonly log: Log = {
+    ...silentLog,
+    isEnabled: (level) => level === "debug",
+    debug: (_message, fields) => {
+      const { direction, method, path, remote, status, receivedBytes, sentBytes, took } = fields as LogFields;
+      this.ended.push(`${this.ended.length + 1} ${direction} ${method} ${path} ${remote} ${status} ${took}`);
+      this.sizes.push({ receivedBytes: Number(receivedBytes), sentBytes: Number(sentBytes) });
+      this.#wake();
+    },
+  };
 
   async untilEnded(count: number): Promise<void> {
     while (this.ended.length < count) {
@@ -36,10 +33,10 @@ class RecordingHooks implements PeerHooks {
   }
 }
 
-test("the hooks on both sides are called once per request, with path, peer, status, sizes and duration", async (t) => {
+test("both sides log each request once, with path, peer, status, sizes and duration", async (t) => {
   const platform = new ManualPlatform();
-  const [here, there] = [new RecordingHooks(), new RecordingHooks()];
-  const incoming = new RequestTracker(platform, silentLog, there);
+  const [here, there] = [new RecordingLog(), new RecordingLog()];
+  const incoming = new RequestTracker(platform, there.log);
   const server = createServer((request, response) => {
     incoming.incoming(request, response);
     request.resume();
@@ -53,7 +50,7 @@ test("the hooks on both sides are called once per request, with path, peer, stat
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
   const url = `http://127.0.0.1:${port}`;
-  const outgoing = new RequestTracker(platform, silentLog, here);
+  const outgoing = new RequestTracker(platform, here.log);
   const ask = (path: string, body: string): void => {
     const headers = { "Content-Length": body.length };
     const request = requestOver({ port, host: "127.0.0.1", method: "POST", path, headers });
@@ -68,17 +65,17 @@ test("the hooks on both sides are called once per request, with path, peer, stat
   ask("/raft", "");
   await here.untilEnded(2);
   await there.untilEnded(2);
-  assert.deepEqual(here.ended, [`1 outgoing POST /raft/probing ${url} 200 7`, `2 outgoing POST /raft ${url} 0 0`]);
-  assert.match(there.ended[0]!, /^1 incoming POST \/raft\/probing 127\.0\.0\.1:\d+ 200 7$/);
-  assert.match(there.ended[1]!, /^2 incoming POST \/raft 127\.0\.0\.1:\d+ 0 0$/);
+  assert.deepEqual(here.ended, [`1 outgoing POST /raft/probing ${url} 200 7ms`, `2 outgoing POST /raft ${url} 0 0s`]);
+  assert.match(there.ended[0]!, /^1 incoming POST \/raft\/probing 127\.0\.0\.1:\d+ 200 7ms$/);
+  assert.match(there.ended[1]!, /^2 incoming POST \/raft 127\.0\.0\.1:\d+ 0 0s$/);
   const [pending] = here.sizes;
   assert.ok(pending!.sentBytes > 1000 && pending!.sentBytes < 1500, `${pending!.sentBytes}`);
   assert.ok(pending!.receivedBytes > 23 && pending!.receivedBytes < 500, `${pending!.receivedBytes}`);
 });
 
-test("without hooks, requests are tracked only for the debug log", () => {
-  const platform = new ManualPlatform();
-  assert.equal(new RequestTracker(platform, silentLog, null).isTracking, false);
-  const debug: Log = { ...silentLog, isEnabled: (level) => level === "debug" };
-  assert.equal(new RequestTracker(platform, debug, null).isTracking, true);
+test("requests are tracked only for the debug log", () => {
+  const tracker = new RequestTracker(new ManualPlatform(), silentLog);
+  const untouchable = new Proxy({}, { get: () => assert.fail("the request is left alone") }) as never;
+  tracker.incoming(untouchable, untouchable);
+  tracker.outgoing(untouchable, "");
 });

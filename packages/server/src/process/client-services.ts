@@ -30,9 +30,8 @@ import type { PeerClient } from "../peers/peer-client.ts";
 import type { RegistryController } from "../pki/registry-controller.ts";
 import type { UnmergedWritesFile } from "../recovery/unmerged-writes-file.ts";
 import type { Tracing } from "../tracing/tracing.ts";
-import { loadFrontEnds } from "../web/front-ends.ts";
+import { type FrontEndDeps, loadFrontEnds } from "../web/front-ends.ts";
 import { HttpRouter } from "../web/http-router.ts";
-import { combineHooks, type ServerHooks } from "./server-hooks.ts";
 
 /** The timeout for a peer's report in the periodic diagnosis, the same as in `cluster status`. */
 const REPORT_LIMIT_MS = 2000;
@@ -52,7 +51,6 @@ export interface ServiceDeps {
   readonly guard: QuorumGuard | null;
   readonly tracing: Tracing | null;
   readonly audit: AuditLog | null;
-  readonly hooks: ServerHooks;
   readonly unmerged: UnmergedWritesFile;
   readonly ofProcess: () => ProcessReport;
 }
@@ -67,7 +65,7 @@ export interface Services {
 }
 
 export function servicesOf(deps: ServiceDeps): Services {
-  const { config, log, platform, member, client, metrics, backups, guard, tracing, hooks } = deps;
+  const { config, log, platform, member, client, metrics, backups, guard, tracing } = deps;
   const zones = new PeerZones();
   const ofProcess = (): ProcessReport => ({ ...deps.ofProcess(), ...zones.report });
   const { clock } = platform;
@@ -83,7 +81,7 @@ export function servicesOf(deps: ServiceDeps): Services {
     rollout,
     () => deps.registry !== null && deps.registry.service.loss !== null,
   );
-  const observingHooks = combineHooks(combineHooks(metrics.hooks, tracing?.calls), hooks.calls);
+  const observingHooks = tracing?.observing(metrics.hooks) ?? metrics.hooks;
   const audit = deps.audit?.clientsOf(member, observingHooks);
   const callHooks = audit?.hooks ?? observingHooks;
   const guarded = (all: [string, Method][]): [string, Method][] => audit?.guard(all) ?? all;
@@ -116,6 +114,15 @@ export function servicesOf(deps: ServiceDeps): Services {
   };
   const findingLog = new FindingLog(collectReport, { ...platform, log: log.for("diagnosis") });
   metrics.watchDiagnosis({ selfReport: reports.selfReport, findings: () => findingLog.findings });
+  const frontEndDeps = (): FrontEndDeps => ({
+    methods,
+    innerMethods: guarded(gatewayMethods(member, counting)),
+    hooks: callHooks,
+    maxMessageBytes,
+    queueLimits: member.limits,
+    reports,
+    platform,
+  });
   const web = new HttpRouter({
     endpoints,
     access,
@@ -124,20 +131,7 @@ export function servicesOf(deps: ServiceDeps): Services {
     isAuthEnabled: () => member.state.auth.isEnabled,
     denying: audit?.deny,
     log: log.for("http"),
-    loadFrontEnds: config.servesGateway
-      ? () => {
-          const innerMethods = guarded(gatewayMethods(member, counting));
-          return loadFrontEnds(config, {
-            methods,
-            innerMethods,
-            hooks: callHooks,
-            maxMessageBytes,
-            queueLimits: member.limits,
-            reports,
-            platform,
-          });
-        }
-      : null,
+    loadFrontEnds: config.servesGateway ? () => loadFrontEnds(config, frontEndDeps()) : null,
   });
   const http = audited((exchange) => web.handle(exchange));
   const monitoring = audited((exchange) =>

@@ -36,13 +36,11 @@ import {
 } from "@quorate/member";
 import { idText, type Member as ListedMember, type Membership, VERSIONS } from "@quorate/membership";
 import { assert, type Log } from "@quorate/platform";
-import type { RpcServer } from "@quorate/rpc";
 import type { AuditLog } from "../audit/audit-log.ts";
 import { tokensOf } from "../auth/configured-tokens.ts";
 import { type Passwords, passwordsOf } from "../auth/passwords.ts";
 import type { BackupController } from "../backups/backup-controller.ts";
 import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
-import type { HeldFiles } from "../data-directory/held-files.ts";
 import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import {
   makePrivate,
@@ -53,10 +51,8 @@ import {
   snapshotDirectoryOf,
 } from "../data-directory/open-data-directory.ts";
 import { removeMarker } from "../data-directory/staging-and-quarantine.ts";
-import type { FindingLog } from "../diagnosis/finding-log.ts";
 import { processReportOf } from "../diagnosis/process-report.ts";
 import { securityReportOf } from "../diagnosis/security-report.ts";
-import type { ConnectionLimiters } from "../http/connection-limiter.ts";
 import { text } from "../http/responses.ts";
 import type { JoinController } from "../join/join-controller.ts";
 import type { ZapLog } from "../log/zap-log.ts";
@@ -83,36 +79,23 @@ import type { Tracing } from "../tracing/tracing.ts";
 import { WitnessLoader } from "../witness/witness-loader.ts";
 import { type Services, servicesOf } from "./client-services.ts";
 import { Listeners, type TrafficHandlers, trafficHandlers, withBoundPorts } from "./listeners.ts";
-import { openTls, probeListenersOf, processResourcesOf, releaseResources } from "./process-resources.ts";
+import { openTls, type ProcessResources, processResourcesOf, releaseResources } from "./process-resources.ts";
 import type { ServerHooks } from "./server-hooks.ts";
 import { logStart } from "./startup-log.ts";
 
-/** All components of an opened server, which {@link RunningServer} starts and stops. */
-export interface OpenedServer {
-  readonly config: Config;
+/** What a process has before it has a member. */
+interface Host extends ProcessResources {
+  /** The configuration before any port is bound. */
+  readonly wanted: Config;
   readonly log: ZapLog;
-  readonly platform: Platform;
-  readonly locks: readonly DirectoryLock[];
-  readonly held: HeldFiles;
-  readonly listeners: Listeners;
-  /** Creates listeners for --listen-metrics-urls only. */
-  readonly probeListeners: () => Listeners;
-  readonly handlers: TrafficHandlers;
-  readonly tracing: Tracing | null;
+  readonly hooks: ServerHooks;
   /** Null without --audit-log. The caller of openServer closes it. */
   readonly audit: AuditLog | null;
-  readonly member: Member;
-  /** True if the member's WAL had entries before this start. */
-  readonly isInitialized: boolean;
-  readonly passwords: Passwords;
-  readonly rpc: RpcServer;
-  readonly askHash: FetchHash;
-  readonly corruption: CorruptionMonitor;
-  readonly findingLog: FindingLog;
-  /** Takes the automatic backups. Null without --backup-to. */
-  readonly backups: BackupController | null;
-  /** Delays shutdown while the quorum needs this member. Null without --keep-quorum. */
-  readonly guard: QuorumGuard | null;
+  readonly tls: PortCredentials;
+  readonly listeners: Listeners;
+  readonly followed: RequestTracker;
+  /** What the requests before the member's opening have learned about the peers. */
+  readonly earlyFeatures: FeatureNegotiation;
   /** Manages joins and certificates. Null unless this is a member of a cluster with a built-in CA. */
   readonly joinController: JoinController | null;
   /**
@@ -122,42 +105,48 @@ export interface OpenedServer {
   readonly observerController: ObserverController | null;
   /** Keeps and enforces the certificate registry. Null without the built-in CA. */
   readonly registry: RegistryController | null;
-  /** Carries out this machine's part of a CA rotation. Null without the built-in CA. */
-  readonly rotation: ProcessRotation | null;
-  readonly witness: WitnessLoader;
+}
+
+/** The member, and the components that are built with it. */
+interface Core {
+  readonly member: Member;
   readonly client: PeerClient;
+  readonly metrics: ServerMetrics;
+  readonly passwords: Passwords;
+  readonly unmerged: UnmergedWritesFile;
+  readonly diverged: DivergedPeers;
   readonly splits: SplitDetector;
   readonly identity: MemberIdentity;
   readonly identityMonitor: IdentityMonitor;
+  readonly witness: WitnessLoader;
+}
+
+/** Everything that the services and the peer port use. */
+interface Components extends Host, Core {
+  readonly config: Config;
+  readonly tracing: Tracing | null;
+  /** Carries out this machine's part of a CA rotation. Null without the built-in CA. */
+  readonly rotation: ProcessRotation | null;
+  /** Takes the automatic backups. Null without --backup-to. */
+  readonly backups: BackupController | null;
+  /** Delays shutdown while the quorum needs this member. Null without --keep-quorum. */
+  readonly guard: QuorumGuard | null;
+}
+
+/** All components of an opened server, which {@link RunningServer} starts and stops. */
+export interface OpenedServer extends Components, Services {
+  readonly locks: readonly DirectoryLock[];
+  readonly handlers: TrafficHandlers;
+  /** True if the member's WAL had entries before this start. */
+  readonly isInitialized: boolean;
+  readonly askHash: FetchHash;
+  readonly corruption: CorruptionMonitor;
   /**
    * The member list that results from all entries in the WAL, computed at startup. Empty unless this member can change
    * its address.
    */
   readonly listedMembers: readonly ListedMember[];
 }
-
-/** What a process has before it has a member. */
-interface Host
-  extends Pick<OpenedServer, "log" | "audit" | "platform" | "held" | "listeners" | "client">,
-    Pick<OpenedServer, "observerController" | "joinController" | "registry"> {
-  /** The configuration before any port is bound. */
-  readonly wanted: Config;
-  readonly hooks: ServerHooks;
-  readonly tls: PortCredentials;
-  readonly limiters: ConnectionLimiters;
-  readonly followed: RequestTracker;
-  readonly features: FeatureNegotiation;
-}
-
-/** The member, and the components that are built with it. */
-interface Core
-  extends Pick<OpenedServer, "member" | "passwords" | "splits" | "identity" | "identityMonitor" | "witness"> {
-  readonly metrics: ServerMetrics;
-  readonly unmerged: UnmergedWritesFile;
-  readonly diverged: DivergedPeers;
-}
-
-type Components = Host & Core & Pick<OpenedServer, "config" | "rotation" | "backups" | "guard">;
 
 /** Callbacks for the member's life cycle events. None is called before the member is started. */
 export interface OpenedServerListener {
@@ -207,8 +196,8 @@ export async function openServer(
 
 /** Creates what a process needs before it has a member. It binds no port, and writes only generated certificates. */
 async function openHost(wanted: Config, log: ZapLog, hooks: ServerHooks, audit: AuditLog | null): Promise<Host> {
-  const { platform, limiters, held } = processResourcesOf(wanted, log);
-  const { clock } = platform;
+  const resources = processResourcesOf(wanted, log);
+  const { platform, limiters } = resources;
   logStart(wanted, log);
   const observes = wanted.observes || hasObserverState(wanted.dataDirectory);
   logTls(observes ? { ...wanted, listenPeerUrls: [] } : wanted, log);
@@ -216,26 +205,26 @@ async function openHost(wanted: Config, log: ZapLog, hooks: ServerHooks, audit: 
   rejectLostFiles(wanted, observes, platform);
   if (!existsSync(`${wanted.dataDirectory}/member`)) await rejectMissingVolume(wanted.dataDirectory);
 
-  const observerController = observes
-    ? await observerControllerOf(wanted, platform, log.for("observing"), hooks)
-    : null;
-  const joinController = observes ? null : await joinControllerOf(wanted, platform, log.for("authority"), hooks);
-  const registry = await registryOf(wanted, platform, log.for("authority"));
+  const observerController = observes ? await observerControllerOf(wanted, platform, log, hooks) : null;
+  const joinController = observes ? null : await joinControllerOf(wanted, platform, log, hooks);
+  const registry = await registryOf(wanted, platform, log);
   const tls = openTls(wanted, platform, log.for("tls"), registry?.gate);
   const listeners = new Listeners(wanted, tls, limiters, { ...platform, audit }, log.for("http/listener"));
-  const followed = new RequestTracker(clock, log.for("rafthttp"), hooks.peers ?? null);
-  const features = new FeatureNegotiation();
-  const client = new PeerClient({
-    tls: tls.peer,
-    electionTimeoutMs: electionMsOf(wanted),
-    timers: platform.timers,
-    followed,
-    localAddress: wanted.peerLocalAddress,
-    isObserver: observes,
+  const followed = new RequestTracker(platform.clock, log.for("rafthttp"));
+  const ports = { tls, listeners, followed, earlyFeatures: new FeatureNegotiation() };
+  return { wanted, log, hooks, audit, ...resources, observerController, joinController, registry, ...ports };
+}
+
+function peerClientOf(host: Host, features: FeatureNegotiation): PeerClient {
+  return new PeerClient({
+    tls: host.tls.peer,
+    electionTimeoutMs: electionMsOf(host.wanted),
+    timers: host.platform.timers,
+    followed: host.followed,
+    localAddress: host.wanted.peerLocalAddress,
+    isObserver: host.observerController !== null,
     features,
   });
-  const ports = { tls, limiters, listeners, client, followed, features };
-  return { wanted, log, hooks, audit, platform, held, observerController, joinController, registry, ...ports };
 }
 
 /**
@@ -249,7 +238,8 @@ async function bind({ wanted, listeners }: Host, withPeers: boolean): Promise<Co
 
 /** Locks and opens the data directory, with the network access that a first or forced start needs. */
 function openDirectory(host: Host, config: Config, mustExist: boolean): ReturnType<typeof openDataDirectory> {
-  const { log, hooks, platform, held, listeners, client, joinController, observerController } = host;
+  const { log, hooks, platform, held, listeners, joinController, observerController } = host;
+  const client = peerClientOf(host, host.earlyFeatures);
   const discoverOthers = async (stored: WalIdentity | null): Promise<Bootstrap> => {
     if (mustExist && stored === null) throw new Error(`the WAL in ${config.walDirectory} was deleted again`);
     listeners.openToEarlyPeers();
@@ -292,14 +282,13 @@ async function openComponents(
   tokens: MemberOptions["tokens"],
   listener: OpenedServerListener,
 ): Promise<Omit<OpenedServer, "locks">> {
-  const { log, platform, audit, client, registry, tls, limiters, observerController } = host;
-  const { clock } = platform;
+  const { log, platform, audit, registry, tls, limiters, observerController } = host;
   const { isInitialized, isObserver } = parts;
   const tracing = await tracingOf(config, platform, log);
   const listedMembers = host.joinController === null ? [] : membersAtLogEnd(parts, config.maxLearners);
   // A member responds only after its start, when the services exist.
-  const core = coreOf(host, config, parts, tokens, listener, () => rpc.flush());
-  const { member, metrics } = core;
+  const core = coreOf(host, config, parts, tokens, listener, () => services.rpc.flush());
+  const { member, client, metrics } = core;
   const rotation: ProcessRotation | null =
     registry &&
     (await import("../pki/process-rotation.ts")).rotationOf(observerController, {
@@ -308,21 +297,19 @@ async function openComponents(
       client,
       registry,
       tls,
-      clock,
+      clock: platform.clock,
       log: log.for("authority"),
     });
 
   restoreCorruptionState(member, config, log);
   // An observer (a read replica) never takes backups, and must not delete backups based on its own view of the
   // cluster.
-  const backups: BackupController | null = isObserver
-    ? null
-    : await backupSchedulerOf(config, member, client, log.for("backups"));
+  const backups = isObserver ? null : await backupControllerOf(config, core, log.for("backups"));
   if (backups !== null) metrics.watchBackups(backups);
   if (audit !== null) metrics.watchAudit(audit);
   if (registry !== null) metrics.watchRegistry(registry);
 
-  const guard = isObserver ? null : await guardOf(config, member, client, { ...platform, log: log.for("gathering") });
+  const guard = isObserver ? null : await guardOf(config, core, { ...platform, log: log.for("gathering") });
 
   const askHash = hashFetcherOf(client, member.requestTimeoutMs);
   const corruption = new CorruptionMonitor(member, { ...config, fetchHash: askHash, log: log.for("corruption") });
@@ -330,26 +317,15 @@ async function openComponents(
   const components = { ...host, ...core, config, tracing, rotation, backups, guard };
   const ofProcess = (): ProcessReport => reportOf(components);
   const witness = observerController === null ? core.witness.operations : undefined;
-  const { rpc, http, monitoring, findingLog }: Services = servicesOf({ ...components, ofProcess, witness });
-  metrics.watch(member, { rpc, limiters: Object.values(limiters), features: config.features });
+  const services: Services = servicesOf({ ...components, ofProcess, witness });
+  metrics.watch(member, { rpc: services.rpc, limiters: Object.values(limiters), features: config.features });
   const peers = peerListenerOf(components, ofProcess);
   const handlers = trafficHandlers(
     config,
-    { rpc, http, monitoring, peers: registry?.guarded(peers) ?? peers, observersLimiter: limiters.client },
+    { ...services, peers: registry?.guarded(peers) ?? peers, observersLimiter: limiters.client },
     idText(member.state.membership.clusterId),
   );
-  const probeListeners = (): Listeners => probeListenersOf(config, tls, limiters, platform, log);
-  return {
-    ...components,
-    isInitialized,
-    listedMembers,
-    rpc,
-    handlers,
-    probeListeners,
-    askHash,
-    corruption,
-    findingLog,
-  };
+  return { ...components, ...services, isInitialized, listedMembers, handlers, askHash, corruption };
 }
 
 /**
@@ -364,11 +340,13 @@ function coreOf(
   listener: OpenedServerListener,
   flush: () => void,
 ): Core {
-  const { log, hooks, platform, held, client, tls, features, followed, registry, joinController, observerController } =
-    host;
+  const { log, hooks, platform, held, tls, followed, registry, joinController, observerController } = host;
   const { clock } = platform;
   const { id: memberId, isObserver } = parts;
   const { clusterId } = parts.state.membership;
+  const electionTimeoutMs = electionMsOf(config);
+  const features = new FeatureNegotiation(() => member.requiresWitnessSupport, host.earlyFeatures.declaresSupport());
+  const client = peerClientOf(host, features);
   const metrics = new ServerMetrics(config.extensiveMetrics, config.slowRequestMs, clock, log.for("rpc"));
   const passwords = passwordsOf(config, { ...platform, log: log.for("auth/passwords") });
   const unmerged = new UnmergedWritesFile(config.dataDirectory, log.for("recovery"));
@@ -376,7 +354,14 @@ function coreOf(
     disk: platform.disk,
     log: log.for("recovery"),
   });
-  const splits = splitDetectorOf(() => member, client, config, { ...platform, log: log.for("recovery") });
+  const splits = new SplitDetector({
+    own: () => ownClusterOf(member),
+    disconnected: () => disconnectedFrom(member),
+    exchange: (summary) => exchangeSummary(client, summary, electionTimeoutMs),
+    electionTimeoutMs,
+    clock,
+    log: log.for("recovery"),
+  });
   const canMove = joinController !== null;
   const ownUrl = isObserver ? "" : config.advertisePeerUrls[0]!;
   const identityPlatform = { ...platform, log: log.for("identity") };
@@ -424,7 +409,7 @@ function coreOf(
           clock,
           log: log.for("rafthttp/transport"),
           metrics: metrics.peers(memberId),
-          electionTimeoutMs: electionMsOf(config),
+          electionTimeoutMs,
           timeouts: { readMs: config.raftReadTimeoutMs, writeMs: config.raftWriteTimeoutMs },
           tls: tls.peer,
           snapshotDirectory,
@@ -453,8 +438,7 @@ function coreOf(
       idle: hooks.resting ?? (() => {}),
     },
   );
-  features.isRequiredLocally = () => member.requiresWitnessSupport;
-  return { member, metrics, passwords, unmerged, diverged, splits, identity, identityMonitor, witness };
+  return { member, client, metrics, passwords, unmerged, diverged, splits, identity, identityMonitor, witness };
 }
 
 /** Returns the process's part of the health report. */
@@ -509,23 +493,6 @@ function peerListenerOf(components: Components, ofProcess: () => ProcessReport):
   });
 }
 
-function splitDetectorOf(
-  member: () => Member,
-  client: PeerClient,
-  config: Config,
-  { clock, log }: Platform,
-): SplitDetector {
-  const electionTimeoutMs = electionMsOf(config);
-  return new SplitDetector({
-    own: () => ownClusterOf(member()),
-    disconnected: () => disconnectedFrom(member()),
-    exchange: (summary) => exchangeSummary(client, summary, electionTimeoutMs),
-    electionTimeoutMs,
-    clock,
-    log,
-  });
-}
-
 /**
  * Starts the join controller. Returns null, without loading its code, unless --address or --join enables the built-in
  * CA.
@@ -533,55 +500,47 @@ function splitDetectorOf(
 async function joinControllerOf(
   config: Config,
   platform: Platform,
-  log: Log,
+  log: ZapLog,
   { waiting }: ServerHooks,
 ): Promise<JoinController | null> {
   const { builtInCa } = config;
   if (builtInCa === null) return null;
   const { JoinController } = await import("../join/join-controller.ts");
-  return JoinController.begin({ ...config, builtInCa }, (directory) => makePrivate(directory, platform), {
-    ...platform,
-    log,
-    waiting,
-  });
+  const deps = { ...platform, log: log.for("authority"), waiting };
+  return JoinController.begin({ ...config, builtInCa }, (directory) => makePrivate(directory, platform), deps);
 }
 
 /** Loads the certificate registry. Returns null, without loading its code, unless the built-in CA is enabled. */
-async function registryOf({ builtInCa }: Config, platform: Platform, log: Log): Promise<RegistryController | null> {
+async function registryOf({ builtInCa }: Config, platform: Platform, log: ZapLog): Promise<RegistryController | null> {
   if (builtInCa === null) return null;
   const { RegistryController } = await import("../pki/registry-controller.ts");
-  return new RegistryController(builtInCa.directory, { ...platform, log });
+  return new RegistryController(builtInCa.directory, { ...platform, log: log.for("authority") });
 }
 
 async function observerControllerOf(
   config: Config,
   platform: Platform,
-  log: Log,
+  log: ZapLog,
   hooks: ServerHooks,
 ): Promise<ObserverController> {
   const { ObserverController } = await import("../observer/observer-controller.ts");
-  return ObserverController.begin(config, { ...platform, log }, (text) => hooks.waiting?.(text));
+  return ObserverController.begin(config, { ...platform, log: log.for("observing") }, (text) => hooks.waiting?.(text));
 }
 
 /** Creates the backup controller. Returns null, without loading its code, unless --backup-to is set. */
-async function backupSchedulerOf(
-  { backups, dataDirectory, forceNewCluster }: Config,
-  member: Member,
-  client: PeerClient,
+async function backupControllerOf(
+  config: Config,
+  { member, client }: Core,
   log: Log,
 ): Promise<BackupController | null> {
+  const { backups, dataDirectory, forceNewCluster } = config;
   if (backups === null) return null;
   const { BackupController } = await import("../backups/backup-controller.ts");
   return new BackupController({ config: backups, dataDirectory, isForked: forceNewCluster, member, client, log });
 }
 
 /** Creates the quorum guard. Returns null, without loading its code, unless --keep-quorum is set. */
-async function guardOf(
-  config: Config,
-  member: Member,
-  client: PeerClient,
-  platform: Platform,
-): Promise<QuorumGuard | null> {
+async function guardOf(config: Config, { member, client }: Core, platform: Platform): Promise<QuorumGuard | null> {
   const { guardedPod: pod } = config;
   if (pod === null) return null;
   const { QuorumGuard } = await import("@quorate/lifecycle/stateful-set/quorum-guard");

@@ -27,14 +27,15 @@ import { Listeners } from "./listeners.ts";
  */
 const UNSYNCED_SEGMENT_BYTES = 4 * 1024 * 1024;
 
-/**
- * Creates the platform (disk, clock, timers, random numbers and logger) the connection limiters, and the
- * holder of the files that this disk opens. If opening a file fails for lack of file descriptors, a client connection is closed to free a descriptor.
- */
-export function processResourcesOf(
-  config: Config,
-  log: ZapLog,
-): { readonly platform: Platform; readonly limiters: ConnectionLimiters; readonly held: HeldFiles } {
+export interface ProcessResources {
+  readonly platform: Platform;
+  readonly limiters: ConnectionLimiters;
+  /** Holds the files that the platform's disk opens. */
+  readonly held: HeldFiles;
+}
+
+/** If the disk cannot open a file for lack of file descriptors, it closes a client connection to free one. */
+export function processResourcesOf(config: Config, log: ZapLog): ProcessResources {
   const { isSynced } = config;
   const clock = new MachineClock();
   const limiters = createLimiters(descriptorLimit(), config.maxClientConnections, clock, log.for("http/door"));
@@ -75,18 +76,20 @@ export function openTls(
   return { client: open(config.tls), peer: open(config.peerTls) };
 }
 
-export function probeListenersOf(
+/**
+ * Responds to liveness probes at --listen-metrics-urls while `work` runs, so that the process is not killed for being
+ * slow. `stopped` is the server that has had the ports, or null if there was none.
+ */
+export async function answerProbesDuring<T>(
   config: Config,
-  tls: PortCredentials,
-  limiters: ConnectionLimiters,
-  platform: Platform,
   log: ZapLog,
-): Listeners {
+  stopped: (ProcessResources & { readonly tls: PortCredentials }) | null,
+  work: () => Promise<T>,
+): Promise<T> {
+  const { platform, limiters } = stopped ?? processResourcesOf(config, log);
+  const tls = stopped?.tls ?? openTls(config, platform, log.for("tls"));
   const onlyMetrics = { ...config, listenClientUrls: [], listenClientHttpUrls: [], listenPeerUrls: [] };
-  return new Listeners(onlyMetrics, tls, limiters, platform, log.for("http/listener"));
-}
-
-export async function answerProbesDuring<T>(listeners: Listeners, work: () => Promise<T>): Promise<T> {
+  const listeners = new Listeners(onlyMetrics, tls, limiters, platform, log.for("http/listener"));
   try {
     await listeners.listen();
     listeners.openToEarlyProbes();

@@ -25,13 +25,7 @@ import { RecoveryMonitor } from "../recovery/recovery-monitor.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { watchDescriptors } from "../system/process-stats.ts";
 import { type OpenedServer, openServer } from "./open-server.ts";
-import {
-  answerProbesDuring,
-  openTls,
-  probeListenersOf,
-  processResourcesOf,
-  releaseResources,
-} from "./process-resources.ts";
+import { answerProbesDuring, releaseResources } from "./process-resources.ts";
 import { publishServing, type ServerHooks } from "./server-hooks.ts";
 import { logReady } from "./startup-log.ts";
 import { StartupProgress } from "./startup-progress.ts";
@@ -61,8 +55,6 @@ export interface ServeCallbacks {
   readonly onFailure: (error: Error) => void;
   /** Called at most once, when the member cannot continue in its current state and should be stopped. */
   readonly onInterrupted: (interruption: Interruption) => void;
-  /** Called periodically during startup with a message that describes what the member is waiting for. */
-  readonly onWaiting: (text: string) => void;
 }
 
 export class RunningServer {
@@ -93,9 +85,9 @@ export class RunningServer {
   static async open(
     wanted: Config,
     log: ZapLog,
-    hooks: ServerHooks = {},
-    audit: AuditLog | null = null,
-    mustExist = false,
+    hooks: ServerHooks,
+    audit: AuditLog | null,
+    mustExist: boolean,
   ): Promise<RunningServer> {
     const opened: OpenedServer = await openServer(wanted, log, hooks, audit, mustExist, {
       ready: () => {
@@ -183,20 +175,9 @@ export class RunningServer {
   }
 
   async #serve(): Promise<boolean> {
-    const {
-      config,
-      log,
-      platform,
-      member,
-      corruption,
-      listeners,
-      handlers,
-      joinController,
-      observerController,
-      client,
-    } = this.#opened;
+    const { config, log, platform, member, client, listeners, handlers } = this.#opened;
+    const { corruption, identityMonitor, joinController, observerController, registry } = this.#opened;
     const isMember = member.upstream === null;
-    const { identityMonitor, registry } = this.#opened;
     watchDescriptors(this.#intervals, log.for("main"));
     this.#intervals.every(FILE_CHECK_MS, () => void this.#checkFiles());
     const move = await this.#fenceOldAddress();
@@ -220,7 +201,7 @@ export class RunningServer {
     if (isMember) this.#recovery.start(this.#intervals);
     if (isMember) this.#intervals.every(CHECK_EVERY_MS, () => void this.#opened.splits.check());
     observerController?.start(member, client, this.#intervals, ({ cause, why }) => this.#obsolete(cause, why));
-    const waiting = new StartupProgress(member, platform.timers, log, (text) => this.#callbacks?.onWaiting(text));
+    const waiting = new StartupProgress(member, platform.timers, log, (text) => this.#opened.hooks.waiting?.(text));
     await Promise.all([this.#ready, this.#warmUp(), move?.updateMemberList()]).finally(() => waiting.end());
     // After a disaster recovery, returning old members may have elected their own leader (split brain). Check for that
     // before serving clients.
@@ -272,7 +253,7 @@ export class RunningServer {
         if (text === lastLogged) return;
         lastLogged = text;
         log.warn(text);
-        this.#callbacks?.onWaiting(text);
+        this.#opened.hooks.waiting?.(text);
       },
     });
     const refusal = await move.fenceOldAddress();
@@ -281,14 +262,8 @@ export class RunningServer {
   }
 
   #openToJoiners(): void {
-    const { member, listeners, joinController, client, splits, audit } = this.#opened;
-    const joinService = joinController?.createJoinListener(
-      member,
-      client,
-      splits,
-      this.#opened.registry!,
-      audit?.peers,
-    );
+    const { member, listeners, joinController, client, splits, registry, audit } = this.#opened;
+    const joinService = joinController?.createJoinListener(member, client, splits, registry!, audit?.peers);
     if (joinService !== undefined) listeners.openToJoiners((socket) => joinService.accept(socket));
   }
 
@@ -462,17 +437,7 @@ export class RunningServer {
    * {@link stop}.
    */
   answeringProbes<T>(work: () => Promise<T>): Promise<T> {
-    return answerProbesDuring(this.#opened.probeListeners(), work);
-  }
-
-  /**
-   * Responds to liveness probes while `work` runs. This static variant is for use after {@link open} has failed on the
-   * data directory.
-   */
-  static answeringProbes<T>(config: Config, log: ZapLog, work: () => Promise<T>): Promise<T> {
-    const { platform, limiters } = processResourcesOf(config, log);
-    const tls = openTls(config, platform, log.for("tls"));
-    return answerProbesDuring(probeListenersOf(config, tls, limiters, platform, log), work);
+    return answerProbesDuring(this.#opened.config, this.#opened.log, this.#opened, work);
   }
 
   /**

@@ -13,7 +13,7 @@ import type { Config } from "../config/config.ts";
 import { flagList, USAGE, versionText } from "../config/help.ts";
 import { configFrom, findSettings, parseArguments, rootPasswordIn } from "../config/read-config.ts";
 import { redactedArguments } from "../config/secret-redaction.ts";
-import { ConfigError, HelpRequested, isTrue, type Settings, UsageError } from "../config/settings.ts";
+import { ConfigError, HelpRequested, isTrue, UsageError } from "../config/settings.ts";
 import { openLog } from "../log/outputs.ts";
 import { ZapLog } from "../log/zap-log.ts";
 import { conserveAddressSpace } from "../system/address-space.ts";
@@ -33,28 +33,23 @@ const REMOVED = "the member has been permanently removed from the cluster";
 
 /**
  * Runs a member until the process should exit. Resolves with the exit code, or never if a signal terminates the
- * process. `hooks` observe all client and peer requests. `isNamedEtcd` is true if the program was invoked as `etcd`,
- * which enables --import-etcd by default.
+ * process. `isNamedEtcd` is true if the program was invoked as `etcd`, which enables --import-etcd by default.
  */
-export async function serve(args: readonly string[], hooks: ServerHooks = {}, isNamedEtcd = false): Promise<number> {
-  let settings: Settings;
+export async function serve(args: readonly string[], isNamedEtcd = false): Promise<number> {
   const clock = new MachineClock();
   // As in etcd, log to standard error until the configuration is known.
-  let log = new ZapLog({ level: "info", format: "json", clock, write: (line) => process.stderr.write(line) });
-  try {
-    settings = parseArguments(args);
-  } catch (error) {
-    return rejectedArguments(error, log);
-  }
-  if (isTrue(settings.get("version") ?? "false")) {
-    process.stdout.write(versionText());
-    return 0;
-  }
-  const isPrinting = isTrue(settings.get("print-config") ?? "false");
-  if (isPrinting)
-    log = new ZapLog({ level: "warn", format: "json", clock, write: (line) => process.stderr.write(line) });
+  const earlyLog = (level: "info" | "warn"): ZapLog =>
+    new ZapLog({ level, format: "json", clock, write: (line) => process.stderr.write(line) });
+  let log = earlyLog("info");
   let config: Config;
   try {
+    const settings = parseArguments(args);
+    if (isTrue(settings.get("version") ?? "false")) {
+      process.stdout.write(versionText());
+      return 0;
+    }
+    const isPrinting = isTrue(settings.get("print-config") ?? "false");
+    if (isPrinting) log = earlyLog("warn");
     const found = await findSettings(settings, log);
     if (found === null) return 1;
     // --import-etcd also applies with a configuration file that does not set it, so that etcd and Quorate can share one
@@ -73,14 +68,12 @@ export async function serve(args: readonly string[], hooks: ServerHooks = {}, is
     }
     log = await openLog(config.log, clock);
   } catch (error) {
-    if (!(error instanceof ConfigError)) throw error;
-    log.warn("failed to verify flags", { error });
-    return 1;
+    return rejectedArguments(error, log);
   }
-  return run(config, args, log, hooks);
+  return run(config, args, log);
 }
 
-async function run(config: Config, args: readonly string[], log: ZapLog, hooks: ServerHooks): Promise<number> {
+async function run(config: Config, args: readonly string[], log: ZapLog): Promise<number> {
   disableV8HelperThreads();
   await conserveAddressSpace();
   const heap = new V8Heap();
@@ -98,17 +91,13 @@ async function run(config: Config, args: readonly string[], log: ZapLog, hooks: 
   const manager = await ServiceManager.find(process.env, new MachineTimers(), log.for("main"));
   // Imported lazily, so that --help and an invalid configuration do not wait for the server's code to load.
   const { SupervisedServer } = await import("./supervised-server.ts");
-  const allHooks: ServerHooks = {
+  const hooks: ServerHooks = {
     resting: () => void heap.releaseMemory(),
     converting: (text) => manager.working(text),
     waiting: (text) => manager.status(text),
-    ...hooks,
   };
-  return new ProcessLifecycle((listener) => new SupervisedServer(config, log, allHooks, listener), {
-    config,
-    log,
-    manager,
-  }).ended;
+  const serverFor = (listener: ServerListener): SupervisedServer => new SupervisedServer(config, log, hooks, listener);
+  return new Promise((exit) => new ProcessLifecycle(serverFor, { config, log, manager, exit }));
 }
 
 function rejectedArguments(error: unknown, log: ZapLog): number {
@@ -134,6 +123,8 @@ interface ProcessLifecycleOptions {
   readonly config: Config;
   readonly log: ZapLog;
   readonly manager: ServiceManager;
+  /** Receives the exit code. Never called if a signal terminates the process. */
+  exit(code: number): void;
 }
 
 /**
@@ -147,11 +138,8 @@ interface ProcessLifecycleOptions {
  * further signals during shutdown are ignored, except that SIGINT aborts the wait of --keep-quorum.
  */
 class ProcessLifecycle implements ServerListener {
-  /** Resolves with the exit code, or never if a signal terminates the process. */
-  readonly ended: Promise<number>;
   readonly #server: SupervisedServer;
   readonly #options: ProcessLifecycleOptions;
-  #exit: (code: number) => void = () => {};
   #phase: "opening" | "starting" | "serving" | "stopping" = "opening";
   #isInterrupted = false;
 
@@ -159,9 +147,6 @@ class ProcessLifecycle implements ServerListener {
   constructor(serverFor: (listener: ServerListener) => SupervisedServer, options: ProcessLifecycleOptions) {
     this.#server = serverFor(this);
     this.#options = options;
-    this.ended = new Promise((resolve) => {
-      this.#exit = resolve;
-    });
     void this.#server.run().then(
       (exit) => this.#exited(exit),
       (error: unknown) => this.#startFailed(error),
@@ -193,18 +178,18 @@ class ProcessLifecycle implements ServerListener {
       // A removed member exits with 0, so that its service manager does not restart it.
       this.#options.log.warn("server error", { error: REMOVED });
       this.#options.log.warn((error as Error).message);
-      return this.#stop(() => this.#exit(0));
+      return this.#stop(() => this.#options.exit(0));
     }
     const { logStartupError } = await import("./startup-errors.ts");
     logStartupError(error, this.#options.config, this.#options.log);
-    this.#exit(1);
+    this.#options.exit(1);
   }
 
   #exited(exit: ServerExit): void {
     if (this.#phase === "stopping" || exit.kind === "stopped") return;
     if (exit.kind === "removed") this.#logRemoval();
     else this.#options.log.warn(`this member ends: ${exit.text}`);
-    this.#stop(() => this.#exit(0));
+    this.#stop(() => this.#options.exit(0));
   }
 
   #signalled(signal: StopSignal): void {
@@ -235,7 +220,7 @@ class ProcessLifecycle implements ServerListener {
       .stop(() => this.#isInterrupted)
       .then(stopped, (error: unknown) => {
         this.#options.log.fatal("failed to stop cleanly", { error });
-        this.#exit(1);
+        this.#options.exit(1);
       });
   }
 
@@ -244,10 +229,7 @@ class ProcessLifecycle implements ServerListener {
    * process is PID 1 of a container, it has no parent and exits with 0 instead.
    */
   #exitBySignal(signal: StopSignal): void {
-    if (process.pid === 1) {
-      this.#exit(0);
-      return;
-    }
+    if (process.pid === 1) return this.#options.exit(0);
     removeUnpackedScripts();
     process.removeAllListeners(signal);
     process.kill(process.pid, signal);

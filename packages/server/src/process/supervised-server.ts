@@ -2,6 +2,7 @@
  * Runs the member of one data directory for the lifetime of its process or thread. The supervisor in packages/lifecycle
  * decides on each action (open, repair, rejoin, …); this file performs the actions with real files, locks and sockets.
  */
+
 import { rmSync } from "node:fs";
 import { type Action, type Admission, type Exit, type Host, type Outcome, Supervisor } from "@quorate/lifecycle";
 import { MemberHalted, type Platform } from "@quorate/member";
@@ -15,6 +16,7 @@ import { NodeDisk } from "../system/disk.ts";
 import { MachineRandom } from "../system/random.ts";
 import { WaitNotice } from "../system/wait-notice.ts";
 import { ClusterWait } from "./cluster-wait.ts";
+import { answerProbesDuring } from "./process-resources.ts";
 import { RunningServer, type ServeCallbacks } from "./running-server.ts";
 import type { ServerHooks } from "./server-hooks.ts";
 
@@ -217,7 +219,6 @@ export class SupervisedServer implements Host {
         // An error during startup rejects this promise, just as it rejects serve(). The listener is notified only of
         // errors that occur after the member has started serving.
         onFailure: (error) => (hasServed ? this.#listener.failed(error) : reject(error)),
-        onWaiting: (text) => this.#hooks.waiting?.(text),
         onInterrupted: (interruption) => resolve({ kind: "interrupted", interruption, hasServed }),
       };
       server.delayRepair(repairDelayMs);
@@ -258,7 +259,7 @@ export class SupervisedServer implements Host {
     // Respond to health probes on the client port too during the conversion, because Kubernetes manifests written for
     // etcd may probe that port.
     const listenMetricsUrls = [...config.listenMetricsUrls, ...config.listenClientUrls, ...config.listenClientHttpUrls];
-    await RunningServer.answeringProbes({ ...config, listenMetricsUrls }, this.#log, () =>
+    await answerProbesDuring({ ...config, listenMetricsUrls }, this.#log, null, () =>
       kind === "convert" ? importInPlace(config, log, onProgress) : finishInPlace(config, log),
     );
   }
@@ -275,7 +276,7 @@ export class SupervisedServer implements Host {
   }
 
   #answeringProbes<T>(work: () => Promise<T>): Promise<T> {
-    return this.#server?.answeringProbes(work) ?? RunningServer.answeringProbes(this.#config, this.#log, work);
+    return this.#server?.answeringProbes(work) ?? answerProbesDuring(this.#config, this.#log, null, work);
   }
 
   async #rejoin({ cause, error }: ActionOf<"rejoin">): Promise<Outcome> {

@@ -13,7 +13,8 @@ import { type ExporterDeps, encodeSpan, SpanExporter } from "./span-exporter.ts"
 const LAST_SPANS_MS = 1000;
 
 export interface Tracing {
-  readonly calls: RpcHooks;
+  /** Returns RPC hooks that call `hooks`, and then trace the call. */
+  observing(hooks: RpcHooks): RpcHooks;
   /** Flushes the remaining spans. Resolves when that is done, or after one second. */
   stop(): Promise<void>;
 }
@@ -24,12 +25,7 @@ export function startTracing(config: TracingConfig, deps: ExporterDeps & { reado
   const exporter = new SpanExporter(config.collector, resource, deps);
   deps.log.info("distributed tracing setup enabled");
   return {
-    calls: new CallTracer({
-      samplesPerMillion,
-      clock: deps.clock,
-      random: deps.random,
-      finished: (span) => exporter.add(encodeSpan(span)),
-    }),
+    observing: (hooks) => new CallTracer(hooks, { ...deps, samplesPerMillion, exporter }),
     stop: () => exporter.stop(LAST_SPANS_MS),
   };
 }
@@ -89,8 +85,7 @@ interface CallTracerOptions {
   readonly samplesPerMillion: number;
   readonly clock: Clock;
   readonly random: Random;
-  /** Receives each finished span. */
-  finished(span: Span): void;
+  readonly exporter: SpanExporter;
 }
 
 /**
@@ -104,19 +99,23 @@ interface CallTracerOptions {
  */
 class CallTracer implements RpcHooks {
   readonly #options: CallTracerOptions;
-  /**
-   * The state of each traced call. It is kept in this map because the field that a call has for hook state is reserved
-   * for programs that embed the server.
-   */
+  readonly #first: RpcHooks;
   readonly #traced = new Map<ObservedCall, TracedCall>();
   /** The offset from the monotonic clock to the wall clock, which gives wall times with sub-millisecond precision. */
   #wallAheadMs = 0;
 
-  constructor(options: CallTracerOptions) {
+  /** Each hook calls that of `first` before it traces. */
+  constructor(first: RpcHooks, options: CallTracerOptions) {
+    this.#first = first;
     this.#options = options;
   }
 
+  connectionClosed(reason: string, protocol: "http1" | "http2"): void {
+    this.#first.connectionClosed?.(reason, protocol);
+  }
+
   callStarted(call: ObservedCall): void {
+    this.#first.callStarted?.(call);
     const parent = traceContextOf(call.metadata("traceparent"), call.metadata("tracestate"));
     const { random, samplesPerMillion } = this.#options;
     if (!(parent?.isSampled ?? random.below(MILLION) < samplesPerMillion)) return;
@@ -130,6 +129,7 @@ class CallTracer implements RpcHooks {
   }
 
   messageReceived(path: string, bytes: number, call: ObservedCall, buffer: Uint8Array, start: number): void {
+    this.#first.messageReceived?.(path, bytes, call, buffer, start);
     const traced = this.#traced.get(call);
     if (traced === undefined) return;
     const end = start + bytes;
@@ -151,6 +151,7 @@ class CallTracer implements RpcHooks {
   }
 
   messageSent(path: string, bytes: number, call: ObservedCall, buffer?: Uint8Array, start = 0): void {
+    this.#first.messageSent?.(path, bytes, call, buffer, start);
     if (path !== KEEP_ALIVE && path !== GRANT) return;
     const traced = this.#traced.get(call);
     if (traced === undefined) return;
@@ -167,6 +168,7 @@ class CallTracer implements RpcHooks {
   }
 
   callEnded(call: ObservedCall, code: number, message: string): void {
+    this.#first.callEnded?.(call, code, message);
     const traced = this.#traced.get(call);
     if (traced === undefined) return;
     this.#traced.delete(call);
@@ -230,7 +232,7 @@ class CallTracer implements RpcHooks {
 
   #end(span: Span): void {
     span.endMs = this.#nowMs();
-    this.#options.finished(span);
+    this.#options.exporter.add(encodeSpan(span));
   }
 
   /** Returns a random, nonzero ID of `words` × 8 hex digits. */
