@@ -2,7 +2,7 @@
  * The interface between the simulation loop and its actors. An actor is a simulated client, the simulated operator, a
  * fault injector, or an oracle (a checker of one guarantee). Each actor's constructor receives the cluster.
  */
-import type { ClusterHooks } from "./cluster/hooks.ts";
+import type { ClusterHooks, ClusterView } from "./cluster/hooks.ts";
 import type { SimRun } from "./engine/simulation-run.ts";
 import type { Oracle } from "./oracles/verdict.ts";
 
@@ -51,4 +51,43 @@ export interface ActiveCluster {
   actors: readonly Actor[];
   /** Handles any exception that a simulated event throws. */
   serviceManager: { uncaught(error: unknown): void };
+}
+
+/** The base of a component of one cluster. It receives the events of every hook that it implements. */
+export abstract class ClusterActor<View extends ClusterView> {
+  protected readonly cluster: View;
+  protected readonly sim: SimRun;
+
+  constructor(cluster: View) {
+    this.cluster = cluster;
+    this.sim = cluster.sim;
+    cluster.listen(this as ClusterHooks);
+  }
+}
+
+/** The base of a component that checks rules. A rule is a constant sentence, and belongs to `oracle` by default. */
+export abstract class Checker<View extends ClusterView> extends ClusterActor<View> {
+  protected abstract readonly oracle: Oracle;
+
+  /** Records and throws a Violation. */
+  protected fail(rule: string, detail: string, oracle: Oracle = this.oracle): never {
+    throw this.sim.verdict.violate(oracle, rule, detail);
+  }
+
+  protected pending(rule: string, detail: string, oracle: Oracle = this.oracle): PendingCondition {
+    return { oracle, rule, detail };
+  }
+}
+
+/** Calls `listener` with the arguments of every later call of the target's method, before the method runs. */
+export function beforeEachCall<Name extends string, Target extends Record<Name, (...args: never[]) => unknown>>(
+  target: Target,
+  method: Name,
+  listener: (...args: Parameters<Target[Name]>) => void,
+): void {
+  const original = target[method];
+  target[method] = ((...args: Parameters<Target[Name]>) => {
+    listener(...args);
+    return original.apply(target, args);
+  }) as unknown as Target[Name];
 }

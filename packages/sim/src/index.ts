@@ -1,2 +1,7 @@
-/** Exports the history checkers, which the fault tests with real processes use to validate client responses. */
-export * from "./linearizability/index.ts";
+/**
+ * Exports the history checkers, with which the fault tests validate the responses of real processes: linearizability per
+ * key, revision order across all keys, and watch events.
+ */
+export { checkKv } from "./linearizability/kv-model.ts";
+export * from "./linearizability/operation.ts";
+export * from "./linearizability/revisions.ts";

@@ -2,24 +2,14 @@
  * Generates random API calls for non-root users. Each generated call lists the permissions that etcd requires for that
  * call.
  */
-import {
-  AuthRoleAddRequest,
-  AuthRoleGetRequest,
-  AuthUserGetRequest,
-  AuthUserListRequest,
-  HashKVRequest,
-  type Init,
-  LeaseGrantRequest,
-  LeaseRevokeRequest,
-  LeaseTimeToLiveRequest,
-  type MessageType,
-} from "@quorate/api/messages";
+
 import type { Prng } from "../engine/prng.ts";
 import { ROOT } from "../oracles/auth-model.ts";
 import { describeOperation } from "../oracles/kv-formatting.ts";
 import type { KeyRange, KvOperation, Txn } from "../oracles/kv-model.ts";
 import { type AccessDemand, type Need, USER_PREFIX } from "../oracles/permissions.ts";
 import { callOf, type KvCall } from "./kv-request-codec.ts";
+import { type RequestOf, rpcOf } from "./rpc-calls.ts";
 
 export type UserCall = AccessDemand & Omit<KvCall, "read">;
 
@@ -92,14 +82,9 @@ function needsOf(operation: KvOperation): Need[] {
 }
 
 function leaseCallOf(rng: Prng): UserCall {
-  const grant = call("Lease/LeaseGrant", LeaseGrantRequest, { ID: LEASE, TTL: 5 });
-  const list = call(
-    "Lease/LeaseTimeToLive",
-    LeaseTimeToLiveRequest,
-    { ID: LEASE, keys: true },
-    { access: "read", lease: LEASE },
-  );
-  const revoke = call("Lease/LeaseRevoke", LeaseRevokeRequest, { ID: LEASE }, { access: "write", lease: LEASE });
+  const grant = call("LeaseGrant", { ID: LEASE, TTL: 5 });
+  const list = call("LeaseTimeToLive", { ID: LEASE, keys: true }, { access: "read", lease: LEASE });
+  const revoke = call("LeaseRevoke", { ID: LEASE }, { access: "write", lease: LEASE });
   return rng.pick([grant, grant, list, list, revoke]);
 }
 
@@ -107,20 +92,22 @@ function leaseCallOf(rng: Prng): UserCall {
 function administrationOf(rng: Prng): UserCall {
   const [user, role] = [rng.pick(USERS), rng.pick(ROLES)];
   return rng.pick([
-    call("Auth/UserList", AuthUserListRequest, {}, { user: ROOT }),
-    call("Auth/RoleAdd", AuthRoleAddRequest, { name: role }, { user: ROOT }),
-    call("Maintenance/HashKV", HashKVRequest, {}, { user: ROOT }),
-    call("Auth/UserGet", AuthUserGetRequest, { name: user }, { user }),
-    call("Auth/RoleGet", AuthRoleGetRequest, { role }, { role }),
+    call("UserList", {}, { user: ROOT }),
+    call("RoleAdd", { name: role }, { user: ROOT }),
+    call("HashKV", {}, { user: ROOT }),
+    call("UserGet", { name: user }, { user }),
+    call("RoleGet", { role }, { role }),
   ]);
 }
 
-function call<Request extends object>(
-  method: string,
-  type: MessageType<Request>,
-  request: Init<Request>,
-  ...needs: Need[]
-): UserCall {
-  const what = `${method} ${Object.values(request).join(" ")}`;
-  return { path: `/etcdserverpb.${method}`, type: type as MessageType<object>, request, what, needs, isLocal: true };
+function call<Method extends string>(method: Method, request: RequestOf<Method>, ...needs: Need[]): UserCall {
+  const { path, type } = rpcOf(method);
+  return {
+    path,
+    type,
+    request,
+    what: `${path.split(".")[1]} ${Object.values(request).join(" ")}`,
+    needs,
+    isLocal: true,
+  };
 }

@@ -3,26 +3,10 @@
  * An administrator enables authentication under load, and keeps changing two non-root users and their roles. These
  * users log in, and read, write and watch the keys under `user/`. All other simulated clients call as root.
  */
+
 import { ERRORS, PermissionType } from "@quorate/api";
-import {
-  AuthEnableRequest,
-  AuthenticateRequest,
-  AuthenticateResponse,
-  AuthRoleAddRequest,
-  AuthRoleDeleteRequest,
-  AuthRoleGrantPermissionRequest,
-  AuthRoleRevokePermissionRequest,
-  AuthUserAddRequest,
-  AuthUserChangePasswordRequest,
-  AuthUserDeleteRequest,
-  AuthUserGrantRoleRequest,
-  AuthUserRevokeRoleRequest,
-  type Init,
-  type MessageType,
-  WatchRequest,
-  WatchResponse,
-} from "@quorate/api/messages";
-import type { Actor, PendingCondition } from "../actor.ts";
+import { WatchRequest, WatchResponse } from "@quorate/api/messages";
+import { type Actor, ClusterActor, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -33,17 +17,14 @@ import { describeRange } from "../oracles/kv-formatting.ts";
 import { type AccessDemand, type Attempt, type Login, Permissions } from "../oracles/permissions.ts";
 import { GRANTS, ROLES, rangeOf, USERS, userCallOf } from "./auth-call-generator.ts";
 import { bytesOfRange } from "./kv-request-codec.ts";
-import type { CallResult } from "./rpc-calls.ts";
+import { type CallResult, errorOf, type Reply, type RequestOf } from "./rpc-calls.ts";
 
 const TIMEOUT_MS = 8000;
-const AUTH = "/etcdserverpb.Auth/";
 
-export class AuthWorkload implements Actor {
-  readonly #cluster: Cluster;
-
+export class AuthWorkload extends ClusterActor<Cluster> implements Actor {
   constructor(cluster: Cluster) {
+    super(cluster);
     const { prngs, config } = cluster.sim;
-    this.#cluster = cluster;
     const isAboutUsers = config.profile === "leases" || config.profile === "everything";
     if (!prngs.parameter("auth", isAboutUsers ? [true, false] : [true, false, false, false, false, false])) return;
     new RootLogins(cluster);
@@ -57,7 +38,7 @@ export class AuthWorkload implements Actor {
   }
 
   pendingForService(): PendingCondition | null {
-    const cluster = this.#cluster;
+    const cluster = this.cluster;
     const rejecting = cluster.runningNodes().find((node) => rejectsRoot(cluster, node));
     if (rejecting === undefined) return null;
     return {
@@ -85,36 +66,35 @@ function isTokenKnown(cluster: Cluster, token: string, at: SimNode): boolean {
  * Keeps root logged in at every member. A member forgets root's token after a restart or a snapshot, for example, and
  * rejects calls until this class has logged in again.
  */
-class RootLogins {
-  readonly #cluster: Cluster;
+class RootLogins extends ClusterActor<Cluster> {
   readonly #waitingAt = new Set<SimNode>();
 
   constructor(cluster: Cluster) {
-    this.#cluster = cluster;
+    super(cluster);
     this.#poll();
   }
 
   #poll(): void {
-    const { sim, calls } = this.#cluster;
+    const { sim, calls } = this.cluster;
     sim.time.after(sim.config.heartbeatMs, () => this.#poll());
-    for (const at of this.#cluster.runningNodes()) {
-      if (!rejectsRoot(this.#cluster, at) || this.#waitingAt.has(at)) continue;
+    for (const at of this.cluster.runningNodes()) {
+      if (!rejectsRoot(this.cluster, at) || this.#waitingAt.has(at)) continue;
       // A learner accepts no logins, but learns the tokens of logins at other members from the Raft log.
-      const known = [...calls.rootTokens.values()].find((token) => isTokenKnown(this.#cluster, token, at));
+      const known = [...calls.rootTokens.values()].find((token) => isTokenKnown(this.cluster, token, at));
       if (known !== undefined) calls.rootTokens.set(at, known);
-      else this.#logIn(at, at.member.isLearner ? (this.#cluster.leader() ?? at) : at);
+      else this.#logIn(at, at.member.isLearner ? (this.cluster.leader() ?? at) : at);
     }
   }
 
   #logIn(node: SimNode, at: SimNode): void {
-    const { sim, calls } = this.#cluster;
+    const { sim, calls } = this.cluster;
     const request = { name: ROOT, password: ROOT };
     this.#waitingAt.add(node);
-    calls.call(at, `${AUTH}Authenticate`, AuthenticateRequest, request, 4 * sim.config.electionMs, ({ bytes }) => {
+    calls.send(at, "Authenticate", request, 4 * sim.config.electionMs, ({ response }) => {
       this.#waitingAt.delete(node);
-      if (bytes === null) return;
+      if (response === null) return;
       sim.trace.line(ROOT, () => `has logged in at ${at.name}`);
-      calls.rootTokens.set(at, AuthenticateResponse.decode(bytes).token);
+      calls.rootTokens.set(at, response.token);
     });
   }
 }
@@ -123,57 +103,56 @@ class RootLogins {
  * A simulated administrator that changes users and roles. It consults a reference model of the users and roles to
  * choose changes that usually succeed. It sends each change without waiting for the previous one.
  */
-class Administrator {
-  readonly #cluster: Cluster;
+class Administrator extends ClusterActor<Cluster> {
   readonly #permissions: Permissions;
 
   constructor(cluster: Cluster, permissions: Permissions) {
+    super(cluster);
     const { sim } = cluster;
-    this.#cluster = cluster;
     this.#permissions = permissions;
     const everyMs = writeIntervalMsOf(sim.config) * sim.prngs.parameter("users change every", [3, 8]);
     sim.every("admin", everyMs, (rng) => this.#step(rng));
   }
 
   #step(rng: Prng): void {
-    const at = rng.pickIfAny(this.#cluster.runningNodes());
+    const at = rng.pickIfAny(this.cluster.runningNodes());
     if (at === null) return;
     const { isEnabled, users, roles } = this.#permissions.latest;
-    const call = <Request extends object>(method: string, type: MessageType<Request>, request: Init<Request>): void =>
-      this.#call(at, method, type, request);
+    const call = <Method extends string>(method: Method, request: RequestOf<Method>): void => {
+      const { trace } = this.sim;
+      trace.line("admin", () => `asks ${at.name}: ${method} ${JSON.stringify(request, keysAsText)}`);
+      this.cluster.calls.send(at, method, request, TIMEOUT_MS, (reply) => {
+        trace.line("admin", () => `response from ${at.name} of ${method}: ${errorOf(reply) ?? "done"}`);
+      });
+    };
     const [name, role, password] = [rng.pick(USERS), rng.pick(ROLES), `p${rng.below(1000)}`];
     const keys = bytesOfRange(rng.pick(GRANTS));
-    const permType = rng.pick([
-      PermissionType.READ,
-      PermissionType.WRITE,
-      PermissionType.READWRITE,
-      PermissionType.READWRITE,
-    ]);
-    const grant = (): void =>
-      call("RoleGrantPermission", AuthRoleGrantPermissionRequest, { name: role, perm: { ...keys, permType } });
+    const { READ, WRITE, READWRITE } = PermissionType;
+    const permType = rng.pick([READ, WRITE, READWRITE, READWRITE]);
+    const grant = (): void => call("RoleGrantPermission", { name: role, perm: { ...keys, permType } });
     if (!isEnabled) {
       // Each of these auth setup requests depends on the request before it, which usually reaches the Raft log first.
-      call("UserAdd", AuthUserAddRequest, { name: ROOT, password: ROOT });
-      call("UserGrantRole", AuthUserGrantRoleRequest, { user: ROOT, role: ROOT });
-      call("AuthEnable", AuthEnableRequest, {});
+      call("UserAdd", { name: ROOT, password: ROOT });
+      call("UserGrantRole", { user: ROOT, role: ROOT });
+      call("AuthEnable", {});
     } else if (!users.get(name)?.roles.includes(role)) {
-      if (!users.has(name)) call("UserAdd", AuthUserAddRequest, { name, password });
-      if (!roles.has(role)) call("RoleAdd", AuthRoleAddRequest, { name: role });
-      call("UserGrantRole", AuthUserGrantRoleRequest, { user: name, role });
+      if (!users.has(name)) call("UserAdd", { name, password });
+      if (!roles.has(role)) call("RoleAdd", { name: role });
+      call("UserGrantRole", { user: name, role });
       grant();
     } else if (rng.oneIn(6)) {
       const backwards = { ...keys, rangeEnd: Buffer.from("a") };
       rng.pick([
-        () => call("UserDelete", AuthUserDeleteRequest, { name: rng.pick([ROOT, "nobody"]) }),
-        () => call("UserRevokeRole", AuthUserRevokeRoleRequest, { name: rng.pick([ROOT, name]), role: ROOT }),
-        () => call("UserGrantRole", AuthUserGrantRoleRequest, { user: name, role: rng.pick([role, "none"]) }),
-        () => call("RoleDelete", AuthRoleDeleteRequest, { role: rng.pick([ROOT, "none"]) }),
-        () => call("RoleAdd", AuthRoleAddRequest, { name: role }),
-        () => call("RoleGrantPermission", AuthRoleGrantPermissionRequest, { name: role, perm: backwards }),
-        () => call("RoleRevokePermission", AuthRoleRevokePermissionRequest, { role, ...backwards }),
+        () => call("UserDelete", { name: rng.pick([ROOT, "nobody"]) }),
+        () => call("UserRevokeRole", { name: rng.pick([ROOT, name]), role: ROOT }),
+        () => call("UserGrantRole", { user: name, role: rng.pick([role, "none"]) }),
+        () => call("RoleDelete", { role: rng.pick([ROOT, "none"]) }),
+        () => call("RoleAdd", { name: role }),
+        () => call("RoleGrantPermission", { name: role, perm: backwards }),
+        () => call("RoleRevokePermission", { role, ...backwards }),
       ])();
     } else {
-      const changePassword = (): void => call("UserChangePassword", AuthUserChangePasswordRequest, { name, password });
+      const changePassword = (): void => call("UserChangePassword", { name, password });
       rng.pick([
         grant,
         grant,
@@ -182,26 +161,17 @@ class Administrator {
         changePassword,
         changePassword,
         changePassword,
-        () => call("RoleRevokePermission", AuthRoleRevokePermissionRequest, { role, ...keys }),
-        () => call("UserRevokeRole", AuthUserRevokeRoleRequest, { name, role }),
-        () => call("UserDelete", AuthUserDeleteRequest, { name }),
-        () => call("RoleDelete", AuthRoleDeleteRequest, { role }),
+        () => call("RoleRevokePermission", { role, ...keys }),
+        () => call("UserRevokeRole", { name, role }),
+        () => call("UserDelete", { name }),
+        () => call("RoleDelete", { role }),
       ])();
     }
   }
-
-  #call<Request extends object>(at: SimNode, method: string, type: MessageType<Request>, request: Init<Request>): void {
-    const { sim, calls } = this.#cluster;
-    sim.trace.line("admin", () => `asks ${at.name}: ${method} ${JSON.stringify(request, keysAsText)}`);
-    calls.call(at, AUTH + method, type, request, TIMEOUT_MS, (result) => {
-      sim.trace.line("admin", () => `response from ${at.name} of ${method}: ${errorOf(result) ?? "done"}`);
-    });
-  }
 }
 
-class LimitedUser {
+class LimitedUser extends ClusterActor<Cluster> {
   readonly #name: string;
-  readonly #cluster: Cluster;
   readonly #permissions: Permissions;
   readonly #hasLeases: boolean;
   #login: Login | null = null;
@@ -210,9 +180,9 @@ class LimitedUser {
   #needsLogin = true;
 
   constructor(name: string, cluster: Cluster, permissions: Permissions, hasLeases: boolean) {
+    super(cluster);
     this.#hasLeases = hasLeases;
     this.#name = name;
-    this.#cluster = cluster;
     this.#permissions = permissions;
     cluster.sim.every(name, 1.5 * writeIntervalMsOf(cluster.sim.config), (rng) => this.#step(rng));
   }
@@ -222,58 +192,54 @@ class LimitedUser {
    * from a backup. The user stops because the backup might contain any earlier set of users.
    */
   #step(rng: Prng): boolean {
-    const served = this.#cluster.runningNodes();
+    const served = this.cluster.runningNodes();
     const at = rng.pickIfAny(served);
     const newest = Math.max(...served.map(({ member }) => member.state.auth.revision));
     const lagging = served.find(({ member }) => member.state.auth.revision < newest);
     if (at !== null && this.#needsLogin && rng.oneIn(2)) this.#logIn(at, rng);
     else if (lagging !== undefined && rng.oneIn(2)) {
       // A member that has not yet applied an auth change may still accept an invalidated token.
-      this.#cluster.sim.coverage.reach("a user calls a member that has missed a change of users");
+      this.sim.coverage.reach("a user calls a member that has missed a change of users");
       this.#attempt(lagging, rng.pick([this.#login, this.#formerLogin]), rng);
     } else if (at !== null) this.#attempt(at, rng.oneIn(20) ? null : this.#login, rng);
-    return this.#cluster.ledger.era === 0;
+    return this.cluster.ledger.era === 0;
   }
 
   #logIn(at: SimNode, rng: Prng): void {
-    const { sim, calls, ledger } = this.#cluster;
+    const { sim, calls, ledger } = this.cluster;
     const name = this.#name;
     const sentMs = sim.time.nowMs;
     if (!rng.oneIn(5)) this.#password = this.#permissions.latest.users.get(name)?.password ?? "none";
     const password = this.#password;
-    const done = (result: CallResult): void => {
+    const done = (result: Reply<"Authenticate">): void => {
       sim.trace.line(name, () => `logs in at ${at.name} with ${password}: ${errorOf(result) ?? "done"}`);
       if (ledger.era === 0) this.#permissions.loginAnswered(name, password, sentMs, errorOf(result));
-      if (result.bytes === null) return;
+      if (result.response === null) return;
       sim.count("logins");
       sim.coverage.reach("a limited user has logged in");
       this.#formerLogin = this.#login;
-      this.#login = { user: name, password, token: AuthenticateResponse.decode(result.bytes).token };
+      this.#login = { user: name, password, token: result.response.token };
       this.#needsLogin = false;
     };
-    calls.call(at, `${AUTH}Authenticate`, AuthenticateRequest, { name, password }, TIMEOUT_MS, done, null);
+    calls.send(at, "Authenticate", { name, password }, TIMEOUT_MS, done, null);
   }
 
   #attempt(at: SimNode, login: Login | null, rng: Prng): void {
     if (rng.oneIn(8)) return this.#watch(at, login, rng);
     const call = userCallOf(rng, this.#hasLeases);
     const attempt = this.#begin(call, at, login);
-    const done = (result: CallResult): void => this.#answered(attempt, errorOf(result));
-    this.#cluster.calls.call(at, call.path, call.type, call.request, TIMEOUT_MS, done, login?.token ?? null);
+    const done = ({ bytes, error }: CallResult): void => this.#answered(attempt, errorOf({ response: bytes, error }));
+    this.cluster.calls.call(at, call.path, call.type, call.request, TIMEOUT_MS, done, login?.token ?? null);
   }
 
   /**
    * Watches a range for a few election timeouts, with the header that cancels the watch when the user loses permission.
    */
   #watch(at: SimNode, login: Login | null, rng: Prng): void {
-    const { sim, calls, ledger } = this.#cluster;
+    const { sim, calls, ledger } = this.cluster;
     const range = rangeOf(rng, true);
-    const demand: AccessDemand = {
-      what: `watch ${describeRange(range)}`,
-      needs: [{ access: "read", range }],
-      isLocal: true,
-    };
-    const attempt = this.#begin(demand, at, login);
+    const what = `watch ${describeRange(range)}`;
+    const attempt = this.#begin({ what, needs: [{ access: "read", range }], isLocal: true }, at, login);
     const { process } = at;
     const call = calls.newCall(at, "/etcdserverpb.Watch/Watch", login?.token ?? null, { hasrights: "true" });
     call.onMessage = () => {
@@ -293,14 +259,14 @@ class LimitedUser {
   }
 
   #begin(demand: AccessDemand, at: SimNode, login: Login | null): Attempt {
-    const { trace, time } = this.#cluster.sim;
+    const { trace, time } = this.sim;
     const { backend, store } = at.member.state;
     trace.line(this.#name, () => `asks ${at.name}, with token ${login?.token ?? null}: ${demand.what}`);
     return { ...demand, login, at, sentMs: time.nowMs, appliedIndex: backend.appliedIndex, revision: store.revision };
   }
 
   #answered(attempt: Attempt, error: string | null): void {
-    const { sim, ledger } = this.#cluster;
+    const { sim, ledger } = this.cluster;
     const { at, what, login } = attempt;
     sim.trace.line(this.#name, () => `response from ${at.name} of ${what}: ${error ?? "done"}`);
     if (ledger.era === 0) this.#permissions.answered(attempt, error);
@@ -308,11 +274,6 @@ class LimitedUser {
     if (error === ERRORS.PermissionDenied.message) sim.count("usersDenied");
     if (error === ERRORS.InvalidAuthToken.message && login === this.#login) this.#needsLogin = true;
   }
-}
-
-/** Returns the call's error message, or null if the call succeeded. */
-function errorOf({ bytes, error }: CallResult): string | null {
-  return bytes === null ? (error?.message ?? "no response") : null;
 }
 
 function keysAsText(this: Record<string, unknown>, name: string, value: unknown): unknown {

@@ -3,7 +3,9 @@
  * serializability checker. It abandons some calls early, and checks that the member responds to all other calls in
  * time.
  */
+
 import { type Bound, ERRORS, type ErrorKind, MAX_AGE, MIN_REVISION } from "@quorate/api";
+import { ClusterActor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -47,11 +49,10 @@ const TICK_MS = 100;
 /** A timeout that is longer than any run. */
 const NO_TIMEOUT_MS = 3_600_000;
 
-export class KvClient {
+export class KvClient extends ClusterActor<Cluster> {
   readonly name: string;
   /** The number of calls in flight. */
   inFlight = 0;
-  readonly #cluster: Cluster;
   readonly #history: History;
   /**
    * The number of calls sent without a staleness bound (a limit on how old a read's data may be). Every third such call
@@ -60,15 +61,15 @@ export class KvClient {
   #unboundedCount = 0;
 
   constructor(name: string, cluster: Cluster, history: History) {
+    super(cluster);
     this.name = name;
-    this.#cluster = cluster;
     this.#history = history;
   }
 
   /** Draws a client timeout: very short, a few election timeouts, or effectively infinite. */
   timeoutMs(rng: Prng): number {
     if (rng.oneIn(4)) return NO_TIMEOUT_MS;
-    return this.#cluster.sim.config.electionMs * (rng.oneIn(8) ? rng.between(0, 0.1) : rng.between(0.5, 4));
+    return this.sim.config.electionMs * (rng.oneIn(8) ? rng.between(0, 0.1) : rng.between(0.5, 4));
   }
 
   /**
@@ -82,7 +83,7 @@ export class KvClient {
     done?: (isAnswered: boolean, result: CallResult) => void,
     bound?: Bound,
   ): void {
-    const { sim, ledger, calls } = this.#cluster;
+    const { sim, ledger, calls } = this.cluster;
     const { revision, compactRevision } = isSerializable(operation) ? at.member.state.store : ledger;
     const kvRequest = {
       client: this.name,
@@ -125,7 +126,7 @@ export class KvClient {
    * acknowledged.
    */
   #floorOf(at: SimNode, { maxAgeMs, minRevision }: Bound): number {
-    const { sim, ledger } = this.#cluster;
+    const { sim, ledger } = this.cluster;
     // Skip the maximum-age check if the member's wall clock was changed. If a pause stops the monotonic clock, only the
     // wall clock reveals that pause, and setting the wall clock back can hide it.
     if (at.clock.wallAheadMs !== 0 || maxAgeMs === Number.POSITIVE_INFINITY) return minRevision;
@@ -135,7 +136,7 @@ export class KvClient {
   }
 
   #failed(at: SimNode, request: KvRequest, error: CallResult["error"]): void {
-    const { sim } = this.#cluster;
+    const { sim } = this.cluster;
     const isIt = (kind: ErrorKind): boolean => ERRORS[kind].message === error?.message;
     const outcome = error === null ? `gets no response from ${at.name}` : `response from ${at.name}: ${error.message}`;
     sim.trace.line(this.name, () => `${outcome}, to ${describeOperation(request.operation)}`);
@@ -158,11 +159,11 @@ export class KvClient {
    */
   #enforceDeadline(at: SimNode, operation: KvOperation, requiresLeader: boolean): () => void {
     const { process, member } = at;
-    const electionWaitMs = requiresLeader ? 2 * this.#cluster.sim.config.electionMs : 0;
+    const electionWaitMs = requiresLeader ? 2 * this.sim.config.electionMs : 0;
     const limitMs = electionWaitMs + member.requestTimeoutMs * (isRead(operation) ? 2 : 1);
     const overdue = (): void => {
       const detail = `${this.name} has waited ${limitMs + MARGIN_MS} ms for ${at.name} to ${describeOperation(operation)}`;
-      throw this.#cluster.sim.verdict.violate("liveness", "a member completes each call in time", detail);
+      throw this.sim.verdict.violate("liveness", "a member completes each call in time", detail);
     };
     let leftMs = MARGIN_MS;
     let stopListening = (): void => {};
@@ -177,7 +178,7 @@ export class KvClient {
     };
     let timer = process.after(0, () => {
       timer = process.after(limitMs, () => {
-        stopListening = this.#cluster.listen({ afterEvent });
+        stopListening = this.cluster.listen({ afterEvent });
         tick();
       });
     });

@@ -1,20 +1,7 @@
 /** Converts the model's operations to KV service requests, and the response bytes to the model's result type. */
+
 import { CompareResult, CompareTarget, SortOrder, SortTarget } from "@quorate/api";
-import {
-  DeleteRangeRequest,
-  DeleteRangeResponse,
-  type Init,
-  type MessageType,
-  PutRequest,
-  PutResponse,
-  RangeRequest,
-  RangeResponse,
-  RangeStreamResponse,
-  type RequestOp,
-  type ResponseOp,
-  TxnRequest,
-  TxnResponse,
-} from "@quorate/api/messages";
+import type { Init, MessageType, RequestOp, ResponseOp } from "@quorate/api/messages";
 import {
   type Delete,
   EMPTY_RESPONSE,
@@ -26,8 +13,7 @@ import {
   type Txn,
 } from "../oracles/kv-model.ts";
 import { keyStateOf } from "../oracles/revision-ledger.ts";
-
-const SERVICE = "/etcdserverpb.KV";
+import { type RequestOf, type ResponseOf, rpcOf } from "./rpc-calls.ts";
 
 export interface KvCall {
   readonly path: string;
@@ -39,15 +25,14 @@ export interface KvCall {
 export function callOf(operation: KvOperation): KvCall {
   switch (operation.kind) {
     case "put":
-      return call("Put", PutRequest, putRequest(operation), PutResponse, fromPutResponse);
+      return call("Put", putRequest(operation), fromPutResponse);
     case "delete":
-      return call("DeleteRange", DeleteRangeRequest, deleteRequest(operation), DeleteRangeResponse, fromDeleteResponse);
+      return call("DeleteRange", deleteRequest(operation), fromDeleteResponse);
     case "txn":
-      return call("Txn", TxnRequest, txnRequest(operation), TxnResponse, fromTxnResponse);
+      return call("Txn", txnRequest(operation), fromTxnResponse);
     default:
-      if (operation.streamed !== true)
-        return call("Range", RangeRequest, rangeRequest(operation), RangeResponse, fromRangeResponse);
-      return { path: `${SERVICE}/RangeStream`, type: RangeRequest, request: rangeRequest(operation), read: readChunks };
+      if (operation.streamed !== true) return call("Range", rangeRequest(operation), fromRangeResponse);
+      return { ...rpcOf("RangeStream"), request: rangeRequest(operation), read: readChunks };
   }
 }
 
@@ -55,15 +40,13 @@ export function bytesOfRange({ key, end = "" }: KeyRange): { key: Buffer; rangeE
   return { key: Buffer.from(key, "latin1"), rangeEnd: Buffer.from(end, "latin1") };
 }
 
-function call<Request extends object, Response extends object>(
-  method: string,
-  type: MessageType<Request>,
-  request: Init<Request>,
-  responseType: MessageType<Response>,
-  convert: (response: Response) => KvResponse,
+function call<Method extends string>(
+  method: Method,
+  request: RequestOf<Method>,
+  convert: (response: ResponseOf<Method>) => KvResponse,
 ): KvCall {
-  const read = ([bytes]: readonly Buffer[]): KvResponse => convert(responseType.decode(bytes!, 0, bytes!.length));
-  return { path: `${SERVICE}/${method}`, type: type as MessageType<object>, request, read };
+  const { path, type, decode } = rpcOf(method);
+  return { path, type, request, read: ([bytes]) => convert(decode(bytes!)) };
 }
 
 /**
@@ -71,7 +54,7 @@ function call<Request extends object, Response extends object>(
  * fields are taken from the last chunk, the only one that has them.
  */
 function readChunks(messages: readonly Buffer[]): KvResponse {
-  const chunks = messages.map((bytes) => RangeStreamResponse.decode(bytes, 0, bytes.length).rangeResponse!);
+  const chunks = messages.map((bytes) => rpcOf("RangeStream").decode(bytes).rangeResponse!);
   return fromRangeResponse({ ...chunks.at(-1)!, kvs: chunks.flatMap(({ kvs }) => kvs) });
 }
 
@@ -97,13 +80,13 @@ const COMPARE_RESULTS = {
 };
 
 /** Converts a range to its request. Fields that are not mapped here have the same names in the API. */
-function rangeRequest(range: Range): Init<RangeRequest> {
+function rangeRequest(range: Range): RequestOf<"Range"> {
   const order = range.descending === true ? SortOrder.DESCEND : SortOrder.ASCEND;
   const sorting = range.sortBy === undefined ? {} : { sortOrder: order, sortTarget: SORT_TARGETS[range.sortBy] };
   return { ...range, ...bytesOfRange(range), ...sorting };
 }
 
-function putRequest({ key, value, lease, prevKv = false }: Put): Init<PutRequest> {
+function putRequest({ key, value, lease, prevKv = false }: Put): RequestOf<"Put"> {
   return {
     key: Buffer.from(key),
     value: Buffer.from(value ?? ""),
@@ -114,11 +97,11 @@ function putRequest({ key, value, lease, prevKv = false }: Put): Init<PutRequest
   };
 }
 
-function deleteRequest(operation: Delete): Init<DeleteRangeRequest> {
+function deleteRequest(operation: Delete): RequestOf<"DeleteRange"> {
   return { ...bytesOfRange(operation), prevKv: operation.prevKv === true };
 }
 
-function txnRequest({ compares, success, failure }: Txn): Init<TxnRequest> {
+function txnRequest({ compares, success, failure }: Txn): RequestOf<"Txn"> {
   const compare = compares.map((each) => ({
     ...bytesOfRange(each),
     target: COMPARE_TARGETS[each.field],
@@ -134,19 +117,19 @@ function requestOp(operation: KvOperation): Init<RequestOp> {
   return operation.kind === "txn" ? { requestTxn: txnRequest(operation) } : { requestRange: rangeRequest(operation) };
 }
 
-function fromRangeResponse({ header, kvs, count, more }: RangeResponse): KvResponse {
+function fromRangeResponse({ header, kvs, count, more }: ResponseOf<"Range">): KvResponse {
   return { ...EMPTY_RESPONSE, revision: header?.revision ?? 0, keys: kvs.map(keyStateOf), count, more };
 }
 
-function fromPutResponse({ header, prevKv }: PutResponse): KvResponse {
+function fromPutResponse({ header, prevKv }: ResponseOf<"Put">): KvResponse {
   return { ...EMPTY_RESPONSE, revision: header?.revision ?? 0, keys: prevKv === undefined ? [] : [keyStateOf(prevKv)] };
 }
 
-function fromDeleteResponse({ header, deleted, prevKvs }: DeleteRangeResponse): KvResponse {
+function fromDeleteResponse({ header, deleted, prevKvs }: ResponseOf<"DeleteRange">): KvResponse {
   return { ...EMPTY_RESPONSE, revision: header?.revision ?? 0, keys: prevKvs.map(keyStateOf), count: deleted };
 }
 
-function fromTxnResponse({ header, succeeded, responses }: TxnResponse): KvResponse {
+function fromTxnResponse({ header, succeeded, responses }: ResponseOf<"Txn">): KvResponse {
   return { ...EMPTY_RESPONSE, revision: header?.revision ?? 0, succeeded, responses: responses.map(fromResponseOp) };
 }
 

@@ -2,9 +2,9 @@
  * Sets up the clients that read, write, watch and compact keys in a run, and decides when they act and which member
  * they call.
  */
-import { DeleteRangeRequest } from "@quorate/api/messages";
+
 import { Role } from "@quorate/raft";
-import type { Actor, PendingCondition } from "../actor.ts";
+import { type Actor, ClusterActor, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -25,8 +25,7 @@ const UNCHECKED_KEYS = [{ key: Buffer.from("d/"), rangeEnd: Buffer.from("d0") },
 const PROBE_TIMEOUT_MS = 1000;
 const PROBES_IN_FLIGHT_MAX = 12;
 
-export class KvWorkload implements Actor {
-  readonly #cluster: Cluster;
+export class KvWorkload extends ClusterActor<Cluster> implements Actor {
   readonly #history: History;
   readonly #space: KeySpace;
   /**
@@ -40,10 +39,10 @@ export class KvWorkload implements Actor {
   readonly #probed = new Map<SimNode, boolean>();
 
   constructor(cluster: Cluster) {
+    super(cluster);
     const { prngs, config, verdict } = cluster.sim;
     const { profile } = config;
     const isAboutKeys = profile === "storage" || profile === "everything";
-    this.#cluster = cluster;
     this.#history = new History(cluster.ledger, verdict);
     // No bulk writes with tiny compaction batches: compacting that many keys would take minutes.
     const mayBulk = isAboutKeys && config.settings.compactionBatchLimit! > 100;
@@ -74,7 +73,7 @@ export class KvWorkload implements Actor {
 
   pendingForService(): PendingCondition | null {
     const probed = this.#probed;
-    const silent = this.#cluster.runningNodes().filter((node) => !node.member.isLearner && probed.get(node) !== true);
+    const silent = this.cluster.runningNodes().filter((node) => !node.member.isLearner && probed.get(node) !== true);
     for (const node of silent.filter((each) => !probed.has(each))) {
       probed.set(node, false);
       this.#prober.send(node, COUNT, PROBE_TIMEOUT_MS, (isAnswered) => {
@@ -84,7 +83,7 @@ export class KvWorkload implements Actor {
     }
     if (silent.length === 0) return null;
     const rule = "every voter and observer answers linearizable reads after the faults heal";
-    return { oracle: "liveness", rule, detail: this.#cluster.describe() };
+    return { oracle: "liveness", rule, detail: this.cluster.describe() };
   }
 
   pendingForQuiescence(): PendingCondition | null {
@@ -98,11 +97,11 @@ export class KvWorkload implements Actor {
   }
 
   #generator(rng: Prng): KvOperationGenerator {
-    return new KvOperationGenerator(rng, this.#space, this.#cluster.ledger);
+    return new KvOperationGenerator(rng, this.#space, this.cluster.ledger);
   }
 
   #addKvClient(name: string): void {
-    const cluster = this.#cluster;
+    const cluster = this.cluster;
     const { prngs, config } = cluster.sim;
     const client = new KvClient(name, cluster, this.#history);
     const inFlightMax = prngs.parameter(`calls of ${name}`, [1, 3, 8]);
@@ -129,7 +128,7 @@ export class KvWorkload implements Actor {
    * the node that lags most.
    */
   #addBoundedReader(): void {
-    const cluster = this.#cluster;
+    const cluster = this.cluster;
     const { sim, ledger } = cluster;
     const { heartbeatMs, electionMs } = sim.config;
     const client = new KvClient("bounded", cluster, this.#history);
@@ -149,8 +148,8 @@ export class KvWorkload implements Actor {
   }
 
   #addWatchClient(name: string): void {
-    const { sim } = this.#cluster;
-    const client = new WatchClient(name, this.#cluster);
+    const { sim } = this.cluster;
+    const client = new WatchClient(name, this.cluster);
     const everyMs = sim.config.electionMs * sim.prngs.parameter(`pace of ${name}`, [0.2, 0.5, 2]);
     this.#watchClients.push(client);
     sim.every(name, everyMs, (rng) => client.step(rng, this.#generator(rng)));
@@ -161,7 +160,7 @@ export class KvWorkload implements Actor {
    * hashing an empty store.
    */
   #addWiper(maintenance: MaintenanceClient): void {
-    const cluster = this.#cluster;
+    const cluster = this.cluster;
     const { sim, ledger, calls } = cluster;
     const client = new KvClient("wiper", cluster, this.#history);
     const timeoutMs = 2 * sim.config.electionMs;
@@ -171,7 +170,7 @@ export class KvWorkload implements Actor {
       if (at === null) return;
       maintenance.hashAroundCompaction(at, ledger.revision);
       for (const request of UNCHECKED_KEYS) {
-        calls.call(at, "/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, request, timeoutMs, () => {});
+        calls.send(at, "DeleteRange", request, timeoutMs);
       }
       client.send(at, { kind: "delete", ...prefixed(KEY_PREFIX), prevKv: false }, timeoutMs);
     });
@@ -191,7 +190,7 @@ export class KvWorkload implements Actor {
    * still in an older term. When a member has just been elected or started, sends a read to that member.
    */
   #probeForStaleReads(): void {
-    const cluster = this.#cluster;
+    const cluster = this.cluster;
     const { sim } = cluster;
     const probe = (node: SimNode, situation: string): void => {
       if (sim.phase !== "faults" || this.#prober.inFlight >= PROBES_IN_FLIGHT_MAX) return;

@@ -7,9 +7,9 @@
  * - In some simulation runs, the values exceed a tiny quota or a tiny size limit for the revision history. In a few
  *   runs, exceeding the history limit makes the leader compact.
  */
+
 import { AlarmType } from "@quorate/api";
-import { DeleteRangeRequest, PutRequest, PutResponse, RangeRequest, RangeResponse } from "@quorate/api/messages";
-import type { Actor, PendingCondition } from "../actor.ts";
+import { type Actor, Checker, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -37,35 +37,30 @@ const HISTORY_LIMIT_BYTES = 20_000;
 const SHORT_HISTORY_BYTES = 2000;
 const A_DAY = { mode: "recent", retentionMs: 86_400_000 } as const;
 
-export class LargeValueClient implements Actor {
-  readonly #cluster: Cluster;
+export class LargeValueClient extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "nothing-lost";
   readonly #quotaBytes: number;
   readonly #compactsForSpace: boolean;
   #isAlarmed = false;
   #waitingPuts = 0;
 
   constructor(cluster: Cluster) {
+    super(cluster);
     const { sim } = cluster;
     const { profile } = sim.config;
-    this.#cluster = cluster;
     this.#quotaBytes = profile === "storage" ? sim.prngs.parameter("quota", QUOTAS_BYTES) : 0;
     this.#compactsForSpace = this.#quotaBytes > 0 && sim.prngs.parameter("compacts for space", [false, false, true]);
     if (profile !== "storage" && (profile !== "everything" || sim.prngs.parameter("small values", [true, false])))
       return;
-    cluster.listen({ opening: (node) => this.#setQuota(node) });
     sim.every("bulk", sim.prngs.parameter("large values every", [100, 300]), (rng) => this.#call(rng));
   }
 
   pendingForQuiescence(): PendingCondition | null {
     if (this.#waitingPuts === 0) return this.#pendingCompaction();
-    return {
-      oracle: "liveness",
-      rule: "large puts complete after the faults heal",
-      detail: `${this.#waitingPuts} wait`,
-    };
+    return this.pending("large puts complete after the faults heal", `${this.#waitingPuts} wait`, "liveness");
   }
 
-  #setQuota({ machine }: SimNode): void {
+  opening({ machine }: SimNode): void {
     if (this.#quotaBytes === 0) return;
     const history = this.#compactsForSpace
       ? { historyLimitBytes: SHORT_HISTORY_BYTES, autoCompaction: A_DAY }
@@ -74,64 +69,60 @@ export class LargeValueClient implements Actor {
   }
 
   #pendingCompaction(): PendingCondition | null {
-    const leader = this.#compactsForSpace ? this.#cluster.leader() : null;
+    const leader = this.#compactsForSpace ? this.cluster.leader() : null;
     const historyBytes = leader?.member.state.store.index.historyBytes ?? 0;
     if (historyBytes < SHORT_HISTORY_BYTES) return null;
-    return {
-      oracle: "bounds",
-      rule: "a leader compacts a history that nears its limit",
-      detail: `${historyBytes} bytes are kept`,
-    };
+    return this.pending("a leader compacts a history that nears its limit", `${historyBytes} bytes are kept`, "bounds");
   }
 
   #call(rng: Prng): void {
-    const { calls, sim } = this.#cluster;
-    const at = rng.pickIfAny(this.#cluster.runningNodes());
+    const { calls, sim } = this.cluster;
+    const at = rng.pickIfAny(this.cluster.runningNodes());
     if (at === null) return;
     this.#countAlarms();
     const isLate = sim.time.nowMs > WRITES_FOR_MS;
     if (isLate && !this.#isAlarmed && !rng.oneIn(10)) return;
     if (this.#isAlarmed || rng.oneIn(30)) {
       sim.trace.line("bulk", () => `deletes its keys through ${at.name}`);
-      calls.call(at, "/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, ALL, TIMEOUT_MS, () => {});
+      calls.send(at, "DeleteRange", ALL, TIMEOUT_MS);
     } else if (isLate || rng.oneIn(3)) this.#read(at);
     else this.#put(at, `${PREFIX}${rng.below(KEY_COUNT)}`, randomValue(rng));
   }
 
   #put(at: SimNode, key: string, value: Buffer): void {
-    const { calls, ledger, sim } = this.#cluster;
+    const { calls, ledger, sim } = this.cluster;
     const { era } = ledger;
     sim.trace.line("bulk", () => `puts ${value.length} bytes under ${key} through ${at.name}`);
     this.#waitingPuts++;
-    calls.call(at, "/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from(key), value }, TIMEOUT_MS, ({ bytes }) => {
+    calls.send(at, "Put", { key: Buffer.from(key), value }, TIMEOUT_MS, ({ response }) => {
       this.#waitingPuts--;
-      if (bytes === null || ledger.era !== era) return;
-      const { revision } = PutResponse.decode(bytes, 0, bytes.length).header!;
+      if (response === null || ledger.era !== era) return;
+      const { revision } = response.header!;
       sim.count("largePuts");
       if (ledger.keyAt(key, revision)?.value === textOf(value)) return;
-      throw sim.verdict.violate("nothing-lost", "a large value is stored as it was sent", `${key} at ${revision}`);
+      this.fail("a large value is stored as it was sent", `${key} at ${revision}`);
     });
   }
 
   #read(at: SimNode): void {
-    const { calls, ledger, sim } = this.#cluster;
+    const { calls, ledger, sim } = this.cluster;
     const { era } = ledger;
-    calls.call(at, "/etcdserverpb.KV/Range", RangeRequest, { ...ALL, serializable: true }, TIMEOUT_MS, ({ bytes }) => {
-      if (bytes === null || ledger.era !== era) return;
-      const { header, kvs } = RangeResponse.decode(bytes, 0, bytes.length);
+    calls.send(at, "Range", { ...ALL, serializable: true }, TIMEOUT_MS, ({ response }) => {
+      if (response === null || ledger.era !== era) return;
+      const { header, kvs } = response;
       const found = kvs.map(keyStateOf);
       sim.count("largeReads");
       if (isSameList(found, ledger.keysAt(header!.revision, PREFIX), isSameKey)) return;
       const detail = `${at.name} answers [${found.map(describeKey)}] at revision ${header!.revision}`;
-      throw sim.verdict.violate("nothing-lost", "what is read from a disk is what was written", detail);
+      this.fail("what is read from a disk is what was written", detail);
     });
   }
 
   #countAlarms(): void {
-    const leader = this.#cluster.leader();
+    const leader = this.cluster.leader();
     if (leader === null || this.#quotaBytes === 0) return;
     const isAlarmed = leader.member.state.alarms.list(AlarmType.NOSPACE).length > 0;
-    if (isAlarmed !== this.#isAlarmed) this.#cluster.sim.count(isAlarmed ? "quotaAlarms" : "quotaAlarmsEnded");
+    if (isAlarmed !== this.#isAlarmed) this.sim.count(isAlarmed ? "quotaAlarms" : "quotaAlarmsEnded");
     this.#isAlarmed = isAlarmed;
   }
 }

@@ -2,21 +2,11 @@
  * One simulated client's calls to the Lease service. Each response is logged in the simulation's trace and passed to
  * the lease checkers before the client sees it.
  */
+
 import { ERRORS } from "@quorate/api";
-import {
-  type Init,
-  LeaseGrantRequest,
-  LeaseGrantResponse,
-  LeaseKeepAliveRequest,
-  LeaseKeepAliveResponse,
-  LeaseLeasesRequest,
-  LeaseLeasesResponse,
-  LeaseRevokeRequest,
-  LeaseTimeToLiveRequest,
-  LeaseTimeToLiveResponse,
-  type MessageType,
-} from "@quorate/api/messages";
+import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from "@quorate/api/messages";
 import type { FakeStream } from "@quorate/member/testing";
+import { ClusterActor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
@@ -27,7 +17,7 @@ import type { LeaseLifetimes } from "../oracles/lease-lifetimes.ts";
 import { textOf } from "../oracles/revision-ledger.ts";
 import type { History } from "../oracles/strict-serializability.ts";
 import { KvClient } from "./kv-client.ts";
-import type { CallResult } from "./rpc-calls.ts";
+import type { Asker } from "./rpc-calls.ts";
 
 export interface LeaseOracles {
   readonly lifetimes: LeaseLifetimes;
@@ -50,21 +40,21 @@ interface KeepAliveStream {
 
 const TIMEOUT_MS = 8000;
 const NEVER = Number.POSITIVE_INFINITY;
-const LEASE = "/etcdserverpb.Lease/";
 
-export class LeaseCalls {
+export class LeaseCalls extends ClusterActor<Cluster> {
   /** Called when a member reports that a lease does not exist. */
   onNotFound: (id: bigint) => void = () => {};
   readonly #name: string;
-  readonly #cluster: Cluster;
   readonly #oracles: LeaseOracles;
+  readonly #ask: Asker;
   readonly #keys: KvClient;
   #keepAlive: KeepAliveStream | null = null;
 
   constructor(name: string, cluster: Cluster, oracles: LeaseOracles) {
+    super(cluster);
     this.#name = name;
-    this.#cluster = cluster;
     this.#oracles = oracles;
+    this.#ask = cluster.calls.askerOf(name, TIMEOUT_MS);
     this.#keys = new KvClient(name, cluster, oracles.history);
   }
 
@@ -74,43 +64,42 @@ export class LeaseCalls {
    */
   grant(at: SimNode, ID: bigint, TTL: number, done: (id: bigint | null) => void): void {
     const what = `grant ${ID === 0n ? "a lease" : `lease ${ID}`} of ${TTL} s`;
-    this.#call(at, what, `${LEASE}LeaseGrant`, LeaseGrantRequest, { ID, TTL }, ({ bytes }, sentMs) => {
-      if (bytes === null) return done(null);
-      const granted = LeaseGrantResponse.decode(bytes);
-      if (ID === 0n) this.#cluster.sim.trace.line(this.#name, () => `has lease ${granted.ID}`);
+    this.#ask(at, what, "LeaseGrant", { ID, TTL }, ({ response: granted }, sentMs) => {
+      if (granted === null) return done(null);
+      if (ID === 0n) this.sim.trace.line(this.#name, () => `has lease ${granted.ID}`);
       this.#oracles.lifetimes.promised(granted.ID, sentMs, granted.TTL);
-      this.#cluster.sim.count("leasesGranted");
+      this.sim.count("leasesGranted");
       done(granted.ID);
     });
   }
 
   revoke(at: SimNode, ID: bigint): void {
     this.#oracles.lifetimes.revoking(ID);
-    this.#call(at, `revoke lease ${ID}`, `${LEASE}LeaseRevoke`, LeaseRevokeRequest, { ID }, (result, sentMs) => {
-      if (result.bytes !== null || result.error?.message === ERRORS.LeaseNotFound.message) this.#notFound(ID, sentMs);
+    this.#ask(at, `revoke lease ${ID}`, "LeaseRevoke", { ID }, (result, sentMs) => {
+      if (result.response !== null || result.error?.message === ERRORS.LeaseNotFound.message)
+        this.#notFound(ID, sentMs);
     });
   }
 
   /** Writes keys of the lease clients. The operation may attach keys only to `lease`. */
   write(at: SimNode, operation: KvOperation, lease: bigint): void {
-    const { sim } = this.#cluster;
-    const sentMs = sim.time.nowMs;
+    const sentMs = this.sim.time.nowMs;
     this.#keys.send(at, operation, TIMEOUT_MS, (isAnswered, { error }) => {
-      if (isAnswered) sim.count("leasedKeysWritten");
+      if (isAnswered) this.sim.count("leasedKeysWritten");
       else if (error?.message === ERRORS.LeaseNotFound.message) this.#notFound(lease, sentMs);
     });
   }
 
   timeToLive(at: SimNode, ID: bigint): void {
-    const { sim, ledger } = this.#cluster;
+    const { sim, ledger } = this.cluster;
     const what = `report the TTL of lease ${ID}`;
     const oldestRevision = this.#oracles.lifetimes.oldestLedRevision();
-    this.#call(at, what, `${LEASE}LeaseTimeToLive`, LeaseTimeToLiveRequest, { ID, keys: true }, (result, sentMs) => {
+    this.#ask(at, what, "LeaseTimeToLive", { ID, keys: true }, (result, sentMs) => {
       if (result.error?.message === ERRORS.LeaderChanged.message && !this.#oracles.leader.hasLed(at, sentMs)) {
         throw sim.verdict.violate("liveness", "a follower retries a TTL query at the next leader", at.name);
       }
-      if (result.bytes === null) return;
-      const { TTL, grantedTTL, keys } = LeaseTimeToLiveResponse.decode(result.bytes);
+      if (result.response === null) return;
+      const { TTL, grantedTTL, keys } = result.response;
       if (grantedTTL === 0) return this.#notFound(ID, sentMs);
       sim.trace.line(this.#name, () => `lease ${ID} has ${TTL} s, and the keys [${keys.map(textOf)}]`);
       this.#oracles.lifetimes.checkKeys(ID, oldestRevision, keys.map(textOf));
@@ -119,26 +108,20 @@ export class LeaseCalls {
   }
 
   list(at: SimNode): void {
-    this.#call(at, "list the leases", `${LEASE}LeaseLeases`, LeaseLeasesRequest, {}, ({ bytes }) => {
-      if (bytes !== null) this.#oracles.lifetimes.listed(LeaseLeasesResponse.decode(bytes).leases.map(({ ID }) => ID));
+    this.#ask(at, "list the leases", "LeaseLeases", {}, ({ response }) => {
+      if (response !== null) this.#oracles.lifetimes.listed(response.leases.map(({ ID }) => ID));
     });
   }
 
   /**
    * Renews a lease on the client's keep-alive stream. If there is no open, responsive stream, opens one to
-   * `otherwiseAt`.
+   * `at`.
    */
-  renew(id: bigint, otherwiseAt: SimNode): void {
-    const { sim } = this.#cluster;
+  renew(id: bigint, at: SimNode): void {
+    const { sim } = this.cluster;
     if (sim.time.nowMs - (this.#keepAlive?.silentSinceMs ?? NEVER) > sim.config.electionMs) this.closeStream();
     if (this.#keepAlive === null || this.#keepAlive.process.isEnded || this.#keepAlive.stream?.call.isOpen === false) {
-      this.#keepAlive = {
-        at: otherwiseAt,
-        process: otherwiseAt.process,
-        stream: null,
-        silentSinceMs: NEVER,
-        waiting: [],
-      };
+      this.#keepAlive = { at, process: at.process, stream: null, silentSinceMs: NEVER, waiting: [] };
     }
     const keepAlive = this.#keepAlive;
     const sentMs = sim.time.nowMs;
@@ -164,8 +147,8 @@ export class LeaseCalls {
 
   #open(keepAlive: KeepAliveStream): FakeStream {
     const { at, waiting } = keepAlive;
-    const { sim, calls } = this.#cluster;
-    const call = calls.newCall(at, `${LEASE}LeaseKeepAlive`);
+    const { sim, calls } = this.cluster;
+    const call = calls.newCall(at, "/etcdserverpb.Lease/LeaseKeepAlive");
     const stream = at.machine.openStream(call.path, call);
     call.onMessage = () => {
       const { TTL } = stream.received(LeaseKeepAliveResponse)[0]!;
@@ -194,23 +177,5 @@ export class LeaseCalls {
   #notFound(id: bigint, sentMs: number): void {
     this.#oracles.lifetimes.notFound(id, sentMs);
     this.onNotFound(id);
-  }
-
-  #call<Request extends object>(
-    at: SimNode,
-    what: string,
-    path: string,
-    type: MessageType<Request>,
-    request: Init<Request>,
-    done: (result: CallResult, sentMs: number) => void,
-  ): void {
-    const { sim, calls } = this.#cluster;
-    const sentMs = sim.time.nowMs;
-    sim.trace.line(this.#name, () => `asks ${at.name} to ${what}`);
-    calls.call(at, path, type, request, TIMEOUT_MS, (result) => {
-      const outcomeText = result.bytes === null ? (result.error?.message ?? "no response") : "done";
-      sim.trace.line(this.#name, () => `response from ${at.name}, asked to ${what}: ${outcomeText}`);
-      done(result, sentMs);
-    });
   }
 }

@@ -2,7 +2,7 @@
  * Creates the simulated lease, lock and election clients, and the checkers for them. Simulation runs that focus on
  * leases get many such clients, and some other runs get a few.
  */
-import type { Actor, PendingCondition } from "../actor.ts";
+import { type Actor, ClusterActor, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { writeIntervalMsOf } from "../engine/run-config.ts";
 import { LeaseScenarios } from "../faults/lease-scenarios.ts";
@@ -58,19 +58,18 @@ export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
  * Revokes the leases with long TTLs after the clients have stopped. Otherwise their periodic lease checkpoints would
  * keep the cluster from becoming idle.
  */
-class LongLeaseRevoker implements Actor {
-  readonly #cluster: Cluster;
+class LongLeaseRevoker extends ClusterActor<Cluster> implements Actor {
   readonly #calls: LeaseCalls;
   #nextMs = 0;
 
   constructor(cluster: Cluster, oracles: LeaseOracles) {
-    this.#cluster = cluster;
+    super(cluster);
     this.#calls = new LeaseCalls("tidy", cluster, oracles);
   }
 
   pendingForQuiescence(): PendingCondition | null {
-    const { time, config } = this.#cluster.sim;
-    const at = this.#cluster.leader();
+    const { time, config } = this.sim;
+    const at = this.cluster.leader();
     if (at === null) return null;
     const { lessor } = at.member.state;
     const long = lessor.leases().filter((id) => lessor.timeToLive(id)!.grantedTtlSeconds > AWAITED_TTL_SECONDS);

@@ -2,7 +2,6 @@
  * Requests that change no key. The simulator sends them to test whether a member is serving, or to generate Raft
  * traffic.
  */
-import { DeleteRangeRequest, RangeRequest } from "@quorate/api/messages";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
@@ -13,16 +12,13 @@ import type { SimNode } from "../cluster/node.ts";
 const REQUEST = { key: Buffer.from("probe") };
 const TIMEOUT_MS = 1000;
 
-export function probe(cluster: Cluster, node: SimNode, done: (isAccepted: boolean) => void): void {
-  const path = "/etcdserverpb.KV/DeleteRange";
-  cluster.calls.call(node, path, DeleteRangeRequest, REQUEST, TIMEOUT_MS, ({ bytes }) => done(bytes !== null));
+export function probe(cluster: Cluster, node: SimNode, done?: (isAccepted: boolean) => void): void {
+  cluster.calls.send(node, "DeleteRange", REQUEST, TIMEOUT_MS, ({ response }) => done?.(response !== null));
 }
 
 /**
  * Sends a linearizable read, which makes the member request a read index. oracles/leader-rules.ts checks that index.
  */
 export function probeRead(cluster: Cluster, node: SimNode, done?: (isAnswered: boolean) => void): void {
-  cluster.calls.call(node, "/etcdserverpb.KV/Range", RangeRequest, REQUEST, TIMEOUT_MS, ({ bytes }) =>
-    done?.(bytes !== null),
-  );
+  cluster.calls.send(node, "Range", REQUEST, TIMEOUT_MS, ({ response }) => done?.(response !== null));
 }

@@ -5,23 +5,10 @@
  *
  *   no lease ─▶ idle ── Lock, Campaign ──▶ waiting ──▶ holding ── Unlock, Resign ──▶ idle
  */
+
 import { CompareResult, CompareTarget, ERRORS } from "@quorate/api";
-import {
-  CampaignRequest,
-  CampaignResponse,
-  type Init,
-  LeaderRequest,
-  LeaderResponse,
-  LockRequest,
-  LockResponse,
-  type MessageType,
-  ProclaimRequest,
-  ResignRequest,
-  TxnRequest,
-  TxnResponse,
-  UnlockRequest,
-} from "@quorate/api/messages";
-import type { Actor, PendingCondition } from "../actor.ts";
+import { type Init, LeaderRequest, LeaderResponse, type ResignRequest } from "@quorate/api/messages";
+import { type Actor, ClusterActor, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -29,7 +16,7 @@ import { AWAITED_TTL_SECONDS } from "../oracles/lease-deadlines.ts";
 import { ELECTION, FENCED, LOCK, type LockQueues } from "../oracles/lock-queues.ts";
 import { keyStateOf, textOf } from "../oracles/revision-ledger.ts";
 import { LeaseCalls, type LeaseOracles } from "./lease-calls.ts";
-import type { CallResult } from "./rpc-calls.ts";
+import type { Asker, Reply } from "./rpc-calls.ts";
 
 export interface LockClientOptions {
   readonly name: string;
@@ -51,13 +38,12 @@ interface Holding {
 const TIMEOUT_MS = 8000;
 /** A timeout that is longer than any run. */
 const NO_TIMEOUT_MS = 1e9;
-const ELECTIONS = "/v3electionpb.Election/";
 
-export class LockClient implements Actor {
-  readonly #cluster: Cluster;
+export class LockClient extends ClusterActor<Cluster> implements Actor {
   readonly #queues: LockQueues;
   readonly #name: string;
   readonly #queue: string;
+  readonly #ask: Asker;
   readonly #leases: LeaseCalls;
   readonly #resignsEarly: boolean;
   #lease: bigint | null = null;
@@ -74,11 +60,15 @@ export class LockClient implements Actor {
   #stopObserving: () => void = () => {};
 
   constructor(cluster: Cluster, oracles: LeaseOracles, queues: LockQueues, options: LockClientOptions) {
-    this.#cluster = cluster;
+    super(cluster);
     this.#queues = queues;
     this.#name = options.name;
     this.#queue = options.queue;
     this.#resignsEarly = options.resignsEarly ?? false;
+    const ask = cluster.calls.askerOf(options.name, TIMEOUT_MS);
+    // A restore voids the responses that are still under way.
+    this.#ask = (at, what, method, request, done, timeoutMs) =>
+      ask(at, what, method, request, (...outcome) => cluster.ledger.era === 0 && done?.(...outcome), timeoutMs);
     this.#leases = new LeaseCalls(options.name, cluster, oracles);
     this.#leases.onNotFound = (id) => {
       if (this.#lease === id) this.#lease = null;
@@ -87,13 +77,13 @@ export class LockClient implements Actor {
   }
 
   pendingForQuiescence(): PendingCondition | null {
-    if (!this.#isWaiting || this.#cluster.ledger.era > 0) return null;
+    if (!this.#isWaiting || this.cluster.ledger.era > 0) return null;
     return { oracle: "one-holder", rule: "waiters get the lock or an error in the end", detail: this.#name };
   }
 
   #step(rng: Prng): void {
-    const { sim, ledger } = this.#cluster;
-    const at = rng.pickIfAny(this.#cluster.runningNodes());
+    const { sim, ledger } = this.cluster;
+    const at = rng.pickIfAny(this.cluster.runningNodes());
     if (at === null || sim.time.nowMs < this.#pausedUntilMs || ledger.era > 0) return;
     const lease = this.#lease;
     if (rng.oneIn(10)) this.#leases.closeStream();
@@ -105,7 +95,7 @@ export class LockClient implements Actor {
       sim.coverage.reach("a waiter ends its session");
       this.#leases.revoke(at, lease);
     } else if (lease === null) this.#grant(at, rng);
-    else this.#acquire(rng.oneIn(3) ? at : (this.#cluster.leader() ?? at), lease, rng);
+    else this.#acquire(rng.oneIn(3) ? at : (this.cluster.leader() ?? at), lease, rng);
   }
 
   #grant(at: SimNode, rng: Prng): void {
@@ -118,44 +108,47 @@ export class LockClient implements Actor {
   }
 
   #acquire(at: SimNode, lease: bigint, rng: Prng): void {
-    const { time, config } = this.#cluster.sim;
+    const { time, config } = this.sim;
     const { process } = at;
     const name = Buffer.from(this.#queue);
     const wait = this.#queues.waiting(`${this.#queue}/${lease.toString(16)}`, at);
     const timeoutMs = rng.oneIn(2) ? rng.between(0, 2 * config.electionMs) : NO_TIMEOUT_MS;
     const pauseMs = this.#resignsEarly ? 0 : rng.pick([0, 5000, 5000]);
     const keepMs = this.#resignsEarly ? 0 : rng.pick([0, 0, 5000]);
-    const ended = ({ bytes, error }: CallResult): void => {
+    const ended = ({ response, error }: Reply<"Lock" | "Campaign">): void => {
       this.#isWaiting = false;
       wait.endedMs = time.nowMs;
-      if (bytes === null) {
+      if (response === null) {
         // A call to a paused member counts as "failed", not "gave up": the member may still grant the lock before it
         // notices the client's cancellation.
         wait.outcome = error === null && !process.isEnded && !process.isSuspended ? "gave up" : "failed";
-        if (wait.outcome === "gave up") this.#cluster.sim.count("waitersGaveUp");
+        if (wait.outcome === "gave up") this.sim.count("waitersGaveUp");
         if (error?.message === ERRORS.LeaseNotFound.message) this.#leases.onNotFound(lease);
         if (error === null) this.#pausedUntilMs = time.nowMs + pauseMs;
         return;
       }
       wait.outcome = "holds";
-      const { key, rev } =
-        this.#queue === LOCK ? { ...LockResponse.decode(bytes), rev: null } : CampaignResponse.decode(bytes).leader!;
+      const { key, rev } = "key" in response ? { ...response, rev: null } : response.leader!;
       // The Lock response has no fencing token. A real program would read the key to get it.
       const token = this.#queues.checkHolder(textOf(key), rev, wait.sentMs);
       this.#holding = { key: wait.key, token, lease };
       this.#keepsUntilMs = time.nowMs + keepMs;
-      this.#cluster.sim.count("locksHeld");
+      this.sim.count("locksHeld");
       if (this.#resignsEarly && this.#former?.key === wait.key) this.#release(at, this.#former);
     };
     this.#isWaiting = true;
-    const what = `wait with ${wait.key}`;
-    if (this.#queue === LOCK)
-      this.#call(at, what, "/v3lockpb.Lock/Lock", LockRequest, { name, lease }, ended, timeoutMs);
-    else this.#call(at, what, `${ELECTIONS}Campaign`, CampaignRequest, { name, lease }, ended, timeoutMs);
+    this.#ask(
+      at,
+      `wait with ${wait.key}`,
+      this.#queue === LOCK ? "Lock" : "Campaign",
+      { name, lease },
+      ended,
+      timeoutMs,
+    );
   }
 
   #hold(at: SimNode, holding: Holding, rng: Prng): void {
-    const { time, trace } = this.#cluster.sim;
+    const { time, trace } = this.sim;
     const choice = this.#resignsEarly ? 9 : rng.below(10);
     if (choice < 3) this.#write(at, holding);
     else if (choice < 4) {
@@ -167,9 +160,8 @@ export class LockClient implements Actor {
       else this.#write(at, this.#former);
     } else if (choice < 7 && this.#queue === ELECTION) {
       const request = { leader: leaderKeyOf(holding), value: Buffer.from(`v${rng.below(1000)}`) };
-      const sentMs = time.nowMs;
-      this.#call(at, `proclaim ${request.value}`, `${ELECTIONS}Proclaim`, ProclaimRequest, request, ({ bytes }) => {
-        if (bytes !== null) this.#queues.checkHolder(holding.key, holding.token, sentMs);
+      this.#ask(at, `proclaim ${request.value}`, "Proclaim", request, ({ response }, sentMs) => {
+        if (response !== null) this.#queues.checkHolder(holding.key, holding.token, sentMs);
       });
     } else if (time.nowMs >= this.#keepsUntilMs) {
       this.#former = holding;
@@ -185,8 +177,8 @@ export class LockClient implements Actor {
       ],
       success: [{ requestPut: { key: Buffer.from(FENCED + this.#queue), value: Buffer.from(`${token}`) } }],
     };
-    this.#call(at, `write with token ${token}`, "/etcdserverpb.KV/Txn", TxnRequest, request, ({ bytes }) => {
-      if (bytes !== null) this.#cluster.sim.count(TxnResponse.decode(bytes).succeeded ? "fencedWrites" : "fencedOff");
+    this.#ask(at, `write with token ${token}`, "Txn", request, ({ response }) => {
+      if (response !== null) this.sim.count(response.succeeded ? "fencedWrites" : "fencedOff");
     });
   }
 
@@ -194,25 +186,24 @@ export class LockClient implements Actor {
     const { key, token } = holding;
     const what = `release ${key} with token ${token}`;
     this.#queues.releasing(this.#queue === LOCK ? key : token);
-    if (this.#queue === LOCK) this.#call(at, what, "/v3lockpb.Lock/Unlock", UnlockRequest, { key: Buffer.from(key) });
-    else this.#call(at, what, `${ELECTIONS}Resign`, ResignRequest, { leader: leaderKeyOf(holding) });
+    if (this.#queue === LOCK) this.#ask(at, what, "Unlock", { key: Buffer.from(key) });
+    else this.#ask(at, what, "Resign", { leader: leaderKeyOf(holding) });
   }
 
   /** Queries the election's current leader, or starts to observe the election. */
   #queryLeader(at: SimNode, rng: Prng): void {
-    const { sim, calls, ledger } = this.#cluster;
+    const { sim, calls, ledger } = this.cluster;
     const request = { name: Buffer.from(ELECTION) };
-    const sentMs = sim.time.nowMs;
     if (rng.oneIn(2)) {
-      this.#call(at, "name the leader", `${ELECTIONS}Leader`, LeaderRequest, request, ({ bytes, error }) => {
-        const kv = bytes === null ? undefined : LeaderResponse.decode(bytes).kv;
+      this.#ask(at, "name the leader", "Leader", request, ({ response, error }, sentMs) => {
+        const kv = response?.kv;
         if (kv !== undefined) this.#queues.checkHolder(textOf(kv.key), kv.createRevision, sentMs);
         else if (error?.message === ERRORS.ElectionNoLeader.message) this.#queues.checkNoHolder(ELECTION, sentMs);
       });
       return;
     }
     const { process } = at;
-    const call = calls.newCall(at, `${ELECTIONS}Observe`);
+    const call = calls.newCall(at, "/v3electionpb.Election/Observe");
     let token = 0;
     call.onMessage = () => {
       const leader = keyStateOf(LeaderResponse.decode(call.messages.pop()!).kv!);
@@ -228,24 +219,6 @@ export class LockClient implements Actor {
     this.#stopObserving = () => process.deliver(() => call.cancel());
     process.deliver(() => {
       if (at.state === "up") at.machine.send(call.path, LeaderRequest, request, call);
-    });
-  }
-
-  #call<Request extends object>(
-    at: SimNode,
-    what: string,
-    path: string,
-    type: MessageType<Request>,
-    request: Init<Request>,
-    done: (result: CallResult) => void = () => {},
-    timeoutMs: number = TIMEOUT_MS,
-  ): void {
-    const { sim, calls, ledger } = this.#cluster;
-    sim.trace.line(this.#name, () => `asks ${at.name} to ${what}`);
-    calls.call(at, path, type, request, timeoutMs, (result) => {
-      const outcomeText = result.bytes === null ? (result.error?.message ?? "no response") : "done";
-      sim.trace.line(this.#name, () => `response from ${at.name}, asked to ${what}: ${outcomeText}`);
-      if (ledger.era === 0) done(result);
     });
   }
 }

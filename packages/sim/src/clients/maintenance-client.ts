@@ -2,8 +2,9 @@
  * A client that compacts regardless of readers and watchers, defragments, and compares the members' KV hashes. It
  * validates the responses.
  */
+
 import { ERRORS } from "@quorate/api";
-import { CompactionRequest, DefragmentRequest, HashKVRequest, HashKVResponse } from "@quorate/api/messages";
+import { Checker } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -12,8 +13,8 @@ import type { KvOperationGenerator } from "./kv-operation-generator.ts";
 const NAME = "upkeep";
 const TIMEOUT_MS = 4000;
 
-export class MaintenanceClient {
-  readonly #cluster: Cluster;
+export class MaintenanceClient extends Checker<Cluster> {
+  protected readonly oracle = "strict-serializability";
   /**
    * The first KV hash that any member returned, against which later hashes are compared. The map key has three parts:
    * the number of disaster recoveries so far, the hashed revision and the compacted revision.
@@ -23,8 +24,7 @@ export class MaintenanceClient {
   #lastDelete = 1;
 
   constructor(cluster: Cluster) {
-    this.#cluster = cluster;
-    cluster.listen(this);
+    super(cluster);
     cluster.ledger.onChange(({ revision, events }) => {
       if (events.some(({ state }) => state === null)) this.#lastDelete = revision;
     });
@@ -35,7 +35,7 @@ export class MaintenanceClient {
    * hash.
    */
   started(node: SimNode): void {
-    const { sim, ledger } = this.#cluster;
+    const { sim, ledger } = this.cluster;
     const { pendingCompactions, compactRevision } = node.member.state.store;
     if (pendingCompactions === 0) return;
     const isAtDelete = ledger.change(compactRevision)?.events.some(({ state }) => state === null) === true;
@@ -43,20 +43,20 @@ export class MaintenanceClient {
     sim.count("compactionsResumed");
     node.process.after(sim.config.electionMs, () => {
       if (sim.phase === "stopped" || sim.step("rehash") === null) return;
-      for (const each of this.#cluster.runningNodes()) this.#hash(each, compactRevision);
+      for (const each of this.cluster.runningNodes()) this.#hash(each, compactRevision);
     });
   }
 
   trigger(node: SimNode, name: string): void {
     if (name !== "database commits" || node.state !== "up" || node.member.state.store.pendingCompactions === 0) return;
-    this.#cluster.trigger(node, "part of a compaction commits");
+    this.cluster.trigger(node, "part of a compaction commits");
   }
 
   step(rng: Prng, generator: KvOperationGenerator): void {
-    const served = this.#cluster.runningNodes();
+    const served = this.cluster.runningNodes();
     const at = rng.pickIfAny(served);
     if (at === null) return;
-    const revision = rng.pick([generator.revision(), this.#cluster.ledger.revision, this.#lastDelete]);
+    const revision = rng.pick([generator.revision(), this.cluster.ledger.revision, this.#lastDelete]);
     if (rng.oneIn(8)) this.#defragment(at);
     else if (rng.oneIn(6)) for (const node of served) this.#hash(node, revision);
     else this.#compact(at, revision, rng.oneIn(3));
@@ -66,44 +66,44 @@ export class MaintenanceClient {
   hashAroundCompaction(at: SimNode, revision: number): void {
     this.#hash(at, revision);
     this.#compact(at, revision, true, () => {
-      for (const node of this.#cluster.runningNodes()) this.#hash(node, revision);
+      for (const node of this.cluster.runningNodes()) this.#hash(node, revision);
     });
   }
 
   #defragment(at: SimNode): void {
-    const { sim, calls } = this.#cluster;
+    const { sim, calls } = this.cluster;
     sim.trace.line(NAME, () => `defragments ${at.name}`);
-    calls.call(at, "/etcdserverpb.Maintenance/Defragment", DefragmentRequest, {}, TIMEOUT_MS, ({ bytes }) => {
-      if (bytes !== null) sim.count("defragmentations");
+    calls.send(at, "Defragment", {}, TIMEOUT_MS, ({ response }) => {
+      if (response !== null) sim.count("defragmentations");
     });
   }
 
   #compact(at: SimNode, revision: number, physical: boolean, done?: () => void): void {
-    const { sim, calls, ledger } = this.#cluster;
+    const { sim, calls, ledger } = this.cluster;
     const { era, revision: newest, compactRevision: compacted } = ledger;
     sim.trace.line(NAME, () => `compacts revision ${revision} through ${at.name}${physical ? ", physically" : ""}`);
     const request = { revision, physical };
-    calls.call(at, "/etcdserverpb.KV/Compact", CompactionRequest, request, TIMEOUT_MS, ({ bytes, error }) => {
+    calls.send(at, "Compact", request, TIMEOUT_MS, ({ response, error }) => {
       if (era !== ledger.era) return;
       const isCompacted = revision <= ledger.compactRevision;
       const isWrong =
-        (bytes !== null && (revision <= compacted || !isCompacted)) ||
+        (response !== null && (revision <= compacted || !isCompacted)) ||
         (error?.message === ERRORS.Compacted.message && !isCompacted) ||
         (error?.message === ERRORS.FutureRevision.message && revision <= newest);
-      if (bytes !== null) sim.count("compactions");
-      if (bytes !== null && sim.phase !== "stopped") done?.();
+      if (response !== null) sim.count("compactions");
+      if (response !== null && sim.phase !== "stopped") done?.();
       if (!isWrong) return;
       const detail = `${at.name} says ${error?.message ?? "done"} to ${revision}, asked with ${compacted} of ${newest} compacted`;
-      throw sim.verdict.violate("strict-serializability", "compaction responses match the history", detail);
+      this.fail("compaction responses match the history", detail);
     });
   }
 
   #hash(at: SimNode, revision: number): void {
-    const { sim, calls, ledger } = this.#cluster;
+    const { sim, calls, ledger } = this.cluster;
     const { era } = ledger;
-    calls.call(at, "/etcdserverpb.Maintenance/HashKV", HashKVRequest, { revision }, TIMEOUT_MS, ({ bytes }) => {
-      if (bytes === null) return;
-      const { hash, hashRevision, compactRevision } = HashKVResponse.decode(bytes, 0, bytes.length);
+    calls.send(at, "HashKV", { revision }, TIMEOUT_MS, ({ response }) => {
+      if (response === null) return;
+      const { hash, hashRevision, compactRevision } = response;
       const point = `revision ${hashRevision}, compacted at ${compactRevision}`;
       sim.trace.line(NAME, () => `response from ${at.name}: hash ${hash} of ${point}`);
       const first = this.#hashes.get(`${era} ${point}`);
@@ -111,7 +111,7 @@ export class MaintenanceClient {
       else if (first.hash === hash) sim.count("hashesCompared");
       else {
         const detail = `${at.name} has ${hash} for ${point}, and ${first.name} had ${first.hash}`;
-        throw sim.verdict.violate("equal-state", "hashes of the same revisions are equal", detail);
+        this.fail("hashes of the same revisions are equal", detail, "equal-state");
       }
     });
   }

@@ -3,8 +3,12 @@
  * completes with the response, with a client timeout, or when the process exits. In the last two cases the client does
  * not know whether the call took effect.
  */
-import type { Init, MessageType } from "@quorate/api/messages";
+
+import { METHODS } from "@quorate/api";
+import type * as api from "@quorate/api/messages";
+import { type Init, MESSAGE_TYPES, type MessageType } from "@quorate/api/messages";
 import { FakeCall } from "@quorate/member/testing";
+import { ClusterActor } from "../actor.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
@@ -17,6 +21,35 @@ export type CallResult =
   | { readonly bytes: Buffer; readonly messages: readonly Buffer[]; readonly error: null }
   | { readonly bytes: null; readonly error: { readonly code: number; readonly message: string } | null };
 
+/** The messages of a unary method, which is named as in its service: "Put", "UserAdd". Never for an unknown name. */
+export type RequestOf<Method extends string> = Init<MessageOf<`${StemOf<Method>}Request`>>;
+export type ResponseOf<Method extends string> = MessageOf<`${StemOf<Method>}Response`>;
+type StemOf<Method extends string> = Method extends `${"User" | "Role"}${string}`
+  ? `Auth${Method}`
+  : Method extends "Compact"
+    ? "Compaction"
+    : Method;
+type MessageOf<Name> = Name extends keyof typeof api
+  ? (typeof api)[Name] extends MessageType<infer Message>
+    ? Message
+    : never
+  : never;
+
+/** A {@link CallResult} with the decoded response. */
+export interface Reply<Method extends string> {
+  readonly response: ResponseOf<Method> | null;
+  readonly error: CallResult["error"];
+}
+
+export type Asker = <Method extends string>(
+  at: SimNode,
+  what: string,
+  method: Method,
+  request: RequestOf<Method>,
+  done?: (reply: Reply<Method>, sentMs: number) => void,
+  timeoutMs?: number,
+) => void;
+
 export type Metadata = Readonly<Record<string, string>>;
 
 /**
@@ -26,21 +59,16 @@ export type Metadata = Readonly<Record<string, string>>;
 export const SELF_TERMINATING: RegExp =
   /\.(Auth|KV|Maintenance)\/|\/(Lease(?!KeepAlive)|Unlock|Proclaim|Resign|Leader$)/;
 
+const ROWS = new Map(METHODS.map((row) => [row.path.split("/")[2], row]));
 const NO_RESPONSE: CallResult = { bytes: null, error: null };
 
-export class Calls {
+export class Calls extends ClusterActor<ClusterView> {
   /** The default auth token for calls to each member. auth-workload.ts refreshes it while authentication is enabled. */
   readonly rootTokens: Map<SimNode, string> = new Map();
-  readonly #cluster: ClusterView;
   /** The calls in flight for each process: maps the function that completes a call to the call's RPC path. */
   readonly #waiting: Map<SimProcess, Map<(result: CallResult) => void, string>> = new Map();
   #abandonedCount = 0;
   readonly #created = new WeakMap<SimProcess, FakeCall[]>();
-
-  constructor(cluster: ClusterView) {
-    this.#cluster = cluster;
-    cluster.listen(this);
-  }
 
   /** Creates a call to this member without sending it. All client calls, including streams, are created here. */
   newCall(
@@ -71,7 +99,7 @@ export class Calls {
     token?: string | null,
     metadata?: Metadata,
   ): void {
-    const { time } = this.#cluster.sim;
+    const { time } = this.sim;
     const { process } = at;
     if (process.isEnded) {
       time.after(0, () => done(NO_RESPONSE));
@@ -105,6 +133,43 @@ export class Calls {
     });
   }
 
+  /** Like {@link call}, for a unary method of etcd's API. */
+  send<Method extends string>(
+    at: SimNode,
+    method: Method,
+    request: RequestOf<Method>,
+    timeoutMs: number,
+    done?: (reply: Reply<Method>) => void,
+    token?: string | null,
+  ): void {
+    const { path, type, decode } = rpcOf(method);
+    this.call(
+      at,
+      path,
+      type,
+      request,
+      timeoutMs,
+      ({ bytes, error }) => done?.({ response: bytes && decode(bytes), error }),
+      token,
+    );
+  }
+
+  /**
+   * Returns a function that sends requests in the name of `who`, and writes them and their outcomes to the trace. `what`
+   * completes "asks m1 to". `done` also receives the time at which the request was sent.
+   */
+  askerOf(who: string, defaultTimeoutMs: number): Asker {
+    const { trace, time } = this.sim;
+    return (at, what, method, request, done, timeoutMs = defaultTimeoutMs) => {
+      const sentMs = time.nowMs;
+      trace.line(who, () => `asks ${at.name} to ${what}`);
+      this.send(at, method, request, timeoutMs, (reply) => {
+        trace.line(who, () => `response from ${at.name}, asked to ${what}: ${errorOf(reply) ?? "done"}`);
+        done?.(reply, sentMs);
+      });
+    };
+  }
+
   /** Returns the RPC paths of the calls in flight at this member. */
   methodsAt(node: SimNode): string[] {
     return [...(this.#waiting.get(node.process)?.values() ?? [])];
@@ -114,4 +179,18 @@ export class Calls {
     for (const end of [...(this.#waiting.get(process)?.keys() ?? [])]) end(NO_RESPONSE);
     this.#waiting.delete(process);
   }
+}
+
+/** Looks up a method in the table of etcd's API. `type` is that of its request. */
+export function rpcOf<Method extends string>(
+  method: Method,
+): { path: string; type: MessageType<object>; decode(bytes: Buffer): ResponseOf<Method> } {
+  const { path, request, response } = ROWS.get(method)!;
+  const decode = (bytes: Buffer) => MESSAGE_TYPES.get(response)!.decode(bytes) as ResponseOf<Method>;
+  return { path, type: MESSAGE_TYPES.get(request)!, decode };
+}
+
+/** Returns the call's error message, or null if the call succeeded. */
+export function errorOf({ response, error }: { response: unknown; error: CallResult["error"] }): string | null {
+  return response === null ? (error?.message ?? "no response") : null;
 }

@@ -3,10 +3,11 @@
  * reading for a while, and switches members. When the stream breaks or a compaction cancels a watcher, it resumes from
  * the last revision received. oracles/watch-history.ts checks each watcher.
  */
+
 import { EventType, FilterType, MAX_AGE } from "@quorate/api";
 import { type Event, type Init, WatchRequest, WatchResponse } from "@quorate/api/messages";
 import type { FakeCall, FakeStream } from "@quorate/member/testing";
-import type { PendingCondition } from "../actor.ts";
+import { Checker, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
@@ -32,18 +33,17 @@ interface Connection {
   readonly created: Map<bigint, WatchHistory>;
 }
 
-export class WatchClient {
+export class WatchClient extends Checker<Cluster> {
+  protected readonly oracle = "watches";
   readonly #name: string;
-  readonly #cluster: Cluster;
   #watchers: WatchHistory[] = [];
   #connection: Connection | null = null;
   #era: number;
 
   constructor(name: string, cluster: Cluster) {
+    super(cluster);
     this.#name = name;
-    this.#cluster = cluster;
     this.#era = cluster.ledger.era;
-    cluster.listen(this);
   }
 
   step(rng: Prng, generator: KvOperationGenerator): void {
@@ -61,14 +61,14 @@ export class WatchClient {
    * stream and returns null.
    */
   pendingForQuiescence(): PendingCondition | null {
-    const { revision } = this.#cluster.ledger;
+    const { revision } = this.cluster.ledger;
     const lagging = this.#watchers.find((each) => each.next > 0 && each.expectedUpTo(revision).length > 0);
     if (lagging === undefined) {
       this.#forgetAll();
       return null;
     }
     const detail = `${this.#name}, watching ${lagging.describe()} at ${this.#connection?.at.name}, lacks ${describeEvents(lagging.expectedUpTo(revision))}`;
-    return { oracle: "watches", rule: "watchers catch up after the faults heal", detail };
+    return this.pending("watchers catch up after the faults heal", detail);
   }
 
   started(): void {
@@ -81,26 +81,26 @@ export class WatchClient {
 
   /** Drops all watchers after a restore. A restored cluster has a different history, in which no watcher can resume. */
   #noticeRestore(): void {
-    if (this.#era !== this.#cluster.ledger.era) this.#forgetAll();
-    this.#era = this.#cluster.ledger.era;
+    if (this.#era !== this.cluster.ledger.era) this.#forgetAll();
+    this.#era = this.cluster.ledger.era;
   }
 
   /** Checks that a member with no pending watch work has sent all events to a client that is reading. */
   #checkDelivered({ at, call, created }: Connection): void {
     const { state, options } = at.member;
     // Skip a member that rechecks watch permissions, because it might be holding events back.
-    if (state.hub.needsStep || !call.isReading || options.reviewsWatches || this.#era !== this.#cluster.ledger.era)
+    if (state.hub.needsStep || !call.isReading || options.reviewsWatches || this.#era !== this.cluster.ledger.era)
       return;
     for (const watcher of created.values()) {
       const due = this.#watchers.includes(watcher) ? watcher.expectedUpTo(state.store.revision) : [];
       if (due.length === 0) continue;
       const detail = `${this.#name}, watching ${watcher.describe()} at ${at.name}, lacks ${describeEvents(due)}`;
-      throw this.#cluster.sim.verdict.violate("watches", "no watcher is forgotten", detail);
+      this.fail("no watcher is forgotten", detail);
     }
   }
 
   #addWatcher(rng: Prng, generator: KvOperationGenerator): void {
-    const { ledger, sim } = this.#cluster;
+    const { ledger, sim } = this.cluster;
     if (this.#watchers.length === WATCHERS_MAX) this.#cancel(rng.pick(this.#watchers));
     const options = {
       ...generator.keys(),
@@ -121,7 +121,7 @@ export class WatchClient {
   #create(connection: Connection, watcher: WatchHistory): void {
     const { options } = watcher;
     const filters = [...(options.noPut ? [FilterType.NOPUT] : []), ...(options.noDelete ? [FilterType.NODELETE] : [])];
-    this.#cluster.sim.trace.line(this.#name, () => `watches ${watcher.describe()} at ${connection.at.name}`);
+    this.sim.trace.line(this.#name, () => `watches ${watcher.describe()} at ${connection.at.name}`);
     connection.creating.push(watcher);
     this.#send(connection, {
       createRequest: { ...options, ...bytesOfRange(options), filters, startRevision: watcher.next },
@@ -137,7 +137,7 @@ export class WatchClient {
   }
 
   #stall({ call, process, at }: Connection, rng: Prng): void {
-    const { trace, config } = this.#cluster.sim;
+    const { trace, config } = this.sim;
     const forMs = config.electionMs * rng.between(0.2, 5);
     trace.line(this.#name, () => `reads nothing from ${at.name} for ${forMs.toFixed(0)} ms`);
     call.isReading = false;
@@ -150,10 +150,10 @@ export class WatchClient {
   #connect(rng: Prng): void {
     this.#disconnect();
     if (this.#watchers.length === 0) return;
-    const at = rng.pickIfAny(this.#cluster.runningNodes());
+    const at = rng.pickIfAny(this.cluster.runningNodes());
     if (at === null) return this.#connectLater();
     const { process } = at;
-    const { calls, sim } = this.#cluster;
+    const { calls, sim } = this.cluster;
     // Some watch streams request a staleness bound (a maximum age of the data). A member that lags beyond the bound
     // closes the stream, and the client then switches to another member.
     const metadata = sim.hasObservers && rng.oneIn(2) ? { [MAX_AGE]: `${sim.config.electionMs}ms` } : {};
@@ -164,7 +164,7 @@ export class WatchClient {
     call.onMessage = () => {
       const bytes = call.messages.pop()!;
       this.#noticeRestore();
-      if (this.#connection === connection) this.#onResponse(connection, WatchResponse.decode(bytes, 0, bytes.length));
+      if (this.#connection === connection) this.#onResponse(connection, WatchResponse.decode(bytes));
     };
     process.deliver(() => {
       if (at.state === "up" && call.isOpen) connection.stream = at.machine.openStream(call.path, call);
@@ -173,7 +173,7 @@ export class WatchClient {
   }
 
   #connectLater(): void {
-    const { time, prngs, config } = this.#cluster.sim;
+    const { time, prngs, config } = this.sim;
     const rng = prngs.get(this.#name);
     time.after(rng.between(0, config.electionMs), () => {
       if (this.#connection === null) this.#connect(rng);
@@ -204,7 +204,7 @@ export class WatchClient {
   }
 
   #onResponse(connection: Connection, response: WatchResponse): void {
-    const { trace, verdict } = this.#cluster.sim;
+    const { trace } = this.sim;
     const { watchId, events } = response;
     const revision = response.header?.revision ?? 0;
     if (response.created) return this.#created(connection, response);
@@ -213,11 +213,7 @@ export class WatchClient {
       for (const each of connection.created.values()) this.#progressed(each, revision);
     } else if (watcher === undefined) {
       if (response.canceled) return;
-      throw verdict.violate(
-        "watches",
-        "a canceled watcher receives nothing",
-        `${this.#name} receives a response for watch ${watchId}`,
-      );
+      this.fail("a canceled watcher receives nothing", `${this.#name} receives a response for watch ${watchId}`);
     } else if (response.canceled) {
       this.#cancelled(connection, watcher, response);
     } else if (events.length === 0) {
@@ -225,7 +221,7 @@ export class WatchClient {
     } else {
       const outcomeText = events.map(watchedEventOf);
       trace.detail(this.#name, () => `response from ${connection.at.name}: ${describeEvents(outcomeText)}`);
-      this.#cluster.sim.count(response.fragment ? "watchFragments" : "watchResponses");
+      this.sim.count(response.fragment ? "watchFragments" : "watchResponses");
       watcher.received(outcomeText, response.fragment);
     }
   }
@@ -243,23 +239,19 @@ export class WatchClient {
   }
 
   #progressed(watcher: WatchHistory, revision: number): void {
-    this.#cluster.sim.trace.detail(
-      this.#name,
-      () => `receives progress to ${revision}, watching ${watcher.describe()}`,
-    );
-    this.#cluster.sim.count("watchProgress");
+    this.sim.trace.detail(this.#name, () => `receives progress to ${revision}, watching ${watcher.describe()}`);
+    this.sim.count("watchProgress");
     watcher.progressed(revision);
   }
 
   #cancelled(connection: Connection, watcher: WatchHistory, response: WatchResponse): void {
     const { watchId, compactRevision, cancelReason } = response;
-    const { sim } = this.#cluster;
     connection.created.delete(watchId);
     if (!this.#watchers.includes(watcher)) return;
     // Only a watcher that was canceled because of authentication has a cancel reason, so reconnect in that case.
     if (cancelReason !== "") return this.#onDisconnect(connection);
-    sim.trace.line(this.#name, () => `response from ${connection.at.name} that ${compactRevision} is compacted`);
-    sim.count("watchersCompacted");
+    this.sim.trace.line(this.#name, () => `response from ${connection.at.name} that ${compactRevision} is compacted`);
+    this.sim.count("watchersCompacted");
     watcher.compacted(compactRevision);
     this.#send(connection, { cancelRequest: { watchId } });
     this.#create(connection, watcher);

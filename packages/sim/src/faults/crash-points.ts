@@ -3,8 +3,9 @@
  * running members. {@link CrashPoints} targets operations that are too short for a randomly timed fault to hit:
  * startups (including the first), long WAL writes, file rewrites, repairs and snapshot installation.
  */
+
 import type { SimDiskCall } from "@quorate/wal/testing";
-import type { Actor } from "../actor.ts";
+import { type Actor, ClusterActor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -109,8 +110,7 @@ export function failPowerAfterNextStart({ cluster, victim, rng, lastsMs, undoLat
   }, 2 * AWAITS_CALL_MS);
 }
 
-export class CrashPoints implements Actor {
-  readonly #cluster: Cluster;
+export class CrashPoints extends ClusterActor<Cluster> implements Actor {
   /**
    * On average, a crash interrupts one in this many first starts of a member; 0 means never. `#startsOneIn` is the same
    * rate for restarts, and `#installationsOneIn` for snapshot installations.
@@ -120,14 +120,13 @@ export class CrashPoints implements Actor {
   readonly #installationsOneIn: number;
 
   constructor(cluster: Cluster) {
+    super(cluster);
     const { prngs, config } = cluster.sim;
     const isOften = config.profile === "storage" && !config.isExtreme;
     const choices = isOften ? [2, 4, 8] : config.profile === "everything" ? [0, 0, 4] : [0];
-    this.#cluster = cluster;
     this.#firstStartsOneIn = prngs.parameter("first starts are cut", isOften ? [2] : [0, 0, 0, 2]);
     this.#startsOneIn = prngs.parameter("starts are cut", choices);
     this.#installationsOneIn = isOften ? 1.5 : prngs.parameter("installations are cut", choices);
-    cluster.listen(this);
   }
 
   opening(node: SimNode): void {
@@ -151,7 +150,7 @@ export class CrashPoints implements Actor {
     const oneIn = name === "snapshot arrives" ? 2 * this.#installationsOneIn : this.#installationsOneIn;
     const rng = this.#step("installations", isRepair ? 2 : oneIn);
     if (rng === null) return;
-    const { sim, serviceManager } = this.#cluster;
+    const { sim, serviceManager } = this.cluster;
     const { electionMs } = sim.config;
     if (isRepair || rng.oneIn(2)) this.#arm(node, rng, rng.pick([1, rng.below(4), rng.below(30)]));
     // Hang the receiver's storage while the leader's log keeps growing.
@@ -163,14 +162,14 @@ export class CrashPoints implements Actor {
   }
 
   #step(actor: string, oneIn: number): Prng | null {
-    const { sim } = this.#cluster;
+    const { sim } = this.cluster;
     const rng = oneIn > 0 && sim.phase === "faults" ? sim.step(actor) : null;
     return rng !== null && rng.between(0, oneIn) < 1 ? rng : null;
   }
 
   #arm(node: SimNode, rng: Prng, later: number): void {
-    const downMs = rng.between(0, this.#cluster.sim.config.electionMs);
-    arm(this.#cluster, node, { pattern: /./, later, how: rng.oneIn(3) ? "kill" : "crash", downMs });
+    const downMs = rng.between(0, this.sim.config.electionMs);
+    arm(this.cluster, node, { pattern: /./, later, how: rng.oneIn(3) ? "kill" : "crash", downMs });
   }
 }
 

@@ -5,7 +5,6 @@
  * member's files for a single start.
  */
 import { CompareResult, CompareTarget } from "@quorate/api";
-import { TxnRequest } from "@quorate/api/messages";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { SECTOR_BYTES } from "@quorate/wal/testing";
 import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
@@ -179,7 +178,7 @@ function corruptDuringApply(context: FaultContext): boolean {
   const request = { compare: [compare], success: put, failure: put };
   const at = cluster.leader() ?? victim;
   cluster.sim.trace.line(at.name, () => "is sent a write that compares the values of all keys");
-  cluster.calls.call(at, "/etcdserverpb.KV/Txn", TxnRequest, request, cluster.sim.config.electionMs, () => {});
+  cluster.calls.send(at, "Txn", request, cluster.sim.config.electionMs);
   return paths.length > 0;
 }
 

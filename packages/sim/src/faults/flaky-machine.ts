@@ -3,7 +3,7 @@
  * and usually restarts quickly, while the other members keep serving. This tests far more failure points than the
  * cluster-wide fault injector (nemesis.ts) can, because that injector must leave the cluster able to make progress.
  */
-import type { Actor } from "../actor.ts";
+import { type Actor, ClusterActor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -30,14 +30,13 @@ const WEIGHTS: Readonly<Record<string, number>> = {
 /** The machine is flaky only for this long, because each restart reads the whole database, which keeps growing. */
 const FLAKY_FOR_MS = 20_000;
 
-export class FlakyMachine implements Actor {
-  readonly #cluster: Cluster;
+export class FlakyMachine extends ClusterActor<Cluster> implements Actor {
   readonly #undos = new Set<() => void>();
 
   constructor(cluster: Cluster) {
+    super(cluster);
     const { sim } = cluster;
     const { profile } = sim.config;
-    this.#cluster = cluster;
     const choices = profile === "storage" ? [100, 200, 400] : profile === "everything" ? [0, 400] : [0];
     const everyMs = sim.config.isExtreme ? 0 : sim.prngs.parameter("bad machine fails every", choices);
     if (everyMs > 0) sim.every("machine", everyMs, (rng) => sim.time.nowMs < FLAKY_FOR_MS && this.#inject(rng));
@@ -48,7 +47,7 @@ export class FlakyMachine implements Actor {
   }
 
   #inject(rng: Prng): void {
-    const cluster = this.#cluster;
+    const cluster = this.cluster;
     const { sim } = cluster;
     const fault = rng.weighted(DISK_FAULTS, ({ name }) => WEIGHTS[name] ?? 0)!;
     const victim = cluster.live()[0];
@@ -57,7 +56,7 @@ export class FlakyMachine implements Actor {
   }
 
   #contextFor(victim: SimNode, rng: Prng): FaultContext {
-    const cluster = this.#cluster;
+    const cluster = this.cluster;
     const { time } = cluster.sim;
     const lastsMs = rng.between(0, rng.pick([20, 20, 20, 300, 4 * cluster.sim.config.electionMs]));
     const undoLater = (undo: () => void, afterMs: number = lastsMs): void => {

@@ -2,7 +2,6 @@
  * Faults that mislead the leader, which is the only member that tracks lease expiry. Pauses are measured in seconds
  * rather than in election timeouts, because lease TTLs are in seconds.
  */
-import { MoveLeaderRequest } from "@quorate/api/messages";
 import type { SimNode } from "../cluster/node.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
@@ -47,8 +46,7 @@ export const LEADER_FAULTS: readonly Fault[] = [
       const to = rng.pick(others);
       trace.line(leader.name, () => `IS ASKED TO TRANSFER LEADERSHIP to ${to.name}, which receives nothing from it`);
       undoLater(cluster.network.blackHole(leader.id, to.id, "dropsAll"), 1.2 * config.electionMs);
-      const path = "/etcdserverpb.Maintenance/MoveLeader";
-      cluster.calls.call(leader, path, MoveLeaderRequest, { targetID: to.id }, config.electionMs, () => {});
+      cluster.calls.send(leader, "MoveLeader", { targetID: to.id }, config.electionMs);
       return true;
     },
   },

@@ -61,7 +61,7 @@ function isolateLeader(context: FaultContext, leader: SimNode, left: number): vo
   const reconnect = (): void => {
     cluster.sim.trace.line(leader.name, () => "RECONNECTS");
     probeRead(cluster, leader);
-    probe(cluster, leader, () => {});
+    probe(cluster, leader);
     const [first, second] = rng.oneIn(2) ? [links, machine] : [machine, links];
     first.run();
     later(rng.between(0, electionMs / 2), () => second.run());
@@ -108,7 +108,7 @@ function loseVotes({ cluster, undoLater }: FaultContext, candidate: SimNode, for
 /** Sends writes a few milliseconds apart, so that they are appended to the log one by one. */
 function write({ cluster, later }: FaultContext, node: SimNode, count: number): void {
   if (count > 0) cluster.sim.trace.line(node.name, () => `is sent ${count} writes that change no key`);
-  for (let i = 0; i < count; i++) later(3 * i, () => probe(cluster, node, () => {}));
+  for (let i = 0; i < count; i++) later(3 * i, () => probe(cluster, node));
 }
 
 function pause({ cluster }: FaultContext, { name, process }: SimNode, undos: Undos): void {

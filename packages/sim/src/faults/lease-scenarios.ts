@@ -10,9 +10,9 @@
  *                  paused. The client keeps renewing at the old leader, and queries a lease that the new leader granted.
  *   lastFault      The lease expires during a failing leadership transfer. All faults heal, and the leader stays.
  */
-import { MoveLeaderRequest } from "@quorate/api/messages";
+
 import { MessageType } from "@quorate/raft";
-import type { Actor } from "../actor.ts";
+import { type Actor, ClusterActor } from "../actor.ts";
 import { LeaseCalls, type LeaseOracles } from "../clients/lease-calls.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterHooks } from "../cluster/hooks.ts";
@@ -21,6 +21,7 @@ import type { Prng } from "../engine/prng.ts";
 import type { FaultContext } from "./fault.ts";
 import { leaderOf } from "./leader-faults.ts";
 import type { Nemesis } from "./nemesis.ts";
+import { pauseFor } from "./process-faults.ts";
 
 /**
  * The context of a scenario whose lease has just been granted. Other faults are suspended until `end`, and all actors
@@ -45,8 +46,7 @@ const GAP_TIMEOUTS = 4;
 /** A leader notices within this time that a lease has expired or that a checkpoint is due. */
 const NOTICED_WITHIN_MS = 600;
 
-export class LeaseScenarios implements Actor {
-  readonly #cluster: Cluster;
+export class LeaseScenarios extends ClusterActor<Cluster> implements Actor {
   readonly #nemesis: Nemesis;
   readonly #calls: LeaseCalls;
   /**
@@ -57,9 +57,9 @@ export class LeaseScenarios implements Actor {
   #nextHandoverMs = 0;
 
   constructor(cluster: Cluster, nemesis: Nemesis, oracles: LeaseOracles) {
+    super(cluster);
     const { sim } = cluster;
     const { prngs, config } = sim;
-    this.#cluster = cluster;
     this.#nemesis = nemesis;
     this.#calls = new LeaseCalls("loyal", cluster, oracles);
     if (config.profile !== "leases" || config.memberCount < 3) return;
@@ -107,10 +107,8 @@ export class LeaseScenarios implements Actor {
     const end = (): void => {
       for (const each of ends) each();
     };
-    const withLeader = (
-      run: (leader: SimNode) => void,
-      untilMs = time.nowMs + DEADLINE_TIMEOUTS * electionMs,
-    ): void => {
+    const waitsMs = DEADLINE_TIMEOUTS * electionMs;
+    const withLeader = (run: (leader: SimNode) => void, untilMs = time.nowMs + waitsMs): void => {
       const leader = cluster.leader();
       if (leader?.member.state.lessor.isPrimary) run(leader);
       else if (time.nowMs > untilMs) end();
@@ -138,7 +136,7 @@ export class LeaseScenarios implements Actor {
   }
 
   #prepare(context: FaultContext, proceed: (scenario: LeaseScenario) => void): void {
-    const { sim } = this.#cluster;
+    const { sim } = this.cluster;
     const { electionMs } = sim.config;
     // Suspending faults also keeps wall clocks from being set back. That matters because a member could not notice a
     // process pause if neither its monotonic clock nor its wall clock showed the pause.
@@ -197,19 +195,15 @@ export class LeaseScenarios implements Actor {
   }
 
   /** Holds back all messages to the leader, and returns the duration of that stall in milliseconds. */
-  #stallInbound({ cluster, rng, later, undoLater, leader, resumeActors }: LeaseScenario): number {
+  #stallInbound(scenario: LeaseScenario): number {
+    const { cluster, rng, later, undoLater, leader, resumeActors } = scenario;
     const { trace, config } = cluster.sim;
-    const { process } = leader;
-    const pauseMs = rng.oneIn(4) || process.isSuspended ? 0 : config.electionMs * rng.between(2, 3);
+    const pauseMs = rng.oneIn(4) || leader.process.isSuspended ? 0 : config.electionMs * rng.between(2, 3);
     const stalledMs = pauseMs + config.electionMs * (pauseMs > 0 ? rng.between(0, 1) : 2);
     resumeActors();
     trace.line(leader.name, () => `RECEIVES NOTHING for ${stalledMs.toFixed(0)} ms`);
     for (const { id } of cluster.live()) undoLater(cluster.network.stall(id, leader.id), stalledMs);
-    if (pauseMs > 0) {
-      trace.line(leader.name, () => `PAUSES for ${pauseMs.toFixed(0)} ms, with its clock`);
-      process.suspend(true);
-      undoLater(() => process.resume(), pauseMs);
-    }
+    if (pauseMs > 0) pauseFor(scenario, leader, pauseMs, true);
     later(config.electionMs * rng.between(0.2, 1), () => {
       const successor = cluster.leader();
       if (successor === null || successor === leader) return;
@@ -249,9 +243,8 @@ function dropRevocation(scenario: LeaseScenario): void {
 }
 
 function askToHandOver({ cluster, leader, follower }: LeaseScenario): void {
-  const path = "/etcdserverpb.Maintenance/MoveLeader";
   const { electionMs } = cluster.sim.config;
-  cluster.calls.call(leader, path, MoveLeaderRequest, { targetID: follower.id }, electionMs, () => {});
+  cluster.calls.send(leader, "MoveLeader", { targetID: follower.id }, electionMs);
 }
 
 function hasCaughtUp(node: SimNode, leader: SimNode): boolean {

@@ -2,9 +2,11 @@
  * Faults that hit a membership change or leadership transfer in progress. The outcome of such a request is in doubt for
  * only a few milliseconds, so these faults send the request themselves and partition the leader while it is in flight.
  */
+
 import type { SimNode } from "../cluster/node.ts";
 import { votersOf } from "../oracles/member-history.ts";
 import type { Fault, FaultContext } from "./fault.ts";
+import { cutOff } from "./network-faults.ts";
 
 /**
  * The strict reconfiguration check ignores peer connections younger than this, so it rejects nearly every membership
@@ -99,12 +101,11 @@ function changeWhileDown({ cluster, victim, rng, lastsMs, later }: FaultContext)
 }
 
 function partition({ cluster, lastsMs, undoLater }: FaultContext, node: SimNode): boolean {
-  const { network, sim } = cluster;
+  const { sim } = cluster;
   if (sim.phase !== "faults") return false;
   sim.trace.line("", () => `PARTITION: ${node.name} from all`);
-  const undos = cluster
-    .live()
-    .flatMap(({ id }) => (id === node.id ? [] : [network.cut(node.id, id), network.cut(id, node.id)]));
+  const others = cluster.live().filter(({ id }) => id !== node.id);
+  const undos = cutOff(cluster, node, others);
   undoLater(() => {
     sim.trace.line("", () => `HEALED: ${node.name} from all`);
     for (const undo of undos) undo();

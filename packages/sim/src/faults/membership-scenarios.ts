@@ -174,7 +174,7 @@ function* shrink(
         undos.push(dropOutbound(cluster, leader));
         // A write that arrives before the follower's acknowledgment makes the leader's log longer than the follower's.
         undoLater(network.stall(follower.id, leader.id), sim.config.heartbeatMs);
-        if (leader.state === "up") probe(cluster, leader, () => {});
+        if (leader.state === "up") probe(cluster, leader);
       });
     },
     applying(node, { type }) {

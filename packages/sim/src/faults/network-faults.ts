@@ -1,5 +1,7 @@
 /** Network faults: partitions of every shape, stalled links, and periods of heavy message loss or delay. */
+
 import { probe } from "../clients/liveness-probe.ts";
+import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Fault, FaultContext } from "./fault.ts";
 
@@ -60,7 +62,7 @@ export const NETWORK_FAULTS: readonly Fault[] = [
       const forMs = 3 * electionMs + settings.flushIntervalMs!;
       cluster.sim.trace.line(follower.name, () => `LAGS: messages from ${leader.name} are dropped for ${forMs} ms`);
       undoLater(cluster.network.blackHole(leader.id, follower.id, "dropsAll"), forMs);
-      for (let i = 0; i < 6; i++) later(rng.between(0, 3 * electionMs), () => probe(cluster, leader, () => {}));
+      for (let i = 0; i < 6; i++) later(rng.between(0, 3 * electionMs), () => probe(cluster, leader));
       if (rng.oneIn(2)) blockNewFaults(forMs);
       return true;
     },
@@ -167,13 +169,16 @@ export function cut(
   const text = (): string => `${names(from)} ${how === "both ways" ? "from" : "cannot reach"} ${names(to)}`;
   sim.trace.line("", () => `PARTITION: ${text()}`);
   const undos = from.flatMap((a) =>
-    to.flatMap((b) =>
-      how === "one way" ? [network.cut(a.id, b.id)] : [network.cut(a.id, b.id), network.cut(b.id, a.id)],
-    ),
+    how === "one way" ? to.map((b) => network.cut(a.id, b.id)) : cutOff(context.cluster, a, to),
   );
   context.undoLater(() => {
     sim.trace.line("", () => `HEALED: ${text()}`);
     for (const undo of undos) undo();
   }, context.lastsMs);
   return true;
+}
+
+/** Cuts the links between the node and the others in both directions. Returns the functions that undo this. */
+export function cutOff({ network }: Cluster, node: SimNode, others: readonly SimNode[]): (() => void)[] {
+  return others.flatMap(({ id }) => [network.cut(node.id, id), network.cut(id, node.id)]);
 }

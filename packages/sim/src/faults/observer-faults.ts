@@ -36,7 +36,7 @@ export const OBSERVER_FAULTS: readonly Fault[] = [
       const forMs = rng.between(0.3, 3) * cluster.sim.config.electionMs;
       cluster.sim.trace.line(victim.name, () => `MESSAGES FOR ${leader.name} ARE HELD BACK for ${forMs.toFixed(0)} ms`);
       undoLater(cluster.network.stall(victim.id, leader.id), forMs);
-      probe(cluster, victim, () => {});
+      probe(cluster, victim);
       cluster.operator.requests.moveLeader(leader, next.id);
       return true;
     },

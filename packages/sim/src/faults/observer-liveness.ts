@@ -3,11 +3,13 @@
  * other faults are undone. The persistent fault stays until the observer has served a write and a linearizable read. A
  * check after all faults have healed would miss an observer that keeps waiting for the one faulty member.
  */
+
 import { systemError } from "@quorate/wal/testing";
 import { probe, probeRead } from "../clients/liveness-probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 import type { Fault, FaultContext } from "./fault.ts";
+import { cutOff } from "./network-faults.ts";
 
 /**
  * The time within which an observer (a read replica) must serve despite a fault, in election timeouts. The time elapses
@@ -143,7 +145,6 @@ function isIntact({ operator }: Cluster, node: SimNode): boolean {
 
 /** Partitions the node from all members except `spared`. Returns the functions that undo the partition. */
 function partition(cluster: Cluster, node: SimNode, spared: SimNode | null): (() => void)[] {
-  const { network } = cluster;
   const others = cluster.live().filter((other) => other !== spared);
-  return others.flatMap(({ id }) => [network.cut(node.id, id), network.cut(id, node.id)]);
+  return cutOff(cluster, node, others);
 }

@@ -1,5 +1,6 @@
 /** Process and machine faults: power failures, kills, graceful stops, pauses and wall clock jumps. */
-import type { Fault } from "./fault.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Fault, FaultContext } from "./fault.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -30,18 +31,12 @@ export const PROCESS_FAULTS: readonly Fault[] = [
   {
     name: "pause",
     profiles: ["elections", "reads", "members", "leases"],
-    inject({ cluster, victim, rng, lastsMs, undoLater }) {
-      const { process } = victim;
-      if (process.isSuspended) return false;
+    inject(context) {
+      const { victim, rng, lastsMs } = context;
+      if (victim.process.isSuspended) return false;
       const forMs = rng.oneIn(20) ? 10 * lastsMs : lastsMs;
       // A paused virtual machine's monotonic clock stops too, so only the wall clock reveals the pause.
-      const stopsClock = rng.oneIn(4);
-      cluster.sim.trace.line(
-        victim.name,
-        () => `PAUSES for ${forMs.toFixed(0)} ms${stopsClock ? ", with its clock" : ""}`,
-      );
-      process.suspend(stopsClock);
-      undoLater(() => process.resume(), forMs);
+      pauseFor(context, victim, forMs, rng.oneIn(4));
       return true;
     },
   },
@@ -59,3 +54,12 @@ export const PROCESS_FAULTS: readonly Fault[] = [
     },
   },
 ];
+
+export function pauseFor(context: FaultContext, { name, process }: SimNode, forMs: number, stopsClock: boolean): void {
+  context.cluster.sim.trace.line(
+    name,
+    () => `PAUSES for ${forMs.toFixed(0)} ms${stopsClock ? ", with its clock" : ""}`,
+  );
+  process.suspend(stopsClock);
+  context.undoLater(() => process.resume(), forMs);
+}

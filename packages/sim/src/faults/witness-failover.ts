@@ -15,7 +15,7 @@ const BACKLOG_ENTRIES = 24;
 const FAILURES = ["crash", "pause", "isolation", "partition", "witness outage"] as const;
 
 /** One failure hits the witness, half of the voters, or the link between the halves. */
-export const FAILOVER_CHECK: Fault = scenarioFault("failover", function* (scenario) {
+export const FAILOVER_CHECK: Fault = scenarioFault(function* failover(scenario) {
   const { cluster, rng, voters, atEnd } = scenario;
   const { sim, witnesses } = cluster;
   const others = [...voters];
@@ -44,19 +44,16 @@ export const FAILOVER_CHECK: Fault = scenarioFault("failover", function* (scenar
 });
 
 export const FAILOVER_SCENARIOS: readonly Fault[] = [
-  scenarioFault("slowFailover", slowFailover),
-  scenarioFault("survivorRestarts", survivorRestarts),
-  scenarioFault("failoverAfterRelease", failoverAfterRelease),
-  scenarioFault("readOvertaken", readOvertaken),
-  scenarioFault("restartInOutage", restartInOutage),
-  scenarioFault("slowCatchUp", slowCatchUp),
-  scenarioFault("followerCampaigns", followerCampaigns),
-];
+  slowFailover,
+  survivorRestarts,
+  failoverAfterRelease,
+  readOvertaken,
+  restartInOutage,
+  slowCatchUp,
+  followerCampaigns,
+].map(scenarioFault);
 
-export const FOUR_VOTER_SCENARIOS: readonly Fault[] = [
-  scenarioFault("followerAhead", followerAhead),
-  scenarioFault("entryReplaced", entryReplaced),
-];
+export const FOUR_VOTER_SCENARIOS: readonly Fault[] = [followerAhead, entryReplaced].map(scenarioFault);
 
 /** Two of four voters fail. The leader engages the witness, and restarts without an entry that its follower has. */
 function* followerAhead(scenario: Scenario): Script {
@@ -71,11 +68,11 @@ function* followerAhead(scenario: Scenario): Script {
   const restoreResponses = scenario.undoOnce(cluster.network.blackHole(follower.id, leader.id, "dropsAll"));
   if (stepsDown) yield* scenario.wait(0.8);
   scenario.atEnd(leader.process.hangDisk());
-  probe(cluster, leader, () => {});
+  probe(cluster, leader);
   yield* scenario.until(() => lastIndexOf(follower) > lastIndexOf(leader));
   const heal = scenario.partition([leader], [follower]);
   if (stepsDown) {
-    probe(cluster, leader, () => {});
+    probe(cluster, leader);
     yield* scenario.wait(2);
   }
   scenario.crash(leader);
@@ -96,7 +93,7 @@ function* entryReplaced(scenario: Scenario): Script {
   const heals = others.flatMap((from) => others.flatMap((to) => (to === from ? [] : scenario.dropEntries(from, to))));
   heals.push(scenario.partition([leader], others));
   scenario.intercept(leader, failOperation);
-  probe(cluster, leader, () => {});
+  probe(cluster, leader);
   yield* scenario.until(() => witness.record.leaderTerm > term);
   const second = others.find(({ id }) => id === witness.record.leader)!;
   const [survivor, other] = others.filter((node) => node !== second) as [SimNode, SimNode];
@@ -184,9 +181,7 @@ function* failoverAfterRelease(scenario: Scenario): Script {
   yield* scenario.until(() => isReleased(cluster, witness.record));
   const isCaughtUp = follower.member.consensus.appliedIndex === leader.raft.lastIndex;
   if (follower.raft.term !== term || !isCaughtUp) yield "abandon";
-  scenario.intercept(leader, failOperation);
-  scenario.crash(leader);
-  yield* scenario.expectWrite([follower], `crash of ${leader.name}`, limitMsOf(scenario));
+  yield* scenario.expectFailover(limitMsOf(scenario));
 }
 
 /** The Raft log tells the follower of a newer record while its read is in flight. Later, the leader fails. */
@@ -206,9 +201,7 @@ function* readOvertaken(scenario: Scenario): Script {
   yield* scenario.until(() => follower.member.state.membership.witness!.sequence > sequence);
   for (const respond of responses) respond();
   yield* scenario.until(() => isReleased(cluster, witness.record));
-  scenario.intercept(leader, failOperation);
-  scenario.crash(leader);
-  yield* scenario.expectWrite([follower], `crash of ${leader.name}`);
+  yield* scenario.expectFailover();
 }
 
 /** Both voters restart while the storage does not respond. */
@@ -250,16 +243,13 @@ function* slowCatchUp(scenario: Scenario): Script {
 /** The follower receives nothing, and campaigns as often as a member with a much shorter election timeout would. */
 function* followerCampaigns(scenario: Scenario): Script {
   const { cluster, leader, follower, atEnd } = scenario;
-  const { time, config, verdict } = cluster.sim;
+  const { config, verdict } = cluster.sim;
   const { term } = leader.raft;
   const stillLeads = (): boolean => cluster.leader() === leader && leader.raft.term === term;
   // Without pre-vote, any campaign deposes the leader. With slow storage, the leader may step down before it engages.
   if (!config.settings.preVote) yield "abandon";
   scenario.intercept(follower, failOperation);
-  scenario.intercept(leader, ({ execute }) => {
-    time.after(0, execute());
-    return true;
-  });
+  scenario.delayResponses(leader, 0);
   yield* scenario.wait(2);
   if (!stillLeads() || leader.raft.leadTransferee !== NO_NODE) yield "abandon";
   atEnd(cluster.network.blackHole(leader.id, follower.id, "dropsAll"));

@@ -12,13 +12,11 @@ const CONNECTED_MS = 2500;
 const JOIN_TIMEOUTS = 5;
 const CHANGE_ATTEMPTS = 10;
 
-export const RESIZE_SCENARIOS: readonly Fault[] = [
-  scenarioFault("leaderLeaves", leaderLeaves),
-  scenarioFault("leaderLeavesUnheard", leaderLeavesUnheard),
-  scenarioFault("newVoterDecides", newVoterDecides),
-];
+export const RESIZE_SCENARIOS: readonly Fault[] = [leaderLeaves, leaderLeavesUnheard, newVoterDecides].map(
+  scenarioFault,
+);
 /** Only for runs that limit the size of uncommitted entries. */
-export const CHANGE_DROPPED: Fault = scenarioFault("changeDropped", changeDropped);
+export const CHANGE_DROPPED: Fault = scenarioFault(changeDropped);
 
 /** The leader is removed before it can release the witness. */
 function* leaderLeaves(scenario: Scenario): Script {
@@ -102,8 +100,7 @@ function* changeDropped(scenario: Scenario): Script {
   const request = (): void => requests.update(leader, leader.id, [peerUrlOf(leader.name)]);
   const { index } = history.latest;
   const resume = scenario.undoOnce(cluster.network.stall(follower.id, leader.id));
-  for (let left = config.raftLimits.maxUncommittedSizeBytes!; left > 0; left -= PROBE_BYTES)
-    probe(cluster, leader, () => {});
+  for (let left = config.raftLimits.maxUncommittedSizeBytes!; left > 0; left -= PROBE_BYTES) probe(cluster, leader);
   yield config.heartbeatMs / 2;
   request();
   yield config.heartbeatMs / 2;

@@ -14,13 +14,13 @@ const REFRESH_TIMEOUTS = 350;
 const REPLICATION_TIMEOUTS = 3;
 
 export const RECORD_SCENARIOS: readonly Fault[] = [
-  scenarioFault("recordDeleted", recordDeleted),
-  scenarioFault("recordRestored", recordRestored),
-  scenarioFault("recordCopied", recordCopied),
-  scenarioFault("recordCorrupted", recordCorrupted),
-  scenarioFault("recordCached", recordCached),
-  scenarioFault("lateConfirmation", lateConfirmation),
-];
+  recordDeleted,
+  recordRestored,
+  recordCopied,
+  recordCorrupted,
+  recordCached,
+  lateConfirmation,
+].map(scenarioFault);
 
 /** The record is deleted while the leader commits alone, as `cluster rescue` on the other member does. */
 function* recordDeleted(scenario: Scenario): Script {

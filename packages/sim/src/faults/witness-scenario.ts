@@ -26,14 +26,14 @@ const RESUMES_EVENTUALLY_TIMEOUTS = 100;
 /** A generator that yields each time to wait, in milliseconds, or "abandon" to end the scenario. */
 export type Script<Result = void> = Generator<number | "abandon", Result, void>;
 
-/** Returns a fault that runs the script. The counter `NAMECompleted` counts the scripts that reach their end. */
-export function scenarioFault(name: string, script: (scenario: Scenario) => Script): Fault {
+/** Returns a fault that runs the script, and has its name. `NAMECompleted` counts the scripts that reach their end. */
+export function scenarioFault(script: (scenario: Scenario) => Script): Fault {
   return {
-    name,
+    name: script.name,
     profiles: [],
     inject(context) {
       if (complementedVoters(context.cluster) === null) return false;
-      const steps = run(context, name, script);
+      const steps = run(context, script);
       const advance = (): void => {
         const { done, value } = steps.next();
         if (value === "abandon") steps.return();
@@ -111,6 +111,14 @@ export class Scenario {
     );
   }
 
+  /** Applies this member's operations on the witness at once, and responds after `delayMs`. */
+  delayResponses(node: SimNode, delayMs: number): void {
+    this.intercept(node, ({ execute }) => {
+      this.cluster.sim.time.after(delayMs, execute());
+      return true;
+    });
+  }
+
   /** Calls `undo` when the returned function is called or the scenario ends, whichever is first. */
   undoOnce(undo: () => void): () => void {
     let isUndone = false;
@@ -157,6 +165,13 @@ export class Scenario {
     throw this.cluster.sim.verdict.violate("liveness", rule, detail);
   }
 
+  /** Crashes the leader before it can write to the witness again, and expects the follower to take over. */
+  *expectFailover(limitMs?: number): Script {
+    this.intercept(this.leader, failOperation);
+    this.crash(this.leader);
+    yield* this.expectWrite([this.follower], `crash of ${this.leader.name}`, limitMs);
+  }
+
   /** Sends these members writes repeatedly, and returns whether one is accepted within the limit. */
   *acceptsWrite(nodes: readonly SimNode[], limitMs: number): Script<boolean> {
     const { heartbeatMs, electionMs } = this.cluster.sim.config;
@@ -175,17 +190,17 @@ export class Scenario {
   }
 }
 
-function* run(context: FaultContext, name: string, script: (scenario: Scenario) => Script): Script {
+function* run(context: FaultContext, script: (scenario: Scenario) => Script): Script {
   const { sim, serviceManager } = context.cluster;
   // The clients are paused, because their backlog would delay a write under the tiny limits of a simulation.
   const undos = [context.suspendFaults(), sim.pauseActors()];
-  sim.trace.line("", () => `SCENARIO ${name}: all other faults heal`);
+  sim.trace.line("", () => `SCENARIO ${script.name}: all other faults heal`);
   serviceManager.heal();
   try {
     const voters = yield* healthyVoters(context);
     if (voters === null) return;
     yield* script(new Scenario(context, voters, (undo) => void undos.push(undo)));
-    sim.count(`${name}Completed`);
+    sim.count(`${script.name}Completed`);
   } finally {
     for (const undo of undos) undo();
   }

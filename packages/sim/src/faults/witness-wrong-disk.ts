@@ -19,13 +19,13 @@ import { failOperation, type Scenario, type Script, scenarioFault } from "./witn
 const IMPOSTOR_TIMEOUTS = 3;
 
 export const WRONG_DISK_SCENARIOS: readonly Fault[] = [
-  scenarioFault("emptyDisk", emptyDisk),
-  scenarioFault("copyBeforeElection", copyBeforeElection),
-  scenarioFault("copyBeforeRelease", copyBeforeRelease),
-  scenarioFault("copyRejected", copyRejected),
-  scenarioFault("copyMeetsDeposed", copyMeetsDeposed),
-  scenarioFault("copyCatchesUp", copyCatchesUp),
-];
+  emptyDisk,
+  copyBeforeElection,
+  copyBeforeRelease,
+  copyRejected,
+  copyMeetsDeposed,
+  copyCatchesUp,
+].map(scenarioFault);
 
 /** An initial member commits alone, and bootstraps again while the other voter is down and cannot object. */
 function* emptyDisk(scenario: Scenario): Script {
@@ -43,8 +43,7 @@ function* emptyDisk(scenario: Scenario): Script {
 
 /** The record's term exposes the copy. The other voter lacks the same writes, and may campaign before the first read. */
 function* copyBeforeElection(scenario: Scenario): Script {
-  const { cluster, rng, leader, follower, atEnd } = scenario;
-  const { time, config } = cluster.sim;
+  const { cluster, rng, leader, follower } = scenario;
   const image = imageOf(follower.disk);
   if (rng.oneIn(2)) yield* scenario.write(follower);
   scenario.crash(leader);
@@ -52,13 +51,7 @@ function* copyBeforeElection(scenario: Scenario): Script {
   yield* crashVoters(scenario);
   const impostor = startImpostor(scenario, follower, image);
   // The read must not time out, because a member that cannot read the record votes.
-  const delayMs = rng.oneIn(8) ? 0 : (1.8 * config.electionMs) / impostor.clock.rate;
-  atEnd(
-    cluster.witnesses.intercept((operation) => {
-      if (operation.node === impostor) time.after(delayMs, operation.execute());
-      return operation.node === impostor;
-    }),
-  );
+  scenario.delayResponses(impostor, rng.oneIn(8) ? 0 : (1.8 * cluster.sim.config.electionMs) / impostor.clock.rate);
   scenario.start(leader);
   yield* scenario.wait(IMPOSTOR_TIMEOUTS);
   // A campaign may have raised the stored term by now, which must not hide the copy at its next start.
@@ -186,9 +179,7 @@ function* copyCatchesUp(scenario: Scenario): Script {
   yield* scenario.expectWrite([follower], `restart of ${leader.name}`);
   yield* scenario.wait(1);
   yield* scenario.until(() => isReleased(cluster, witness.record));
-  scenario.intercept(leader, failOperation);
-  scenario.crash(leader);
-  yield* scenario.expectWrite([follower], `crash of ${leader.name}`);
+  yield* scenario.expectFailover();
 }
 
 /** Crashes both voters, and waits until their last messages and writes have arrived. */

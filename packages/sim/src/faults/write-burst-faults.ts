@@ -62,7 +62,7 @@ function burst({ cluster, rng, later }: FaultContext, withinMs: number): boolean
   if (leader === null) return false;
   cluster.sim.trace.line(leader.name, () => `is sent ${BURST_WRITES} writes`);
   for (let left = BURST_WRITES; left > 0; left--) {
-    later(rng.between(0, withinMs), () => leader.state === "up" && probe(cluster, leader, () => {}));
+    later(rng.between(0, withinMs), () => leader.state === "up" && probe(cluster, leader));
   }
   return true;
 }

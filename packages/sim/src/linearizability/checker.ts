@@ -96,10 +96,9 @@ export function search<Op extends Timed, State>(
 }
 
 /**
- * One node on the current search path: the operations linearized so far, the model's state, and the next candidate
- * operation to try.
+ * One node on the current search path: the operations linearized so far, and the model's state.
  */
-interface Configuration<Op, State> {
+interface Position<Op, State> {
   readonly first: number;
   readonly window: bigint;
   /**
@@ -116,6 +115,10 @@ interface Configuration<Op, State> {
   readonly by: Op | null;
   /** True if the next operation to linearize must be one that depends on the model's state, not a blind write. */
   readonly mustObserve: boolean;
+}
+
+/** A position with the operations that may follow it. */
+interface Configuration<Op, State> extends Position<Op, State> {
   /**
    * The operations that received a response and may be linearized next, most promising first. Each is an index into
    * `Search.#known`.
@@ -160,7 +163,8 @@ class Search<Op extends Timed, State> {
   }
 
   run(): SearchVerdict<Op, State> {
-    let at: Configuration<Op, State> | null = this.#configuration(null, 0, 0n, 0n, this.#model.initial, null, false);
+    const start = { first: 0, window: 0n, used: 0n, state: this.#model.initial, mustObserve: false };
+    let at: Configuration<Op, State> | null = this.#configuration({ ...start, before: null, by: null });
     let longest = at;
     let longestKnown = 0;
     while (at !== null) {
@@ -206,10 +210,8 @@ class Search<Op extends Timed, State> {
         window >>= 1n;
         first++;
       }
-      if (this.#isNew(first, window, at.used, state, false)) {
-        const following = this.#configuration(at, first, window, at.used, state, op, false);
-        if (!this.#isDead(following)) return following;
-      }
+      const following = this.#enter({ before: at, by: op, first, window, used: at.used, state, mustObserve: false });
+      if (following !== null) return following;
     }
     for (;;) {
       const i = at.next - at.candidates.length;
@@ -223,43 +225,40 @@ class Search<Op extends Timed, State> {
       this.#steps++;
       const state = this.#model.stepUnknown(at.state, op);
       if (state === null) continue;
+      const { first, window } = at;
       const used = at.used | (1n << BigInt(i));
-      if (this.#isNew(at.first, at.window, used, state, true)) {
-        const following = this.#configuration(at, at.first, at.window, used, state, op, true);
-        if (!this.#isDead(following)) return following;
-      }
+      const following = this.#enter({ before: at, by: op, first, window, used, state, mustObserve: true });
+      if (following !== null) return following;
     }
   }
 
   /**
-   * Records a visit to this configuration, and returns true if the search must explore it.
+   * Records a visit to this position, and returns its configuration if the search must explore it.
    *
-   * `used` is the set of operations with an unknown outcome that are assumed to have taken effect. Returns false if an
+   * `used` is the set of operations with an unknown outcome that are assumed to have taken effect. Returns null if an
    * earlier visit differed at most in having used fewer of them. That visit still had the others available, so it
    * covered every option of this one.
    */
-  #isNew(first: number, window: bigint, used: bigint, state: State, mustObserve: boolean): boolean {
+  #enter(position: Position<Op, State>): Configuration<Op, State> | null {
+    const { first, window, used, state, mustObserve } = position;
     const key = `${first}/${window.toString(36)}/${mustObserve ? 1 : 0}/${this.#model.key(state)}`;
     const before = this.#visited.get(key);
     if (before === undefined) this.#visited.set(key, [used]);
-    else if (before.some((fewer) => (fewer & ~used) === 0n)) return false;
+    else if (before.some((fewer) => (fewer & ~used) === 0n)) return null;
     else before.push(used);
-    return true;
+    const entered = this.#configuration(position);
+    return entered.candidates.some((i) => this.#model.isTooLate(state, this.#known[i]!)) ? null : entered;
   }
 
-  #isDead({ state, candidates }: Configuration<Op, State>): boolean {
-    return candidates.some((i) => this.#model.isTooLate(state, this.#known[i]!));
-  }
-
-  #configuration(
-    before: Configuration<Op, State> | null,
-    first: number,
-    window: bigint,
-    used: bigint,
-    state: State,
-    by: Op | null,
-    mustObserve: boolean,
-  ): Configuration<Op, State> {
+  #configuration({
+    before,
+    first,
+    window,
+    used,
+    state,
+    by,
+    mustObserve,
+  }: Position<Op, State>): Configuration<Op, State> {
     const candidates: number[] = [];
     let bound = Number.POSITIVE_INFINITY;
     for (let i = first; i < this.#known.length; i++) {

@@ -29,7 +29,7 @@ import {
   valueWritten,
 } from "./operation.ts";
 
-export interface KeyState {
+interface KeyState {
   /** Null if the key is absent. */
   readonly value: string | null;
   /** The revision of the last change if `isExact`, otherwise an exclusive lower bound for it. */
@@ -40,7 +40,7 @@ export interface KeyState {
 }
 
 /** Returns the model of one key. `operations` must be all operations on that key. */
-export function keyModel(operations: readonly Operation[]): Model<Operation, KeyState> {
+function keyModel(operations: readonly Operation[]): Model<Operation, KeyState> {
   const observed = observedValues(operations);
   return {
     ...key,
@@ -194,7 +194,7 @@ export function checkKv(history: readonly Operation[], options: KvCheckOptions =
   const budget = options.budgetPerKey ?? 1_000_000;
   let steps = 0;
   let undecided: string | null = null;
-  for (const [key, operations] of byKey(history)) {
+  for (const [key, operations] of Map.groupBy(history, ({ input }) => input.key)) {
     const verdict = search(keyModel(operations), operations, budget);
     steps += verdict.steps;
     if (verdict.kind === "unknown") undecided ??= key;
@@ -204,16 +204,6 @@ export function checkKv(history: readonly Operation[], options: KvCheckOptions =
     }
   }
   return undecided === null ? { kind: "ok", steps } : { kind: "unknown", steps, key: undecided };
-}
-
-function byKey(history: readonly Operation[]): Map<string, Operation[]> {
-  const parts = new Map<string, Operation[]>();
-  for (const operation of history) {
-    const part = parts.get(operation.input.key);
-    if (part === undefined) parts.set(operation.input.key, [operation]);
-    else part.push(operation);
-  }
-  return parts;
 }
 
 /** The number of operations that an explanation shows before the point where the search got stuck. */

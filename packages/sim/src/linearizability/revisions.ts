@@ -89,14 +89,8 @@ function checkRealTime(known: readonly Operation[]): RevisionVerdict | null {
  *   got no response.
  */
 export function checkAgainstEvents(history: readonly Operation[], events: readonly WatchEvent[]): RevisionVerdict {
-  const byKey = new Map<string, WatchEvent[]>();
-  const byRevision = new Map<string, WatchEvent>();
-  for (const event of events) {
-    byRevision.set(`${event.revision}/${event.key}`, event);
-    const ofKey = byKey.get(event.key);
-    if (ofKey === undefined) byKey.set(event.key, [event]);
-    else ofKey.push(event);
-  }
+  const byKey = Map.groupBy(events, ({ key }) => key);
+  const byRevision = new Map(events.map((event) => [`${event.revision}/${event.key}`, event]));
   const explained = new Set<WatchEvent>();
   const unknown = new Set<string>();
   for (const operation of history) {
@@ -115,11 +109,9 @@ export function checkAgainstEvents(history: readonly Operation[], events: readon
     } else {
       const last = lastUpTo(byKey.get(input.key) ?? [], output.revision);
       const truth = last === null || last.value === null ? null : { value: last.value, modRevision: last.revision };
-      const observed = observedBy(operation);
-      if (
-        observed !== undefined &&
-        (truth?.value !== observed?.value || truth?.modRevision !== observed?.modRevision)
-      ) {
+      // A transaction that succeeds and changes nothing has deleted an absent key.
+      const observed = output.kind === "txn" && output.succeeded ? null : foundBy(operation);
+      if (truth?.value !== observed?.value || truth?.modRevision !== observed?.modRevision) {
         return illegal(`a read of what was ${describeFound(truth)} at its revision`, operation);
       }
     }
@@ -144,23 +136,6 @@ function lastUpTo(events: readonly WatchEvent[], revision: number): WatchEvent |
 
 function foundBy({ output }: Operation): Found | null {
   return output?.kind === "get" || output?.kind === "txn" ? output.found : null;
-}
-
-/**
- * Returns the state of the key as shown by the response to an operation that changed nothing. Null means that the key
- * did not exist. Undefined means that the response does not show the key's state.
- */
-function observedBy({ output }: Operation): Found | null | undefined {
-  switch (output?.kind) {
-    case "get":
-      return output.found;
-    case "txn":
-      return output.succeeded ? null : output.found;
-    case "delete":
-      return null;
-    default:
-      return undefined;
-  }
 }
 
 function illegal(claim: string, ...operations: readonly Operation[]): RevisionVerdict {

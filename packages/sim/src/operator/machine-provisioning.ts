@@ -3,9 +3,10 @@
  * joins as in production. A removed member's machine is either decommissioned early or left to exit on its own. In the
  * second case it may restart, and must detect its removal again. Also checks that removed members exit.
  */
+
 import type { Bootstrap } from "@quorate/member/testing";
 import type { Member } from "@quorate/membership";
-import type { Actor, PendingCondition } from "../actor.ts";
+import { type Actor, ClusterActor, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -15,17 +16,15 @@ import { discover, isRejectedStart } from "./cluster-discovery.ts";
 /** The interval at which a removed member dials its peers and the operator checks its machine. */
 const POLL_EVERY_MS = 200;
 
-export class MachineProvisioning implements Actor {
-  readonly #cluster: Cluster;
+export class MachineProvisioning extends ClusterActor<Cluster> implements Actor {
   readonly #history: MemberHistory;
   readonly #rng: Prng;
 
   constructor(cluster: Cluster) {
+    super(cluster);
     const { sim } = cluster;
-    this.#cluster = cluster;
     this.#history = cluster.operator.history;
     this.#rng = sim.prngs.get("machines");
-    cluster.listen(this);
     this.#history.onChange.push((change, node) => {
       sim.count(`changes ${change.kind}`);
       const voterCount = votersOf(this.#history.latest).length;
@@ -42,12 +41,12 @@ export class MachineProvisioning implements Actor {
   }
 
   opening(node: SimNode): void {
-    if (node.discover !== null) this.#cluster.serviceManager.allowFailure(node, isRejectedStart);
+    if (node.discover !== null) this.cluster.serviceManager.allowFailure(node, isRejectedStart);
   }
 
   pendingForService(): PendingCondition | null {
-    const isLeft = this.#cluster.live().some((node) => this.#history.member(node.id) === undefined);
-    return isLeft ? { oracle: "membership", rule: "removed members exit", detail: this.#cluster.describe() } : null;
+    const isLeft = this.cluster.live().some((node) => this.#history.member(node.id) === undefined);
+    return isLeft ? { oracle: "membership", rule: "removed members exit", detail: this.cluster.describe() } : null;
   }
 
   pendingForQuiescence(): PendingCondition | null {
@@ -55,7 +54,7 @@ export class MachineProvisioning implements Actor {
   }
 
   #add({ id, peerUrls }: Member, clusterId: bigint): void {
-    const cluster = this.#cluster;
+    const cluster = this.cluster;
     const identity: Bootstrap = { kind: "join", memberId: id, clusterId, members: [], token: "" };
     const node = cluster.addNode(new URL(peerUrls[0]!).hostname, identity);
     node.discover = (stored) => {
@@ -70,7 +69,7 @@ export class MachineProvisioning implements Actor {
   }
 
   #pollRemoved(node: SimNode): void {
-    const { sim, network, serviceManager } = this.#cluster;
+    const { sim, network, serviceManager } = this.cluster;
     if (node.state === "retired") return;
     const hasEnded = node.machine.isRemoved && node.state === "down";
     const isNeeded = this.#isNeeded(node);
@@ -96,7 +95,7 @@ export class MachineProvisioning implements Actor {
   #isNeeded({ id }: SimNode): boolean {
     const list = this.#history.lists.find(({ removed }) => removed.includes(id))!;
     const voters = votersOf(list);
-    const last = this.#cluster.live().find((node) => node.id === voters[0]);
+    const last = this.cluster.live().find((node) => node.id === voters[0]);
     if (voters.length > 1 || last === undefined) return false;
     return last.state !== "up" || last.member.state.backend.flushedIndex < list.index;
   }

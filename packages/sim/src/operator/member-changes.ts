@@ -4,8 +4,9 @@
  * also changes peer URLs, sends requests for nonexistent members, replaces members, and transfers leadership to any
  * member. Some requests are concurrent, and some wait for the next leader election.
  */
+
 import type { NodeId } from "@quorate/raft";
-import type { Actor } from "../actor.ts";
+import { type Actor, ClusterActor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
@@ -27,19 +28,17 @@ const MOVES_EVERY: Partial<Record<FaultProfile, number[]>> = {
 const MEMBERS_MAX = 6;
 const NOBODY = 0xdeadn;
 
-export class MemberChanges implements Actor {
-  readonly #cluster: Cluster;
+export class MemberChanges extends ClusterActor<Cluster> implements Actor {
   /** The target cluster size, around which the member count varies. */
   readonly #size: number;
   /** The PRNGs of the changes that are deferred until the next leader is elected. */
   #waiting: Prng[] = [];
 
   constructor(cluster: Cluster) {
+    super(cluster);
     const { sim } = cluster;
     const { prngs, config } = sim;
-    this.#cluster = cluster;
     this.#size = prngs.parameter("members wanted", config.profile === "members" ? [1, 2, 2, 3, 3, 4] : [3, 3, 4]);
-    cluster.listen(this);
     const every = (actor: string, timeouts: number, act: (rng: Prng) => void): void => {
       if (timeouts === 0) return;
       sim.every(actor, timeouts * config.electionMs, (rng) => sim.phase === "faults" && act(rng));
@@ -53,24 +52,23 @@ export class MemberChanges implements Actor {
   }
 
   heal(): void {
-    const { sim, operator } = this.#cluster;
+    const { sim, operator } = this.cluster;
     this.#waiting = [];
     if (sim.prngs.parameter("learners vote in the end", [true, true, false])) operator.promoteLearners();
   }
 
   trigger(node: SimNode, name: string): void {
     if (name !== "elected") return;
-    const { sim } = this.#cluster;
     for (const rng of this.#waiting.splice(0)) {
-      sim.time.after(0, () => {
-        if (sim.phase === "faults" && node.state === "up" && node.machine.isReady) this.#change(node, rng);
+      this.sim.time.after(0, () => {
+        if (this.sim.phase === "faults" && node.state === "up" && node.machine.isReady) this.#change(node, rng);
       });
     }
   }
 
   #step(rng: Prng): void {
-    const { operator } = this.#cluster;
-    const leader = this.#cluster.leader();
+    const { operator } = this.cluster;
+    const leader = this.cluster.leader();
     for (let count = rng.pick([1, 1, 1, 2, 3]); count > 0; count--) {
       const any = rng.pickIfAny(operator.requests.reachable());
       const at = leader?.machine.isReady === true && rng.oneIn(3) ? leader : any;
@@ -80,7 +78,7 @@ export class MemberChanges implements Actor {
   }
 
   #change(at: SimNode, rng: Prng): void {
-    const { operator } = this.#cluster;
+    const { operator } = this.cluster;
     const { requests, history } = operator;
     const { members, removed } = history.latest;
     if (!operator.allowsChanges) return;
@@ -100,7 +98,7 @@ export class MemberChanges implements Actor {
    * None of these requests can cost the cluster its quorum.
    */
   #tryLearner(rng: Prng): void {
-    const { operator, sim } = this.#cluster;
+    const { operator, sim } = this.cluster;
     const { requests, history } = operator;
     const learnerId = (): NodeId | undefined => history.latest.members.find((each) => each.isLearner)?.id;
     const ask = (request: (at: SimNode) => void): void => {
@@ -125,7 +123,7 @@ export class MemberChanges implements Actor {
    * malformed.
    */
   #updateUrls(at: SimNode, id: NodeId, rng: Prng): void {
-    const { operator, nodes } = this.#cluster;
+    const { operator, nodes } = this.cluster;
     const name = nodes.find((node) => node.id === id)?.name ?? "nobody";
     const spare = `http://${name}:${3000 + rng.below(1000)}`;
     const taken = rng.pick(operator.history.latest.members).peerUrls[1] ?? spare;
@@ -134,7 +132,7 @@ export class MemberChanges implements Actor {
   }
 
   #moveLeader(rng: Prng): void {
-    const { requests, history } = this.#cluster.operator;
+    const { requests, history } = this.cluster.operator;
     const reachable = requests.reachable();
     const leaders = reachable.filter(({ member }) => member.consensus.isLeader);
     const at = rng.pickIfAny(rng.oneIn(10) ? reachable : leaders);

@@ -3,19 +3,18 @@
  * observer may start together with the cluster. The others start later, when the members' logs may already be
  * compacted. So do the replacements for wiped observers.
  */
+
 import { BootstrapError } from "@quorate/member";
 import type { Bootstrap } from "@quorate/member/testing";
-import type { Actor } from "../actor.ts";
+import { type Actor, ClusterActor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Prng } from "../engine/prng.ts";
 
-export class ObserverProvisioning implements Actor {
-  readonly #cluster: Cluster;
-
+export class ObserverProvisioning extends ClusterActor<Cluster> implements Actor {
   constructor(cluster: Cluster) {
+    super(cluster);
     const { sim } = cluster;
     const { prngs, config } = sim;
-    this.#cluster = cluster;
     const wanted = prngs.parameter("observers", [1, 2, 2, 3, 4]);
     const add = (rng: Prng | null): void => {
       if (rng !== null && sim.phase === "faults" && cluster.liveObservers().length < wanted) this.#add(rng);
@@ -28,7 +27,7 @@ export class ObserverProvisioning implements Actor {
 
   /** Retires all observers if a disaster has stopped this cluster. */
   heal(): void {
-    if (this.#cluster.sim.phase === "stopped") for (const node of this.#cluster.liveObservers()) node.retire();
+    if (this.sim.phase === "stopped") for (const node of this.cluster.liveObservers()) node.retire();
   }
 
   /**
@@ -36,7 +35,7 @@ export class ObserverProvisioning implements Actor {
    * happens if all members that it knew were replaced while it was disconnected.
    */
   pendingForService(): null {
-    const { streams: lines, serviceManager, sim, observers } = this.#cluster;
+    const { streams: lines, serviceManager, sim, observers } = this.cluster;
     for (const node of observers.filter((each) => each.state === "up" && lines.isStranded(each))) {
       sim.count("observersStranded");
       serviceManager.stop(node, 0);
@@ -45,7 +44,7 @@ export class ObserverProvisioning implements Actor {
   }
 
   #add(rng: Prng): void {
-    const cluster = this.#cluster;
+    const cluster = this.cluster;
     const { sim } = cluster;
     const memberId = (BigInt(rng.below(2 ** 31)) << 32n) | BigInt(rng.below(2 ** 31)) | 1n;
     const identity: Bootstrap = { kind: "observer", memberId, clusterId: 0n, members: [], token: "" };

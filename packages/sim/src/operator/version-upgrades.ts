@@ -8,14 +8,12 @@
  */
 
 import { DowngradeAction } from "@quorate/api";
-import { DowngradeRequest } from "@quorate/api/messages";
 import { VERSIONS } from "@quorate/membership";
-import type { Actor, PendingCondition } from "../actor.ts";
+import { type Actor, Checker, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { type DiskImage, differenceOf, imageOf } from "../cluster/disk-image.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
-import type { Violation } from "../oracles/verdict.ts";
 
 const OLD = { server: "3.6.5", cluster: "3.6.0" };
 const NEW = { server: VERSIONS.etcd, cluster: VERSIONS.cluster };
@@ -23,8 +21,8 @@ const NEW = { server: VERSIONS.etcd, cluster: VERSIONS.cluster };
 const BAD_TARGETS = ["3.4", "3.7", "3.8", "soon"];
 const TIMEOUT_MS = 3000;
 
-export class VersionUpgrades implements Actor {
-  readonly #cluster: Cluster;
+export class VersionUpgrades extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "versions";
   /** The initial members that have never run the new version. */
   readonly #neverNew = new Set<SimNode>();
   /**
@@ -35,9 +33,9 @@ export class VersionUpgrades implements Actor {
   #isCancelling = false;
 
   constructor(cluster: Cluster) {
+    super(cluster);
     const { sim } = cluster;
     const { prngs, config } = sim;
-    this.#cluster = cluster;
     const isAboutThem = config.profile === "members" || config.profile === "everything";
     const chosen = prngs.parameter("first version", isAboutThem ? [null, null, null, OLD, NEW] : [null]);
     if (chosen === null) return;
@@ -45,7 +43,6 @@ export class VersionUpgrades implements Actor {
     const first = cluster.ledger.era > 0 ? NEW : chosen;
     for (const node of cluster.nodes) node.serverVersion = first.server;
     if (first === OLD) for (const node of cluster.nodes) this.#neverNew.add(node);
-    cluster.listen(this);
     sim.every("versions", 600, (rng) => sim.phase === "faults" && this.#step(rng));
   }
 
@@ -54,10 +51,10 @@ export class VersionUpgrades implements Actor {
     // A member that was rolled back to the old version may find a higher version in its database or WAL, and exit. The
     // operator then upgrades that member again.
     if (node.serverVersion === NEW.server || this.#neverNew.has(node)) return;
-    this.#cluster.serviceManager.allowFailure(node, (error) => {
+    this.cluster.serviceManager.allowFailure(node, (error) => {
       if (!/server version is lower than determined cluster version/.test(`${error}`)) return false;
       if (before !== null) this.#checkUntouched(node, before);
-      this.#cluster.sim.count("tooOldRefused");
+      this.sim.count("tooOldRefused");
       node.serverVersion = NEW.server;
       return true;
     });
@@ -73,33 +70,36 @@ export class VersionUpgrades implements Actor {
     // version.
     if (state.membership.clusterVersion !== NEW.cluster || node.state !== "up") return;
     if (options.serverVersion === OLD.server) {
-      throw this.#violation("no member runs in a cluster of a higher version than its own", node.name);
+      this.fail("no member runs in a cluster of a higher version than its own", node.name);
     }
     for (const old of this.#neverNew) {
-      if (this.#cluster.operator.history.member(old.id) === undefined) continue;
-      throw this.#violation("the cluster's version rises only when all members are new", `${old.name} never was`);
+      if (this.cluster.operator.history.member(old.id) === undefined) continue;
+      this.fail("the cluster's version rises only when all members are new", `${old.name} never was`);
     }
   }
 
   /** Cancels an incomplete downgrade, because no member can join while a downgrade is in progress. */
   pendingForService(): PendingCondition | null {
-    const leader = this.#cluster.leader();
+    const leader = this.cluster.leader();
     if (leader === null || leader.member.state.membership.downgradeTarget === null) return null;
-    if (this.#cluster.live().some((node) => node.serverVersion === NEW.server)) this.#cancel(leader);
-    return this.#pending("a downgrade completes after the faults heal");
+    if (!this.#isCancelling && this.cluster.live().some((node) => node.serverVersion === NEW.server)) {
+      this.#isCancelling = true;
+      this.#downgrade(leader, "CANCEL", "", () => (this.#isCancelling = false));
+    }
+    return this.#waits("a downgrade completes after the faults heal");
   }
 
   pendingForQuiescence(): PendingCondition | null {
-    const expected = this.#lowest().cluster;
-    const isSettled = this.#cluster.runningMembers().every(({ member: { state } }) => {
+    const expected = (this.cluster.live().some((node) => node.serverVersion === OLD.server) ? OLD : NEW).cluster;
+    const isSettled = this.cluster.runningMembers().every(({ member: { state } }) => {
       return state.membership.clusterVersion === expected && state.storageVersion === expected;
     });
     const rule = "when quiescent, the cluster and all databases have the version of the oldest member";
-    return this.pendingForService() ?? (isSettled ? null : this.#pending(rule));
+    return this.pendingForService() ?? (isSettled ? null : this.#waits(rule));
   }
 
   #step(rng: Prng): void {
-    const { requests } = this.#cluster.operator;
+    const { requests } = this.cluster.operator;
     const node = rng.pickIfAny(requests.reachable());
     if (node === null) return;
     const { membership, storageVersion } = node.member.state;
@@ -114,7 +114,7 @@ export class VersionUpgrades implements Actor {
   }
 
   #install(node: SimNode, version: string, rng: Prng): void {
-    const { sim, serviceManager } = this.#cluster;
+    const { sim, serviceManager } = this.cluster;
     sim.trace.line(node.name, () => `IS STOPPED, AND GETS VERSION ${version}`);
     sim.count(version === NEW.server ? "upgrades" : "rollbacks");
     node.serverVersion = version;
@@ -124,33 +124,17 @@ export class VersionUpgrades implements Actor {
     });
   }
 
-  #cancel(at: SimNode): void {
-    if (this.#isCancelling) return;
-    this.#isCancelling = true;
-    this.#downgrade(at, "CANCEL", "", () => {
-      this.#isCancelling = false;
-    });
-  }
-
   #downgrade(at: SimNode, action: keyof typeof DowngradeAction, version: string, done?: () => void): void {
-    const { sim, calls } = this.#cluster;
+    const { sim, calls } = this.cluster;
     const what = action === "CANCEL" ? "cancel the downgrade" : `${action.toLowerCase()} a downgrade to ${version}`;
-    sim.trace.line("op", () => `asks ${at.name} to ${what}`);
-    const request = { action: DowngradeAction[action], version };
-    calls.call(at, "/etcdserverpb.Maintenance/Downgrade", DowngradeRequest, request, TIMEOUT_MS, (result) => {
-      sim.trace.line(
-        "op",
-        () => `${what}: ${result.bytes !== null ? "done" : (result.error?.message ?? "no response")}`,
-      );
+    const ask = calls.askerOf("op", TIMEOUT_MS);
+    ask(at, what, "Downgrade", { action: DowngradeAction[action], version }, ({ response }) => {
       done?.();
-      if (result.bytes === null) return;
+      if (response === null) return;
       sim.count(`downgrades ${action.toLowerCase()}`);
       sim.coverage.reach(`downgrade ${action}`);
       if (action === "CANCEL" || !BAD_TARGETS.includes(version)) return;
-      throw this.#violation(
-        "a downgrade goes to the next lower minor version only",
-        `the request to ${what} has succeeded`,
-      );
+      this.fail("a downgrade goes to the next lower minor version only", `the request to ${what} has succeeded`);
     });
   }
 
@@ -159,22 +143,13 @@ export class VersionUpgrades implements Actor {
     // manifest (the database's journal of commits).
     const kept = new Map([...before].filter(([path]) => !/\/outgoing-|\/manifest\.new$/.test(path)));
     const path = differenceOf(kept, imageOf(node.disk));
-    this.#cluster.sim.count("tooOldLeftUntouched");
-    if (path !== null)
-      throw this.#violation("a server that is too old changes no file", `${node.name} has changed ${path}`);
+    this.sim.count("tooOldLeftUntouched");
+    if (path !== null) this.fail("a server that is too old changes no file", `${node.name} has changed ${path}`);
   }
 
-  #lowest(): typeof OLD {
-    return this.#cluster.live().some((node) => node.serverVersion === OLD.server) ? OLD : NEW;
-  }
-
-  #pending(rule: string): PendingCondition {
+  #waits(rule: string): PendingCondition {
     const describe = ({ name, serverVersion, member: { state } }: SimNode): string =>
       `${name} is ${serverVersion} in cluster ${state.membership.clusterVersion} with storage ${state.storageVersion}`;
-    return { oracle: "versions", rule, detail: this.#cluster.runningMembers().map(describe).join("; ") };
-  }
-
-  #violation(rule: string, detail: string): Violation {
-    return this.#cluster.sim.verdict.violate("versions", rule, detail);
+    return this.pending(rule, this.cluster.runningMembers().map(describe).join("; "));
   }
 }

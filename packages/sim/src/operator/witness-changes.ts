@@ -4,7 +4,7 @@
  * runs it grows the cluster by one voter, until the witness has retired or to remove a leader that has engaged the
  * witness. At the end of the faults, it tests a failover, and then runs other scenarios.
  */
-import type { Actor, PendingCondition } from "../actor.ts";
+import { type Actor, ClusterActor, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { Fault } from "../faults/fault.ts";
@@ -25,8 +25,7 @@ const REMOVAL_TIMEOUTS = 4;
 const RESIZE_TIMEOUTS = 5;
 const LOCATIONS = ["/share", "/other", "s3://bucket/site"];
 
-export class WitnessChanges implements Actor {
-  readonly #cluster: Cluster;
+export class WitnessChanges extends ClusterActor<Cluster> implements Actor {
   readonly #nemesis: Nemesis;
   readonly #commands: WitnessCommands;
   /** The purpose of an additional voter, or null if none is wanted. */
@@ -36,9 +35,9 @@ export class WitnessChanges implements Actor {
   readonly #finalSteps: ("failover" | "scenario")[] = ["failover", "scenario", "scenario"];
 
   constructor(cluster: Cluster, nemesis: Nemesis) {
+    super(cluster);
     const { sim, operator, witnesses } = cluster;
     const { electionMs } = sim.config;
-    this.#cluster = cluster;
     this.#nemesis = nemesis;
     this.#commands = new WitnessCommands(cluster);
     // Faults wait for the first witness, or some runs would never get one. Later witnesses are added under faults.
@@ -60,10 +59,9 @@ export class WitnessChanges implements Actor {
 
   /** The simulation calls this when the planned time for faults is over, and no scenario is running. */
   delaysHealing(): boolean {
-    const { sim } = this.#cluster;
     const step = this.#finalSteps.shift();
     if (step === undefined) return false;
-    const rng = sim.step(step);
+    const rng = this.sim.step(step);
     if (rng === null) return true;
     this.#nemesis.blockNewFaults(0);
     this.#nemesis.injectNow(step === "failover" ? FAILOVER_CHECK : rng.pick(this.#scenarios()), rng);
@@ -71,12 +69,12 @@ export class WitnessChanges implements Actor {
   }
 
   pendingForService(): PendingCondition | null {
-    if (this.#cluster.witnesses.commandCount === 0) return null;
-    return { oracle: "liveness", rule: "a change of the witness ends", detail: this.#cluster.describe() };
+    if (this.cluster.witnesses.commandCount === 0) return null;
+    return { oracle: "liveness", rule: "a change of the witness ends", detail: this.cluster.describe() };
   }
 
   #scenarios(): readonly Fault[] {
-    const { memberCount, raftLimits } = this.#cluster.sim.config;
+    const { memberCount, raftLimits } = this.sim.config;
     if (memberCount > 2) return FOUR_VOTER_SCENARIOS;
     const scenarios = [...FAILOVER_SCENARIOS, ...RECORD_SCENARIOS, ...WRONG_DISK_SCENARIOS, ...RESIZE_SCENARIOS];
     if (raftLimits.maxUncommittedSizeBytes !== undefined) scenarios.push(CHANGE_DROPPED);
@@ -85,7 +83,7 @@ export class WitnessChanges implements Actor {
 
   /** Some runs of two voters first change their size, which seldom succeeds under faults. */
   #begin(): void {
-    const { prngs, config } = this.#cluster.sim;
+    const { prngs, config } = this.sim;
     const added = config.memberCount === 2 ? prngs.parameter("voters added first", [-1, 0, 0, 0, 0, 0, 1]) : 0;
     if (added > 0) this.#growsFor = "leader removal";
     this.#isShrinking = added < 0;
@@ -93,7 +91,7 @@ export class WitnessChanges implements Actor {
   }
 
   #grown(): void {
-    const { sim, operator } = this.#cluster;
+    const { sim, operator } = this.cluster;
     const { electionMs, memberCount } = sim.config;
     if (this.#growsFor === "retirement") return this.#nemesis.blockNewFaults(RETIRE_TIMEOUTS * electionMs);
     if (votersOf(operator.history.latest).length <= memberCount) return;
@@ -108,10 +106,10 @@ export class WitnessChanges implements Actor {
   }
 
   #change(rng: Prng): void {
-    const { operator, sim } = this.#cluster;
+    const { operator, sim } = this.cluster;
     const { requests, history } = operator;
     const { members, witness } = history.latest;
-    const leader = this.#cluster.leader();
+    const leader = this.cluster.leader();
     const at = rng.pickIfAny(requests.reachable());
     if (at === null || leader === null || witness === null || this.#growsFor !== null || !operator.allowsChanges)
       return;
@@ -130,7 +128,7 @@ export class WitnessChanges implements Actor {
   }
 
   #restoreLater(): void {
-    const { sim } = this.#cluster;
+    const { sim } = this.cluster;
     const rng = sim.prngs.get("restoring");
     sim.time.after(rng.between(0, sim.config.electionMs), () => {
       if (sim.phase !== "faults") return;
@@ -141,11 +139,11 @@ export class WitnessChanges implements Actor {
 
   /** Takes one step towards the wanted number of voters and a witness, which it then moves in some runs. */
   #restore(rng: Prng): void {
-    const { operator, sim } = this.#cluster;
+    const { operator, sim } = this.cluster;
     const { requests, history } = operator;
     const { members, witness } = history.latest;
     const at = rng.pickIfAny(requests.reachable());
-    if (at === null || !operator.allowsChanges || requests.waitingCount > 0 || this.#cluster.leader() === null) return;
+    if (at === null || !operator.allowsChanges || requests.waitingCount > 0 || this.cluster.leader() === null) return;
     // A scenario, which delays the healing, needs settled members and a settled witness.
     const isComplete =
       witness !== null && members.length >= witness.voterCount && !members.some(({ isLearner }) => isLearner);

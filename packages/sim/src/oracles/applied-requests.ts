@@ -3,9 +3,11 @@
  * has applied the request, before any client can see its result. equal-state.ts checks that all other members reach the
  * same state.
  */
+
 import { type ErrorKind, type RaftOp, RaftRequestView } from "@quorate/api";
 import type { MessageType } from "@quorate/api/messages";
 import { type Entry, EntryType } from "@quorate/raft";
+import { beforeEachCall, ClusterActor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
@@ -20,8 +22,7 @@ export interface AppliedRequest {
   decode<Request extends object>(type: MessageType<Request>): Request;
 }
 
-export class AppliedRequests {
-  readonly #cluster: Cluster;
+export class AppliedRequests extends ClusterActor<Cluster> {
   readonly #listeners: ((request: AppliedRequest) => void)[] = [];
   readonly #rejectionListeners: ((request: AppliedRequest, error: ErrorKind) => void)[] = [];
   /** The entries that some member has received for applying but none has applied yet, by index. */
@@ -30,16 +31,11 @@ export class AppliedRequests {
   readonly #leaderRequests = new Set<string>();
   readonly #view = new RaftRequestView();
 
-  constructor(cluster: Cluster) {
-    this.#cluster = cluster;
-    cluster.listen(this);
-  }
-
   /**
    * True until the cluster is restored from a backup. A restore voids the earlier guarantees about leases and users.
    */
   get isFirstEra(): boolean {
-    return this.#cluster.ledger.era === 0;
+    return this.cluster.ledger.era === 0;
   }
 
   /** Registers a listener for the requests that took effect. */
@@ -57,19 +53,15 @@ export class AppliedRequests {
 
   started(node: SimNode): void {
     const { consensus, ids, proposals, state } = node.member;
-    const propose = consensus.propose.bind(consensus);
-    consensus.propose = (proposal) => {
+    beforeEachCall(consensus, "propose", (proposal) => {
       if (proposal.leaderTerm !== null && "idLow" in proposal)
         this.#leaderRequests.add(`${ids.high} ${proposal.idLow}`);
-      propose(proposal);
-    };
-    const entryApplied = proposals.entryApplied.bind(proposals);
-    proposals.entryApplied = (idHigh, idLow, outcome) => {
+    });
+    beforeEachCall(proposals, "entryApplied", (_idHigh, _idLow, outcome) => {
       const entry = this.#entries.get(state.backend.appliedIndex);
       if (entry !== undefined) this.#entries.delete(entry.index);
       if (entry !== undefined && this.isFirstEra) this.#notify(node, entry, outcome.error);
-      entryApplied(idHigh, idLow, outcome);
-    };
+    });
   }
 
   #notify(node: SimNode, { index, data }: Entry, error: ErrorKind | null): void {

@@ -6,10 +6,11 @@
  * simulated link alters every hash exchanged with that member. An alarm is validated but not proposed, because it would
  * block all writes.
  */
+
 import { AlarmRequest } from "@quorate/api/messages";
 import { CorruptionMonitor, type FetchHash, type HashAnswer } from "@quorate/member";
 import { type Log, silentLog } from "@quorate/platform";
-import type { Actor } from "../actor.ts";
+import { type Actor, beforeEachCall, Checker } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
@@ -17,8 +18,8 @@ const TIMEOUT_MS = 1000;
 /** The member ID in an alarm if no majority identifies the corrupt member. */
 const NOBODY_KNOWS = 0n;
 
-export class CorruptionAlarms implements Actor {
-  readonly #cluster: Cluster;
+export class CorruptionAlarms extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "equal-state";
   readonly #check: "none" | "all keys" | "compactions";
   readonly #hasDiffering: boolean;
   /**
@@ -28,19 +29,19 @@ export class CorruptionAlarms implements Actor {
   #differing: SimNode | null = null;
 
   constructor(cluster: Cluster) {
+    super(cluster);
     const { prngs, config } = cluster.sim;
     const isAboutKeys = config.profile === "storage" || config.profile === "everything";
     const isChecked = isAboutKeys || prngs.parameter("checks for corruption", [true, false, false]);
-    this.#cluster = cluster;
     this.#check = isChecked ? prngs.parameter("corruption check", ["all keys", "compactions", "compactions"]) : "none";
     this.#hasDiffering = prngs.parameter("differing member", [true, false, false]);
-    if (this.#check !== "none") cluster.listen(this);
   }
 
   started(node: SimNode): void {
+    if (this.#check === "none") return;
     const { member } = node;
     const { id, options, state, consensus, counters, longReads } = member;
-    const everyMs = this.#cluster.sim.config.electionMs / 2;
+    const everyMs = this.sim.config.electionMs / 2;
     /** The revisions for which a hash was exchanged with the member whose hashes are altered. */
     const differingAt = new Set<number>();
     const askHash: FetchHash = (other, _clusterId, revision, done) => {
@@ -69,15 +70,11 @@ export class CorruptionAlarms implements Actor {
       },
     );
     monitor.start();
-    const stop = member.stop.bind(member);
-    member.stop = (done) => {
-      monitor.stop();
-      stop(done);
-    };
+    beforeEachCall(member, "stop", () => monitor.stop());
   }
 
   #ask(from: SimNode, id: bigint, revision: number, done: (answer: HashAnswer) => void): void {
-    const { network, sim } = this.#cluster;
+    const { network, sim } = this.cluster;
     const { process } = from;
     let isDone = false;
     const end = (answer: HashAnswer): void => {
@@ -85,7 +82,7 @@ export class CorruptionAlarms implements Actor {
       isDone = true;
     };
     process.after(TIMEOUT_MS, () => end({ kind: "unreachable", message: "timed out" }));
-    const asked = this.#cluster.runningMembers().find((node) => node.id === id);
+    const asked = this.cluster.runningMembers().find((node) => node.id === id);
     if (asked === undefined || !network.isConnected(from.id, id)) return;
     const delayMs = (): number => network.conditions.delayMs * sim.prngs.get("hashes").between(0, 4);
     asked.process.after(delayMs(), () => {
@@ -95,23 +92,21 @@ export class CorruptionAlarms implements Actor {
   }
 
   #passed(leader: SimNode, hasDiffering: boolean): void {
-    const { sim } = this.#cluster;
-    sim.count("hashChecksPassed");
+    this.sim.count("hashChecksPassed");
     const isMember = leader.member.state.membership.members().some(({ id }) => id === this.#differing?.id);
     if (!hasDiffering || !isMember) return;
     const detail = `${leader.name} finds all members equal, but ${this.#differing?.name} differs`;
-    throw sim.verdict.violate("equal-state", "the corruption check does not pass while a member differs", detail);
+    this.fail("the corruption check does not pass while a member differs", detail);
   }
 
   #accused(leader: SimNode, id: bigint): void {
-    const { sim } = this.#cluster;
-    const name = this.#cluster.nameOf(id);
+    const name = this.cluster.nameOf(id);
     // If no majority agrees on a hash, the periodic check of all keys trusts the leader's hash, as in etcd. So the
     // check may accuse the wrong member.
     const mayErr = id === NOBODY_KNOWS || (this.#check === "all keys" && leader === this.#differing);
-    sim.count("corruptionsFound");
+    this.sim.count("corruptionsFound");
     if (id === this.#differing?.id || (mayErr && this.#differing !== null)) return;
     const detail = `${leader.name}, checking ${this.#check}, accuses ${id === NOBODY_KNOWS ? "somebody" : name}`;
-    throw sim.verdict.violate("equal-state", "the corruption check accuses no member whose keys are right", detail);
+    this.fail("the corruption check accuses no member whose keys are right", detail);
   }
 }

@@ -2,9 +2,10 @@
  * Checks the disk of an idle member. Everything applied must be flushed to the database. The space left over from
  * transfers, crashes and compactions must be reclaimed.
  */
+
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";
-import type { Actor, PendingCondition } from "../actor.ts";
+import { type Actor, Checker, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 
@@ -36,19 +37,14 @@ interface Written {
   readonly failed: Set<string>;
 }
 
-export class DiskCleanup implements Actor {
-  readonly #cluster: Cluster;
+export class DiskCleanup extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "bounds";
   readonly #written = new Map<SimNode, Written>();
   /**
    * For each database, the last Raft index that it had persisted when this checker first saw it after the faults
    * healed. Disk space is reclaimed only after a later commit.
    */
   readonly #healedAt = new WeakMap<Backend, number>();
-
-  constructor(cluster: Cluster) {
-    this.#cluster = cluster;
-    cluster.listen(this);
-  }
 
   started(node: SimNode): void {
     const { wal, markerIndex: markedIndex, raft } = node.machine.resources;
@@ -66,7 +62,7 @@ export class DiskCleanup implements Actor {
   }
 
   pendingForService(): null {
-    for (const node of this.#cluster.runningNodes()) {
+    for (const node of this.cluster.runningNodes()) {
       const { backend } = node.member.state;
       if (!this.#healedAt.has(backend)) this.#healedAt.set(backend, backend.flushedIndex);
     }
@@ -74,20 +70,23 @@ export class DiskCleanup implements Actor {
   }
 
   pendingForQuiescence(): PendingCondition | null {
-    for (const node of this.#cluster.runningNodes()) {
-      const [rule, detail] = this.#unflushed(node) ?? this.#leftOver(node) ?? this.#notReclaimed(node) ?? [];
-      if (rule !== undefined) return { oracle: "bounds", rule, detail: `${node.name} ${detail}` };
+    for (const node of this.cluster.runningNodes()) {
+      const pending = this.#unflushed(node) ?? this.#leftOver(node) ?? this.#notReclaimed(node);
+      if (pending !== null) return pending;
     }
     return null;
   }
 
-  #unflushed(node: SimNode): [string, string] | null {
+  #unflushed(node: SimNode): PendingCondition | null {
     const { appliedIndex, flushedIndex, unflushedCount } = node.member.state.backend;
     if (flushedIndex === appliedIndex && unflushedCount === 0) return null;
-    return ["what is applied reaches the database", `has applied ${appliedIndex} and flushed ${flushedIndex}`];
+    return this.pending(
+      "what is applied reaches the database",
+      `${node.name} has applied ${appliedIndex} and flushed ${flushedIndex}`,
+    );
   }
 
-  #leftOver(node: SimNode): [string, string] | null {
+  #leftOver(node: SimNode): PendingCondition | null {
     const { disk, machine } = node;
     const { failed } = this.#written.get(node)!;
     const inUse = machine.databases.directoryOf(machine.storage);
@@ -95,10 +94,12 @@ export class DiskCleanup implements Actor {
       ...disk.paths().filter((path) => path.startsWith(`${MEMBER_DIRECTORY}/`) && TEMPORARY.test(path)),
       ...machine.databases.directories.filter((directory) => directory !== inUse && !failed.has(directory)),
     ];
-    return left.length === 0 ? null : ["no snapshot and no second database is left over", `has ${left.join(", ")}`];
+    return left.length === 0
+      ? null
+      : this.pending("no snapshot and no second database is left over", `${node.name} has ${left.join(", ")}`);
   }
 
-  #notReclaimed(node: SimNode): [string, string] | null {
+  #notReclaimed(node: SimNode): PendingCondition | null {
     const { state, walWriter: logWriter } = node.member;
     const { backend } = state;
     const { firstMark, reached } = this.#written.get(node)!;
@@ -107,16 +108,19 @@ export class DiskCleanup implements Actor {
     const needless = segments.filter((path) => (reached.get(path) ?? 0) < markedIndex);
     // Besides the spare WAL segments, allow for the new segment that the WAL starts after a snapshot.
     if (markedIndex > firstMark && needless.length > SPARE_SEGMENTS + 1) {
-      return [
+      return this.pending(
         "the WAL releases the segments that the database covers",
-        `has ${segments.length} segments, and a snapshot marker at ${markedIndex}`,
-      ];
+        `${node.name} has ${segments.length} segments, and a snapshot marker at ${markedIndex}`,
+      );
     }
     const hasCommitted = backend.flushedIndex > (this.#healedAt.get(backend) ?? backend.flushedIndex);
     const sizeBytes = backend.storage.sizeBytes();
     const droppedBytes = sizeBytes - backend.storage.sizeInUseBytes();
     if (!hasCommitted || droppedBytes <= sizeBytes * DROPPED_SHARE || hasCorruptDatabase(node)) return null;
-    return ["the space of compacted revisions is reclaimed", `keeps ${droppedBytes} of ${sizeBytes} bytes as garbage`];
+    return this.pending(
+      "the space of compacted revisions is reclaimed",
+      `${node.name} keeps ${droppedBytes} of ${sizeBytes} bytes as garbage`,
+    );
   }
 }
 

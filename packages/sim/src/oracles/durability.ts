@@ -6,13 +6,14 @@
  *   WAL reports durable ──────▶ the machine's DurableLog ──┐
  *   database reports durable ─▶ its flushed index ─────────┴─▶ compared with what each restart finds
  */
+
 import type { MemberResources } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";
 import { type Entry, type HardState, index, type NodeId } from "@quorate/raft";
+import { Checker } from "../actor.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
 import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 import { DurableLog } from "./durable-log.ts";
-import type { Violation } from "./verdict.ts";
 
 /** The state that one member's disk must contain after a crash. */
 interface DurableState {
@@ -25,21 +26,16 @@ interface DurableState {
   isRepaired: boolean;
 }
 
-export class Durability {
+export class Durability extends Checker<ClusterView> {
+  protected readonly oracle = "nothing-lost";
   /**
    * Called with the entries that have become durable in a WAL, and with the entries that a member finds in its WAL at
    * startup.
    */
   onDurable: (id: NodeId, log: DurableLog, entries: readonly Entry[]) => void = () => {};
-  readonly #cluster: ClusterView;
   readonly #durable = new Map<NodeId, DurableState>();
   /** The flushed index of each database at the time one of its writes or fsyncs failed. */
   readonly #failedAt = new WeakMap<Backend, number>();
-
-  constructor(cluster: ClusterView) {
-    this.#cluster = cluster;
-    cluster.listen(this);
-  }
 
   /** Returns the durable contents of the member's log, or undefined before its first start. */
   logOf(id: NodeId): DurableLog | undefined {
@@ -68,7 +64,7 @@ export class Durability {
     const failedSegments = new Set<string>();
     node.diskCalls.watch((call, path, error) => {
       if (call === "writeDurably" && failedSegments.has(path)) {
-        throw this.#lost(node.id, "a log is not written after a failed write", `writes ${path} again`);
+        this.#lost(node.id, "a log is not written after a failed write", `writes ${path} again`);
       }
       if ((error as { code?: string } | null)?.code !== "EIO") return;
       if (path.endsWith(".wal")) failedSegments.add(path);
@@ -112,7 +108,7 @@ export class Durability {
     if (promised === undefined || promised.flushedIndex === backend.flushedIndex) return;
     promised.flushedIndex = backend.flushedIndex;
     if (backend.flushedIndex > (this.#failedAt.get(backend) ?? Number.POSITIVE_INFINITY)) {
-      throw this.#lost(node.id, "a database commits nothing after a failed sync", `flushes ${backend.flushedIndex}`);
+      this.#lost(node.id, "a database commits nothing after a failed sync", `flushes ${backend.flushedIndex}`);
     }
   }
 
@@ -130,7 +126,7 @@ export class Durability {
     // the WAL.
     const isRaised = isRepaired && hardState.term > log.term;
     if (!isOld && !isNew && !isRaised) {
-      throw this.#lost(id, "the hard state survives a crash", `had term ${log.term}, has ${hardState.term}`);
+      this.#lost(id, "the hard state survives a crash", `had term ${log.term}, has ${hardState.term}`);
     }
     if (pending?.firstIndex === 0) return;
     // A repair copies another member's database, which may conflict with this member's old Raft log. The entries after
@@ -140,7 +136,7 @@ export class Durability {
     for (let at = Math.max(log.base + 1, logStorage.firstIndex()); at <= log.lastIndex; at++) {
       const found = logStorage.term(index(at));
       if (found === log.termAt(at)) continue;
-      throw this.#lost(id, "the log survives a crash", `had ${log.termAt(at)}/${at}, has ${found}/${at}`);
+      this.#lost(id, "the log survives a crash", `had ${log.termAt(at)}/${at}, has ${found}/${at}`);
     }
   }
 
@@ -150,14 +146,15 @@ export class Durability {
     const rule = "the database survives a crash";
     // Skip databases with injected corruption. A corrupt last record in the manifest (the database's journal of
     // commits) looks like a torn write, so the database may lose that commit. The WAL still has the commit's entries.
-    if (this.#cluster.nodes.some((node) => node.id === id && hasCorruptDatabase(node))) return;
+    if (this.cluster.nodes.some((node) => node.id === id && hasCorruptDatabase(node))) return;
     if (flushedIndex < promised.flushedIndex && !promised.isRepaired) {
-      throw this.#lost(id, rule, `had index ${promised.flushedIndex}, has ${flushedIndex}`);
+      this.#lost(id, rule, `had index ${promised.flushedIndex}, has ${flushedIndex}`);
     }
     try {
       storage.scanRecords(0, 0, { visit: () => true });
     } catch (error) {
-      throw this.#lost(id, rule, `cannot read it: ${error}`, { cause: error });
+      const detail = `${this.cluster.nameOf(id)} cannot read it: ${error}`;
+      throw this.sim.verdict.violate(this.oracle, rule, detail, { cause: error });
     }
   }
 
@@ -190,7 +187,7 @@ export class Durability {
     };
   }
 
-  #lost(id: NodeId, rule: string, detail: string, options?: ErrorOptions): Violation {
-    return this.#cluster.sim.verdict.violate("nothing-lost", rule, `${this.#cluster.nameOf(id)} ${detail}`, options);
+  #lost(id: NodeId, rule: string, detail: string): never {
+    this.fail(rule, `${this.cluster.nameOf(id)} ${detail}`);
   }
 }

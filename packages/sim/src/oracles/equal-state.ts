@@ -11,12 +11,13 @@
  *
  * Only the third check reads the disk, so this checker does not detect corruption before the member does.
  */
+
 import { AlarmType, RaftOp, RaftRequestView } from "@quorate/api";
-import { KeyValue } from "@quorate/api/messages";
+import { KeyValue, RangeRequest } from "@quorate/api/messages";
 import type { AppliedState } from "@quorate/member";
 import { RECORD_OVERHEAD_BYTES, RecordSpan, StorageCorruptError, type Store } from "@quorate/mvcc";
 import { type Entry, EntryType } from "@quorate/raft";
-import type { Actor } from "../actor.ts";
+import { type Actor, beforeEachCall, Checker } from "../actor.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
 import type { SimNode } from "../cluster/node.ts";
 import {
@@ -59,8 +60,8 @@ interface Watched {
   tablesIndex: number;
 }
 
-export class EqualState implements Actor {
-  readonly #cluster: ClusterView;
+export class EqualState extends Checker<ClusterView> implements Actor {
+  protected readonly oracle = "equal-state";
   readonly #ledger: Ledger;
   readonly #running = new Map<SimNode, Watched>();
   readonly #request = new RaftRequestView();
@@ -76,9 +77,8 @@ export class EqualState implements Actor {
   readonly #roleDeletions = new Set<number>();
 
   constructor(cluster: ClusterView, ledger: Ledger) {
-    this.#cluster = cluster;
+    super(cluster);
     this.#ledger = ledger;
-    cluster.listen(this);
   }
 
   started(node: SimNode): void {
@@ -105,11 +105,9 @@ export class EqualState implements Actor {
       if (ledger.era === era) this.#committed(node, revision, events);
       committed(revision, changes);
     };
-    const compacting = hub.compacting.bind(hub);
-    hub.compacting = (revision) => {
+    beforeEachCall(hub, "compacting", (revision) => {
       if (ledger.era === era) ledger.compactRevision = Math.max(ledger.compactRevision, revision);
-      compacting(revision);
-    };
+    });
     this.afterEvent(node);
   }
 
@@ -125,7 +123,7 @@ export class EqualState implements Actor {
   afterEvent(node: SimNode): void {
     const watched = this.#running.get(node)!;
     const { store, backend } = node.member.state;
-    if (backend.flushedIndex > node.raft.applied) this.#cluster.sim.coverage.reach("a part of a batch is flushed");
+    if (backend.flushedIndex > node.raft.applied) this.sim.coverage.reach("a part of a batch is flushed");
     const mayBeInPart = store.isWriting || this.#roleDeletions.has(backend.appliedIndex + 1);
     if (mayBeInPart || watched.era !== this.#ledger.era) return;
     const tablesIndex = this.#tablesIndexes[backend.appliedIndex] ?? -1;
@@ -151,7 +149,7 @@ export class EqualState implements Actor {
       const { revision } = node.member.state.store;
       if (revision === this.#ledger.revision) continue;
       const detail = `${node.name} is at revision ${revision} of ${this.#ledger.revision}`;
-      throw this.#cluster.sim.verdict.violate("nothing-lost", "every member has every revision in the end", detail);
+      this.fail("every member has every revision in the end", detail, "nothing-lost");
     }
   }
 
@@ -174,18 +172,17 @@ export class EqualState implements Actor {
 
   #committed(node: SimNode, revision: number, events: readonly KeyEvent[]): void {
     const ledger = this.#ledger;
-    const { sim } = this.#cluster;
     const index = node.member.state.backend.appliedIndex + 1;
     if (revision === ledger.revision + 1) {
-      sim.count("revisions");
-      ledger.add({ revision, index, atMs: sim.time.nowMs, events }, node);
+      this.sim.count("revisions");
+      ledger.add({ revision, index, atMs: this.sim.time.nowMs, events }, node);
       return;
     }
     const known = ledger.change(revision);
     if (known?.index === index && isSameList(known.events, events, isSameEvent)) return;
     const first = known === undefined ? "none" : `entry ${known.index}: ${describeEvents(known.events)}`;
     const detail = `makes revision ${revision} by entry ${index}: ${describeEvents(events)}; the first was ${first}`;
-    throw this.#violation("an entry has the same effect everywhere", node, detail);
+    this.#differs("an entry has the same effect everywhere", node, detail);
   }
 
   #compareTables(node: SimNode, state: Tables, tablesIndex: number): void {
@@ -197,13 +194,13 @@ export class EqualState implements Actor {
     const others = known.split("\n");
     const at = own.findIndex((line, number) => line !== others[number]);
     const detail = `has ${own[at]} after entry ${tablesIndex}, where there was ${others[at]}`;
-    throw this.#violation("leases, users, members, alarms and compactions are equal at equal index", node, detail);
+    this.#differs("leases, users, members, alarms and compactions are equal at equal index", node, detail);
   }
 
   #readBack(node: SimNode): void {
     const { store } = node.member.state;
     if (store.revision > this.#ledger.revision) {
-      throw this.#violation("revisions come from entries", node, `is at revision ${store.revision}`);
+      this.#differs("revisions come from entries", node, `is at revision ${store.revision}`);
     }
     this.#compareLeases(node, node.member.state);
     try {
@@ -211,7 +208,7 @@ export class EqualState implements Actor {
       this.#compareKeys(node, store.compactRevision > 0 ? store.compactRevision : Math.ceil(store.revision / 2));
       this.#compareHistory(node);
       this.#compareLiveBytes(node);
-      this.#cluster.sim.count("statesReadBack");
+      this.sim.count("statesReadBack");
     } catch (error) {
       // Ignore corruption errors: this read has already reported the corruption to the member, like any other read.
       if (!(error instanceof StorageCorruptError)) throw error;
@@ -224,21 +221,13 @@ export class EqualState implements Actor {
       const own = String([...lessor.keyTexts(id)].sort());
       const expected = String(keys.filter(({ lease }) => lease === id).map(({ key }) => key));
       if (own === expected) continue;
-      throw this.#violation(
-        "leases hold the keys that name them",
-        node,
-        `has [${own}] on lease ${id}, expected [${expected}]`,
-      );
+      this.#differs("leases hold the keys that name them", node, `has [${own}] on lease ${id}, expected [${expected}]`);
     }
   }
 
   #compareKeys(node: SimNode, revision: number): void {
     const { records } = node.member.state.store.range({ ...ALL_KEYS, revision });
-    const own: KeyState[] = [];
-    for (let i = 0; i < records.length; i++) {
-      const bytes = records.toBytes(i);
-      own.push(keyStateOf(KeyValue.decode(bytes, 0, bytes.length)));
-    }
+    const own = Array.from({ length: records.length }, (_each, at) => keyStateOf(KeyValue.decode(records.toBytes(at))));
     const expected = this.#ledger.keysAt(revision);
     if (isSameList(own, expected, isSameKey)) return;
     const without = (keys: KeyState[], others: KeyState[]): string =>
@@ -247,7 +236,7 @@ export class EqualState implements Actor {
         describeKey,
       );
     const detail = `has [${without(own, expected)}] at revision ${revision}, expected [${without(expected, own)}]`;
-    throw this.#violation("a database holds the keys that were applied", node, detail);
+    this.#differs("a database holds the keys that were applied", node, detail);
   }
 
   #compareLiveBytes(node: SimNode): void {
@@ -259,7 +248,7 @@ export class EqualState implements Actor {
     }
     if (index.liveBytes === expectedBytes) return;
     const detail = `counts ${index.liveBytes} at revision ${revision}, expected ${expectedBytes}`;
-    throw this.#violation("the quota counts the bytes of the live keys", node, detail);
+    this.#differs("the quota counts the bytes of the live keys", node, detail);
   }
 
   /** Compares every revision that can still be watched with the reference history. */
@@ -279,28 +268,20 @@ export class EqualState implements Actor {
       const found = own.get(revision) ?? [];
       if (isSameList(found, events, isSameEvent)) continue;
       const detail = `has ${describeEvents(found)} as revision ${revision}, expected ${describeEvents(events)}`;
-      throw this.#violation("a database holds the history that is not compacted", node, detail);
+      this.#differs("a database holds the history that is not compacted", node, detail);
     }
   }
 
-  #violation(rule: string, node: SimNode, detail: string): Error {
-    return this.#cluster.sim.verdict.violate("equal-state", rule, `${node.name} ${detail}`);
+  #differs(rule: string, node: SimNode, detail: string): never {
+    this.fail(rule, `${node.name} ${detail}`);
   }
 }
 
 export const ALL_KEYS: Omit<Parameters<Store["range"]>[0], "revision"> = {
+  ...RangeRequest.decode(new Uint8Array()),
   key: Uint8Array.of(0),
   rangeEnd: Uint8Array.of(0),
-  limit: 0,
-  sortOrder: 0,
-  sortTarget: 0,
   serializable: true,
-  keysOnly: false,
-  countOnly: false,
-  minModRevision: 0,
-  maxModRevision: 0,
-  minCreateRevision: 0,
-  maxCreateRevision: 0,
 };
 
 export function eventOf(isTombstone: boolean, bytes: Uint8Array, start: number, end: number): KeyEvent {

@@ -2,10 +2,11 @@
  * Checks bounds on database flushes and outgoing snapshots. A violation loses no data. It makes a cluster slow, or
  * keeps a follower lagging for as long as the load lasts, which the final checks on an idle cluster would never detect.
  */
+
 import type { OutgoingSnapshot } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";
 import { type Message, NO_NODE, type NodeId, Role } from "@quorate/raft";
-import type { Actor } from "../actor.ts";
+import { type Actor, beforeEachCall, Checker } from "../actor.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
 import type { SimNode } from "../cluster/node.ts";
 
@@ -21,22 +22,13 @@ const GC_STEPS_MAX = 4;
  */
 const UNANSWERED_SNAPSHOTS_MAX = 2;
 
-export class FlushAndSnapshotBounds implements Actor {
-  readonly #cluster: ClusterView;
-
-  constructor(cluster: ClusterView) {
-    this.#cluster = cluster;
-    cluster.listen(this);
-  }
+export class FlushAndSnapshotBounds extends Checker<ClusterView> implements Actor {
+  protected readonly oracle = "bounds";
 
   started(node: SimNode): void {
     const { state } = node.member;
     this.#watchFlushes(node, state.backend);
-    const replace = state.replace.bind(state);
-    state.replace = (next, metadata) => {
-      this.#watchFlushes(node, next.backend);
-      replace(next, metadata);
-    };
+    beforeEachCall(state, "replace", (next) => this.#watchFlushes(node, next.backend));
     this.#watchSnapshots(node);
   }
 
@@ -52,10 +44,7 @@ export class FlushAndSnapshotBounds implements Actor {
       flush((error) => {
         const steps = stepsSoFar() - stepsBefore;
         if (steps > GC_STEPS_MAX) {
-          throw this.#violation(
-            "commits continue during garbage collection",
-            `one of ${name} waits for ${steps} steps`,
-          );
+          this.fail("commits continue during garbage collection", `one of ${name} waits for ${steps} steps`);
         }
         done(error);
         if (backend.appliedIndex === backend.flushedIndex) return;
@@ -63,7 +52,7 @@ export class FlushAndSnapshotBounds implements Actor {
           const isWritten = !member.isStopping && !member.counters.isInstalling && member.state.backend === backend;
           if (!isWritten || flushCount > number) return;
           const detail = `${name} has applied ${backend.appliedIndex} and flushed ${backend.flushedIndex}`;
-          throw this.#violation("what is applied during a flush is flushed within the interval", detail);
+          this.fail("what is applied during a flush is flushed within the interval", detail);
         });
       });
     };
@@ -80,7 +69,7 @@ export class FlushAndSnapshotBounds implements Actor {
     const release = (): void => {
       if (raft.role === Role.Leader && raft.term === term && logStorage.firstIndex() > index + 1) {
         const detail = `${name} sends index ${index}, and its log begins at ${logStorage.firstIndex()}`;
-        throw this.#violation("a leader retains the entries after a snapshot in transit", detail);
+        this.fail("a leader retains the entries after a snapshot in transit", detail);
       }
       snapshot.release();
     };
@@ -95,11 +84,9 @@ export class FlushAndSnapshotBounds implements Actor {
      * double counting, because a deferred request is submitted again.
      */
     const unanswered = new Map<NodeId, Set<Message>>();
-    const step = consensus.step.bind(consensus);
-    consensus.step = (message) => {
+    beforeEachCall(consensus, "step", (message) => {
       if (unanswered.size > 0) unanswered.delete(message.from);
-      step(message);
-    };
+    });
     const open = outgoingSnapshots.open.bind(outgoingSnapshots);
     outgoingSnapshots.open = (message, done, form) => {
       // Skip database transfers to observers (read replicas), because an observer requests each transfer itself.
@@ -110,12 +97,8 @@ export class FlushAndSnapshotBounds implements Actor {
       if (count <= UNANSWERED_SNAPSHOTS_MAX) {
         return open(message, (error, snapshot) => done(error, snapshot && this.#watched(node, snapshot)), form);
       }
-      const detail = `${name} begins ${count} for ${this.#cluster.nameOf(message.to)}`;
-      throw this.#violation("a silent member is not sent one snapshot after the other", detail);
+      const detail = `${name} begins ${count} for ${this.cluster.nameOf(message.to)}`;
+      this.fail("a silent member is not sent one snapshot after the other", detail);
     };
-  }
-
-  #violation(rule: string, detail: string): Error {
-    return this.#cluster.sim.verdict.violate("bounds", rule, detail);
   }
 }

@@ -3,8 +3,10 @@
  * while its leader is paused, partitioned or stuck. The checks with deadlines therefore count only the time during
  * which the leader was available.
  */
+
 import { AlarmType } from "@quorate/api";
 import { NO_NODE, Role } from "@quorate/raft";
+import { beforeEachCall, ClusterActor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
@@ -28,20 +30,18 @@ export interface Leadership {
 const POLL_EVERY_MS = 250;
 const LEADS = Number.POSITIVE_INFINITY;
 
-export class LeaderAvailability {
+export class LeaderAvailability extends ClusterActor<Cluster> {
   /** The highest term in which any member has led. */
   highestTerm = 0;
   /** For each term, the simulated time at which its leader was elected. */
   readonly electedMs: Map<number, number> = new Map();
-  readonly #cluster: Cluster;
   readonly #listeners: ((leadership: Leadership) => void)[] = [];
   /** The simulated time at which each member last stopped being leader. Infinite while it leads. */
   readonly #ledMs = new Map<SimNode, number>();
   #leadership: Leadership | null = null;
 
   constructor(cluster: Cluster) {
-    this.#cluster = cluster;
-    cluster.listen(this);
+    super(cluster);
     this.#poll();
   }
 
@@ -56,22 +56,20 @@ export class LeaderAvailability {
    */
   started(node: SimNode): void {
     const { proposals } = node.member;
-    const dropped = proposals.dropped.bind(proposals);
-    proposals.dropped = (which) => {
-      if (this.#leadership?.node === node) this.#leadership.availableSinceMs = this.#cluster.sim.time.nowMs;
-      dropped(which);
-    };
+    beforeEachCall(proposals, "dropped", () => {
+      if (this.#leadership?.node === node) this.#leadership.availableSinceMs = this.sim.time.nowMs;
+    });
   }
 
   afterEvent(node: SimNode): void {
     const { role, term } = node.raft;
     if (role === Role.Leader && !this.electedMs.has(term)) {
-      this.electedMs.set(term, this.#cluster.sim.time.nowMs);
+      this.electedMs.set(term, this.sim.time.nowMs);
       this.highestTerm = Math.max(this.highestTerm, term);
     }
     // Use the member's own view of whether it leads, which lags the Raft node's state by one event-loop turn.
     if (node.member.consensus.isLeader) this.#ledMs.set(node, LEADS);
-    else if (this.#ledMs.get(node) === LEADS) this.#ledMs.set(node, this.#cluster.sim.time.nowMs);
+    else if (this.#ledMs.get(node) === LEADS) this.#ledMs.set(node, this.sim.time.nowMs);
   }
 
   /** Registers a listener that is called at each poll that finds a leader. */
@@ -80,10 +78,10 @@ export class LeaderAvailability {
   }
 
   #poll(): void {
-    const { sim, ledger } = this.#cluster;
+    const { sim, ledger } = this.cluster;
     if (ledger.era > 0) return;
     sim.time.after(POLL_EVERY_MS, () => this.#poll());
-    const node = this.#cluster.leader();
+    const node = this.cluster.leader();
     const term = node?.raft.term ?? 0;
     if (node !== null && term > (this.#leadership?.term ?? 0) && node.member.state.appliedTerm === term) {
       this.#leadership = { node, term, beganMs: sim.time.nowMs, availableSinceMs: sim.time.nowMs, lastIndex: 0 };

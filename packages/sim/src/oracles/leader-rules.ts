@@ -2,8 +2,9 @@
  * Checks leader invariants whose violation clients would see only after further failures: read indexes are not stale,
  * membership changes happen one at a time, and the size of uncommitted entries is limited.
  */
+
 import { type Entry, EntryType, index, Role } from "@quorate/raft";
-import type { Actor } from "../actor.ts";
+import { type Actor, beforeEachCall, Checker } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
@@ -14,37 +15,31 @@ interface Seen {
   uncommittedBytes: number;
 }
 
-export class LeaderRules implements Actor {
-  readonly #cluster: Cluster;
+export class LeaderRules extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "membership";
   readonly #seen = new Map<SimNode, Seen>();
   /** The highest index that any member has been given to apply. */
   #committed = 0;
-
-  constructor(cluster: Cluster) {
-    this.#cluster = cluster;
-    cluster.listen(this);
-  }
 
   started(node: SimNode): void {
     this.#seen.set(node, { storedIndex: 0, applied: 0, uncommittedBytes: 0 });
     const { raft } = node;
     /** For each ReadIndex request context, the commit index at the time of the request. */
     const asked = new Map<string, number>();
-    const readIndex = raft.readIndex.bind(raft);
-    raft.readIndex = (context) => {
+    beforeEachCall(raft, "readIndex", (context) => {
       asked.set(Buffer.from(context).toString("hex"), this.#committed);
-      readIndex(context);
-    };
+    });
     const takeReady = raft.ready.bind(raft);
     raft.ready = () => {
       const ready = takeReady();
       for (const { index: confirmed, requestContext } of ready.readStates) {
         const committed = asked.get(Buffer.from(requestContext).toString("hex")) ?? 0;
         if (confirmed >= committed) continue;
-        throw this.#cluster.sim.verdict.violate(
-          "strict-serializability",
+        const detail = `${node.name} receives read index ${confirmed}, and requested it when ${committed} was committed`;
+        this.fail(
           "a read is confirmed at no earlier index than was committed when it was asked",
-          `${node.name} receives read index ${confirmed}, and requested it when ${committed} was committed`,
+          detail,
+          "strict-serializability",
         );
       }
       return ready;
@@ -78,11 +73,8 @@ export class LeaderRules implements Actor {
     const entries = logStorage.entries(index(from), index(storedIndex + 1), Number.POSITIVE_INFINITY) ?? [];
     const changes = entries.filter(({ type }) => type !== EntryType.Normal);
     if (changes.length < 2 || changes.at(-1)!.term !== node.raft.term) return;
-    throw this.#cluster.sim.verdict.violate(
-      "membership",
-      "a leader appends a change of members only when it has applied all earlier ones",
-      `${node.name} has changes at ${changes.map((each) => `${each.term}/${each.index}`).join(" and ")}, and has applied ${from - 1}`,
-    );
+    const detail = `${node.name} has changes at ${changes.map((each) => `${each.term}/${each.index}`).join(" and ")}, and has applied ${from - 1}`;
+    this.fail("a leader appends a change of members only when it has applied all earlier ones", detail);
   }
 
   /**
@@ -90,15 +82,14 @@ export class LeaderRules implements Actor {
    * the limit.
    */
   #checkUncommitted(node: SimNode, seen: Seen): void {
-    const { sim } = this.#cluster;
-    const limitBytes = sim.config.raftLimits.maxUncommittedSizeBytes;
+    const limitBytes = this.sim.config.raftLimits.maxUncommittedSizeBytes;
     if (limitBytes === undefined) return;
     const { applied, uncommittedSizeBytes } = node.raft.basicStatus();
     const hasGrown =
       applied === seen.applied && seen.uncommittedBytes > 0 && uncommittedSizeBytes > seen.uncommittedBytes;
     if (hasGrown && uncommittedSizeBytes > limitBytes) {
       const detail = `${node.name} holds ${uncommittedSizeBytes} bytes, of ${limitBytes}`;
-      throw sim.verdict.violate("bounds", "a leader's uncommitted entries stay within their limit", detail);
+      this.fail("a leader's uncommitted entries stay within their limit", detail, "bounds");
     }
     seen.applied = applied;
     seen.uncommittedBytes = uncommittedSizeBytes;

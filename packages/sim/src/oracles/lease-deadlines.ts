@@ -10,9 +10,10 @@
  * continuously available for two request timeouts plus 2 s. Two timeouts are allowed because a lost revocation is
  * proposed again after one.
  */
+
 import { RaftOp } from "@quorate/api";
 import { LeaseCheckpointRequest } from "@quorate/api/messages";
-import type { Actor, PendingCondition } from "../actor.ts";
+import { type Actor, Checker, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
@@ -42,8 +43,8 @@ const ROUNDING_MS = 1000;
 /** A new leader with 1,000 or more leases staggers their expiry times by this many milliseconds per lease. */
 const SPREAD_MS = 1000 / 750;
 
-export class LeaseDeadlines implements Actor {
-  readonly #cluster: Cluster;
+export class LeaseDeadlines extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "no-lease-late";
   readonly #requests: AppliedRequests;
   readonly #lifetimes: LeaseLifetimes;
   readonly #leader: LeaderAvailability;
@@ -58,11 +59,10 @@ export class LeaseDeadlines implements Actor {
   #graceEndsMs = 0;
 
   constructor(cluster: Cluster, requests: AppliedRequests, lifetimes: LeaseLifetimes, leader: LeaderAvailability) {
-    this.#cluster = cluster;
+    super(cluster);
     this.#requests = requests;
     this.#lifetimes = lifetimes;
     this.#leader = leader;
-    cluster.listen(this);
     leader.onPoll((leadership) => this.#poll(leadership));
     requests.onApplied(({ op, decode, node }) => {
       if (op !== RaftOp.LeaseCheckpoint) return;
@@ -95,15 +95,15 @@ export class LeaseDeadlines implements Actor {
    * compare it with.
    */
   checkTimeToLive(id: bigint, sentMs: number, seconds: number): boolean {
-    const { time, config } = this.#cluster.sim;
+    const { time, config } = this.sim;
     const lifetime = this.#lifetimes.living.get(id);
     const deadline = lifetime === undefined ? undefined : this.#deadlines.get(lifetime);
     // The deadline is on one leader's clock, so skip the check if the response may come from an earlier or later
     // leader.
     if (deadline === undefined || deadline.setMs > sentMs - config.electionMs) return false;
     const { node, term } = deadline.leadership;
-    if (node !== this.#cluster.leader() || node.raft.term !== term || !this.#requests.isFirstEra) return false;
-    if (this.#cluster.nodes.some((other) => other !== node && this.#leader.hasLed(other, sentMs))) return false;
+    if (node !== this.cluster.leader() || node.raft.term !== term || !this.#requests.isFirstEra) return false;
+    if (this.cluster.nodes.some((other) => other !== node && this.#leader.hasLed(other, sentMs))) return false;
     const leftMs = deadline.dueMs - node.process.monotonicMs() + (time.nowMs - sentMs) * (1 + config.clockDrift);
     this.#checkRemaining(id, seconds, leftMs);
     return true;
@@ -131,11 +131,7 @@ export class LeaseDeadlines implements Actor {
   pendingForQuiescence(): PendingCondition | null {
     const left = [...this.#lifetimes.living.values()].find((lifetime) => lifetime.ttlMs <= AWAITED_TTL_SECONDS * 1000);
     if (left === undefined || !this.#requests.isFirstEra) return null;
-    return {
-      oracle: "no-lease-late",
-      rule: "leases that nobody renews are gone in the end",
-      detail: `lease ${left.id}`,
-    };
+    return this.pending("leases that nobody renews are gone in the end", `lease ${left.id}`);
   }
 
   #forget(id: bigint): void {
@@ -144,7 +140,7 @@ export class LeaseDeadlines implements Actor {
   }
 
   #poll(leadership: Leadership): void {
-    const { time, config } = this.#cluster.sim;
+    const { time, config } = this.sim;
     const { living } = this.#lifetimes;
     const clockMs = leadership.node.process.monotonicMs();
     if (leadership !== this.#leadership) {
@@ -152,7 +148,7 @@ export class LeaseDeadlines implements Actor {
       const inherited = [...living.values()].some(
         (lifetime) => (this.#deadlines.get(lifetime)?.recordedMs ?? lifetime.ttlMs) < lifetime.ttlMs,
       );
-      if (inherited) this.#cluster.sim.coverage.reach("a new leader goes on from a checkpoint");
+      if (inherited) this.sim.coverage.reach("a new leader goes on from a checkpoint");
       this.#graceEndsMs = clockMs + config.electionMs + living.size * SPREAD_MS;
     }
     const graceMs = Math.max(0, this.#graceEndsMs - clockMs);
@@ -174,7 +170,7 @@ export class LeaseDeadlines implements Actor {
   }
 
   #validate(lifetime: Lifetime, deadline: Deadline, clockMs: number): void {
-    const { time, verdict } = this.#cluster.sim;
+    const { time } = this.sim;
     const { node, availableSinceMs } = deadline.leadership;
     const availableMs = (time.nowMs - Math.max(availableSinceMs, deadline.setMs)) * node.clock.rate;
     const leftMs = deadline.dueMs - clockMs;
@@ -182,7 +178,7 @@ export class LeaseDeadlines implements Actor {
     const { lessor, membership } = node.member.state;
     const seconds = lessor.timeToLive(lifetime.id)?.remainingSeconds ?? 0;
     this.#checkRemaining(lifetime.id, seconds, leftMs);
-    if (seconds < -1 && availableMs > 0) this.#cluster.sim.coverage.reach("a revocation was lost");
+    if (seconds < -1 && availableMs > 0) this.sim.coverage.reach("a revocation was lost");
     // The leader writes no checkpoints while a new cluster's version is 3.0.0 or unset.
     if ((membership.clusterVersion ?? "") < "3.6") deadline.setMs = time.nowMs;
     // A leader does not checkpoint a lease that has already expired.
@@ -191,22 +187,22 @@ export class LeaseDeadlines implements Actor {
     }
     if (Math.min(availableMs, -leftMs) <= 2 * node.member.requestTimeoutMs + SLACK_MS) return;
     const detail = `lease ${lifetime.id} was due at ${node.name} ${(-leftMs / 1000).toFixed(1)} s ago`;
-    throw verdict.violate("no-lease-late", "an available leader revokes expired leases", detail);
+    this.fail("an available leader revokes expired leases", detail);
   }
 
   #checkRemaining(id: bigint, seconds: number, mostMs: number): void {
     // The extra millisecond absorbs floating-point error, because TTLs can be as large as 285 years.
     if (seconds <= 0 || seconds * 1000 <= mostMs + 1) return;
     const detail = `lease ${id} has ${seconds} s, and may have ${(mostMs / 1000).toFixed(1)} s`;
-    throw this.#cluster.sim.verdict.violate("no-lease-late", "a lease has no more time left than its bound", detail);
+    this.fail("a lease has no more time left than its bound", detail);
   }
 
   #checkFollowers(): void {
-    for (const { name, member } of this.#cluster.runningNodes()) {
+    for (const { name, member } of this.cluster.runningNodes()) {
       const { scheduledCount } = member.state.lessor;
       if (member.consensus.isLeader || member.consensus.leadsInRaft || scheduledCount === 0) continue;
       const detail = `${name} has scheduled ${scheduledCount} expiries and checkpoints`;
-      throw this.#cluster.sim.verdict.violate("bounds", "only a leader keeps times for leases", detail);
+      this.fail("only a leader keeps times for leases", detail, "bounds");
     }
   }
 }

@@ -8,9 +8,10 @@
  *
  * It also checks that a revocation deletes exactly the lease's keys, and that a leader limits the rate of expiries.
  */
+
 import { RaftOp } from "@quorate/api";
 import { LeaseCheckpointRequest, LeaseGrantRequest, LeaseRevokeRequest } from "@quorate/api/messages";
-import type { Actor } from "../actor.ts";
+import { type Actor, Checker } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { AppliedRequest, AppliedRequests } from "./applied-requests.ts";
 import type { LeaderAvailability, Leadership } from "./leader-availability.ts";
@@ -45,9 +46,9 @@ const EXPIRIES_PER_SWEEP = 500;
  */
 const UNAWARE_TIMEOUTS = 2;
 
-export class LeaseLifetimes implements Actor {
+export class LeaseLifetimes extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "no-lease-early";
   readonly living: Map<bigint, Lifetime> = new Map();
-  readonly #cluster: Cluster;
   readonly #requests: AppliedRequests;
   readonly #leader: LeaderAvailability;
   readonly #lifetimes = new Map<bigint, Lifetime[]>();
@@ -60,7 +61,7 @@ export class LeaseLifetimes implements Actor {
   #deleted: { index: number; leases: (Lifetime | undefined)[] } = { index: 0, leases: [] };
 
   constructor(cluster: Cluster, requests: AppliedRequests, leader: LeaderAvailability) {
-    this.#cluster = cluster;
+    super(cluster);
     this.#requests = requests;
     this.#leader = leader;
     requests.onApplied((request) => {
@@ -86,16 +87,16 @@ export class LeaseLifetimes implements Actor {
   /** Records that a lease grant or renewal sent at `sentMs` has just succeeded with this TTL. */
   promised(id: bigint, sentMs: number, ttlSeconds: number): void {
     if (!this.#requests.isFirstEra) return;
-    const { electionMs, clockDrift } = this.#cluster.sim.config;
+    const { electionMs, clockDrift } = this.sim.config;
     const untilMs = sentMs + (ttlSeconds * 1000) / (1 + clockDrift);
     const lifetimes = this.since(id, sentMs - UNAWARE_TIMEOUTS * electionMs);
     const actual = `lease ${id} was given ${ttlSeconds} s on a request of ${sentMs.toFixed(1)}`;
-    if (lifetimes.length === 0) throw this.#violation("only an existing lease is renewed", actual);
+    if (lifetimes.length === 0) this.fail("only an existing lease is renewed", actual);
     // If the lease ID was granted more than once since the request was sent, the response may refer to any of those
     // leases, so record nothing.
     if (lifetimes.length > 1) return;
     const lifetime = lifetimes[0]!;
-    if (lifetime.ttlMs !== ttlSeconds * 1000) throw this.#violation("a lease has the TTL that it was granted", actual);
+    if (lifetime.ttlMs !== ttlSeconds * 1000) this.fail("a lease has the TTL that it was granted", actual);
     lifetime.promisedUntilMs = Math.max(lifetime.promisedUntilMs, untilMs);
     this.#checkEnd(lifetime);
   }
@@ -105,7 +106,7 @@ export class LeaseLifetimes implements Actor {
     const lifetime = this.living.get(id);
     if (lifetime === undefined || lifetime.grantedMs >= sentMs || !this.#requests.isFirstEra) return;
     const detail = `lease ${id} lives since ${lifetime.grantedMs.toFixed(1)}, the request is of ${sentMs.toFixed(1)}`;
-    throw this.#violation("only a lease that is gone is not found", detail);
+    this.fail("only a lease that is gone is not found", detail);
   }
 
   /**
@@ -113,8 +114,8 @@ export class LeaseLifetimes implements Actor {
    * That revision might be older than the current one, because a deposed leader might not know of its successor yet.
    */
   oldestLedRevision(): number {
-    const leaders = this.#cluster.runningMembers().filter(({ member }) => member.consensus.isLeader);
-    return Math.min(this.#cluster.ledger.revision, ...leaders.map(({ member }) => member.state.store.revision));
+    const leaders = this.cluster.runningMembers().filter(({ member }) => member.consensus.isLeader);
+    return Math.min(this.cluster.ledger.revision, ...leaders.map(({ member }) => member.state.store.revision));
   }
 
   /**
@@ -123,21 +124,21 @@ export class LeaseLifetimes implements Actor {
    */
   checkKeys(id: bigint, oldestRevision: number, keys: readonly string[]): void {
     if (!this.#requests.isFirstEra) return;
-    const { ledger } = this.#cluster;
+    const { ledger } = this.cluster;
     const actual = String(keys.toSorted());
     for (let revision = ledger.revision; revision >= oldestRevision; revision--) {
       const expected = ledger.keysAt(revision).filter(({ lease }) => lease === id);
       if (String(expected.map(({ key }) => key)) === actual) return;
     }
     const detail = `lease ${id} is said to have [${actual}], between revisions ${oldestRevision} and ${ledger.revision}`;
-    throw this.#violation("a TTL response lists exactly the lease's keys", detail);
+    this.fail("a TTL response lists exactly the lease's keys", detail);
   }
 
   /** Checks a LeaseLeases response. A member serves it from its local state, which may be stale. */
   listed(ids: readonly bigint[]): void {
     const unknown = ids.find((id) => !this.#lifetimes.has(id));
     if (unknown === undefined || !this.#requests.isFirstEra) return;
-    throw this.#violation("only leases that were granted are listed", `lease ${unknown}`);
+    this.fail("only leases that were granted are listed", `lease ${unknown}`);
   }
 
   /**
@@ -146,7 +147,7 @@ export class LeaseLifetimes implements Actor {
    * leases is due.
    */
   verify(): void {
-    const { config, verdict } = this.#cluster.sim;
+    const { config } = this.sim;
     const expired = this.#expired;
     for (let last = EXPIRIES_PER_SWEEP; last < expired.length; last++) {
       const together = expired.slice(last - EXPIRIES_PER_SWEEP, last + 1);
@@ -154,14 +155,14 @@ export class LeaseLifetimes implements Actor {
       const tookMs = expired[last]!.lifetime.endedMs - dueMs;
       if (tookMs >= SWEEP_MS / (1 + config.clockDrift)) continue;
       const detail = `${EXPIRIES_PER_SWEEP + 1} leases are revoked within ${tookMs.toFixed(0)} ms of their time`;
-      throw verdict.violate("bounds", "expired leases are revoked at a limited rate", detail);
+      this.fail("expired leases are revoked at a limited rate", detail, "bounds");
     }
   }
 
   #granted({ decode, index }: AppliedRequest): void {
     const { ID: id, TTL } = decode(LeaseGrantRequest);
-    const { time, config } = this.#cluster.sim;
-    if (this.living.has(id)) throw this.#violation("an id names one lease at a time", `lease ${id} is granted twice`);
+    const { time, config } = this.sim;
+    if (this.living.has(id)) this.fail("an id names one lease at a time", `lease ${id} is granted twice`);
     // As in etcd, the minimum TTL is one and a half election timeouts, counted in whole heartbeats.
     const { heartbeatMs, electionMs } = config;
     const leastSeconds = Math.ceil((Math.floor((1.5 * electionMs) / heartbeatMs) * heartbeatMs) / 1000);
@@ -185,9 +186,9 @@ export class LeaseLifetimes implements Actor {
 
   #revoked({ decode, index, node, isFromLeader }: AppliedRequest): void {
     const { ID: id } = decode(LeaseRevokeRequest);
-    const { sim } = this.#cluster;
+    const { sim } = this.cluster;
     const lifetime = this.living.get(id);
-    if (lifetime === undefined) throw this.#violation("only an existing lease is revoked", `lease ${id}`);
+    if (lifetime === undefined) this.fail("only an existing lease is revoked", `lease ${id}`);
     const revokesSent = this.#revokesSent.get(id) ?? 0;
     if (!isFromLeader) this.#revokesSent.set(id, Math.max(0, revokesSent - 1));
     this.living.delete(id);
@@ -199,17 +200,13 @@ export class LeaseLifetimes implements Actor {
     // The rate limit applies to the leader. The auth workload revokes leases without calling `revoking`.
     if (isFromLeader)
       this.#expired.push({ lifetime, dueMs: this.#earliestDueMs(lifetime, node.member.state.appliedTerm) });
-    if (lifetime.hasExpired) this.#cluster.trigger(node, "lease expires");
+    if (lifetime.hasExpired) this.cluster.trigger(node, "lease expires");
     this.#checkEnd(lifetime);
     if (lifetime.keys.size > 0) {
-      throw sim.verdict.violate(
-        "no-lease-late",
-        "keys are deleted with their lease",
-        `lease ${id} leaves ${[...lifetime.keys]}`,
-      );
+      this.fail("keys are deleted with their lease", `lease ${id} leaves ${[...lifetime.keys]}`, "no-lease-late");
     }
     if (this.#deleted.index === index && this.#deleted.leases.some((each) => each !== lifetime)) {
-      throw this.#violation("a revocation deletes only the lease's own keys", `lease ${id}`);
+      this.fail("a revocation deletes only the lease's own keys", `lease ${id}`);
     }
   }
 
@@ -218,7 +215,7 @@ export class LeaseLifetimes implements Actor {
    * lease granted under an earlier leader, from one election timeout after this leader's election.
    */
   #earliestDueMs({ grantedMs, leastMs }: Lifetime, term: number): number {
-    const { electionMs, clockDrift } = this.#cluster.sim.config;
+    const { electionMs, clockDrift } = this.sim.config;
     const electedMs = this.#leader.electedMs.get(term) ?? 0;
     if (grantedMs >= electedMs) return grantedMs + leastMs / (1 + clockDrift);
     return electedMs + (electionMs + leastMs) / (1 + clockDrift);
@@ -245,7 +242,7 @@ export class LeaseLifetimes implements Actor {
       const lifetime = this.living.get(state.lease);
       if (lifetime === undefined) {
         const detail = `${key} is attached to lease ${state.lease}`;
-        throw this.#cluster.sim.verdict.violate("no-lease-late", "no key is attached to a revoked lease", detail);
+        this.fail("no key is attached to a revoked lease", detail, "no-lease-late");
       }
       lifetime.keys.add(key);
       this.#leaseOfKey.set(key, lifetime);
@@ -257,19 +254,18 @@ export class LeaseLifetimes implements Actor {
    * too-early deadline even if the client renews the lease before it would expire.
    */
   #checkClocks({ node, term }: Leadership): void {
-    const { sim } = this.#cluster;
     // Skip a deposed leader: it does not see the new leader's renewals, and cannot revoke a lease.
     if (this.#leader.highestTerm > term) return;
     const { consensus, state } = node.member;
     for (const { id, grantIndex, promisedUntilMs } of this.living.values()) {
       const seconds = state.lessor.timeToLive(id)?.remainingSeconds ?? null;
       if (seconds === null || consensus.appliedIndex < grantIndex) continue;
-      const promisedMs = promisedUntilMs - sim.time.nowMs;
+      const promisedMs = promisedUntilMs - this.sim.time.nowMs;
       // Add one second, because the remaining TTL is rounded down.
       if (promisedMs <= 0 || (!state.lessor.isOverdue(id) && (seconds + 1) * 1000 >= promisedMs * node.clock.rate))
         continue;
       const detail = `${node.name} gives lease ${id} ${seconds} s, and ${(promisedMs / 1000).toFixed(1)} s are promised`;
-      throw this.#violation("the leader gives every lease the time that was promised", detail);
+      this.fail("the leader gives every lease the time that was promised", detail);
     }
   }
 
@@ -278,22 +274,18 @@ export class LeaseLifetimes implements Actor {
    * moment, and gives a lease its checkpointed TTL plus one election timeout.
    */
   #checkCheckpoints(): void {
-    const { time, config } = this.#cluster.sim;
+    const { time, config } = this.sim;
     for (const { id, checkpointSeconds, promisedUntilMs } of this.living.values()) {
       const givenMs = (checkpointSeconds * 1000 + config.electionMs) / (1 + config.clockDrift);
       if (checkpointSeconds === 0 || time.nowMs + givenMs >= promisedUntilMs) continue;
       const detail = `lease ${id} has ${checkpointSeconds} s recorded, and is promised until ${promisedUntilMs.toFixed(1)}`;
-      throw this.#violation("a checkpoint leaves a lease the time that was promised", detail);
+      this.fail("a checkpoint leaves a lease the time that was promised", detail);
     }
   }
 
   #checkEnd({ id, hasExpired, endedMs, promisedUntilMs }: Lifetime): void {
     if (!hasExpired || endedMs >= promisedUntilMs) return;
     const detail = `lease ${id} expired at ${endedMs.toFixed(1)}, and was promised until ${promisedUntilMs.toFixed(1)}`;
-    throw this.#violation("no lease expires before its TTL has run", detail);
-  }
-
-  #violation(rule: string, detail: string): Error {
-    return this.#cluster.sim.verdict.violate("no-lease-early", rule, detail);
+    this.fail("no lease expires before its TTL has run", detail);
   }
 }

@@ -5,7 +5,7 @@
  *
  *   lock/7 (created 12) ◀─ holds      lock/9 (created 15) ◀─ waits      fenced/lock = "12" ◀─ written only while 12 holds
  */
-import type { Actor } from "../actor.ts";
+import { type Actor, Checker } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { LeaderAvailability, Leadership } from "./leader-availability.ts";
@@ -46,8 +46,8 @@ export interface Wait {
  */
 const REACTS_WITHIN_MS = 2000;
 
-export class LockQueues implements Actor {
-  readonly #cluster: Cluster;
+export class LockQueues extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "one-holder";
   readonly #lifetimes: LeaseLifetimes;
   /** The wait queue of each lock or election name, oldest entry first. */
   readonly #queues = new Map<string, QueueEntry[]>([LOCK, ELECTION].map((name) => [name, []]));
@@ -61,7 +61,7 @@ export class LockQueues implements Actor {
   #ended: QueueEntry[] = [];
 
   constructor(cluster: Cluster, lifetimes: LeaseLifetimes, leader: LeaderAvailability) {
-    this.#cluster = cluster;
+    super(cluster);
     this.#lifetimes = lifetimes;
     cluster.ledger.onChange((change) => this.#changed(change));
     leader.onPoll((leadership) => this.#poll(leadership));
@@ -69,7 +69,7 @@ export class LockQueues implements Actor {
 
   /** Call before sending Lock or Campaign. The caller records the outcome in the returned object. */
   waiting(key: string, at: SimNode): Wait {
-    const sentMs = this.#cluster.sim.time.nowMs;
+    const sentMs = this.sim.time.nowMs;
     const wait: Wait = { key, at, sentMs, auth: authOf(at), endedMs: Number.POSITIVE_INFINITY, outcome: "waits" };
     this.#waits.set(key, [...(this.#waits.get(key) ?? []), wait]);
     return wait;
@@ -85,12 +85,12 @@ export class LockQueues implements Actor {
    * was sent. `token` is the fencing token in the response, if any. Returns the holder's token.
    */
   checkHolder(key: string, token: number | null, sentMs: number): number {
-    const { time } = this.#cluster.sim;
+    const { time } = this.sim;
     const held = (entry: QueueEntry): boolean => entry.firstMs <= time.nowMs && entry.endedMs >= sentMs;
     const entry = this.#entries.get(key)?.findLast((each) => held(each) && (token ?? each.token) === each.token);
     if (entry !== undefined) return entry.token;
     const detail = `${key} was not the first of its queue at any time since ${sentMs.toFixed(1)}`;
-    throw this.#violation("only the first in the queue is reported as the holder", detail);
+    this.fail("only the first in the queue is reported as the holder", detail);
   }
 
   /**
@@ -99,7 +99,7 @@ export class LockQueues implements Actor {
   checkNoHolder(name: string, sentMs: number): void {
     const [first] = this.#queues.get(name)!;
     if (first === undefined || this.#filledMs.get(name)! >= sentMs) return;
-    throw this.#violation("an election with a candidate has a leader", first.key);
+    this.fail("an election with a candidate has a leader", first.key);
   }
 
   /**
@@ -108,9 +108,9 @@ export class LockQueues implements Actor {
    */
   observed({ key, createRevision, modRevision, value }: KeyState, tokenBefore: number): void {
     this.checkHolder(key, createRevision, 0);
-    if (createRevision < tokenBefore) throw this.#violation("tokens rise", `${createRevision} follows ${tokenBefore}`);
-    if (this.#cluster.ledger.keyAt(key, modRevision)?.value === value) return;
-    throw this.#violation("Observe streams deliver only proclaimed values", `${key} never was ${value}`);
+    if (createRevision < tokenBefore) this.fail("tokens rise", `${createRevision} follows ${tokenBefore}`);
+    if (this.cluster.ledger.keyAt(key, modRevision)?.value === value) return;
+    this.fail("Observe streams deliver only proclaimed values", `${key} never was ${value}`);
   }
 
   verify(): void {
@@ -118,7 +118,7 @@ export class LockQueues implements Actor {
   }
 
   #changed({ events, index, atMs }: Change): void {
-    if (this.#cluster.ledger.era > 0) return;
+    if (this.cluster.ledger.era > 0) return;
     for (const { key, state } of events) {
       if (key.startsWith(FENCED) && state !== null) this.#checkFenced(key.slice(FENCED.length), Number(state.value));
       const name = key.slice(0, key.indexOf("/"));
@@ -143,11 +143,11 @@ export class LockQueues implements Actor {
   #checkFenced(name: string, token: number): void {
     const holder = this.#queues.get(name)![0]?.token;
     if (holder === token) return;
-    throw this.#violation("a fenced write of a former holder fails", `token ${token} writes while ${holder} holds`);
+    this.fail("a fenced write of a former holder fails", `token ${token} writes while ${holder} holds`);
   }
 
   #poll(leadership: Leadership): void {
-    const { time, config } = this.#cluster.sim;
+    const { time, config } = this.sim;
     const longAgoMs = time.nowMs - REACTS_WITHIN_MS - 2 * config.electionMs;
     this.#checkEnded();
     for (const [key, waits] of this.#waits) {
@@ -157,7 +157,7 @@ export class LockQueues implements Actor {
       const entry = this.#entries.get(key)?.at(-1);
       if (entry === undefined || entry.enteredMs < wait.sentMs) continue;
       if (wait.outcome === "waits" && Math.min(entry.firstMs, entry.endedMs) < longAgoMs) {
-        throw this.#violation("a waiter is answered when its key is the first or is gone", `${key} at ${wait.at.name}`);
+        this.fail("a waiter is answered when its key is the first or is gone", `${key} at ${wait.at.name}`);
       }
       // A waiter that gave up must leave the lock's wait queue, with two exceptions. First, its key might be left over
       // from an earlier call that failed (`isOwn` is false). Second, the member's deletion of the key might have been
@@ -166,7 +166,7 @@ export class LockQueues implements Actor {
       const mayBeLost = authOf(wait.at) !== wait.auth || wait.sentMs <= leadership.availableSinceMs;
       const isLeft = wait.outcome === "gave up" && wait.endedMs < longAgoMs && entry.endIndex === 0;
       if (isLeft && isOwn && !mayBeLost) {
-        throw this.#violation("a waiter that gives up leaves the queue", `${key} at ${wait.at.name}`);
+        this.fail("a waiter that gives up leaves the queue", `${key} at ${wait.at.name}`);
       }
     }
   }
@@ -180,13 +180,9 @@ export class LockQueues implements Actor {
     for (const { key, token, lifetime, endIndex } of this.#ended) {
       if (lifetime?.endIndex === endIndex || this.#released.has(key) || this.#released.has(token)) continue;
       if (this.#waits.get(key)!.some(({ outcome }) => outcome !== "holds")) continue;
-      throw this.#violation("a holder loses its key only with its lease or by releasing it", `${key}, token ${token}`);
+      this.fail("a holder loses its key only with its lease or by releasing it", `${key}, token ${token}`);
     }
     this.#ended = [];
-  }
-
-  #violation(rule: string, detail: string): Error {
-    return this.#cluster.sim.verdict.violate("one-holder", rule, detail);
   }
 }
 

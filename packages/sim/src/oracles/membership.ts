@@ -5,16 +5,16 @@
  * operator/membership-requests.ts checks the responses to membership requests, and operator/machine-provisioning.ts
  * checks that removed members exit.
  */
+
 import type { Witness } from "@quorate/membership";
 import { type ConfState, type Message, MessageType, type NodeId, Role } from "@quorate/raft";
-import type { Actor } from "../actor.ts";
+import { type Actor, Checker } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import { type Listed, type MemberHistory, raftVotersOf, votersOf } from "./member-history.ts";
-import type { Violation } from "./verdict.ts";
 
-export class MembershipRules implements Actor {
-  readonly #cluster: Cluster;
+export class MembershipRules extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "membership";
   readonly #history: MemberHistory;
   /**
    * For each member, the next membership change that it has yet to apply, as a position in the list of all changes. The
@@ -28,12 +28,11 @@ export class MembershipRules implements Actor {
   readonly #askedIndexes = new Map<SimNode, number>();
 
   constructor(cluster: Cluster) {
-    this.#cluster = cluster;
+    super(cluster);
     this.#history = cluster.operator.history;
-    cluster.listen(this);
     this.#history.onChange.push((change) => {
       if (change.kind !== "promote" || cluster.durability.logOf(change.id) !== undefined) return;
-      throw this.#violation("a learner that has never run is not promoted", cluster.nameOf(change.id));
+      this.fail("a learner that has never run is not promoted", cluster.nameOf(change.id));
     });
   }
 
@@ -55,21 +54,19 @@ export class MembershipRules implements Actor {
     this.verify();
     const list = this.#history.at(node.member.state.backend.appliedIndex);
     if (list === undefined || votersOf(list).includes(node.id)) return;
-    throw this.#violation("only a voter is elected", `${node.name} leads term ${node.raft.term}`);
+    this.fail("only a voter is elected", `${node.name} leads term ${node.raft.term}`);
   }
 
   sent({ name, raft }: SimNode, { type, to, term }: Message): void {
     if (type !== MessageType.TimeoutNow || raft.role !== Role.Leader || raft.term !== term) return;
-    const reached = this.#cluster.durability.logOf(to)?.lastIndex;
-    if (reached === undefined || reached >= raft.committed || this.#cluster.operator.isWrittenOff(to)) return;
-    throw this.#violation(
-      "leadership is transferred only to a member that has all committed entries",
-      `${name} has committed ${raft.committed}, and transfers leadership to ${this.#cluster.nameOf(to)} with ${reached}`,
-    );
+    const reached = this.cluster.durability.logOf(to)?.lastIndex;
+    if (reached === undefined || reached >= raft.committed || this.cluster.operator.isWrittenOff(to)) return;
+    const detail = `${name} has committed ${raft.committed}, and transfers leadership to ${this.cluster.nameOf(to)} with ${reached}`;
+    this.fail("leadership is transferred only to a member that has all committed entries", detail);
   }
 
   verify(): void {
-    for (const node of this.#cluster.runningNodes()) this.#check(node);
+    for (const node of this.cluster.runningNodes()) this.#check(node);
   }
 
   #check(node: SimNode): void {
@@ -79,7 +76,7 @@ export class MembershipRules implements Actor {
     if (list === undefined) return;
     const compare = (rule: string, found: string, expected: string): void => {
       if (found === expected) return;
-      throw this.#violation(rule, `${node.name} has ${found} at ${backend.appliedIndex}, the log gives ${expected}`);
+      this.fail(rule, `${node.name} has ${found} at ${backend.appliedIndex}, the log gives ${expected}`);
     };
     compare("members list what the log gives", this.#listText(membership.members()), this.#listText(list.members));
     compare(
@@ -99,12 +96,12 @@ export class MembershipRules implements Actor {
 
   #listText(members: readonly Listed[]): string {
     const textOf = ({ id, isLearner, peerUrls }: Listed): string =>
-      `${isLearner ? "learner" : "voter"} ${this.#cluster.nameOf(id)} at ${peerUrls.join(" ")}`;
+      `${isLearner ? "learner" : "voter"} ${this.cluster.nameOf(id)} at ${peerUrls.join(" ")}`;
     return members.map(textOf).sort().join(", ");
   }
 
   #witnessText(witness: Witness | null): string {
-    return witness === null ? "no witness" : `${this.#cluster.nameOf(witness.id)} with sequence ${witness.sequence}`;
+    return witness === null ? "no witness" : `${this.cluster.nameOf(witness.id)} with sequence ${witness.sequence}`;
   }
 
   #configText({ voters, learners }: Pick<ConfState, "voters" | "learners">): string {
@@ -112,10 +109,6 @@ export class MembershipRules implements Actor {
   }
 
   #names(ids: readonly NodeId[]): string {
-    return `[${ids.map((id) => this.#cluster.nameOf(id)).sort()}]`;
-  }
-
-  #violation(rule: string, detail: string): Violation {
-    return this.#cluster.sim.verdict.violate("membership", rule, detail);
+    return `[${ids.map((id) => this.cluster.nameOf(id)).sort()}]`;
   }
 }

@@ -3,7 +3,9 @@
  * model (auth-model.ts), and keeps every state of that model. A response is correct if any state between the call and
  * the response would have produced it.
  */
+
 import { ERRORS, type ErrorKind, RaftOp } from "@quorate/api";
+import { Checker } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { AppliedRequest, AppliedRequests } from "./applied-requests.ts";
@@ -57,8 +59,8 @@ export const USER_PREFIX = "user/";
 const WAITS_FOR_LOGIN_MS = 4000;
 const TOKEN_LASTS_MS = 250_000;
 
-export class Permissions {
-  readonly #cluster: Cluster;
+export class Permissions extends Checker<Cluster> {
+  protected readonly oracle = "permissions";
   readonly #states: AuthState[] = [{ index: 0, sinceMs: 0, isEnabled: false, users: new Map(), roles: new Map() }];
   /**
    * By the log index of each login: the login's time, and the store object that each member had at that time. A restart
@@ -67,7 +69,7 @@ export class Permissions {
   readonly #logins = new Map<number, { readonly atMs: number; readonly stores: WeakSet<object> }>();
 
   constructor(cluster: Cluster, requests: AppliedRequests) {
-    this.#cluster = cluster;
+    super(cluster);
     requests.onApplied((request) => this.#applied(request));
     requests.onRejected((request, error) => {
       if (MODEL_REJECTIONS.includes(error)) this.#changed(request, error);
@@ -84,9 +86,9 @@ export class Permissions {
       (state) => state.isEnabled && state.users.get(user)?.password === password,
     );
     const detail = `${user} with ${password}`;
-    if (error === null && !fits.includes(true)) throw this.#violation("only the right password logs in", detail);
+    if (error === null && !fits.includes(true)) this.fail("only the right password logs in", detail);
     if (error === ERRORS.AuthFailed.message && !fits.includes(false)) {
-      throw this.#violation("the right password logs in", detail);
+      this.fail("the right password logs in", detail);
     }
   }
 
@@ -104,16 +106,16 @@ export class Permissions {
     });
     const detail = `${login?.user ?? "nobody"} asked ${at.name} at ${sentMs.toFixed(1)}: ${what}`;
     if (error === null && !verdicts.includes(true)) {
-      throw this.#violation("nothing is allowed that no state between call and response allows", detail);
+      this.fail("nothing is allowed that no state between call and response allows", detail);
     }
     // Skip a member that is in the middle of applying a Raft entry. Applying a role deletion can take several
     // event-loop turns. The deletion takes effect in the first turn, but this checker is notified only after the last.
     const isUpToDate = !at.member.consensus.isApplyBlocked;
     if (error === ERRORS.PermissionDenied.message && isUpToDate && !verdicts.includes(false)) {
-      throw this.#violation("nothing is denied that every state between call and response allows", detail);
+      this.fail("nothing is denied that every state between call and response allows", detail);
     }
     if (error === ERRORS.InvalidAuthToken.message && login !== null && this.#mustKnow(at, login, sentMs)) {
-      throw this.#violation("a token is valid on every member that has run since the login", detail);
+      this.fail("a token is valid on every member that has run since the login", detail);
     }
   }
 
@@ -123,7 +125,7 @@ export class Permissions {
    */
   shown(attempt: Attempt, revision: number): void {
     const { login, what, at } = attempt;
-    const { index } = this.#cluster.ledger.change(revision)!;
+    const { index } = this.cluster.ledger.change(revision)!;
     const allows = (state: AuthState): boolean =>
       !state.isEnabled ||
       (login !== null &&
@@ -131,10 +133,7 @@ export class Permissions {
         this.#meets(state, revision, attempt));
     if (this.#from((state) => state.index < index).some(allows)) return;
     const detail = `${at.name} shows ${login?.user ?? "nobody"} revision ${revision}: ${what}`;
-    throw this.#violation(
-      "a watch that is rechecked shows nothing that was written after its user lost permission",
-      detail,
-    );
+    this.fail("a watch that is rechecked shows nothing that was written after its user lost permission", detail);
   }
 
   /** True if the user meets all requirements of the call in this state. None of the tested users has the root role. */
@@ -144,7 +143,7 @@ export class Permissions {
       if ("user" in need) return need.user === user;
       if ("role" in need) return state.users.get(user)?.roles.includes(need.role) === true;
       if ("range" in need) return mayAccess(state, user, need.access, need.range);
-      const keys = this.#cluster.ledger.keysAt(revision, USER_PREFIX);
+      const keys = this.cluster.ledger.keysAt(revision, USER_PREFIX);
       return keys.every(({ key, lease }) => lease !== need.lease || mayAccess(state, user, need.access, { key }));
     });
   }
@@ -154,7 +153,7 @@ export class Permissions {
    * There can be several, because the lease's keys may change while the call is in flight.
    */
   #revisionsOf({ needs, revision: first }: Attempt): number[] {
-    const { ledger } = this.#cluster;
+    const { ledger } = this.cluster;
     const revisions = [first];
     if (!needs.some((need) => "lease" in need)) return revisions;
     for (let revision = first + 1; revision <= ledger.revision; revision++) {
@@ -164,7 +163,7 @@ export class Permissions {
   }
 
   #mustKnow(at: SimNode, login: Login, sentMs: number): boolean {
-    const { nowMs } = this.#cluster.sim.time;
+    const { nowMs } = this.sim.time;
     const { atMs, stores } = this.#logins.get(indexOf(login))!;
     const isInTime = nowMs - sentMs < WAITS_FOR_LOGIN_MS && nowMs - atMs < TOKEN_LASTS_MS;
     return isInTime && stores.has(at.member.state.store) && isValid(this.latest, login);
@@ -176,17 +175,16 @@ export class Permissions {
   }
 
   #applied(request: AppliedRequest): void {
-    const { sim } = this.#cluster;
     if (request.op === RaftOp.Authenticate) {
-      const stores = new WeakSet(this.#cluster.runningNodes().map((node) => node.member.state.store));
-      this.#logins.set(request.index, { atMs: sim.time.nowMs, stores });
+      const stores = new WeakSet(this.cluster.runningNodes().map((node) => node.member.state.store));
+      this.#logins.set(request.index, { atMs: this.sim.time.nowMs, stores });
     }
     const state = this.#changed(request, null);
     if (state === null) return;
     this.#states.push(state);
     this.#compare(request.node, state);
-    sim.count("authChanges");
-    this.#cluster.trigger(request.node, "users change");
+    this.sim.count("authChanges");
+    this.cluster.trigger(request.node, "users change");
   }
 
   /**
@@ -198,12 +196,12 @@ export class Permissions {
     const change = CHANGES[op];
     if (change === undefined) return null;
     const { isEnabled, users, roles } = this.latest;
-    const sinceMs = this.#cluster.sim.time.nowMs;
+    const sinceMs = this.sim.time.nowMs;
     const state = { index, sinceMs, isEnabled, users: new Map(users), roles: new Map(roles) };
     const expected = change(state, request);
     if (expected === error) return state;
     const detail = `${node.name} ends entry ${index} with ${error ?? "success"}, expected ${expected ?? "success"}`;
-    throw this.#violation("changes of users and roles are rejected as by the model", detail);
+    this.fail("changes of users and roles are rejected as by the model", detail);
   }
 
   /**
@@ -225,14 +223,7 @@ export class Permissions {
       [...roles.keys()].sort().map((role) => [role, roles.get(role)]),
     ]);
     if (own !== expected)
-      throw this.#violation(
-        "users and roles are the model's",
-        `${name} has ${own} after entry ${index}, expected ${expected}`,
-      );
-  }
-
-  #violation(rule: string, detail: string): Error {
-    return this.#cluster.sim.verdict.violate("permissions", rule, detail);
+      this.fail("users and roles are the model's", `${name} has ${own} after entry ${index}, expected ${expected}`);
   }
 }
 

@@ -9,8 +9,8 @@
  *   entries are applied ─▶ the same everywhere? on a quorum's disks? ◀┘
  *   after every event ───▶ one leader per term; term, commit and applied index never decrease; equal state at equal index
  */
+
 import { RaftRequestView } from "@quorate/api";
-import type { Member, MemberResources } from "@quorate/member/testing";
 import {
   type ConfState,
   type Entry,
@@ -18,25 +18,18 @@ import {
   type Message,
   MessageType,
   type NodeId,
-  type RawNode,
   Role,
   roleName,
 } from "@quorate/raft";
-import type { Actor } from "../actor.ts";
+import { type Actor, beforeEachCall, Checker } from "../actor.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Durability } from "./durability.ts";
 import type { DurableLog } from "./durable-log.ts";
-import type { Verdict } from "./verdict.ts";
 
 /** What this checker remembers about one process of a member. */
 interface Watched {
   readonly node: SimNode;
-  readonly id: NodeId;
-  readonly name: string;
-  readonly raft: RawNode;
-  readonly member: Member;
-  readonly parts: MemberResources;
   term: number;
   committed: number;
   applied: number;
@@ -57,12 +50,10 @@ interface KnownEntry {
   readonly data: Uint8Array;
 }
 
-export class RaftInvariants implements Actor {
+export class RaftInvariants extends Checker<ClusterView> implements Actor {
+  protected readonly oracle = "state-machine-safety";
   /** Returns true if `id` is a witness whose stored record keeps a member without the entry from getting its vote. */
   isCoveredByWitness: (id: NodeId, entry: Entry) => boolean = () => false;
-  readonly #cluster: ClusterView;
-  readonly #names: (id: NodeId) => string;
-  readonly #verdict: Verdict;
   readonly #request: RaftRequestView = new RaftRequestView();
   readonly #durability: Durability;
   readonly #running: Map<NodeId, Watched> = new Map();
@@ -83,24 +74,16 @@ export class RaftInvariants implements Actor {
   #configs: ConfState[] = [];
 
   constructor(cluster: ClusterView, durability: Durability) {
+    super(cluster);
     this.#durability = durability;
     durability.onDurable = (id, log, entries) => this.#remember(id, log, entries);
-    this.#cluster = cluster;
-    this.#verdict = cluster.sim.verdict;
-    this.#names = (id) => cluster.nameOf(id);
-    cluster.listen(this);
   }
 
   /** Called when the member is about to start. */
   started(node: SimNode): void {
-    const { member, resources: parts } = node.machine;
+    const { id, member, raft } = node;
     const watched: Watched = {
       node,
-      id: parts.id,
-      name: this.#names(parts.id),
-      raft: parts.raft,
-      member,
-      parts,
       term: 0,
       committed: 0,
       applied: member.state.backend.appliedIndex,
@@ -108,24 +91,15 @@ export class RaftInvariants implements Actor {
       unprovenIndex: 0,
       announcedIndex: 0,
     };
-    this.#running.set(parts.id, watched);
-    const { term, vote } = parts.raft.basicStatus();
-    const stored = this.#durability.logOf(parts.id)!;
+    this.#running.set(id, watched);
+    const { term, vote } = raft.basicStatus();
+    const stored = this.#durability.logOf(id)!;
     if (term !== stored.term || vote !== stored.vote) {
-      const detail = `${node.name} is in term ${term} and for ${this.#names(vote)}, its disk in term ${stored.term} and for ${this.#names(stored.vote)}`;
-      throw this.#verdict.violate(
-        "election-safety",
-        "a member starts with the term and vote that it has stored",
-        detail,
-      );
+      const detail = `${node.name} is in term ${term} and for ${this.cluster.nameOf(vote)}, its disk in term ${stored.term} and for ${this.cluster.nameOf(stored.vote)}`;
+      this.fail("a member starts with the term and vote that it has stored", detail, "election-safety");
     }
-    const { state } = member;
-    const apply = state.apply.bind(state);
-    state.apply = (entries, first) => {
-      // Entries that the member cannot apply in one event-loop turn are passed to `apply` again in the next turn.
-      this.#checkApplied(watched, entries.slice(first));
-      return apply(entries, first);
-    };
+    // Entries that the member cannot apply in one event-loop turn are passed to `apply` again in the next turn.
+    beforeEachCall(member.state, "apply", (entries, first) => this.#checkApplied(watched, entries.slice(first)));
   }
 
   /**
@@ -144,115 +118,81 @@ export class RaftInvariants implements Actor {
    * Checks that a Raft message depends only on state that is already on the sender's disk. Otherwise a crash could make
    * the sender vote twice in a term, or lose an entry that was committed thanks to the sender's acknowledgment.
    */
-  sent({ id: from }: SimNode, message: Message): void {
+  sent({ id: from, name }: SimNode, message: Message): void {
     const log = this.#durability.logOf(from)!;
     if (message.reject) return;
     if (message.type === MessageType.VoteResp) {
       // A later term on disk is also safe: the member cannot vote in this term again.
       if (log.term < message.term || (log.term === message.term && log.vote !== message.to)) {
-        throw this.#verdict.violate(
-          "durable-before-said",
-          "votes are durable before they leave",
-          `${this.#names(from)} votes in term ${message.term}`,
-        );
+        const detail = `${name} votes in term ${message.term}`;
+        this.fail("votes are durable before they leave", detail, "durable-before-said");
       }
       const key = `${from} ${message.term}`;
       const known = this.#votes.get(key);
       if (known !== undefined && known !== message.to) {
-        throw this.#verdict.violate(
-          "election-safety",
-          "one vote per term",
-          `${this.#names(from)} voted for ${this.#names(known)} and ${this.#names(message.to)} in term ${message.term}`,
-        );
+        const detail = `${name} voted for ${this.cluster.nameOf(known)} and ${this.cluster.nameOf(message.to)} in term ${message.term}`;
+        this.fail("one vote per term", detail, "election-safety");
       }
       this.#votes.set(key, message.to);
     } else if (message.type === MessageType.Vote) {
       // A candidate that lost its own vote in a crash could vote for another member in the same term.
       if (log.term < message.term || (log.term === message.term && log.vote !== from)) {
-        throw this.#verdict.violate(
-          "durable-before-said",
-          "a term is durable before votes are asked for",
-          `${this.#names(from)} campaigns in term ${message.term}, its disk is in term ${log.term}`,
-        );
+        const detail = `${name} campaigns in term ${message.term}, its disk is in term ${log.term}`;
+        this.fail("a term is durable before votes are asked for", detail, "durable-before-said");
       }
     } else if (message.type === MessageType.AppResp) {
       // Compare the index only if the disk is still in the message's term. An entry of a later term can overwrite
       // another entry within one WAL write. The member is then allowed to acknowledge both entries, as if there had
       // been two writes.
       if (log.term < message.term || (log.term === message.term && message.index > log.lastIndex)) {
-        throw this.#verdict.violate(
-          "durable-before-said",
-          "entries are durable before they are acknowledged",
-          `${this.#names(from)} acknowledges ${message.index} in term ${message.term}, its disk has ${log.lastIndex} in term ${log.term}`,
-        );
+        const detail = `${name} acknowledges ${message.index} in term ${message.term}, its disk has ${log.lastIndex} in term ${log.term}`;
+        this.fail("entries are durable before they are acknowledged", detail, "durable-before-said");
       }
     }
   }
 
   afterEvent(node: SimNode): void {
     const watched = this.#running.get(node.id)!;
-    const { raft } = watched;
-    const { backend, store } = watched.member.state;
+    const { id, name, raft, member } = node;
+    const { backend, store } = member.state;
     const { term, committed, role } = raft;
     if (term < watched.term)
-      throw this.#verdict.violate(
-        "election-safety",
-        "terms never go back",
-        `${watched.name} from ${watched.term} to ${term}`,
-      );
+      this.fail("terms never go back", `${name} from ${watched.term} to ${term}`, "election-safety");
     if (committed < watched.committed) {
-      throw this.#verdict.violate(
-        "state-machine-safety",
-        "what is committed stays so",
-        `${watched.name} from ${watched.committed} to ${committed}`,
-      );
+      this.fail("what is committed stays so", `${name} from ${watched.committed} to ${committed}`);
     }
     // A leader commits entries of earlier terms only together with an entry of its own term, because until then a later
     // leader could still overwrite them.
-    const committedTerm = this.#durability.logOf(watched.id)!.termAt(committed);
+    const committedTerm = this.#durability.logOf(id)!.termAt(committed);
     const isCounting = role === Role.Leader && watched.role === Role.Leader && watched.term === term;
     if (isCounting && committed > watched.committed && committedTerm !== undefined && committedTerm !== term) {
-      throw this.#verdict.violate(
-        "leader-completeness",
-        "a leader counts copies of its own term's entries only",
-        `${watched.name}, leader of term ${term}, committed ${committedTerm}/${committed}`,
-      );
+      const detail = `${name}, leader of term ${term}, committed ${committedTerm}/${committed}`;
+      this.fail("a leader counts copies of its own term's entries only", detail, "leader-completeness");
     }
     watched.committed = committed;
     if (role !== watched.role || term !== watched.term) {
       watched.role = role;
       watched.term = term;
-      this.#cluster.sim.trace.line(
-        watched.name,
-        () => `is ${roleName(role).replace("State", "").toLowerCase()} in term ${term}`,
-      );
+      this.sim.trace.line(name, () => `is ${roleName(role).replace("State", "").toLowerCase()} in term ${term}`);
       if (role === Role.Leader) this.#elected(watched);
     }
     if (watched.unprovenIndex > 0) this.#checkCompleteness(watched);
     const applied = backend.appliedIndex;
     if (applied === watched.applied) return;
     if (applied < watched.applied) {
-      throw this.#verdict.violate(
-        "state-machine-safety",
-        "what is applied stays so",
-        `${watched.name} from ${watched.applied} to ${applied}`,
-      );
+      this.fail("what is applied stays so", `${name} from ${watched.applied} to ${applied}`);
     }
     if (applied > committed) {
-      throw this.#verdict.violate(
-        "state-machine-safety",
-        "only committed entries are applied",
-        `${watched.name} at ${applied}, committed ${committed}`,
-      );
+      this.fail("only committed entries are applied", `${name} at ${applied}, committed ${committed}`);
     }
     watched.applied = applied;
-    this.#checkState(watched.name, applied, store.revision);
+    this.#checkState(name, applied, store.revision);
   }
 
   /** Checks that all members have the same state. They must be quiescent, with the same applied index. */
   verify(): void {
     let first: { name: string; applied: number; text: string } | null = null;
-    for (const { name, member } of this.#running.values()) {
+    for (const { name, member } of this.#runningNodes()) {
       const { store, lessor, membership, backend } = member.state;
       const task = store.startHash(0);
       while (task.step(100_000)) {
@@ -266,11 +206,7 @@ export class RaftInvariants implements Actor {
       const state = { name, applied: backend.appliedIndex, text };
       if (first === null) first = state;
       else if (first.applied !== state.applied || first.text !== state.text) {
-        throw this.#verdict.violate(
-          "equal-state",
-          "members agree in the end",
-          `${JSON.stringify(first)} and ${JSON.stringify(state)}`,
-        );
+        this.fail("members agree in the end", `${JSON.stringify(first)} and ${JSON.stringify(state)}`, "equal-state");
       }
     }
   }
@@ -293,13 +229,14 @@ export class RaftInvariants implements Actor {
         known.type !== entry.type ||
         Buffer.compare(known.data, entry.data) !== 0
       ) {
-        throw this.#verdict.violate(
-          "log-matching",
-          "logs match",
-          `entry ${entry.term}/${entry.index} of ${this.#names(id)} is not the others'`,
-        );
+        const detail = `entry ${entry.term}/${entry.index} of ${this.cluster.nameOf(id)} is not the others'`;
+        this.fail("logs match", detail, "log-matching");
       }
     }
+  }
+
+  #runningNodes(): SimNode[] {
+    return Array.from(this.#running.values(), ({ node }) => node);
   }
 
   #elected(leader: Watched): void {
@@ -307,16 +244,13 @@ export class RaftInvariants implements Actor {
     if (known !== undefined) {
       // Even the same member must not lead a term again after a crash, because it may have lost entries that it wrote
       // in that term.
-      throw this.#verdict.violate(
-        "election-safety",
-        "one leader per term, once",
-        `${this.#names(known)} and ${leader.name} lead term ${leader.term}`,
-      );
+      const detail = `${this.cluster.nameOf(known)} and ${leader.node.name} lead term ${leader.term}`;
+      this.fail("one leader per term, once", detail, "election-safety");
     }
-    this.#leaders.set(leader.term, leader.id);
-    this.#cluster.sim.count("elections");
-    this.#cluster.trigger(leader.node, "elected");
-    leader.unprovenIndex = leader.raft.lastIndex;
+    this.#leaders.set(leader.term, leader.node.id);
+    this.sim.count("elections");
+    this.cluster.trigger(leader.node, "elected");
+    leader.unprovenIndex = leader.node.raft.lastIndex;
   }
 
   /**
@@ -324,7 +258,7 @@ export class RaftInvariants implements Actor {
    * leader's own term is durable, because only then does this checker know the leader's whole log.
    */
   #checkCompleteness(leader: Watched): void {
-    const log = this.#durability.logOf(leader.id)!;
+    const log = this.#durability.logOf(leader.node.id)!;
     if (leader.role !== Role.Leader) leader.unprovenIndex = 0;
     if (log.termAt(leader.unprovenIndex) !== leader.term) return;
     const last = Math.min(leader.unprovenIndex, this.#applied.length - 1);
@@ -334,49 +268,39 @@ export class RaftInvariants implements Actor {
       // Check only the entries that were committed before this leader's term. The votes that elect this leader might
       // arrive late, after leaders of later terms have committed more entries.
       if (entry !== undefined && this.#committedBy[at]! < leader.term && !log.holds(at, entry.term)) {
-        throw this.#verdict.violate(
-          "leader-completeness",
-          "leaders are complete",
-          `${leader.name} leads term ${leader.term} without ${entry.term}/${at}`,
-        );
+        const detail = `${leader.node.name} leads term ${leader.term} without ${entry.term}/${at}`;
+        this.fail("leaders are complete", detail, "leader-completeness");
       }
     }
   }
 
   #checkApplied(watched: Watched, entries: readonly Entry[]): void {
-    const { name, raft, member } = watched;
+    const { name, raft, member } = watched.node;
     let expected = member.state.backend.appliedIndex + 1;
     const config = raft.status().config;
     for (const entry of entries) {
       if (entry.index !== expected) {
-        throw this.#verdict.violate(
-          "state-machine-safety",
-          "entries are applied in order",
-          `${name} applies ${entry.index}, expected ${expected}`,
-        );
+        this.fail("entries are applied in order", `${name} applies ${entry.index}, expected ${expected}`);
       }
       expected++;
       const known = this.#applied[entry.index];
-      if (known === undefined) this.#firstApplied(watched, entry, config);
+      if (known === undefined) this.#firstApplied(watched.node, entry, config);
       else if (known.term !== entry.term || known.type !== entry.type || Buffer.compare(known.data, entry.data) !== 0) {
-        throw this.#verdict.violate(
-          "state-machine-safety",
-          "state machines are safe",
-          `${name} applies ${entry.term}/${entry.index}, others ${known.term}/${known.index}`,
-        );
+        const detail = `${name} applies ${entry.term}/${entry.index}, others ${known.term}/${known.index}`;
+        this.fail("state machines are safe", detail);
       }
       if (entry.index <= watched.announcedIndex) continue;
       watched.announcedIndex = entry.index;
-      for (const listener of this.#cluster.on.applying) listener(watched.node, entry, known === undefined);
+      for (const listener of this.cluster.on.applying) listener(watched.node, entry, known === undefined);
     }
   }
 
   /** Checks an entry that is applied for the first time anywhere: it must be on the disks of a quorum. */
-  #firstApplied({ name, raft }: Watched, entry: Entry, config: ConfState): void {
+  #firstApplied({ name, raft }: SimNode, entry: Entry, config: ConfState): void {
     this.#checkOnce(entry);
     this.#applied[entry.index] = entry;
     this.#committedBy[entry.index] = raft.term;
-    this.#cluster.sim.count("applied");
+    this.sim.count("applied");
     const [newest] = this.#configs;
     if (newest === undefined || !isSameConfig(newest, config)) this.#configs = [config, ...this.#configs.slice(0, 1)];
     const holders = (voters: readonly NodeId[]): number =>
@@ -391,15 +315,12 @@ export class RaftInvariants implements Actor {
     // member's.
     const isCommitted =
       entry.term === 1 ||
-      entry.index <= this.#cluster.ledger.inheritedIndex ||
+      entry.index <= this.cluster.ledger.inheritedIndex ||
       this.#configs.some(isCommittedIn) ||
-      [...this.#running.values()].some((each) => isCommittedIn(each.raft.status().config));
+      this.#runningNodes().some((each) => isCommittedIn(each.raft.status().config));
     if (!isCommitted) {
-      throw this.#verdict.violate(
-        "durable-before-said",
-        "what is applied is durable on a quorum",
-        `${name} applies ${entry.term}/${entry.index}, on the disks of ${holders(config.voters)} of ${config.voters.length}`,
-      );
+      const detail = `${name} applies ${entry.term}/${entry.index}, on the disks of ${holders(config.voters)} of ${config.voters.length}`;
+      this.fail("what is applied is durable on a quorum", detail, "durable-before-said");
     }
   }
 
@@ -413,11 +334,7 @@ export class RaftInvariants implements Actor {
     const id = `${this.#request.idHigh}/${this.#request.idLow}`;
     const before = this.#operations.get(id);
     if (before !== undefined) {
-      throw this.#verdict.violate(
-        "state-machine-safety",
-        "an operation takes effect once",
-        `${id} is applied at ${before} and at ${at}`,
-      );
+      this.fail("an operation takes effect once", `${id} is applied at ${before} and at ${at}`);
     }
     this.#operations.set(id, at);
   }
@@ -426,11 +343,8 @@ export class RaftInvariants implements Actor {
     const known = this.#revisions[applied];
     if (known === undefined) this.#revisions[applied] = revision;
     else if (known !== revision) {
-      throw this.#verdict.violate(
-        "equal-state",
-        "equal index, equal state",
-        `${name} is at revision ${revision} at ${applied}, another at ${known}`,
-      );
+      const detail = `${name} is at revision ${revision} at ${applied}, another at ${known}`;
+      this.fail("equal index, equal state", detail, "equal-state");
     }
   }
 }

@@ -2,22 +2,18 @@
  * Checks that members report corruption only where it was injected, and that a corrupt database is repaired after the
  * faults heal.
  */
+
 import { isDatabaseCorruption, MemberHalted } from "@quorate/member";
 import { StorageCorruptError, StorageFailedError } from "@quorate/mvcc";
-import type { Actor, PendingCondition } from "../actor.ts";
+import { type Actor, beforeEachCall, Checker, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { hasCorruptDatabase, type SimNode } from "../cluster/node.ts";
 
-export class RepairRules implements Actor {
-  readonly #cluster: Cluster;
-
-  constructor(cluster: Cluster) {
-    this.#cluster = cluster;
-    cluster.listen(this);
-  }
+export class RepairRules extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "nothing-lost";
 
   opening(node: SimNode): void {
-    this.#cluster.serviceManager.allowFailure(node, (error) => this.#isCausedByCorruption(node, error));
+    this.cluster.serviceManager.allowFailure(node, (error) => this.#isCausedByCorruption(node, error));
   }
 
   started(node: SimNode): void {
@@ -27,17 +23,15 @@ export class RepairRules implements Actor {
     // The member may report a corrupt manifest (the database's journal of commits) after the corrupt file is gone. This
     // happens if the disk fails while the manifest is being replaced.
     let hasRenewed = false;
-    const found = damage.found.bind(damage);
-    damage.found = (error) => {
-      const { sim } = this.#cluster;
+    beforeEachCall(damage, "found", (error) => {
+      const { sim } = this.cluster;
       if (damage.text === null) {
         if (!hasRenewed || !error.path.endsWith("/manifest")) this.#expectCorruption(node, error.message);
         sim.trace.line(node.name, () => `detects corruption: ${error.message}`);
         sim.count("damagesFound");
         sim.coverage.reach("damage is found");
       }
-      found(error);
-    };
+    });
     const { databases } = node.machine;
     node.diskCalls.watch((call, path) => {
       // Watch for a replacement of the manifest (the database's journal of commits). Apart from the database writer's
@@ -46,7 +40,7 @@ export class RepairRules implements Actor {
       if (databases.workAt(path) !== null) return;
       this.#expectCorruption(node, "rewrites its manifest");
       hasRenewed = true;
-      this.#cluster.sim.count("manifestsRenewed");
+      this.sim.count("manifestsRenewed");
     });
   }
 
@@ -55,7 +49,7 @@ export class RepairRules implements Actor {
    * waits for the repairs.
    */
   pendingForService(): PendingCondition | null {
-    for (const node of this.#cluster.runningMembers().filter(hasCorruptDatabase)) {
+    for (const node of this.cluster.runningMembers().filter(hasCorruptDatabase)) {
       try {
         node.machine.storage.scanRecords(0, 0, { visit: () => true });
       } catch (error) {
@@ -66,26 +60,22 @@ export class RepairRules implements Actor {
   }
 
   pendingForQuiescence(): PendingCondition | null {
-    const damaged = this.#cluster.runningMembers().find((node) => node.member.state.corruption.text !== null);
+    const damaged = this.cluster.runningMembers().find((node) => node.member.state.corruption.text !== null);
     if (damaged === undefined) return null;
     const detail = `${damaged.name}: ${damaged.member.state.corruption.text}`;
-    return { oracle: "liveness", rule: "a corrupt database is repaired after the faults heal", detail };
+    return this.pending("a corrupt database is repaired after the faults heal", detail, "liveness");
   }
 
   #expectCorruption(node: SimNode, detail: string): void {
     if (hasCorruptDatabase(node)) return;
-    throw this.#cluster.sim.verdict.violate(
-      "nothing-lost",
-      "a database is corrupt only if corruption was injected",
-      `${node.name}: ${detail}`,
-    );
+    this.fail("a database is corrupt only if corruption was injected", `${node.name}: ${detail}`);
   }
 
   /** True if injected corruption explains the member's failure with this error. */
   #isCausedByCorruption(node: SimNode, error: unknown): boolean {
     if (!hasCorruptDatabase(node)) return false;
     if (node.state === "opening" ? isDatabaseCorruption(error) : error instanceof MemberHalted) {
-      this.#cluster.sim.count(node.state === "opening" ? "startsRefusedForRot" : "halts");
+      this.sim.count(node.state === "opening" ? "startsRefusedForRot" : "halts");
       return true;
     }
     // A commit that removes a compacted record must read that record, and fails if it is corrupt.

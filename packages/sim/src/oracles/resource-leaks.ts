@@ -2,24 +2,20 @@
  * Checks that an idle member holds no resources for clients that are gone: no watcher, no revision that is protected
  * from compaction, and no pending call.
  */
-import type { Actor, PendingCondition } from "../actor.ts";
+import { type Actor, Checker, type PendingCondition } from "../actor.ts";
 import { SELF_TERMINATING } from "../clients/rpc-calls.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 
 /** Matches the services whose calls may watch keys for as long as they are open. */
 const WATCHING = /Watch|Lock|Election/;
 
-export class ResourceLeaks implements Actor {
-  readonly #cluster: Cluster;
-
-  constructor(cluster: Cluster) {
-    this.#cluster = cluster;
-  }
+export class ResourceLeaks extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "bounds";
 
   pendingForQuiescence(): PendingCondition | null {
-    for (const node of this.#cluster.runningNodes()) {
+    for (const node of this.cluster.runningNodes()) {
       const { state, proposals, longReads, requestScheduler: requestTurns } = node.member;
-      const open = this.#cluster.calls.openAt(node);
+      const open = this.cluster.calls.openAt(node);
       const unanswered = open.filter(({ path }) => SELF_TERMINATING.test(path));
       const isWatched = open.some(({ path }) => WATCHING.test(path));
       const kept = {
@@ -34,11 +30,10 @@ export class ResourceLeaks implements Actor {
       };
       const [what, count] = Object.entries(kept).find(([, each]) => each > 0) ?? [];
       if (what === undefined) continue;
-      return {
-        oracle: "bounds",
-        rule: "a quiescent member holds no resources of finished calls",
-        detail: `${node.name} keeps ${count} ${what}`,
-      };
+      return this.pending(
+        "a quiescent member holds no resources of finished calls",
+        `${node.name} keeps ${count} ${what}`,
+      );
     }
     return null;
   }

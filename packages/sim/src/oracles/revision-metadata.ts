@@ -6,10 +6,11 @@
  * A snapshot in etcd's format has no revision metadata. So each such snapshot allows one database to lack all metadata
  * up to some revision.
  */
+
 import { RaftOp, RaftRequestView } from "@quorate/api";
 import type { RevisionMetadata, Store } from "@quorate/mvcc";
 import { type Entry, EntryType } from "@quorate/raft";
-import type { Actor } from "../actor.ts";
+import { type Actor, Checker } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
@@ -20,8 +21,8 @@ const REQUESTS: ReadonlyMap<RaftOp, string> = new Map([
   [RaftOp.LeaseRevoke, "lease-revoke"],
 ]);
 
-export class RevisionMetadataRules implements Actor {
-  readonly #cluster: Cluster;
+export class RevisionMetadataRules extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "equal-state";
   readonly #checked = new Map<SimNode, Store>();
   /** The committed entries that some member has received for applying, by index. */
   readonly #entries = new Map<number, Entry>();
@@ -32,9 +33,8 @@ export class RevisionMetadataRules implements Actor {
   #exemptionCount = 0;
 
   constructor(cluster: Cluster) {
-    this.#cluster = cluster;
+    super(cluster);
     this.#firstRevision = cluster.ledger.revision;
-    cluster.listen(this);
   }
 
   applying(_node: SimNode, entry: Entry): void {
@@ -49,12 +49,12 @@ export class RevisionMetadataRules implements Actor {
   }
 
   verify(): void {
-    for (const node of this.#cluster.runningNodes())
+    for (const node of this.cluster.runningNodes())
       this.#validate(node, node.member.state.store.pendingCompactions === 0);
   }
 
   #validate(node: SimNode, isCompacted: boolean): void {
-    const { ledger, sim } = this.#cluster;
+    const { ledger, sim } = this.cluster;
     const { store, backend } = node.member.state;
     const made = [...ledger.changes()].filter(
       ({ revision }) => revision > this.#firstRevision && revision <= store.revision,
@@ -69,27 +69,23 @@ export class RevisionMetadataRules implements Actor {
       const stamp = stamps.get(revision);
       const isKept = revision >= store.compactRevision || live.has(revision);
       if (stamp === undefined) {
-        if (isKept && isAnyKnown) this.#fail("a retained revision has its metadata", node, `lacks ${revision}`);
+        if (isKept && isAnyKnown) this.fail("a retained revision has its metadata", `${node.name} lacks ${revision}`);
         if (isKept) lastUnknown = revision;
         continue;
       }
       isAnyKnown = true;
       if (!isKept && isCompacted)
-        this.#fail("revision metadata is deleted with the revision's last record", node, `still has ${revision}`);
+        this.fail("revision metadata is deleted with the revision's last record", `${node.name} still has ${revision}`);
       const entry = this.#entries.get(index);
       if (entry === undefined || textOf(stamp) === textIn(entry)) continue;
-      this.#fail("revision metadata matches its Raft entry", node, `has ${textOf(stamp)} for ${textIn(entry)}`);
+      this.fail("revision metadata matches its Raft entry", `${node.name} has ${textOf(stamp)} for ${textIn(entry)}`);
     }
     if (isAnyKnown) sim.count("stampsCompared");
     if (lastUnknown <= this.#exemptRevision) return;
     if (++this.#exemptionCount > (sim.counts.snapshotsAsBbolt ?? 0)) {
-      this.#fail("a retained revision has its metadata", node, `lacks all up to ${lastUnknown}`);
+      this.fail("a retained revision has its metadata", `${node.name} lacks all up to ${lastUnknown}`);
     }
     this.#exemptRevision = lastUnknown;
-  }
-
-  #fail(rule: string, node: SimNode, detail: string): never {
-    throw this.#cluster.sim.verdict.violate("equal-state", rule, `${node.name} ${detail}`);
   }
 }
 

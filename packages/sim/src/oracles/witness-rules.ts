@@ -7,8 +7,9 @@
  *   Raft receives a response ─▶ is the vote or the engagement stored? are the entries on the leader's disk?
  *   an entry is applied ─────▶ raft-invariants.ts counts the witness towards the quorum only if its record covers the entry
  */
+
 import { type Entry, type Message, MessageType, type NodeId, type WitnessRecord } from "@quorate/raft";
-import type { Actor, PendingCondition } from "../actor.ts";
+import { type Actor, beforeEachCall, Checker, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import { votersOf } from "./member-history.ts";
@@ -22,82 +23,78 @@ interface TermHistory {
   acknowledgedIndex: number;
 }
 
-export class WitnessRules implements Actor {
-  readonly #cluster: Cluster;
+export class WitnessRules extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "liveness";
   readonly #terms = new Map<string, TermHistory>();
   /** For each term, the index of its last applied entry. */
   readonly #appliedIndexes = new Map<number, number>();
 
   constructor(cluster: Cluster) {
-    this.#cluster = cluster;
+    super(cluster);
     cluster.witnesses.onWrite = (node, before, after) => this.#checkWrite(node, before, after);
     cluster.witnesses.onDelete = () => this.#checkRecordExists();
     cluster.operator.history.onChange.push(() => this.#checkRecordExists());
     cluster.invariants.isCoveredByWitness = (id, entry) => this.#isCovered(id, entry);
-    cluster.listen(this);
   }
 
   started(node: SimNode): void {
     const { raft } = node;
-    const step = raft.step.bind(raft);
-    raft.step = (message) => {
-      const witness = this.#cluster.witnesses.get(message.from);
+    beforeEachCall(raft, "step", (message) => {
+      const witness = this.cluster.witnesses.get(message.from);
       if (witness !== undefined && !message.reject) this.#checkResponse(node, message, witness.record);
-      return step(message);
-    };
+    });
   }
 
   /** Checks that no intact disk counts as an old copy. That mistake seldom causes an outage, because a new leader ends it. */
   sent(node: SimNode): void {
     if (node.wasReverted || node.state !== "up" || node.member.consensus.witnessStatus?.problem !== "old data") return;
-    throw this.#cluster.sim.verdict.violate("liveness", "an intact disk is not taken for an old copy", node.name);
+    this.fail("an intact disk is not taken for an old copy", node.name);
   }
 
   /** Checks that a removal is on the disk of a remaining voter, because the removed member's disk may go away. */
   applying(node: SimNode, entry: Entry, isFirst: boolean): void {
-    const { operator, durability, sim } = this.#cluster;
+    const { operator, durability } = this.cluster;
     const list = operator.history.latest;
     if (isFirst) this.#appliedIndexes.set(entry.term, entry.index);
     if (!isFirst || list.index !== entry.index || list.change?.kind !== "remove") return;
     if (votersOf(list).some((id) => durability.logOf(id)?.holds(entry.index, entry.term))) return;
-    const detail = `${node.name} applies the removal of ${this.#cluster.nameOf(list.change.id)} at ${entry.index}`;
-    throw sim.verdict.violate("nothing-lost", "a remaining voter has the entries up to a removal", detail);
+    const detail = `${node.name} applies the removal of ${this.cluster.nameOf(list.change.id)} at ${entry.index}`;
+    this.fail("a remaining voter has the entries up to a removal", detail, "nothing-lost");
   }
 
   pendingForQuiescence(): PendingCondition | null {
-    const cluster = this.#cluster;
+    const cluster = this.cluster;
     const list = cluster.operator.history.latest;
     if (list.witness === null) return null;
     const { record } = cluster.witnesses.get(list.witness.id)!;
     const detail = `${cluster.witnesses.describe(record)}; ${cluster.describe()}`;
     const { length } = votersOf(list);
     if (length > list.witness.voterCount) {
-      return { oracle: "liveness", rule: "a witness that the cluster has outgrown is removed", detail };
+      return this.pending("a witness that the cluster has outgrown is removed", detail);
     }
     // A single voting member is no quorum without the witness.
     if (length === 1 || isReleased(cluster, record)) return null;
-    return { oracle: "liveness", rule: "the witness is released after the faults heal", detail };
+    return this.pending("the witness is released after the faults heal", detail);
   }
 
   #checkRecordExists(): void {
-    const { operator, witnesses, sim } = this.#cluster;
+    const { operator, witnesses } = this.cluster;
     const { witness } = operator.history.latest;
     if (witness === null || witnesses.get(witness.id)?.isDeleted === false) return;
-    throw sim.verdict.violate("membership", "the cluster's witness has a record", this.#cluster.nameOf(witness.id));
+    this.fail("the cluster's witness has a record", this.cluster.nameOf(witness.id), "membership");
   }
 
   #isCovered(id: NodeId, { index, term }: Entry): boolean {
-    const record = this.#cluster.witnesses.get(id)?.record;
+    const record = this.cluster.witnesses.get(id)?.record;
     if (record === undefined || record.leaderTerm < term) return false;
     if (record.leaderTerm === term && record.lastIndex !== null && record.lastIndex < index) return false;
-    return this.#cluster.durability.logOf(record.leader)!.holds(index, term);
+    return this.cluster.durability.logOf(record.leader)!.holds(index, term);
   }
 
   #checkWrite(node: SimNode, before: WitnessRecord, after: WitnessRecord): void {
-    const { sim, witnesses } = this.#cluster;
-    const fail = (oracle: Oracle, rule: string): never => {
-      throw sim.verdict.violate(oracle, rule, `${witnesses.describe(before)} becomes ${witnesses.describe(after)}`);
-    };
+    const { sim, witnesses } = this.cluster;
+    const fail = (oracle: Oracle, rule: string): never =>
+      this.fail(rule, `${witnesses.describe(before)} becomes ${witnesses.describe(after)}`, oracle);
     if (after.sequence <= before.sequence || after.term < before.term || after.leaderTerm < before.leaderTerm) {
       fail("election-safety", "the witness's terms and sequence number never go back");
     }
@@ -120,14 +117,14 @@ export class WitnessRules implements Actor {
     sim.coverage.reach(
       `${kind} of a member that is ${node.state}, ${before.lastIndex === null ? "engaged" : "released"}`,
     );
-    this.#cluster.trigger(node, kind);
+    this.cluster.trigger(node, kind);
   }
 
   #checkResponse(node: SimNode, { type, from, term, index }: Message, record: WitnessRecord): void {
-    const { sim, witnesses, durability } = this.#cluster;
+    const { witnesses, durability } = this.cluster;
     const fail = (rule: string): never => {
       const detail = `${node.name} in term ${term} at index ${index}; ${witnesses.describe(record)}`;
-      throw sim.verdict.violate("durable-before-said", rule, detail);
+      this.fail(rule, detail, "durable-before-said");
     };
     const history = this.#historyOf(from, term);
     if (type === MessageType.VoteResp && history.vote !== node.id)

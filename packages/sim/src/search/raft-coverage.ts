@@ -3,8 +3,9 @@
  * coverage-guided search: the members' roles, and whose term and log are ahead or diverge. It also announces notable
  * Raft messages, so that faults can be injected at those moments.
  */
+
 import { EntryType, index, type Message, MessageType, Role } from "@quorate/raft";
-import type { Actor } from "../actor.ts";
+import { type Actor, ClusterActor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import { mix } from "../engine/prng.ts";
@@ -17,20 +18,14 @@ const TRIGGERS: ReadonlyMap<number, string> = new Map([
   [MessageType.Prop, "forwards a proposal"],
 ]);
 
-export class RaftCoverage implements Actor {
-  readonly #cluster: Cluster;
+export class RaftCoverage extends ClusterActor<Cluster> implements Actor {
   /** For each member, a hash of its role, its term, and the terms of its last and its last committed entry. */
   readonly #outlines = new Map<SimNode, number>();
 
-  constructor(cluster: Cluster) {
-    this.#cluster = cluster;
-    cluster.listen(this);
-  }
-
   sent(node: SimNode, message: Message): void {
     const name = triggerOf(message);
-    if (name !== undefined) this.#cluster.trigger(node, name);
-    if (node.raft.lastIndex === 0) this.#cluster.trigger(node, "answers without a log");
+    if (name !== undefined) this.cluster.trigger(node, name);
+    if (node.raft.lastIndex === 0) this.cluster.trigger(node, "answers without a log");
   }
 
   afterEvent(node: SimNode): void {
@@ -38,12 +33,12 @@ export class RaftCoverage implements Actor {
     const outline = mix(mix(raft.role, raft.term), mix(raft.lastEntryId.term, committedTermOf(node)));
     if (this.#outlines.get(node) === outline) return;
     this.#outlines.set(node, outline);
-    this.#cluster.sim.coverage.reachHash(this.#groupOutline());
+    this.sim.coverage.reachHash(this.#groupOutline());
   }
 
   /** Returns a hash of the group's state that ignores member names, member order and absolute terms and indexes. */
   #groupOutline(): number {
-    const nodes = this.#cluster.runningMembers();
+    const nodes = this.cluster.runningMembers();
     const term = Math.max(...nodes.map(({ raft }) => raft.term));
     const lastTerm = Math.max(...nodes.map(({ raft }) => raft.lastEntryId.term));
     const committed = Math.max(...nodes.map(({ raft }) => raft.committed));
