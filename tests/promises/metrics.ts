@@ -7,7 +7,8 @@ import { join } from "node:path";
 import { ServerProcess } from "../harness/processes.ts";
 
 const SOURCES = join(import.meta.dirname, "../../packages/server/src/metrics/*.ts");
-const NAME_IN_SOURCE = /"((?:etcd|quorate)_[a-z_]+)"/g;
+/** A name is either a string, or the key of a row in a table. */
+const NAME_IN_SOURCE = /[" ]((?:etcd|quorate)_[a-z_]+)(?:"|: \[)/g;
 
 export async function metrics(): Promise<string[]> {
   const named = globSync(SOURCES)

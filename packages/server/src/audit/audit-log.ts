@@ -15,7 +15,7 @@ import { type Clock, Intervals, type Log, type Timers } from "@quorate/platform"
 import type { HttpExchange, HttpHandler, Method, RpcHooks, ServerPeer } from "@quorate/rpc";
 import type { AuditConfig } from "../config/audit.ts";
 import { ConfigError } from "../config/settings.ts";
-import type { AuditView } from "../metrics/audit-metrics.ts";
+import type { AuditCounts } from "../metrics/feature-metrics.ts";
 import type { PeerAudit } from "../peers/router.ts";
 import { AuditWriter } from "./audit-writer.ts";
 import { AuditedExchange } from "./http-request-audit.ts";
@@ -56,7 +56,7 @@ const REASONS: Readonly<Record<string, string>> = {
   EROFS: "its file system is read-only",
 };
 
-export class AuditLog implements AuditView {
+export class AuditLog {
   /** Observes the requests of the peer port. */
   readonly peers: PeerAudit;
   readonly #config: AuditConfig;
@@ -137,7 +137,7 @@ export class AuditLog implements AuditView {
     };
   }
 
-  get counts(): AuditView["counts"] {
+  get counts(): AuditCounts {
     const { lineCount, droppedCount, suppressedCount, refusedCount } = this.#trail;
     const { errorCount, queue } = this.#writer;
     return { lineCount, droppedCount, suppressedCount, refusedCount, errorCount, backlogBytes: queue.backlogBytes };

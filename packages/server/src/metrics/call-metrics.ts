@@ -7,7 +7,7 @@ import { type Counter, Histogram, LATENCY_BOUNDS, type Traffic } from "@quorate/
 import { type Clock, formatDuration, type Log } from "@quorate/platform";
 import type { ObservedCall, RpcHooks } from "@quorate/rpc";
 import { remoteOf } from "../system/sockets.ts";
-import type { MetricsRegistry } from "./exposition.ts";
+import { type LabeledValues, type MetricsRegistry, onFirstUse } from "./exposition.ts";
 
 interface CallMetricsOptions {
   /** If true, latency is measured for each method (--metrics=extensive). */
@@ -39,7 +39,7 @@ interface MethodCounters {
 export function callMetrics(registry: MetricsRegistry, options: CallMetricsOptions): RpcHooks {
   const { slowRequestMs, traffic, clock, log } = options;
   const requests = new RequestTimes(registry);
-  const streamFailures = new StreamFailures(registry);
+  const streamEnded = streamFailureCounter(registry);
   const byPath = new Map<string, MethodCounters>();
   for (const { path, kind } of METHODS) {
     // As in etcd, the Lock and Election services have no metrics.
@@ -73,7 +73,7 @@ export function callMetrics(registry: MetricsRegistry, options: CallMetricsOptio
       if (counters === undefined) return;
       counters.handled[code]?.add();
       counters.seconds?.observe(tookMs / 1000);
-      if (!counters.isUnary) return streamFailures.ended(call.path, code);
+      if (!counters.isUnary) return streamEnded(call.path, code);
       if (counters.request !== null) requests.ended(counters.request, call.isRead, code, tookMs / 1000);
       if (tookMs > slowRequestMs) logStats("warn", log, call, code, tookMs, clock);
       else if (log.isEnabled("debug")) logStats("debug", log, call, code, tookMs, clock);
@@ -105,15 +105,8 @@ function logStats(
   tookMs: number,
   clock: Clock,
 ): void {
-  log[level]("request stats", () => statsOf(call, code, tookMs, clock));
-}
-
-/**
- * Returns the fields that etcd logs, without the request's content, so that keys and secrets stay out of the log
- * output.
- */
-function statsOf(call: ObservedCall, code: number, tookMs: number, clock: Clock): Record<string, unknown> {
-  return {
+  // These are the fields that etcd logs, without the request's content, so that keys and secrets stay out of the log.
+  log[level]("request stats", () => ({
     "start time": new Date(clock.wallMs() - tookMs).toISOString(),
     "time spent": formatDuration(tookMs),
     remote: remoteOf(call.connection),
@@ -121,7 +114,7 @@ function statsOf(call: ObservedCall, code: number, tookMs: number, clock: Clock)
     "request size": call.receivedBytes,
     "response size": call.sentBytes,
     code: CODE_NAMES[code],
-  };
+  }));
 }
 
 function countersOf(
@@ -134,18 +127,11 @@ function countersOf(
   const [, service, method] = path.split("/");
   const type = kind === "bidi" ? "bidi_stream" : kind === "serverStream" ? "server_stream" : "unary";
   const labels = { grpc_type: type, grpc_service: service!, grpc_method: method! };
+  const counter = (name: string, help: string): Counter => registry.counter(name, help, labels);
   return {
-    started: registry.counter("grpc_server_started_total", "Total number of RPCs started on the server.", labels),
-    received: registry.counter(
-      "grpc_server_msg_received_total",
-      "Total number of RPC stream messages received on the server.",
-      labels,
-    ),
-    sent: registry.counter(
-      "grpc_server_msg_sent_total",
-      "Total number of gRPC stream messages sent by the server.",
-      labels,
-    ),
+    started: counter("grpc_server_started_total", "Total number of RPCs started on the server."),
+    received: counter("grpc_server_msg_received_total", "Total number of RPC stream messages received on the server."),
+    sent: counter("grpc_server_msg_sent_total", "Total number of gRPC stream messages sent by the server."),
     handled: CODE_NAMES.map((grpc_code) =>
       registry.counter(
         "grpc_server_handled_total",
@@ -203,11 +189,6 @@ const FAILURES: ReadonlySet<number> = new Set([
   StatusCode.DataLoss,
 ]);
 
-/** True for the status of a read at a compacted or future revision. */
-function isRevisionOutOfRange(code: number): boolean {
-  return code === StatusCode.OutOfRange;
-}
-
 /**
  * Measures end-to-end request latency for the methods that etcd measures: proposals and reads.
  *
@@ -219,16 +200,14 @@ export class RequestTimes {
   readonly #readOnlyTxns: RequestSeries = this.#make(READ_ONLY_TXN);
 
   constructor(registry: MetricsRegistry) {
-    registry.sampledFamily(
-      "histogram",
-      "etcd_server_request_duration_seconds",
-      "Response latency distribution in seconds for each type.",
-      () =>
-        this.#series.flatMap(({ type, success, failure }) => [
-          ...(failure.isEmpty ? [] : [[{ type, success: "false" }, failure] as const]),
-          ...(success.isEmpty ? [] : [[{ type, success: "true" }, success] as const]),
-        ]),
-    );
+    registry.collect(() => ({
+      histogram: {
+        etcd_server_request_duration_seconds: [
+          "Response latency distribution in seconds for each type.",
+          this.#series.flatMap(({ type, success, failure }) => bySuccess({ type }, failure, success)),
+        ],
+      },
+    }));
   }
 
   /** Creates the series of a method, or returns null if etcd does not measure it. */
@@ -242,8 +221,9 @@ export class RequestTimes {
    */
   ended(series: RequestSeries, isRead: boolean, code: number, seconds: number): void {
     const { success, failure } = isRead ? this.#readOnlyTxns : series;
+    // OutOfRange is the status of a read at a compacted or future revision.
     if (code === StatusCode.Ok) success.observe(seconds);
-    else if (FAILURES.has(code) || (isRevisionOutOfRange(code) && (isRead || series.type === RANGE)))
+    else if (FAILURES.has(code) || (code === StatusCode.OutOfRange && (isRead || series.type === RANGE)))
       failure.observe(seconds);
     else if (!REJECTION_CODES.has(code)) success.observe(seconds);
   }
@@ -253,6 +233,12 @@ export class RequestTimes {
     this.#series.push(series);
     return series;
   }
+}
+
+/** Returns the histograms that have observations, with the label `success` added to `labels`. */
+export function bySuccess(labels: Record<string, string>, failure: Histogram, success: Histogram): LabeledValues {
+  const observed = [failure, success].filter(({ isEmpty }) => !isEmpty);
+  return observed.map((each) => [{ ...labels, success: String(each === success) }, each]);
 }
 
 function typeOf(path: string): string | null {
@@ -275,32 +261,17 @@ const TYPE_OF_FAILURE: Readonly<Record<number, string>> = {
 };
 
 /**
- * Counts watch and keep-alive streams that failed because a message could not be received or sent. A client disconnect
- * or an expired deadline is not a failure. As in etcd, a series appears at its first failure.
+ * Returns the function to call when a stream of any method has closed. It counts watch and keep-alive streams that
+ * failed because a message could not be received or sent. A client disconnect or an expired deadline is not a failure.
+ * As in etcd, a series appears at its first failure.
  */
-class StreamFailures {
-  readonly #registry: MetricsRegistry;
-  readonly #counters = new Map<string, Counter>();
-
-  constructor(registry: MetricsRegistry) {
-    this.#registry = registry;
-  }
-
-  /** Records that a stream of any method has closed with this status code. */
-  ended(path: string, code: number): void {
-    const api = APIS[path];
-    const type = TYPE_OF_FAILURE[code];
-    if (api === undefined || type === undefined) return;
-    const key = `${api} ${type}`;
-    let counter = this.#counters.get(key);
-    if (counter === undefined) {
-      counter = this.#registry.counter(
-        "etcd_network_server_stream_failures_total",
-        "The total number of stream failures from the local server.",
-        { API: api, Type: type },
-      );
-      this.#counters.set(key, counter);
-    }
-    counter.add();
-  }
+function streamFailureCounter(registry: MetricsRegistry): (path: string, code: number) => void {
+  const help = "The total number of stream failures from the local server.";
+  const failures = onFirstUse((API, Type) =>
+    registry.counter("etcd_network_server_stream_failures_total", help, { API, Type }),
+  );
+  return (path, code) => {
+    const [api, type] = [APIS[path], TYPE_OF_FAILURE[code]];
+    if (api !== undefined && type !== undefined) failures(api, type).add();
+  };
 }

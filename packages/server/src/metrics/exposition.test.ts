@@ -5,7 +5,7 @@ import { MetricsRegistry } from "./exposition.ts";
 
 test("families are rendered in name order with HELP and TYPE", () => {
   const registry = new MetricsRegistry();
-  registry.sampled("gauge", "b", "Sampled.", () => 2.5);
+  registry.collect(() => ({ gauge: { b: ["Sampled.", 2.5] } }));
   registry.counter("a_total", "Counted.", { code: 'x"\\\n' }).add(3);
   assert.equal(
     registry.render(),
@@ -17,7 +17,7 @@ test("families are rendered in name order with HELP and TYPE", () => {
 test("a sampled family renders its current series, and nothing if it has none", () => {
   const registry = new MetricsRegistry();
   let of: readonly string[] = ["a", "b"];
-  registry.sampledFamily("gauge", "g", "G.", () => of.map((name, i) => [{ name }, i]));
+  registry.collect(() => ({ gauge: { g: ["G.", of.map((name, i) => [{ name }, i])] } }));
   assert.equal(registry.render(), '# HELP g G.\n# TYPE g gauge\ng{name="a"} 0\ng{name="b"} 1\n');
   of = [];
   assert.equal(registry.render(), "");
@@ -37,8 +37,7 @@ test("a histogram's buckets are cumulative and include their bound", () => {
 test("labels are in the order of their names, and numbers are written as Go does", () => {
   const registry = new MetricsRegistry();
   registry.histogram("h", "H.", [524288, 1048576], { b: "2", a: "1" }).observe(1);
-  registry.sampled("gauge", "i", "I.", () => 2 ** 31);
-  registry.sampled("gauge", "n", "N.", () => Number.POSITIVE_INFINITY);
+  registry.collect(() => ({ gauge: { i: ["I.", 2 ** 31], n: ["N.", Number.POSITIVE_INFINITY] } }));
   const text = registry.render();
   assert.match(text, /^h_bucket\{a="1",b="2",le="524288"\} 1\nh_bucket\{a="1",b="2",le="1.048576e\+06"\} 1$/m);
   assert.match(text, /^i 2.147483648e\+09$/m);
@@ -47,7 +46,7 @@ test("labels are in the order of their names, and numbers are written as Go does
 
 test("a summary renders the quantiles, the sum and the count", () => {
   const registry = new MetricsRegistry();
-  registry.summary("s", "S.", () => ({ quantiles: [[0.5, 2]], sum: 6, count: 3 }));
+  registry.collect(() => ({ summary: { s: ["S.", { quantiles: [[0.5, 2]], sum: 6, count: 3 }] } }));
   assert.equal(registry.render(), '# HELP s S.\n# TYPE s summary\ns{quantile="0.5"} 2\ns_sum 6\ns_count 3\n');
 });
 

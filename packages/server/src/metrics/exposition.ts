@@ -3,14 +3,11 @@
  *
  * Callers obtain a series once and keep it, so an update needs no label lookup. Text is generated only for a scrape.
  * Values that other code tracks anyway (queue lengths, indexes, sizes) are read at scrape time, through
- * {@link MetricsRegistry.sampled}.
+ * {@link MetricsRegistry.collect}.
  */
 import { Counter, Gauge, Histogram } from "@quorate/member";
 
 type Labels = Readonly<Record<string, string>>;
-type Series = Counter | Gauge | Histogram | (() => number) | (() => Histogram);
-/** Returns all series of a metric family with their current values. */
-type ReadFamily = () => readonly (readonly [Labels, number | Histogram])[];
 type Kind = "counter" | "gauge" | "histogram" | "summary";
 
 /** A Prometheus summary: quantiles (0 to 1) of recent values, and the sum and count of all values. */
@@ -20,26 +17,26 @@ export interface Summary {
   readonly count: number;
 }
 
-interface OneSeries {
-  /**
-   * The labels of the series: an object until the first scrape, and then their formatted text. Formatting is deferred
-   * because doing it for hundreds of series would slow down startup.
-   */
-  labels: Labels | string;
-  readonly series: Series;
-}
+/** A boolean is rendered as 1 or 0. */
+type Value = number | boolean | Histogram | Summary;
+/** The series of a metric with labels. A metric without any series is not rendered. */
+export type LabeledValues = readonly (readonly [Labels, Value])[];
+/** Current values, by the metric's kind and name. */
+export type MetricTable = Partial<Record<Kind, Record<string, readonly [help: string, value: Value | LabeledValues]>>>;
 
 interface Family {
-  readonly name: string;
   readonly help: string;
   readonly kind: Kind;
-  readonly series: OneSeries[];
-  /** Renders the series that are read at scrape time. Null if the family has none. */
-  readonly read: (() => string) | null;
+  /**
+   * The labels of a series are an object until the first scrape, and then their formatted text. Formatting is deferred
+   * because doing it for hundreds of series would slow down startup.
+   */
+  readonly series: { labels: Labels | string; readonly instrument: Counter | Gauge | Histogram }[];
 }
 
 export class MetricsRegistry {
   readonly #families = new Map<string, Family>();
+  readonly #collectors: (() => MetricTable)[] = [];
 
   counter(name: string, help: string, labels: Labels = {}): Counter {
     return this.#add(name, help, "counter", labels, new Counter());
@@ -50,65 +47,72 @@ export class MetricsRegistry {
   histogram(name: string, help: string, bounds: readonly number[], labels: Labels = {}): Histogram {
     return this.#add(name, help, "histogram", labels, new Histogram(bounds));
   }
-  /** Registers a counter or gauge whose value is read at each scrape. */
-  sampled(kind: "counter" | "gauge", name: string, help: string, read: () => number, labels: Labels = {}): void {
-    this.#add(name, help, kind, labels, read);
-  }
-
-  /** Registers a histogram that other code owns and updates. */
-  kept(name: string, help: string, histogram: Histogram | (() => Histogram), labels: Labels = {}): void {
-    this.#add(name, help, "histogram", labels, histogram);
-  }
-
-  /** Like {@link sampled}, for a family whose set of series changes. Call it once per name. */
-  sampledFamily(kind: "counter" | "gauge" | "histogram", name: string, help: string, read: ReadFamily): void {
-    const text = (): string => {
-      let lines = "";
-      for (const [labels, value] of read()) lines += valueText(name, labelsText(labels), value);
-      return lines;
-    };
-    this.#families.set(name, { name, help, kind, series: [], read: text });
-  }
-
-  /** Registers a summary that is read at each scrape. Call it once per name. */
-  summary(name: string, help: string, read: () => Summary): void {
-    this.#families.set(name, { name, help, kind: "summary", series: [], read: () => summaryText(name, read()) });
+  /** Registers metrics that are read at each scrape. No other call may register the same names. */
+  collect(read: () => MetricTable): void {
+    this.#collectors.push(read);
   }
 
   /** Returns the body of /metrics: all families that have a series, sorted by name. */
   render(): string {
-    let text = "";
-    for (const family of [...this.#families.values()].sort((a, b) => (a.name < b.name ? -1 : 1))) {
-      let lines = "";
-      for (const each of family.series) lines += seriesText(family.name, each);
-      lines += family.read?.() ?? "";
-      if (lines === "") continue;
-      text += `# HELP ${family.name} ${family.help}\n# TYPE ${family.name} ${family.kind}\n${lines}`;
+    const texts = new Map<string, string>();
+    const add = (name: string, help: string, kind: string, lines: readonly string[]): void => {
+      if (lines.length > 0) texts.set(name, `# HELP ${name} ${help}\n# TYPE ${name} ${kind}\n${lines.join("")}`);
+    };
+    for (const [name, { help, kind, series }] of this.#families) {
+      const lines = series.map((each) => {
+        if (typeof each.labels !== "string") each.labels = labelsText(each.labels);
+        const { labels, instrument } = each;
+        return valueText(name, labels, instrument instanceof Histogram ? instrument : instrument.value);
+      });
+      add(name, help, kind, lines);
     }
-    return text;
+    for (const [kind, rows] of this.#collectors.flatMap((read) => Object.entries(read()))) {
+      for (const [name, [help, value]] of Object.entries(rows)) {
+        const series: LabeledValues = Array.isArray(value) ? value : [[{}, value as Value]];
+        const lines = series.map(([labels, each]) => valueText(name, labelsText(labels), each));
+        add(name, help, kind, lines);
+      }
+    }
+    const names = [...texts.keys()].sort();
+    return names.map((name) => texts.get(name)).join("");
   }
 
-  #add<T extends Series>(name: string, help: string, kind: Kind, labels: Labels, series: T): T {
-    let family = this.#families.get(name);
-    if (family === undefined) {
-      family = { name, help, kind, series: [], read: null };
-      this.#families.set(name, family);
-    }
-    family.series.push({ labels, series });
-    return series;
+  #add<T extends Counter | Gauge | Histogram>(
+    name: string,
+    help: string,
+    kind: Kind,
+    labels: Labels,
+    instrument: T,
+  ): T {
+    if (!this.#families.has(name)) this.#families.set(name, { help, kind, series: [] });
+    this.#families.get(name)!.series.push({ labels, instrument });
+    return instrument;
   }
 }
 
-function seriesText(name: string, each: OneSeries): string {
-  const { series } = each;
-  const labels = typeof each.labels === "string" ? each.labels : labelsText(each.labels);
-  each.labels = labels;
-  if (typeof series === "function") return valueText(name, labels, series());
-  return valueText(name, labels, series instanceof Histogram ? series : series.value);
+/** The label value that stands for all values beyond the limit of {@link onFirstUse}. */
+export const OTHER = "other";
+
+/**
+ * Returns a lookup of series by their label values, which calls `create` once for each combination. After `countMax`
+ * combinations, further ones share the series of {@link OTHER}.
+ */
+export function onFirstUse<T>(create: (...labels: string[]) => T, countMax: number = Infinity): typeof create {
+  const known = new Map<string, T>();
+  const seriesOf = (...labels: string[]): T => {
+    const key = labels.join(" ");
+    if (!known.has(key)) {
+      if (key !== OTHER && known.size >= countMax) return seriesOf(OTHER);
+      known.set(key, create(...labels));
+    }
+    return known.get(key)!;
+  };
+  return seriesOf;
 }
 
-function valueText(name: string, labels: string, value: number | Histogram): string {
-  if (typeof value === "number") return `${name}${braced(labels)} ${numberText(value)}\n`;
+function valueText(name: string, labels: string, value: Value): string {
+  if (typeof value !== "object") return `${name}${braced(labels)} ${numberText(Number(value))}\n`;
+  if ("quantiles" in value) return summaryText(name, value);
   let text = "";
   let cumulative = 0;
   const prefix = labels === "" ? "" : `${labels},`;

@@ -13,7 +13,7 @@ import { exponentialBounds, type Histogram, LATENCY_BOUNDS, SNAPSHOT_BOUNDS } fr
 import { idText } from "@quorate/membership";
 import { plainAddress } from "@quorate/platform";
 import type { NodeId } from "@quorate/raft";
-import type { MetricsRegistry } from "./exposition.ts";
+import { type MetricsRegistry, OTHER, onFirstUse } from "./exposition.ts";
 
 /** The series for snapshots sent to, or received from, one member. */
 export interface SnapshotSeries {
@@ -43,14 +43,13 @@ export interface PeerSeries {
 export const UNKNOWN_SNAPSHOT_SENDER = "UNKNOWN_SNAPSHOT_SENDER";
 
 const SERIES_MAX = 256;
-const OTHER = "other";
 const ROUND_TRIP_BOUNDS = exponentialBounds(0.0001, 2, 16);
 
 export class PeerMetrics {
-  readonly #peers: ByLabel<PeerSeries>;
-  readonly #receivedBytes: ByLabel<Counter>;
-  readonly #receiveFailures: ByLabel<Counter>;
-  readonly #receivedSnapshots: ByLabel<SnapshotSeries>;
+  readonly #peers: (label: string) => PeerSeries;
+  readonly #receivedBytes: (label: string) => Counter;
+  readonly #receiveFailures: (label: string) => Counter;
+  readonly #receivedSnapshots: (label: string) => SnapshotSeries;
   /** The time from a snapshot's first received byte until a database has been built from it. */
   readonly databaseReceivedSeconds: Histogram;
   /** The final phase of receiving a snapshot: building and fsyncing the database. */
@@ -68,58 +67,40 @@ export class PeerMetrics {
       LATENCY_BOUNDS,
     );
     const local = idText(localId);
-    this.#peers = new ByLabel((id) => peerSeries(registry, local, id));
-    this.#receivedBytes = new ByLabel((from) =>
+    const limited = <T>(create: (label: string) => T): typeof create => onFirstUse(create, SERIES_MAX);
+    this.#peers = limited((id) => peerSeries(registry, local, id));
+    this.#receivedBytes = limited((from) =>
       registry.counter("etcd_network_peer_received_bytes_total", "The total number of bytes received from peers.", {
         From: from,
       }),
     );
-    this.#receiveFailures = new ByLabel((from) =>
+    this.#receiveFailures = limited((from) =>
       registry.counter(
         "etcd_network_peer_received_failures_total",
         "The total number of receive failures from peers.",
         { From: from },
       ),
     );
-    this.#receivedSnapshots = new ByLabel((from) => snapshotSeries(registry, "receive", { From: from }));
+    this.#receivedSnapshots = limited((from) => snapshotSeries(registry, "receive", { From: from }));
   }
 
   of(id: NodeId): PeerSeries {
-    return this.#peers.of(idText(id));
+    return this.#peers(idText(id));
   }
 
   /** Returns the counter of bytes received from this member, or from a sender that claims its ID. */
   receivedBytes(from: NodeId): Counter {
-    return this.#receivedBytes.of(idText(from));
+    return this.#receivedBytes(idText(from));
   }
 
   /** Returns the counter of undecodable messages. It is labeled by the sender's address, because the ID is unknown. */
   receiveFailures(address: string | undefined): Counter {
-    return this.#receiveFailures.of(address === undefined ? OTHER : plainAddress(address));
+    return this.#receiveFailures(address === undefined ? OTHER : plainAddress(address));
   }
 
   /** Returns the series for snapshots from a sender. `from` is its ID as text, or UNKNOWN_SNAPSHOT_SENDER. */
   snapshotsFrom(from: string): SnapshotSeries {
-    return this.#receivedSnapshots.of(from);
-  }
-}
-
-/** The series of a family, keyed by the value of one label and created on first use. */
-class ByLabel<T> {
-  readonly #make: (label: string) => T;
-  readonly #made = new Map<string, T>();
-
-  constructor(make: (label: string) => T) {
-    this.#make = make;
-  }
-
-  of(label: string): T {
-    const known = this.#made.get(label);
-    if (known !== undefined) return known;
-    if (label !== OTHER && this.#made.size >= SERIES_MAX) return this.of(OTHER);
-    const made = this.#make(label);
-    this.#made.set(label, made);
-    return made;
+    return this.#receivedSnapshots(from);
   }
 }
 

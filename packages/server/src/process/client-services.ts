@@ -24,6 +24,7 @@ import { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import { debugRoutesOf } from "../http/debug-routes.ts";
 import { Endpoints } from "../http/monitoring-endpoints.ts";
 import type { ZapLog } from "../log/zap-log.ts";
+import { diagnosisMetrics } from "../metrics/diagnosis-metrics.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import { leaderLinkOf } from "../peers/leader-client.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
@@ -70,7 +71,7 @@ export function servicesOf(deps: ServiceDeps): Services {
   const ofProcess = (): ProcessReport => ({ ...deps.ofProcess(), ...zones.report });
   const { clock } = platform;
   const { clusterId } = member.state.membership;
-  const counting: AdmissionOptions = { clientRequests: (type, version) => metrics.clientRequests(type, version) };
+  const counting: AdmissionOptions = { clientRequests: metrics.clientRequests };
   const leaderLink = leaderLinkOf(client.http, member.requestTimeoutMs);
   const access = new Access(config);
   const rollout = guard && (() => guard.rolloutProblem());
@@ -113,7 +114,7 @@ export function servicesOf(deps: ServiceDeps): Services {
     return report;
   };
   const findingLog = new FindingLog(collectReport, { ...platform, log: log.for("diagnosis") });
-  metrics.watchDiagnosis({ selfReport: reports.selfReport, findings: () => findingLog.findings });
+  metrics.registry.collect(() => diagnosisMetrics(reports.selfReport(), findingLog.findings));
   const frontEndDeps = (): FrontEndDeps => ({
     methods,
     innerMethods: guarded(gatewayMethods(member, counting)),

@@ -56,6 +56,7 @@ import { securityReportOf } from "../diagnosis/security-report.ts";
 import { text } from "../http/responses.ts";
 import type { JoinController } from "../join/join-controller.ts";
 import type { ZapLog } from "../log/zap-log.ts";
+import { auditMetrics, backupMetrics, registryMetrics } from "../metrics/feature-metrics.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
 import type { ObserverController } from "../observer/observer-controller.ts";
 import { FeatureNegotiation } from "../peers/feature-negotiation.ts";
@@ -305,9 +306,9 @@ async function openComponents(
   // An observer (a read replica) never takes backups, and must not delete backups based on its own view of the
   // cluster.
   const backups = isObserver ? null : await backupControllerOf(config, core, log.for("backups"));
-  if (backups !== null) metrics.watchBackups(backups);
-  if (audit !== null) metrics.watchAudit(audit);
-  if (registry !== null) metrics.watchRegistry(registry);
+  if (backups !== null) metrics.registry.collect(() => backupMetrics(backups.report(), backups.failureCount));
+  if (audit !== null) metrics.registry.collect(() => auditMetrics(audit.counts, audit.report()));
+  if (registry !== null) metrics.registry.collect(() => registryMetrics(registry));
 
   const guard = isObserver ? null : await guardOf(config, core, { ...platform, log: log.for("gathering") });
 
