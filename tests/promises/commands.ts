@@ -7,7 +7,6 @@ import { runAdminCommand } from "../../packages/cli/src/admin-commands.ts";
 import { ctl } from "../../packages/cli/src/ctl/ctl.ts";
 import type { CommandIo } from "../../packages/cli/src/ctl/session.ts";
 import { terminal } from "../../packages/cli/src/ctl/terminal.ts";
-import { exec } from "../../packages/cli/src/exec/command.ts";
 import { ADMIN_COMMANDS, SUBCOMMANDS } from "../../packages/cli/src/subcommands.ts";
 import { utl } from "../../packages/cli/src/utl/command.ts";
 import { runQuorate } from "../harness/processes.ts";
@@ -29,7 +28,6 @@ type Program = (args: readonly string[], surroundings: CommandIo) => Promise<num
 const PROGRAMS: Readonly<Record<string, Program>> = {
   utl: (args, { err }) => utl(args, { stdout: err, stderr: err }),
   ctl: (args, surroundings) => ctl(args, "quorate ctl", surroundings),
-  exec,
   ...Object.fromEntries(
     ADMIN_COMMANDS.map((name): [string, Program] => [name, (args, given) => runAdminCommand(name, args, given)]),
   ),

@@ -1,12 +1,11 @@
 /**
- * Runs the admin commands `history`, `diff`, `undelete`, `top`, `backup` and `space`. They accept the same flags,
+ * Runs the admin commands `history`, `diff`, `undelete`, `top`, `backup`, `space` and `exec`. They accept the same flags,
  * environment variables and client file (a kubeconfig-like credentials file) as `quorate ctl`. If none of these names a
- * cluster, they connect to this machine's cluster, as `quorate cluster status` does.
+ * cluster, all but `exec` connect to this machine's cluster, as `quorate cluster status` does.
  */
-import { defaultConnectionFlags } from "./cluster/connection/connection-options.ts";
 import { EXIT, runCommand } from "./command-line/command-tree.ts";
-import { handleCompletionRequest } from "./completion/candidates.ts";
-import { type CtlCommand, type CtlGroup, groupInSession, inSession } from "./ctl/command.ts";
+import { handleCommandCompletion } from "./completion/candidates.ts";
+import { type CtlCommand, type CtlGroup, inSession } from "./ctl/command.ts";
 import { GLOBAL_FLAGS } from "./ctl/global-flags.ts";
 import { ctlFormatter } from "./ctl/help-and-errors.ts";
 import { exactArguments } from "./ctl/input-parsing.ts";
@@ -20,6 +19,7 @@ const COMMANDS: Readonly<Record<AdminCommand, () => Promise<CtlCommand | CtlGrou
   top: async () => (await import("./top/command.ts")).topCommand,
   backup: async () => (await import("./backup/command.ts")).backup,
   space: async () => (await import("./space/command.ts")).space,
+  exec: async () => (await import("./exec/command.ts")).exec,
 };
 
 /**
@@ -29,16 +29,16 @@ const COMMANDS: Readonly<Record<AdminCommand, () => Promise<CtlCommand | CtlGrou
 export async function runAdminCommand(name: AdminCommand, args: readonly string[], given: CommandIo): Promise<number> {
   const command = await COMMANDS[name]();
   const output = outputOf(given);
-  const [first = "", ...words] = args;
-  const completable = { name: "quorate", summary: "", commands: [command] };
-  if (handleCompletionRequest(completable, GLOBAL_FLAGS, [first, name, ...words], output)) return EXIT.ok;
-  const io: CommandIo = { ...given, localClusterFlags: defaultConnectionFlags };
-  const runnable = "commands" in command ? groupInSession(command, io) : inSession(command, io);
-  const root = { ...completable, commands: [runnable] };
+  // The operands of `exec` follow `--`, so before that only its flags are completed.
+  const completable = name === "exec" ? { ...command, operands: "" } : command;
+  if (handleCommandCompletion(completable, GLOBAL_FLAGS, args, output)) return EXIT.ok;
+  const io: CommandIo = name === "exec" ? given : { ...given, localClusterFlags };
+  const root = { name: "quorate", summary: "", commands: [inSession(command, io)] };
   const formatter = ctlFormatter([], "quorate ctl", GLOBAL_FLAGS, io.showsHints);
-  return runCommand(
-    { root, path: "quorate", globalFlags: GLOBAL_FLAGS, formatter },
-    [name, ...exactArguments(args)],
-    output,
-  );
+  const words = [name, ...(name === "exec" ? args : exactArguments(args))];
+  return runCommand({ root, path: "quorate", globalFlags: GLOBAL_FLAGS, formatter }, words, output);
+}
+
+async function localClusterFlags(dataDirectory?: string): Promise<string[]> {
+  return (await import("./cluster/connection/connection-options.ts")).defaultConnectionFlags(dataDirectory);
 }

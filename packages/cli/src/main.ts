@@ -142,13 +142,6 @@ switch (command) {
     process.exitCode = await startCtl(args, IS_ETCDCTL ? "etcdctl" : "quorate ctl", { certificatesFor });
     break;
   }
-  case "exec": {
-    const { exec } = await import("./exec/command.ts");
-    const { terminal } = await import("./ctl/terminal.ts");
-    // `exec` has no etcdctl output to match, so it always shows hints.
-    process.exitCode = await exec(args, { ...terminal({ showsHints: true }), certificatesFor });
-    break;
-  }
   case "console": {
     const { consoleCommand } = await import("./console/command.ts");
     process.exitCode = await consoleCommand(args);
@@ -188,10 +181,9 @@ switch (command) {
     if (ADMIN_COMMANDS.includes(command as AdminCommand)) {
       const { runAdminCommand } = await import("./admin-commands.ts");
       const { terminal } = await import("./ctl/terminal.ts");
-      process.exitCode = await runAdminCommand(command as AdminCommand, args, {
-        ...terminal({ showsHints: true }),
-        certificatesFor,
-      });
+      // These commands have no etcdctl output to match, so they always show hints.
+      const io = { ...terminal({ showsHints: true }), certificatesFor };
+      process.exitCode = await runAdminCommand(command as AdminCommand, args, io);
       break;
     }
     const { suggestionFor } = await import("./typo-suggestions.ts");

@@ -28,7 +28,7 @@ export const SUBCOMMANDS: readonly (readonly [words: string, does: string])[] = 
 ];
 
 /** The subcommands that admin-commands.ts runs. */
-export const ADMIN_COMMANDS = ["top", "history", "undelete", "diff", "space", "backup"] as const;
+export const ADMIN_COMMANDS = ["top", "history", "undelete", "diff", "space", "backup", "exec"] as const;
 export type AdminCommand = (typeof ADMIN_COMMANDS)[number];
 
 /** The commands of `quorate ctl` that also work without the word `ctl`. */

@@ -4,11 +4,12 @@
  */
 import { BackupListRequest, BackupListResponse } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
-import { type Method, methods } from "@quorate/client/cluster";
+import { methods } from "@quorate/client/cluster";
 import { type Backup, backupOf, byTime, listWithSeries, openDestination, readSource } from "@quorate/server/backups";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { withFlagNames } from "../ctl/connection-options.ts";
 import type { Session } from "../ctl/session.ts";
+import { ownMethod } from "../own-methods.ts";
 
 export interface ListedBackup extends Backup {
   /** The backup destination: a directory, or s3://BUCKET/PREFIX. */
@@ -36,14 +37,7 @@ export interface MemberListing {
   readonly response: Omit<BackupListResponse, "header"> | string;
 }
 
-const BACKUP_LIST: Method<BackupListRequest, BackupListResponse> = {
-  path: "/quorate.Backups/BackupList",
-  request: BackupListRequest,
-  response: BackupListResponse,
-  isWrite: false,
-  isPrompt: false,
-  isLocal: true,
-};
+const BACKUP_LIST = ownMethod("Backups/BackupList", BackupListRequest, BackupListResponse, { isLocal: true });
 
 const ERROR_EXPLANATIONS: Readonly<Record<string, string>> = {
   UNIMPLEMENTED: "it is etcd, or an older Quorate",

@@ -4,106 +4,98 @@
  */
 import { COMPLETION_REQUEST } from "../subcommands.ts";
 import { CommandFailure, outliveOutput } from "./confirmation-prompt.ts";
-import { UsageError } from "./option-parser.ts";
-import type { ClusterCommand } from "./shell-completion.ts";
+import { type ListedSubcommand, runSubcommand, UsageError } from "./option-parser.ts";
 
-interface Command {
-  readonly operands: string;
-  readonly does: string;
-  /** Imports the subcommand's main function, which takes the arguments and resolves with the exit code. */
-  load(): Promise<(args: readonly string[]) => Promise<number>>;
-}
-
-const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
+export const COMMANDS: Readonly<Record<string, ListedSubcommand>> = {
   up: {
     operands: " [flags] [-- serve flags]",
     does: "Run a local cluster on this machine, with all members supervised by this command.",
-    load: async () => (await import("./local/up-command.ts")).upCommand,
+    load: async () => (await import("./local/up-command.ts")).UP_COMMAND,
   },
   start: {
     operands: " [NAME...] [flags]",
     does: "Restart members of a local cluster that have exited.",
-    load: async () => (await import("./local/member-commands.ts")).startCommand,
+    load: async () => (await import("./local/member-commands.ts")).START_COMMAND,
   },
   stop: {
     operands: " [NAME...] [flags]",
     does: "Stop members of a local cluster, or the whole cluster.",
-    load: async () => (await import("./local/member-commands.ts")).stopCommand,
+    load: async () => (await import("./local/member-commands.ts")).STOP_COMMAND,
   },
   add: {
     operands: " [NAME] [flags]",
     does: "Add a member to a local cluster. For other clusters, see invite and resize.",
-    load: async () => (await import("./local/member-commands.ts")).addCommand,
+    load: async () => (await import("./local/member-commands.ts")).ADD_COMMAND,
   },
   remove: {
     operands: " MEMBER [flags]",
     does: "Remove a member from any cluster, unless that would cost the quorum.",
-    load: async () => (await import("./membership/membership-commands.ts")).removeCommand,
+    load: async () => (await import("./membership/membership-commands.ts")).REMOVE_COMMAND,
   },
   status: {
     operands: " [flags]",
     does: "Show the members and the health of a running cluster, and diagnose problems.",
-    load: async () => (await import("./status/status-command.ts")).statusCommand,
+    load: async () => (await import("./status/status-command.ts")).STATUS_COMMAND,
   },
   invite: {
     operands: " [flags]",
     does: "Create a join token, and print the command with which a new machine joins this machine's cluster.",
-    load: async () => (await import("./membership/join-token-command.ts")).inviteCommand,
+    load: async () => (await import("./membership/join-token-command.ts")).INVITE_COMMAND,
   },
   client: {
     operands: " NAME [flags]",
     does: "Issue client credentials: one file with endpoints, CA certificate, client certificate and key.",
-    load: async () => (await import("./certificates/client-credentials-command.ts")).clientCommand,
+    load: async () => (await import("./certificates/client-credentials-command.ts")).CLIENT_COMMAND,
   },
   certificates: {
     operands: " [--renew] [FILE...] [flags]",
     does: "Show when certificates expire and which are revoked, renew them, or rotate the CA.",
-    load: async () => (await import("./certificates/certificates-command.ts")).certificatesCommand,
+    load: async () => (await import("./certificates/certificates-command.ts")).CERTIFICATES_COMMAND,
   },
   revoke: {
     operands: " NAME [flags]",
     does: "Revoke a client's or an observer's certificate, or a join token, on all members and observers.",
-    load: async () => (await import("./certificates/revoke-command.ts")).revokeCommand,
+    load: async () => (await import("./certificates/revoke-command.ts")).REVOKE_COMMAND,
   },
   replace: {
     operands: " MEMBER [--with ADDRESS] [flags]",
     does: "Replace a member whose machine or disk is gone.",
-    load: async () => (await import("./membership/membership-commands.ts")).replaceCommand,
+    load: async () => (await import("./membership/membership-commands.ts")).REPLACE_COMMAND,
   },
   resize: {
     operands: " ADDRESS... [flags]",
     does: "Scale or move a cluster: add and remove members until it has exactly the named ones.",
-    load: async () => (await import("./membership/membership-commands.ts")).resizeCommand,
+    load: async () => (await import("./membership/membership-commands.ts")).RESIZE_COMMAND,
   },
   witness: {
     operands: " DIRECTORY|s3://BUCKET/PREFIX|--remove [flags]",
     does: "Add, move or remove a witness, with which two machines survive the failure of either.",
-    load: async () => (await import("./membership/witness-command.ts")).witnessCommand,
+    load: async () => (await import("./membership/witness-command.ts")).WITNESS_COMMAND,
   },
   rescue: {
     operands: " [COPY...] [flags]",
     does: "Recover from quorum loss (disaster recovery), using the newest surviving data.",
-    load: async () => (await import("./recovery/recovery-commands.ts")).rescueCommand,
+    load: async () => (await import("./recovery/recovery-commands.ts")).RESCUE_COMMAND,
   },
   restore: {
     operands: " BACKUP [flags]",
     does: "Restore the whole cluster from a backup.",
-    load: async () => (await import("./recovery/recovery-commands.ts")).restoreCommand,
+    load: async () => (await import("./recovery/recovery-commands.ts")).RESTORE_COMMAND,
   },
   merge: {
     operands: " [COPY] [flags]",
     does: "Apply the acknowledged writes that a data directory holds and the cluster lacks.",
-    load: async () => (await import("./recovery/merge-command.ts")).mergeCommand,
+    load: async () => (await import("./recovery/merge-command.ts")).MERGE_COMMAND,
   },
   rejoin: {
     operands: " TOKEN|PEER-URLS [flags]",
     does: "Resolve a split brain: move the only member of a cluster to the cluster that claims its address.",
-    load: async () => (await import("./recovery/rejoin-command.ts")).rejoinCommand,
+    load: async () => (await import("./recovery/rejoin-command.ts")).REJOIN_COMMAND,
   },
   roll: {
     operands: " --run COMMAND [flags]",
     does: "Do a rolling restart or a rolling upgrade: restart all members, one at a time.",
-    load: async () => (await import("./membership/rolling-restart-command.ts")).rollCommand,
+    load: async () => (await import("./membership/rolling-restart-command.ts")).ROLL_COMMAND,
   },
 };
 
@@ -133,7 +125,7 @@ export async function cluster(args: readonly string[]): Promise<number> {
 async function run([command, ...rest]: readonly string[]): Promise<number> {
   const isKnown = command !== undefined && Object.hasOwn(COMMANDS, command);
   try {
-    if (isKnown) return await (await COMMANDS[command as ClusterCommand].load())(rest);
+    if (isKnown) return await runSubcommand(await COMMANDS[command]!.load(), rest);
     switch (command) {
       case "member": {
         // An internal subcommand, with which `cluster up` starts each member process.
@@ -142,7 +134,7 @@ async function run([command, ...rest]: readonly string[]): Promise<number> {
       }
       case COMPLETION_REQUEST: {
         const { offerForCluster } = await import("./shell-completion.ts");
-        offerForCluster(rest, (name) => COMMANDS[name].does);
+        await offerForCluster(rest, COMMANDS);
         return 0;
       }
       case undefined:

@@ -27,10 +27,41 @@ export interface Option {
 export type OptionTable = Readonly<Record<string, Option>>;
 export type OptionValues = Readonly<Record<string, string | boolean | (string | boolean)[] | undefined>>;
 
+/** A command of `quorate cluster`, or `quorate console`. */
+export interface Subcommand {
+  /** The text of the help page above the options: the command lines, and what each does. */
+  readonly usage: string;
+  /** The options, without --help. */
+  readonly options: OptionTable;
+  /** The text of the help page below the options, which explains the exit codes. */
+  readonly epilog: string;
+  /** Where operands are accepted. Default: anywhere. */
+  readonly operands?: "nowhere" | "after-dashes";
+  /** Resolves with the exit code. Rejects with {@link UsageError} or `CommandFailure`. */
+  run(values: OptionValues, operands: readonly string[]): Promise<number>;
+}
+
+/** An entry in the list of `quorate cluster help`. */
+export interface ListedSubcommand {
+  readonly operands: string;
+  readonly does: string;
+  load(): Promise<Subcommand>;
+}
+
+/** Runs the command, or prints its help page. Resolves and rejects like {@link Subcommand.run}. */
+export async function runSubcommand(command: Subcommand, args: readonly string[]): Promise<number> {
+  const { usage, options, epilog, operands } = command;
+  const end = operands === "after-dashes" && args.includes("--") ? args.indexOf("--") : args.length;
+  const { values, positionals } = parsed(args.slice(0, end), options, operands === undefined);
+  if (values.help !== true) return command.run(values, [...positionals, ...args.slice(end + 1)]);
+  process.stdout.write(`Usage:\n\n  ${usage}\n\nFlags:\n${optionsText(options)}\n${epilog}\n`);
+  return 0;
+}
+
 const COLUMNS = 120;
 
 /** Formats the list of options for a help page. */
-export function optionsText(options: OptionTable): string {
+function optionsText(options: OptionTable): string {
   return Object.entries(options)
     .filter(([, { help }]) => help !== undefined)
     .map(([name, { short, value, help }]) => {
@@ -60,31 +91,19 @@ export function completionFlagsOf(options: OptionTable): Flag[] {
 }
 
 /** Throws {@link UsageError} for an unknown option, a missing value or a stray argument. */
-export function readOptions(args: readonly string[], options: OptionTable): OptionValues {
-  const complaint = flagConsumedByNpmError(Object.keys(options));
+function parsed(
+  args: string[],
+  own: OptionTable,
+  allowPositionals: boolean,
+): { values: OptionValues; positionals: string[] } {
+  const complaint = flagConsumedByNpmError(Object.keys(own));
   if (complaint !== null) throw new UsageError(complaint);
   try {
-    return parseArgs({ args: [...args], options, strict: true, allowPositionals: false }).values;
+    return parseArgs({ args, options: { ...own, help: { type: "boolean", short: "h" } }, allowPositionals });
   } catch (error) {
     const [sentence] = (error as Error).message.split(/\.\s|\n/);
     throw new UsageError(sentence!, { cause: error });
   }
-}
-
-/** Parses options and positional arguments. Throws {@link UsageError} as {@link readOptions} does. */
-export function readOptionsAndNames(
-  args: readonly string[],
-  options: OptionTable,
-): { readonly values: OptionValues; readonly names: readonly string[] } {
-  const { tokens } = parseArgs({ args: [...args], options, strict: false, allowPositionals: true, tokens: true });
-  const names = tokens.filter(({ kind }) => kind === "positional").map(({ index }) => index);
-  return {
-    values: readOptions(
-      args.filter((_, i) => !names.includes(i)),
-      options,
-    ),
-    names: names.map((i) => args[i]!),
-  };
 }
 
 /**

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
+import { runAdminCommand } from "../admin-commands.ts";
+import { COMMANDS } from "../cluster/command.ts";
 import { offerForCluster } from "../cluster/shell-completion.ts";
 import type { CommandGroup } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
-
 import { ctl } from "../ctl/ctl.ts";
 import type { CommandIo } from "../ctl/session.ts";
-import { exec } from "../exec/command.ts";
 import { COMPLETION_REQUEST } from "../subcommands.ts";
 import { utl } from "../utl/command.ts";
 import { candidatesFor, formatCandidates } from "./candidates.ts";
@@ -80,7 +80,7 @@ async function candidatesFrom(answer: () => unknown): Promise<string> {
 
 test("each subcommand completes its own flags", async () => {
   const cluster = (...words: string[]): (() => void) => {
-    return () => offerForCluster(words, () => "", output);
+    return () => offerForCluster(words, COMMANDS, output);
   };
   const cases: readonly (readonly [() => unknown, string])[] = [
     [() => completeServeFlags(["--initial-cluster-"], [], output), "--initial-cluster-state --initial-cluster-token"],
@@ -90,9 +90,9 @@ test("each subcommand completes its own flags", async () => {
     [cluster("up", "--members", "3", "--"), "--base-port --data-dir --help --observers --restart --server --verbose"],
     [cluster("status", "-w", ""), "table json"],
     [cluster("up", "--", "--initial-"), "--initial-election-tick-advance"],
-    [() => exec([COMPLETION_REQUEST, "--lo"], io), "--lock"],
-    [() => exec([COMPLETION_REQUEST, "--lock", "a", "--on"], io), "--once-per"],
-    [() => exec([COMPLETION_REQUEST, "--lock", "a", "--endp"], io), "--endpoints"],
+    [() => runAdminCommand("exec", [COMPLETION_REQUEST, "--lo"], io), "--lock"],
+    [() => runAdminCommand("exec", [COMPLETION_REQUEST, "--lock", "a", "--on"], io), "--once-per"],
+    [() => runAdminCommand("exec", [COMPLETION_REQUEST, "--lock", "a", "--endp"], io), "--endpoints"],
     [() => utl([COMPLETION_REQUEST, "snapshot", "restore", "--bump"], output), "--bump-revision"],
     [() => ctl([COMPLETION_REQUEST, "get", "--endp"], "quorate ctl", io), "--endpoints"],
     [() => ctl([COMPLETION_REQUEST, "s"], "quorate", io), "serve snapshot space"],

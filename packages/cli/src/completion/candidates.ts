@@ -6,7 +6,17 @@
  * The output has one line per candidate, with a description. A final line says whether the shell may also complete file
  * names.
  */
-import { findCommand, firstWord, HELP, HELP_COMMAND, helpFlagOf, type Output } from "../command-line/command-tree.ts";
+import {
+  type Command,
+  type CommandGroup,
+  findCommand,
+  firstWord,
+  HELP,
+  HELP_COMMAND,
+  helpFlagOf,
+  type Output,
+  TERMINAL,
+} from "../command-line/command-tree.ts";
 import { type Flag, FlagError, type FlagValues, readFlags } from "../command-line/flags.ts";
 import { COMPLETION_REQUEST, SHORT_COMMANDS, SUBCOMMANDS } from "../subcommands.ts";
 
@@ -14,21 +24,21 @@ import { COMPLETION_REQUEST, SHORT_COMMANDS, SUBCOMMANDS } from "../subcommands.
 const COMPLETE: readonly string[] = ["__complete", "__completeNoDesc"];
 
 /** The parts of a command's definition that completion needs. */
-export interface CompletableCommand {
-  readonly name: string;
-  readonly summary: string;
-  /** Undefined or empty if the command takes no operands. */
-  readonly operands?: string;
-  readonly flags?: readonly Flag[];
-  /** The valid values of the first operand, if they are known. */
-  readonly choices?: readonly string[];
+export type CompletableCommand = Omit<Command, "run">;
+
+export interface CompletableGroup extends Omit<CommandGroup, "commands"> {
+  readonly commands: readonly (CompletableCommand | CompletableGroup)[];
 }
 
-export interface CompletableGroup {
-  readonly name: string;
-  readonly summary: string;
-  readonly flags?: readonly Flag[];
-  readonly commands: readonly (CompletableCommand | CompletableGroup)[];
+/** Like {@link handleCompletionRequest}, for one command of `quorate`. `args` are the arguments after its name. */
+export function handleCommandCompletion(
+  command: CompletableCommand | CompletableGroup,
+  globalFlags: readonly Flag[],
+  [first = "", ...words]: readonly string[],
+  output: Output = TERMINAL,
+): boolean {
+  const root = { name: "quorate", summary: "", commands: [command] };
+  return handleCompletionRequest(root, globalFlags, [first, command.name, ...words], output);
 }
 
 /** If `args` are a completion request from a shell, prints the candidates and returns true. */

@@ -6,7 +6,7 @@ import { FLAG_BY_NAME } from "@quorate/server";
 import { type Output, TERMINAL } from "../command-line/command-tree.ts";
 import type { Flag } from "../command-line/flags.ts";
 import { COMPLETION_REQUEST } from "../subcommands.ts";
-import { type CompletableCommand, handleCompletionRequest } from "./candidates.ts";
+import { handleCommandCompletion } from "./candidates.ts";
 
 /** Prints the candidates for `words`, the arguments after `serve`. Flags in `hidden` are not suggested. */
 export function completeServeFlags(
@@ -17,7 +17,5 @@ export function completeServeFlags(
   const flags = [...FLAG_BY_NAME.values()]
     .filter(({ name, reason }) => reason === null && !hidden.includes(name))
     .map(({ name, kind, help }): Flag => ({ name, type: kind === "boolean" ? "bool" : "string", default: "", help }));
-  const serve: CompletableCommand = { name: "serve", summary: "", flags };
-  const root = { name: "quorate", summary: "", commands: [serve] };
-  handleCompletionRequest(root, [], [COMPLETION_REQUEST, serve.name, ...words], output);
+  handleCommandCompletion({ name: "serve", summary: "", flags }, [], [COMPLETION_REQUEST, ...words], output);
 }

@@ -13,13 +13,12 @@ import {
   completionFlagsOf,
   type OptionTable,
   type OptionValues,
-  optionsText,
-  readOptions,
+  runSubcommand,
+  type Subcommand,
   UsageError,
   wholeNumber,
 } from "../cluster/option-parser.ts";
-import { TERMINAL } from "../command-line/command-tree.ts";
-import { handleCompletionRequest } from "../completion/candidates.ts";
+import { handleCommandCompletion } from "../completion/candidates.ts";
 import { Failover, Unavailable } from "./failover.ts";
 import { ProxyServer } from "./proxy-server.ts";
 
@@ -31,30 +30,24 @@ const OPTIONS: OptionTable = {
     help: "The members to connect to, separated by commas. Default: those of the client file, or $ETCDCTL_ENDPOINTS.",
   },
   port: { type: "string", value: "PORT", help: "The port to listen on, at 127.0.0.1. Default: a free one." },
-  help: { type: "boolean", short: "h" },
 };
 
-const HELP = `Usage:
-
-  quorate console --client-file FILE [flags]
+const COMMAND: Subcommand = {
+  usage: `quorate console --client-file FILE [flags]
     Serve a cluster's web console on this machine, and print the link that opens it. The command connects with your client
-    certificate, so the browser needs none. Other users of this machine cannot use it. Ctrl-C stops it.
-
-Flags:
-${optionsText(OPTIONS)}
-Exit codes: 0 stopped by a signal; 1 no member serves the console, or the port is taken; 2 invalid arguments or files.
-`;
+    certificate, so the browser needs none. Other users of this machine cannot use it. Ctrl-C stops it.`,
+  options: OPTIONS,
+  epilog:
+    "Exit codes: 0 stopped by a signal; 1 no member serves the console, or the port is taken; 2 invalid arguments or files.",
+  operands: "nowhere",
+  run: serve,
+};
 
 /** Runs the command until SIGINT or SIGTERM, and resolves with the exit code. */
 export async function consoleCommand(args: readonly string[]): Promise<number> {
-  const completable = { name: "console", summary: "", flags: completionFlagsOf(OPTIONS), operands: "" };
-  const root = { name: "quorate", summary: "", commands: [completable] };
-  if (handleCompletionRequest(root, [], [args[0] ?? "", "console", ...args.slice(1)], TERMINAL)) return 0;
+  if (handleCommandCompletion({ name: "console", summary: "", flags: completionFlagsOf(OPTIONS) }, [], args)) return 0;
   try {
-    const values = readOptions(args, OPTIONS);
-    if (values.help === true) process.stdout.write(HELP);
-    else await serve(values);
-    return 0;
+    return await runSubcommand(COMMAND, args);
   } catch (error) {
     if (!(error instanceof UsageError || error instanceof CommandFailure || error instanceof Unavailable)) throw error;
     process.stderr.write(`quorate console: ${error.message}\n`);
@@ -62,7 +55,7 @@ export async function consoleCommand(args: readonly string[]): Promise<number> {
   }
 }
 
-async function serve(values: OptionValues): Promise<void> {
+async function serve(values: OptionValues): Promise<number> {
   const port = wholeNumber(values, "port", 0, 65_535) ?? 0;
   const { addresses } = await resolveConnection(values, { ignoresUser: true });
   const source = setting(values, "endpoints") === undefined ? clientFileOf(values) : null;
@@ -87,4 +80,5 @@ async function serve(values: OptionValues): Promise<void> {
   await stopped;
   server.close();
   cluster.close();
+  return 0;
 }

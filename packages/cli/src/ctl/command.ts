@@ -22,8 +22,17 @@ export interface CtlGroup extends Omit<CommandGroup, "commands"> {
   readonly commands: readonly CtlCommand[];
 }
 
-/** Wraps a `ctl` command so that it runs with a session. `words` is the command's name as typed after "quorate". */
-export function inSession(command: CtlCommand, io: CommandIo, words: string = command.name): Command {
+/**
+ * Wraps a `ctl` command, or each command of a group, so that it runs with a session. `words` is its name as typed after
+ * "quorate".
+ */
+export function inSession(
+  command: CtlCommand | CtlGroup,
+  io: CommandIo,
+  words: string = command.name,
+): Command | CommandGroup {
+  if ("commands" in command)
+    return { ...command, commands: command.commands.map((each) => inSession(each, io, `${words} ${each.name}`)) };
   return {
     ...command,
     async run(values, operands, dashAt) {
@@ -38,13 +47,6 @@ export function inSession(command: CtlCommand, io: CommandIo, words: string = co
         session.close();
       }
     },
-  };
-}
-
-export function groupInSession(group: CtlGroup, io: CommandIo): CommandGroup {
-  return {
-    ...group,
-    commands: group.commands.map((command) => inSession(command, io, `${group.name} ${command.name}`)),
   };
 }
 

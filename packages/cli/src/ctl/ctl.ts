@@ -7,7 +7,7 @@ import { EXIT, runCommand } from "../command-line/command-tree.ts";
 import { type Flag, flagUsages } from "../command-line/flags.ts";
 import { handleCompletionRequest, withSubcommands } from "../completion/candidates.ts";
 import { completion } from "../completion/shell-scripts.ts";
-import { type CtlCommand, type CtlGroup, groupInSession, inSession } from "./command.ts";
+import { type CtlCommand, type CtlGroup, inSession } from "./command.ts";
 import { auth, role, user } from "./commands/auth.ts";
 import { CHECK } from "./commands/check.ts";
 import { endpoint } from "./commands/endpoint.ts";
@@ -55,7 +55,7 @@ export function ctl(args: readonly string[], path: string, io: CommandIo): Promi
   const globalFlags = path === "etcdctl" ? ETCDCTL_FLAGS : GLOBAL_FLAGS;
   const sections = SECTIONS.map(({ title, commands }) => ({
     title,
-    commands: commands.map((each) => ("commands" in each ? groupInSession(each, io) : inSession(each, io))),
+    commands: commands.map((each) => inSession(each, io)),
   }));
   sections.at(-1)!.commands.push(completion(path), inSession(options(globalFlags), io));
   const root = {

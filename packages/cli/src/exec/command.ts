@@ -5,14 +5,11 @@ import { type Store, StoreError, TimeoutError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { type Lock, type LockOptions, lock, oncePer } from "@quorate/client/recipes";
 import { parseDurationMs } from "@quorate/platform";
-import { CommandError, EXIT, runCommand } from "../command-line/command-tree.ts";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
-import { handleCompletionRequest } from "../completion/candidates.ts";
-import { badArguments, type CtlCommand, inSession } from "../ctl/command.ts";
-import { GLOBAL_FLAGS } from "../ctl/global-flags.ts";
-import { ctlFormatter } from "../ctl/help-and-errors.ts";
+import { badArguments, type CtlCommand } from "../ctl/command.ts";
 import { releaseHold, WaitNotifier } from "../ctl/lock-helpers.ts";
-import { type CommandIo, type Connection, outputOf, type Session } from "../ctl/session.ts";
+import type { Connection, Session } from "../ctl/session.ts";
 import { ChildProgram, codeOfSignal } from "./child-process.ts";
 
 const DESCRIPTION = `Runs a command while it holds a lock, and exits with the command's exit code.
@@ -43,7 +40,11 @@ quorate exec --lock report --wait 1s -- /usr/local/bin/report`;
  */
 const MARGIN_MS = 1_000;
 
-const execCommand: CtlCommand = {
+/**
+ * The exit code is normally that of the command. If a signal killed the command, it is 128 plus the signal's number. If
+ * `quorate exec` itself failed, it is the code of that error.
+ */
+export const exec: CtlCommand = {
   name: "exec",
   hidesFlags: true,
   operands: "[flags] --lock NAME -- COMMAND [ARGUMENT ...]",
@@ -171,21 +172,4 @@ function durationOf(session: Session, name: string): number {
   const ms = parseDurationMs(session.values.text(name));
   if (ms === null || ms < 0) throw badArguments(`--${name} is not a duration: ${session.values.text(name)}`);
   return ms;
-}
-
-/**
- * Runs `quorate exec`, and resolves with its exit code. That is normally the exit code of the command. If a signal
- * killed the command, it is 128 plus the signal's number. If `quorate exec` itself failed, it is the code of that
- * error.
- */
-export function exec(args: readonly string[], io: CommandIo): Promise<number> {
-  const output = outputOf(io);
-  // The command to run follows `--`, so before that only flags are completed.
-  const completable = { name: "quorate", summary: "", commands: [{ ...execCommand, operands: "" }] };
-  const [first = "", ...words] = args;
-  if (handleCompletionRequest(completable, GLOBAL_FLAGS, [first, execCommand.name, ...words], output))
-    return Promise.resolve(EXIT.ok);
-  const root = { name: "quorate", summary: "", commands: [inSession(execCommand, io)] };
-  const formatter = ctlFormatter([], "quorate ctl", GLOBAL_FLAGS, io.showsHints);
-  return runCommand({ root, path: "quorate", globalFlags: GLOBAL_FLAGS, formatter }, ["exec", ...args], output);
 }

@@ -9,7 +9,6 @@
 import { type ErrorKind, prefixEnd } from "@quorate/api";
 import {
   type KeyValue,
-  type MessageType,
   MomentRequest,
   MomentResponse,
   type ResponseHeader,
@@ -21,10 +20,11 @@ import {
   VersionsResponse,
 } from "@quorate/api/messages";
 import { CompactedError, StoreError } from "@quorate/client";
-import { type Cluster, kindOf, type Method, methods } from "@quorate/client/cluster";
+import { type Cluster, kindOf, methods } from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import type { Session } from "../ctl/session.ts";
+import { ownMethod } from "../own-methods.ts";
 
 /** A key range as in etcd's requests: an empty `rangeEnd` means the single key `key`. */
 export interface KeyRange {
@@ -53,9 +53,9 @@ export interface KeyAt {
   readonly revision: number;
 }
 
-const STAMPS = ownMethod("Stamps", StampsRequest, StampsResponse);
-const MOMENT = ownMethod("Moment", MomentRequest, MomentResponse);
-const VERSIONS = ownMethod("Versions", VersionsRequest, VersionsResponse);
+const STAMPS = ownMethod("History/Stamps", StampsRequest, StampsResponse);
+const MOMENT = ownMethod("History/Moment", MomentRequest, MomentResponse);
+const VERSIONS = ownMethod("History/Versions", VersionsRequest, VersionsResponse);
 
 /** etcd's default for --max-txn-ops. */
 export const TXN_OPERATIONS = 128;
@@ -235,12 +235,4 @@ async function unlessUnimplemented<Response>(call: Promise<Response>): Promise<R
     if (error instanceof StoreError && error.code === "UNIMPLEMENTED") return null;
     throw error;
   }
-}
-
-function ownMethod<Request extends object, Response extends object>(
-  name: string,
-  request: MessageType<Request>,
-  response: MessageType<Response>,
-): Method<Request, Response> {
-  return { path: `/quorate.History/${name}`, request, response, isWrite: false, isPrompt: false };
 }

@@ -7,26 +7,14 @@ import {
   type StatusResponse,
 } from "@quorate/api/messages";
 import { AccessError, StoreError } from "@quorate/client";
-import { type CallLimits, type Method, methods } from "@quorate/client/cluster";
+import { type CallLimits, methods } from "@quorate/client/cluster";
 import { endpointsOf, withEndpoint } from "../ctl/commands/endpoint.ts";
 import type { Connection, Session } from "../ctl/session.ts";
+import { ownMethod } from "../own-methods.ts";
 
-const USAGE: Method<SpaceUsageRequest, SpaceUsageResponse> = {
-  path: "/quorate.Space/SpaceUsage",
-  request: SpaceUsageRequest,
-  response: SpaceUsageResponse,
-  isWrite: false,
-  isPrompt: false,
-  isLocal: true,
-};
+const USAGE = ownMethod("Space/SpaceUsage", SpaceUsageRequest, SpaceUsageResponse, { isLocal: true });
 
-const BY_PREFIX: Method<SpaceByPrefixRequest, SpaceByPrefixResponse> = {
-  path: "/quorate.Space/SpaceByPrefix",
-  request: SpaceByPrefixRequest,
-  response: SpaceByPrefixResponse,
-  isWrite: false,
-  isPrompt: false,
-};
+const BY_PREFIX = ownMethod("Space/SpaceByPrefix", SpaceByPrefixRequest, SpaceByPrefixResponse);
 
 /** The timeout for measuring, deleting, compacting or defragmenting. Even for gigabytes these take minutes at most. */
 const LONG_CALL_TIMEOUT_MS = 600_000;

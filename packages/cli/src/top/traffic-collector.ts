@@ -2,31 +2,18 @@
  * Collects per-client traffic statistics from all members and observers (read replicas) of a cluster. Each server
  * counts only the calls that it received.
  */
-import { type Member, ReportRequest, ReportResponse, TopRequest, TopResponse } from "@quorate/api/messages";
+import { type Member, TopRequest, TopResponse } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
-import { kindOf, type Method, methods } from "@quorate/client/cluster";
+import { kindOf, methods } from "@quorate/client/cluster";
 import { type ClusterReport, observersOf, type SelfReport, shortened } from "@quorate/health";
 import { quoted } from "@quorate/platform";
 import { RpcError } from "@quorate/rpc";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { withFlagNames } from "../ctl/connection-options.ts";
 import type { Connection, Session } from "../ctl/session.ts";
+import { ownMethod, REPORT } from "../own-methods.ts";
 
-const TOP: Method<TopRequest, TopResponse> = {
-  path: "/quorate.Traffic/Top",
-  request: TopRequest,
-  response: TopResponse,
-  isWrite: false,
-  isPrompt: false,
-  isLocal: true,
-};
-
-const REPORT: Method<ReportRequest, ReportResponse> = {
-  ...TOP,
-  path: "/quorate.Diagnosis/Report",
-  request: ReportRequest,
-  response: ReportResponse,
-};
+const TOP = ownMethod("Traffic/Top", TopRequest, TopResponse, { isLocal: true });
 
 /** A server to query: a member or an observer (read replica). */
 type Target = Pick<Member, "ID" | "name" | "clientURLs">;

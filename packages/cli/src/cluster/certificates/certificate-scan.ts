@@ -10,7 +10,7 @@
  * If no source has the list, only the given endpoints are scanned.
  */
 import type { X509Certificate } from "node:crypto";
-import { MemberListRequest, MemberListResponse } from "@quorate/api/messages";
+import { methods } from "@quorate/client/cluster";
 import { parseUrl } from "@quorate/membership";
 import { certificatesAt, readCachedMemberList } from "@quorate/server/certificate-inspection";
 import { directoryWithData } from "@quorate/server/local-ca";
@@ -55,10 +55,7 @@ export async function scanCertificates(connection: ConnectionOptions, values: Op
 async function membersAt(addresses: readonly Address[], credentials: Credentials): Promise<readonly Listed[] | string> {
   const endpoints = addresses.map((address) => new Endpoint(address, credentials, STATUS_TIMEOUTS.timeoutMs));
   try {
-    const path = "/etcdserverpb.Cluster/MemberList";
-    const lists = endpoints.map((each) =>
-      each.call(path, MemberListRequest, MemberListResponse, { linearizable: false }),
-    );
+    const lists = endpoints.map((each) => each.call(methods.memberList, { linearizable: false }));
     const { members } = await Promise.any(lists);
     return members.map(({ name, isLearner, clientURLs, peerURLs }) => ({
       name,

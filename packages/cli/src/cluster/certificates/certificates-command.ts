@@ -16,20 +16,13 @@ import {
   trustedCaOf,
 } from "../connection/connection-options.ts";
 import { HOST_MEMBER_OPTIONS } from "../connection/member-on-this-host.ts";
-import {
-  type OptionTable,
-  type OptionValues,
-  optionsText,
-  readOptionsAndNames,
-  UsageError,
-  wholeNumber,
-} from "../option-parser.ts";
+import { type OptionTable, type OptionValues, type Subcommand, UsageError, wholeNumber } from "../option-parser.ts";
 import { ownCommand } from "../suggested-commands.ts";
 import { DAYS_MAX } from "./client-credentials-file.ts";
 import { type CertificateFile, reportOn } from "./expiry-report.ts";
 import type { LocalCa } from "./trust-check.ts";
 
-export const CERTIFICATES_OPTIONS: OptionTable = {
+const CERTIFICATES_OPTIONS: OptionTable = {
   renew: { type: "boolean", help: "Renew the named client files or, without a FILE, the certificates of all members." },
   days: {
     type: "string",
@@ -45,12 +38,10 @@ export const CERTIFICATES_OPTIONS: OptionTable = {
   ...CONFIRMATION_OPTIONS,
   "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
   ...CONNECTION_OPTIONS,
-  help: { type: "boolean", short: "h" },
 };
 
-const HELP = `Usage:
-
-  quorate cluster certificates [FILE...] [flags]
+export const CERTIFICATES_COMMAND: Subcommand = {
+  usage: `quorate cluster certificates [FILE...] [flags]
     Show when certificates expire: those of all members, Quorate's or etcd's, of their certificate authority (CA), and of the FILEs, which
     are client files or certificates. It also works when they have expired, and prints what to do. Each FILE is verified against the
     cluster's CA. The cluster is that of --endpoints or --client-file, else that of the member on this machine, else the first FILE's.
@@ -64,21 +55,14 @@ const HELP = `Usage:
   quorate cluster certificates --rotate-ca [flags]
   quorate cluster certificates --drop-old-clients [flags]
     On the machine of such a voter: replace the CA and its key without downtime, and list the clients that still use the old CA. After
-    Ctrl-C, run it again. Old client files keep working until --drop-old-clients; --renew FILE moves one to the new CA.
+    Ctrl-C, run it again. Old client files keep working until --drop-old-clients; --renew FILE moves one to the new CA.`,
+  options: CERTIFICATES_OPTIONS,
+  epilog: `Exit codes: 0 all are valid for 30 more days, or were renewed or rotated; 1 some expire sooner, have expired, are not yet valid, are of another
+cluster or revoked, were not seen or were not renewed or rotated; 2 invalid arguments, or a FILE that is unreadable or has the wrong key.`,
+  run,
+};
 
-Flags:
-${optionsText(CERTIFICATES_OPTIONS)}
-Exit codes: 0 all are valid for 30 more days, or were renewed or rotated; 1 some expire sooner, have expired, are not yet valid, are of another
-cluster or revoked, were not seen or were not renewed or rotated; 2 invalid arguments, or a FILE that is unreadable or has the wrong key.
-`;
-
-/** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandFailure}. */
-export async function certificatesCommand(args: readonly string[]): Promise<number> {
-  const { values: flags, names } = readOptionsAndNames(args, CERTIFICATES_OPTIONS);
-  if (flags.help === true) {
-    process.stdout.write(HELP);
-    return 0;
-  }
+async function run(flags: OptionValues, names: readonly string[]): Promise<number> {
   const days = wholeNumber(flags, "days", 1, DAYS_MAX);
   if (days !== undefined && (flags.renew !== true || names.length === 0))
     throw new UsageError("--days goes with --renew FILE");

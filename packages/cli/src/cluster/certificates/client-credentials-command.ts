@@ -12,8 +12,7 @@ import { HOST_MEMBER_OPTIONS, signingDirectory, voterEndpoints } from "../connec
 import {
   type OptionTable,
   type OptionValues,
-  optionsText,
-  readOptionsAndNames,
+  type Subcommand,
   textOf,
   UsageError,
   wholeNumber,
@@ -21,7 +20,7 @@ import {
 import { ownCommand, shellQuote } from "../suggested-commands.ts";
 import { DAY_MS, DAYS_MAX, newClientFile, replaceFile } from "./client-credentials-file.ts";
 
-export const CLIENT_OPTIONS: OptionTable = {
+const CLIENT_OPTIONS: OptionTable = {
   out: {
     type: "string",
     short: "o",
@@ -31,7 +30,6 @@ export const CLIENT_OPTIONS: OptionTable = {
   days: { type: "string", value: "365", help: "How many days the certificate is valid." },
   split: { type: "string", value: "FILE", help: "Write the CA certificate of this client file to a separate file." },
   ...HOST_MEMBER_OPTIONS,
-  help: { type: "boolean", short: "h" },
 };
 
 /**
@@ -40,27 +38,19 @@ export const CLIENT_OPTIONS: OptionTable = {
  */
 const CLOCK_MS_MIN = Date.UTC(2026, 0, 1);
 
-const HELP = `Usage:
-
-  quorate cluster client NAME [flags]
+export const CLIENT_COMMAND: Subcommand = {
+  usage: `quorate cluster client NAME [flags]
     Issue client credentials for a program or a person on another machine. The file contains the members' addresses, the CA
     certificate, a key and a client certificate. If authentication is enabled, its holder is authenticated as the user NAME.
 
   quorate cluster client --split FILE
-    On any machine: for etcdctl and the clients of other languages, which need the CA certificate in a separate file.
+    On any machine: for etcdctl and the clients of other languages, which need the CA certificate in a separate file.`,
+  options: CLIENT_OPTIONS,
+  epilog: "Exit codes: 0 the file is written; 1 it is not; 2 invalid arguments.",
+  run,
+};
 
-Flags:
-${optionsText(CLIENT_OPTIONS)}
-Exit codes: 0 the file is written; 1 it is not; 2 invalid arguments.
-`;
-
-/** Resolves with the exit code. Throws {@link UsageError}. */
-export async function clientCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, CLIENT_OPTIONS);
-  if (values.help === true) {
-    process.stdout.write(HELP);
-    return 0;
-  }
+async function run(values: OptionValues, names: readonly string[]): Promise<number> {
   const empty = ["out", "split"].find((each) => values[each] === "");
   if (empty !== undefined) throw new UsageError(`--${empty} has no value`);
   const splitPath = textOf(values, "split");

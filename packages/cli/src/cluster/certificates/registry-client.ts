@@ -11,11 +11,11 @@ import {
   CertificateRevokeResponse,
   type Init,
   type MessageType,
-  StatusRequest,
-  StatusResponse,
 } from "@quorate/api/messages";
+import { methods } from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
 import { askOwnMember, OwnMemberError, ROUTES } from "@quorate/server/own-key-requests";
+import { ownMethod } from "../../own-methods.ts";
 import { CommandFailure } from "../confirmation-prompt.ts";
 import { type ConnectionOptions, STATUS_TIMEOUTS } from "../connection/connection-options.ts";
 import { type Address, adviceFor, Endpoint } from "../connection/endpoint-client.ts";
@@ -78,7 +78,7 @@ export function endpointsClient({ addresses, credentials }: ConnectionOptions): 
     for (const address of selected === null ? await respondingFirst({ addresses, credentials }) : [selected]) {
       const endpoint = new Endpoint(address, credentials, timeoutMs);
       try {
-        const response = await endpoint.call(`/quorate.Certificates/${method}`, requestType, responseType, request);
+        const response = await endpoint.call(ownMethod(`Certificates/${method}`, requestType, responseType), request);
         selected = address;
         return response;
       } catch (error) {
@@ -117,7 +117,7 @@ export async function probe(
 ): Promise<CommandFailure | null> {
   const endpoint = new Endpoint(address, { ...credentials, user: undefined }, 2 * STATUS_TIMEOUTS.timeoutMs);
   try {
-    await endpoint.call("/etcdserverpb.Maintenance/Status", StatusRequest, StatusResponse, {});
+    await endpoint.call(methods.status, {});
     return null;
   } catch (error) {
     return failureOf(endpoint.text, error as Error).failure;

@@ -4,18 +4,14 @@
  */
 import type { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
-import {
-  type Confirmation,
-  MemberListRequest,
-  MemberListResponse,
-  ReportRequest,
-  ReportResponse,
-} from "@quorate/api/messages";
+import type { Confirmation } from "@quorate/api/messages";
+import { methods } from "@quorate/client/cluster";
 import type { SelfReport } from "@quorate/health";
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
 import { isAcknowledged } from "@quorate/lifecycle/pki/registry-quorum";
 import { certificatesInFile } from "@quorate/server/certificate-inspection";
 import { directoryWithCa, hasMember, unreadableDirectory } from "@quorate/server/local-ca";
+import { REPORT } from "../../own-methods.ts";
 import { CommandFailure, confirmPlan, printLine, sleep } from "../confirmation-prompt.ts";
 import {
   type ConnectionOptions,
@@ -173,7 +169,7 @@ async function stateAt(address: Address, connection: ConnectionOptions, deadline
 async function reportsWitness({ addresses, credentials }: ConnectionOptions): Promise<boolean> {
   const endpoints = addresses.map((each) => new Endpoint(each, credentials, 2 * STATUS_TIMEOUTS.timeoutMs));
   try {
-    const reports = endpoints.map((each) => each.call("/quorate.Diagnosis/Report", ReportRequest, ReportResponse, {}));
+    const reports = endpoints.map((each) => each.call(REPORT, {}));
     return (JSON.parse((await Promise.any(reports)).json) as SelfReport).witness !== undefined;
   } catch (cause) {
     throw new CommandFailure("no endpoint returned its status, and nothing was changed", { cause });
@@ -188,8 +184,7 @@ async function membersOf({
 }: ConnectionOptions): Promise<(Omit<Confirmation, "state"> & { readonly address: Address | null })[]> {
   const endpoints = addresses.map((each) => new Endpoint(each, credentials, 2 * STATUS_TIMEOUTS.timeoutMs));
   try {
-    const path = "/etcdserverpb.Cluster/MemberList";
-    const lists = endpoints.map((each) => each.call(path, MemberListRequest, MemberListResponse, {}));
+    const lists = endpoints.map((each) => each.call(methods.memberList, {}));
     return (await Promise.any(lists)).members.map(({ ID, name, isLearner, clientURLs }) => {
       const url = clientURLs.find((each) => each.startsWith("https://"));
       const address = url === undefined ? null : parseAddress(url, true);

@@ -2,11 +2,11 @@
 import { CONFIRMATION_OPTIONS } from "../confirmation-prompt.ts";
 import { CONNECTION_OPTIONS } from "../connection/connection-options.ts";
 import { HOST_MEMBER_OPTIONS } from "../connection/member-on-this-host.ts";
-import { type OptionTable, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
+import { type OptionTable, type OptionValues, type Subcommand, UsageError } from "../option-parser.ts";
 
 const KINDS: readonly string[] = ["client", "observer", "member", "token"];
 
-export const REVOKE_OPTIONS: OptionTable = {
+const REVOKE_OPTIONS: OptionTable = {
   kind: {
     type: "string",
     value: "KIND",
@@ -22,12 +22,10 @@ export const REVOKE_OPTIONS: OptionTable = {
     value: "URLS",
     help: "Voters to connect to, separated by commas. Default: $ETCDCTL_ENDPOINTS, or the member on this machine.",
   },
-  help: { type: "boolean", short: "h" },
 };
 
-const HELP = `Usage:
-
-  quorate cluster revoke NAME [flags]
+export const REVOKE_COMMAND: Subcommand = {
+  usage: `quorate cluster revoke NAME [flags]
     Revoke a credential of the built-in CA on all members and observers, and close its connections. This cannot be undone. NAME is:
 
       a client's name             all certificates issued for that name so far; "cluster client NAME" issues a valid one again
@@ -37,20 +35,14 @@ const HELP = `Usage:
       a removed member            its address
       an ID or a serial number    as "cluster certificates" lists it
 
-    Run it on the machine of a voter, or anywhere with a --client-file, which must be root's if authentication is enabled.
+    Run it on the machine of a voter, or anywhere with a --client-file, which must be root's if authentication is enabled.`,
+  options: REVOKE_OPTIONS,
+  epilog:
+    "Exit codes: 0 it is revoked; 1 it is not, or some member or observer cannot enforce it; 2 invalid arguments, or an unreadable file.",
+  run,
+};
 
-Flags:
-${optionsText(REVOKE_OPTIONS)}
-Exit codes: 0 it is revoked; 1 it is not, or some member or observer cannot enforce it; 2 invalid arguments, or an unreadable file.
-`;
-
-/** Resolves with the exit code. Rejects with {@link UsageError} or CommandFailure. */
-export async function revokeCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, REVOKE_OPTIONS);
-  if (values.help === true) {
-    process.stdout.write(HELP);
-    return 0;
-  }
+async function run(values: OptionValues, names: readonly string[]): Promise<number> {
   if (names.length !== 1) throw new UsageError("give one name, file, address, ID or join token");
   // An empty value probably comes from an unset shell variable, and the default might be another cluster.
   const empty = ["data-dir", "client-file", "endpoints"].find((each) => values[each] === "");

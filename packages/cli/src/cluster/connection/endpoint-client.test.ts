@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { StatusRequest, StatusResponse } from "@quorate/api/messages";
+import { methods } from "@quorate/client/cluster";
 import { RpcClient } from "@quorate/rpc";
 import { CHOICE_MS } from "./address-choice.ts";
 import { addressText, BadAddress, Endpoint, parseAddress } from "./endpoint-client.ts";
@@ -34,7 +34,7 @@ test("choosing among the addresses of a name does not use up a call's timeout", 
   const credentials = { tls: { connect: () => assert.fail() }, user: undefined };
   const deadlineOf = async (text: string): Promise<number | undefined> => {
     const endpoint = new Endpoint(parseAddress(text, false), credentials, 2000);
-    void endpoint.call("/Status", StatusRequest, StatusResponse, {});
+    void endpoint.call(methods.status, {});
     await new Promise(setImmediate);
     endpoint.close();
     return unary.mock.calls.at(-1)!.arguments[2]!.deadlineMs;

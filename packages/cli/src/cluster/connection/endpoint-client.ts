@@ -6,7 +6,8 @@
 import { connect, isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { CERTIFICATE_REFUSED } from "@quorate/api";
-import { AuthenticateRequest, AuthenticateResponse, type Init, type MessageType } from "@quorate/api/messages";
+import type { Init } from "@quorate/api/messages";
+import { type Method, methods } from "@quorate/client/cluster";
 import { CLIENT_PORT_CLOSED } from "@quorate/health";
 import type { Clock, Timers } from "@quorate/platform";
 import type { Metadata, RpcClient } from "@quorate/rpc";
@@ -172,23 +173,19 @@ export class Endpoint {
 
   /** Makes a unary RPC. Rejects with an Error whose message is meant for the user. */
   async call<Request extends object, Response extends object>(
-    path: string,
-    requestType: MessageType<Request>,
-    responseType: MessageType<Response>,
+    method: Method<Request, Response>,
     request: Init<Request>,
   ): Promise<Response> {
-    const send = (metadata: Metadata): Promise<Response> =>
-      this.#call(path, requestType, responseType, request, metadata);
     const session = await this.session().catch((error: Error) => {
       if (!isInconclusive(error)) throw error;
       return null;
     });
-    if (session !== null) return send(session);
+    if (session !== null) return this.#call(method, request, session);
     // A login is impossible without a quorum, so try the call without an auth token: a client certificate still
     // authenticates it.
-    return send([]).catch(async (error: Error) => {
+    return this.#call(method, request, []).catch(async (error: Error) => {
       if (!NEEDS_LOGIN.test(error.message)) throw error;
-      return send(await this.#retriedSession());
+      return this.#call(method, request, await this.#retriedSession());
     });
   }
 
@@ -221,29 +218,19 @@ export class Endpoint {
 
   async #logIn(timeoutMs: number, metadata: Metadata = []): Promise<Metadata> {
     if (this.#user === undefined) return [];
-    const path = "/etcdserverpb.Auth/Authenticate";
-    const { token } = await this.#call(
-      path,
-      AuthenticateRequest,
-      AuthenticateResponse,
-      this.#user,
-      metadata,
-      timeoutMs,
-    );
+    const { token } = await this.#call(methods.authenticate, this.#user, metadata, timeoutMs);
     return [["token", token]];
   }
 
   #call<Request extends object, Response extends object>(
-    path: string,
-    requestType: MessageType<Request>,
-    responseType: MessageType<Response>,
+    method: Method<Request, Response>,
     request: Init<Request>,
     metadata: Metadata,
     timeoutMs: number = this.#timeoutMs,
   ): Promise<Response> {
     const deadlineMs = clock.monotonicMs() + this.#choiceMs + timeoutMs;
     return new Promise((resolve, reject) => {
-      this.#client.unary(path, requestType.encode(request), { deadlineMs, metadata }, (error, response) => {
+      this.#client.unary(method.path, method.request.encode(request), { deadlineMs, metadata }, (error, response) => {
         if (error !== null) {
           const text = isTimeout(error)
             ? `no answer within ${timeoutMs / 1000} s`
@@ -252,7 +239,7 @@ export class Endpoint {
           return;
         }
         try {
-          resolve(responseType.decode(response!, 0, response!.length));
+          resolve(method.response.decode(response!, 0, response!.length));
         } catch (problem) {
           reject(new Error(`an answer that cannot be read: ${(problem as Error).message}`, { cause: problem }));
         }

@@ -2,7 +2,8 @@
  * Finds the data directory of the member on this machine, and fetches that member's member list. Used by commands that
  * sign with the cluster's CA.
  */
-import { type Member, MemberListRequest, MemberListResponse } from "@quorate/api/messages";
+import type { Member } from "@quorate/api/messages";
+import { methods } from "@quorate/client/cluster";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { idText } from "@quorate/membership";
 import { directoryWithCa, unreadableDirectory } from "@quorate/server/local-ca";
@@ -77,9 +78,7 @@ export async function listMembersViaHostMember(
 async function listMembersAt(address: Address, values: OptionValues): Promise<readonly Member[]> {
   const endpoint = hostMemberEndpoint(address, values);
   try {
-    const path = "/etcdserverpb.Cluster/MemberList";
-    const { members } = await endpoint.call(path, MemberListRequest, MemberListResponse, { linearizable: true });
-    return members;
+    return (await endpoint.call(methods.memberList, { linearizable: true })).members;
   } catch (error) {
     const { message } = error as Error;
     const why = message.includes("user name is empty")

@@ -4,7 +4,7 @@ import { hasMajority, quorumText, type VoterState, witnessViewOf } from "@quorat
 import { membersAt } from "@quorate/local-cluster/member-probes";
 import { CONFIRMATION_OPTIONS, CommandFailure, confirmPlan, printLine } from "../confirmation-prompt.ts";
 import { CONNECTION_OPTIONS } from "../connection/connection-options.ts";
-import { type OptionTable, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
+import { type OptionTable, type OptionValues, type Subcommand, UsageError } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT, directoryOf, ownCommand, shownDirectory } from "../suggested-commands.ts";
 import { listWithWitness } from "./cached-witness.ts";
 import { type ClusterConfig, peerUrl } from "./cluster-config.ts";
@@ -17,35 +17,49 @@ import {
   supervisorResponse,
 } from "./membership-change.ts";
 
-export const START_OPTIONS: OptionTable = {
+const START_OPTIONS: OptionTable = {
   "data-dir": {
     type: "string",
     value: `./${DIRECTORY_DEFAULT}`,
     help: "The cluster's directory; the same as for quorate cluster up.",
   },
-  help: { type: "boolean", short: "h" },
 };
 
-export const STOP_OPTIONS: OptionTable = { ...CONFIRMATION_OPTIONS, ...START_OPTIONS };
+const STOP_OPTIONS: OptionTable = { ...CONFIRMATION_OPTIONS, ...START_OPTIONS };
 
-export const ADD_OPTIONS: OptionTable = {
-  wait: { type: "string", value: "5m", help: "How long the new member may take to catch up." },
-  ...STOP_OPTIONS,
-  user: CONNECTION_OPTIONS.user!,
-  password: CONNECTION_OPTIONS.password!,
+export const START_COMMAND: Subcommand = {
+  usage: `quorate cluster start [NAME...] [flags]
+    Restart members that have exited in a running cluster of quorate cluster up. Without names: all that have exited.`,
+  options: START_OPTIONS,
+  epilog: "Exit codes: 0 these members are ready; 1 one is not; 2 invalid arguments.",
+  run: start,
 };
 
-/**
- * Runs `quorate cluster start`. Like the other commands in this file, resolves with the exit code, and rejects with
- * {@link UsageError} or {@link CommandFailure}.
- */
-export async function startCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, START_OPTIONS);
-  if (values.help === true) {
-    const does =
-      "Restart members that have exited in a running cluster of quorate cluster up. Without names: all that have exited.";
-    return help("start [NAME...]", does, START_OPTIONS, "0 these members are ready; 1 one is not");
-  }
+export const STOP_COMMAND: Subcommand = {
+  usage: `quorate cluster stop [NAME...] [flags]
+    Stop members of a cluster of quorate cluster up, until quorate cluster start brings them back. Without names: the whole
+    cluster. It asks for confirmation only if the remaining members would lose the quorum.`,
+  options: STOP_OPTIONS,
+  epilog: "Exit codes: 0 these members have stopped; 1 one has not; 2 invalid arguments.",
+  run: stop,
+};
+
+export const ADD_COMMAND: Subcommand = {
+  usage: `quorate cluster add [NAME] [flags]
+    Add a member to a cluster of quorate cluster up, which is still running. It joins as a learner, and is promoted when
+    it has caught up. Without a name: the next of m1, m2, ... After Ctrl-C, call it again.
+    For any other cluster, use quorate cluster resize or quorate cluster invite.`,
+  options: {
+    wait: { type: "string", value: "5m", help: "How long the new member may take to catch up." },
+    ...STOP_OPTIONS,
+    user: CONNECTION_OPTIONS.user!,
+    password: CONNECTION_OPTIONS.password!,
+  },
+  epilog: "Exit codes: 0 the member votes; 1 it does not, and it says what was done; 2 invalid arguments.",
+  run: add,
+};
+
+async function start(values: OptionValues, names: readonly string[]): Promise<number> {
   const directory = directoryOf(values);
   rejectUnknownNames(names, requireClusterConfig(directory));
   const control = await requireSupervisor(directory);
@@ -55,14 +69,7 @@ export async function startCommand(args: readonly string[]): Promise<number> {
   return 0;
 }
 
-export async function stopCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, STOP_OPTIONS);
-  if (values.help === true) {
-    const does =
-      "Stop members of a cluster of quorate cluster up, until quorate cluster start brings them back. Without names: the whole\n" +
-      "    cluster. It asks for confirmation only if the remaining members would lose the quorum.";
-    return help("stop [NAME...]", does, STOP_OPTIONS, "0 these members have stopped; 1 one has not");
-  }
+async function stop(values: OptionValues, names: readonly string[]): Promise<number> {
   const directory = directoryOf(values);
   const config = requireClusterConfig(directory);
   rejectUnknownNames(names, config);
@@ -81,15 +88,7 @@ export async function stopCommand(args: readonly string[]): Promise<number> {
   return values["dry-run"] === true ? 0 : printOutcomes(await supervisorResponse(control.stop(names)));
 }
 
-export async function addCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, ADD_OPTIONS);
-  if (values.help === true) {
-    const does =
-      "Add a member to a cluster of quorate cluster up, which is still running. It joins as a learner, and is promoted when\n" +
-      "    it has caught up. Without a name: the next of m1, m2, ... After Ctrl-C, call it again.\n" +
-      "    For any other cluster, use quorate cluster resize or quorate cluster invite.";
-    return help("add [NAME]", does, ADD_OPTIONS, "0 the member votes; 1 it does not, and it says what was done");
-  }
+async function add(values: OptionValues, names: readonly string[]): Promise<number> {
   if (names.length > 1) throw new UsageError("name one member, or none");
   await requireLocalCluster(directoryOf(values));
   await changeLocalMembership(values, (view) => localAddChange(view, names[0]));
@@ -159,16 +158,4 @@ function rejectUnknownNames(names: readonly string[], config: ClusterConfig): vo
 function printOutcomes(outcomes: readonly Outcome[]): number {
   for (const { name, text } of outcomes) printLine(`${name} ${text}`);
   return outcomes.every(({ isDone }) => isDone) ? 0 : 1;
-}
-
-function help(command: string, does: string, options: OptionTable, exitCodes: string): number {
-  printLine(`Usage:
-
-  quorate cluster ${command} [flags]
-    ${does}
-
-Flags:
-${optionsText(options)}
-Exit codes: ${exitCodes}; 2 invalid arguments.`);
-  return 0;
 }

@@ -8,7 +8,7 @@ import { flagAmong, PER_MEMBER_FLAGS } from "@quorate/local-cluster/member-flags
 import { type LogFields, silentLog } from "@quorate/platform";
 import { limitDebugger } from "@quorate/server/exposure";
 import { newDirectoryProblem } from "@quorate/server/unexpanded";
-import { type OptionTable, optionsText, readOptions, textOf, UsageError, wholeNumber } from "../option-parser.ts";
+import { type OptionValues, type Subcommand, textOf, UsageError, wholeNumber } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT, directoryFlag, directoryOf, ownCommand, shownDirectory } from "../suggested-commands.ts";
 import { listWithWitness } from "./cached-witness.ts";
 import {
@@ -27,72 +27,61 @@ import { ClusterSupervisor } from "./cluster-supervisor.ts";
 import { connectToSupervisor } from "./control-api.ts";
 import { withObservers } from "./member-slots.ts";
 
-export const UP_OPTIONS: OptionTable = {
-  members: {
-    type: "string",
-    value: String(MEMBERS_DEFAULT),
-    help: `How many members, 1 to ${MEMBERS_MAX}. An odd number: a fourth member makes three no safer.`,
-  },
-  observers: {
-    type: "string",
-    value: "0",
-    help: `How many observers (read replicas), 0 to ${OBSERVERS_MAX}. Their number is kept, and may be changed at any start.`,
-  },
-  "base-port": {
-    type: "string",
-    value: "PORT",
-    help:
-      "The members take pairs of ports (clients, peers) from here on: PORT and PORT+1, PORT+2 and PORT+3, ...; 0 takes any " +
-      "free ones. Without it they are those of etcd's examples: 2379 and 2380, 22379 and 22380, 32379 and 32380, ...",
-  },
-  "data-dir": {
-    type: "string",
-    value: `./${DIRECTORY_DEFAULT}`,
-    help: "The cluster's directory, with a data directory for each member.",
-  },
-  restart: {
-    type: "boolean",
-    help: "Restart a member that exits or is killed. Without this flag the exit is reported, and the other members keep running.",
-  },
-  verbose: {
-    type: "boolean",
-    help: "Show the members' log output unfiltered, not only warnings and elections.",
-  },
-  server: {
-    type: "string",
-    value: "PROGRAM",
-    help:
-      "Run PROGRAM, which understands etcd's flags, as the members; to see what etcd does. Members of another program " +
-      "survive if this command is killed with SIGKILL.",
-  },
-  help: { type: "boolean", short: "h" },
-};
-
-const HELP = `Usage:
-
-  quorate cluster up [flags] [-- serve flags]
+export const UP_COMMAND: Subcommand = {
+  usage: `quorate cluster up [flags] [-- serve flags]
     Run a cluster on this machine, all members under this one command, until Ctrl-C. The data stays; the same command
     brings the same cluster back. To restart a single member that has exited: quorate cluster start
-    While it runs, quorate cluster add, remove and replace change its members.
-
-Flags:
-${optionsText(UP_OPTIONS)}
-  What follows -- goes to every member: quorate cluster up -- --heartbeat-interval=50 --election-timeout=500
+    While it runs, quorate cluster add, remove and replace change its members.`,
+  options: {
+    members: {
+      type: "string",
+      value: String(MEMBERS_DEFAULT),
+      help: `How many members, 1 to ${MEMBERS_MAX}. An odd number: a fourth member makes three no safer.`,
+    },
+    observers: {
+      type: "string",
+      value: "0",
+      help: `How many observers (read replicas), 0 to ${OBSERVERS_MAX}. Their number is kept, and may be changed at any start.`,
+    },
+    "base-port": {
+      type: "string",
+      value: "PORT",
+      help:
+        "The members take pairs of ports (clients, peers) from here on: PORT and PORT+1, PORT+2 and PORT+3, ...; 0 takes any " +
+        "free ones. Without it they are those of etcd's examples: 2379 and 2380, 22379 and 22380, 32379 and 32380, ...",
+    },
+    "data-dir": {
+      type: "string",
+      value: `./${DIRECTORY_DEFAULT}`,
+      help: "The cluster's directory, with a data directory for each member.",
+    },
+    restart: {
+      type: "boolean",
+      help: "Restart a member that exits or is killed. Without this flag the exit is reported, and the other members keep running.",
+    },
+    verbose: {
+      type: "boolean",
+      help: "Show the members' log output unfiltered, not only warnings and elections.",
+    },
+    server: {
+      type: "string",
+      value: "PROGRAM",
+      help:
+        "Run PROGRAM, which understands etcd's flags, as the members; to see what etcd does. Members of another program " +
+        "survive if this command is killed with SIGKILL.",
+    },
+  },
+  epilog: `  What follows -- goes to every member: quorate cluster up -- --heartbeat-interval=50 --election-timeout=500
 
 Exit codes: 0 stopped by SIGINT, SIGTERM or SIGHUP, and every running member shut down gracefully; 1 a start that failed, a
-member that had to be killed, or no member left; 2 invalid arguments.
-`;
+member that had to be killed, or no member left; 2 invalid arguments.`,
+  operands: "after-dashes",
+  run,
+};
 
 /** Resolves with the exit code when all members have exited. Throws {@link UsageError}. */
-export async function upCommand(args: readonly string[]): Promise<number> {
-  const split = args.indexOf("--");
-  const values = readOptions(split < 0 ? args : args.slice(0, split), UP_OPTIONS);
-  if (values.help === true) {
-    process.stdout.write(HELP);
-    return 0;
-  }
+async function run(values: OptionValues, serveFlags: readonly string[]): Promise<number> {
   limitDebugger({ ...silentLog, warn: logDebuggerWarning, error: logDebuggerWarning });
-  const serveFlags = split < 0 ? [] : args.slice(split + 1);
   rejectReservedFlags(serveFlags);
   const memberCount = wholeNumber(values, "members", 1, MEMBERS_MAX);
   const basePort = wholeNumber(values, "base-port", 0, 65536 - 2 * (memberCount ?? MEMBERS_DEFAULT));

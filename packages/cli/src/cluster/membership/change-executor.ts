@@ -1,26 +1,4 @@
-/**
- * Executes a membership change through etcd's API, for `cluster replace`, `resize`, `add` and `remove`.
- * health/src/membership-plan.ts chooses each step. The executor keeps no state between runs, so an interrupted command
- * can simply be run again.
- *
- *   plan, confirm ─▶ ┌ fetch the status ─▶ next safe step ─▶ run it, or wait ┐ ─▶ print the client URLs
- *                    └───────────────────────────────────────────────────────┘
- *
- * If a step times out, the learners that this change has added are removed again. Changes of voters are not rolled
- * back.
- */
-import {
-  type Init,
-  MemberAddRequest,
-  MemberAddResponse,
-  MemberPromoteRequest,
-  MemberPromoteResponse,
-  MemberRemoveRequest,
-  MemberRemoveResponse,
-  type MessageType,
-  MoveLeaderRequest,
-  MoveLeaderResponse,
-} from "@quorate/api/messages";
+import { methods } from "@quorate/client/cluster";
 import {
   type Change,
   CLIENT_PORT_CLOSED,
@@ -300,25 +278,11 @@ export class ChangeExecutor {
    */
   async #runStep(step: Step, report: StatusReport): Promise<string> {
     const endpoint = this.leaderEndpoint(report, RPC_TIMEOUT_MS);
-    const call = <Request extends object>(
-      path: string,
-      type: MessageType<Request>,
-      answer: MessageType<object>,
-      request: Init<Request>,
-    ) => endpoint.call(`/etcdserverpb.${path}`, type, answer, request);
     try {
-      if (step.kind === "add") {
-        await call("Cluster/MemberAdd", MemberAddRequest, MemberAddResponse, {
-          peerURLs: [step.peerUrl],
-          isLearner: true,
-        });
-      } else if (step.kind === "promote") {
-        await call("Cluster/MemberPromote", MemberPromoteRequest, MemberPromoteResponse, { ID: idOf(step.member) });
-      } else if (step.kind === "remove") {
-        await call("Cluster/MemberRemove", MemberRemoveRequest, MemberRemoveResponse, { ID: idOf(step.member) });
-      } else if (step.kind === "hand-over") {
-        await call("Maintenance/MoveLeader", MoveLeaderRequest, MoveLeaderResponse, { targetID: idOf(step.to) });
-      }
+      if (step.kind === "add") await endpoint.call(methods.memberAdd, { peerURLs: [step.peerUrl], isLearner: true });
+      if (step.kind === "promote") await endpoint.call(methods.memberPromote, { ID: idOf(step.member) });
+      if (step.kind === "remove") await endpoint.call(methods.memberRemove, { ID: idOf(step.member) });
+      if (step.kind === "hand-over") await endpoint.call(methods.moveLeader, { targetID: idOf(step.to) });
       return "";
     } catch (error) {
       const { message } = error as Error;

@@ -13,30 +13,26 @@ import {
   listMembersViaHostMember,
   signingDirectory,
 } from "../connection/member-on-this-host.ts";
-import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
+import { type OptionValues, type Subcommand, textOf, UsageError } from "../option-parser.ts";
 import { ownReportAt } from "../status/status-via-observer.ts";
 import { ownCommand } from "../suggested-commands.ts";
 
-export const INVITE_OPTIONS: OptionTable = {
-  for: { type: "string", value: "1h", help: "How long the join token is valid." },
-  observer: { type: "boolean", help: "Create a token for observers (read replicas) instead of one voting member." },
-  ...HOST_MEMBER_OPTIONS,
-  help: { type: "boolean", short: "h" },
-};
-
-const HELP = `Usage:
-
-  quorate cluster invite [flags]
+export const INVITE_COMMAND: Subcommand = {
+  usage: `quorate cluster invite [flags]
     Create a join token, and print the command with which one new machine joins the cluster. Run it on any member that was started with
     --address or --join.
 
   quorate cluster invite --observer [flags]
-    Create a join token for any number of observers (read replicas). It admits no voting member, and may be valid for up to a year.
-
-Flags:
-${optionsText(INVITE_OPTIONS)}
-Exit codes: 0 the command was printed; 1 this machine cannot create join tokens; 2 invalid arguments.
-`;
+    Create a join token for any number of observers (read replicas). It admits no voting member, and may be valid for up to a year.`,
+  options: {
+    for: { type: "string", value: "1h", help: "How long the join token is valid." },
+    observer: { type: "boolean", help: "Create a token for observers (read replicas) instead of one voting member." },
+    ...HOST_MEMBER_OPTIONS,
+  },
+  epilog: "Exit codes: 0 the command was printed; 1 this machine cannot create join tokens; 2 invalid arguments.",
+  operands: "nowhere",
+  run,
+};
 
 const MINUTE_MS = 60_000;
 const HOUR_MS: number = 60 * MINUTE_MS;
@@ -47,13 +43,7 @@ const LONGEST_HOURS: number = 7 * 24;
  */
 const OBSERVERS_LONGEST_HOURS: number = 365 * 24;
 
-/** Resolves with the exit code. Throws {@link UsageError}. */
-export async function inviteCommand(args: readonly string[]): Promise<number> {
-  const values = readOptions(args, INVITE_OPTIONS);
-  if (values.help === true) {
-    process.stdout.write(HELP);
-    return 0;
-  }
+async function run(values: OptionValues): Promise<number> {
   const isForObservers = values.observer === true;
   const forMs = lifetimeOf(values, "for", isForObservers ? OBSERVERS_LONGEST_HOURS : LONGEST_HOURS);
   try {

@@ -42,21 +42,14 @@ import {
   localDirectoryOf,
   notRunning,
 } from "../local/membership-change.ts";
-import {
-  type OptionTable,
-  type OptionValues,
-  optionsText,
-  readOptionsAndNames,
-  textOf,
-  UsageError,
-} from "../option-parser.ts";
+import { type OptionTable, type OptionValues, type Subcommand, textOf, UsageError } from "../option-parser.ts";
 import type { StatusReport } from "../status/status-report.ts";
 import { DIRECTORY_DEFAULT, ownCommand, shellQuote } from "../suggested-commands.ts";
 import { ChangeExecutor, corruptIdsIn, type JoinStrategy, memberStatesIn, requireMajority } from "./change-executor.ts";
 import { lifetimeOf, lifetimeText } from "./join-token-command.ts";
 import { findMember, hostOf, removeChange, replaceChange, resizeChange } from "./member-arguments.ts";
 
-export const RESIZE_OPTIONS: OptionTable = {
+const RESIZE_OPTIONS: OptionTable = {
   wait: { type: "string", value: "1h", help: "How long a new member may take to be started and to catch up." },
   ...CONFIRMATION_OPTIONS,
   "data-dir": {
@@ -64,69 +57,52 @@ export const RESIZE_OPTIONS: OptionTable = {
     help: "The data directory of the member on this machine, or that of cluster up. Default: $ETCD_DATA_DIR, or the one that is found.",
   },
   ...CONNECTION_OPTIONS,
-  help: { type: "boolean", short: "h" },
 };
 
-export const REPLACE_OPTIONS: OptionTable = {
-  with: { type: "string", value: "ADDRESS", help: "The new machine. Default: the same one, with a new disk." },
-  ...RESIZE_OPTIONS,
-};
-
-export const REMOVE_OPTIONS: OptionTable = {
-  ...CONFIRMATION_OPTIONS,
-  "data-dir": {
-    type: "string",
-    value: `./${DIRECTORY_DEFAULT}`,
-    help: "The directory of cluster up, or the data directory of the member on this machine, which is otherwise found as for resize.",
-  },
-  ...CONNECTION_OPTIONS,
-  help: { type: "boolean", short: "h" },
-};
-
-const REMOVE_HELP = `Usage:
-
-  quorate cluster remove MEMBER [flags]
+export const REMOVE_COMMAND: Subcommand = {
+  usage: `quorate cluster remove MEMBER [flags]
     Remove a member from a running cluster. MEMBER is its name, address or ID. A leader first transfers its leadership. The
     command rejects a removal that would cost the quorum or leave no voter. The removed member exits, and keeps its data.
-    In a cluster of quorate cluster up, that data is moved to aside/ in the cluster's directory. After Ctrl-C, run it again.
+    In a cluster of quorate cluster up, that data is moved to aside/ in the cluster's directory. After Ctrl-C, run it again.`,
+  options: {
+    ...CONFIRMATION_OPTIONS,
+    "data-dir": {
+      type: "string",
+      value: `./${DIRECTORY_DEFAULT}`,
+      help: "The directory of cluster up, or the data directory of the member on this machine, which is otherwise found as for resize.",
+    },
+    ...CONNECTION_OPTIONS,
+  },
+  epilog: "Exit codes: 0 the member was removed; 1 it was not; 2 invalid arguments.",
+  run: remove,
+};
 
-Flags:
-${optionsText(REMOVE_OPTIONS)}
-Exit codes: 0 the member was removed; 1 it was not; 2 invalid arguments.
-`;
-
-const EXIT_CODES = `It prints what to run on each new machine, and waits for that. After Ctrl-C, call it again. In a cluster of
+const EPILOG = `It prints what to run on each new machine, and waits for that. After Ctrl-C, call it again. In a cluster of
 quorate cluster up, members have names instead of addresses, and new ones are started by that command.
 
-Exit codes: 0 the membership change is complete; 1 it is not, and the output says what was done; 2 invalid arguments.
-`;
+Exit codes: 0 the membership change is complete; 1 it is not, and the output says what was done; 2 invalid arguments.`;
 
-const REPLACE_HELP = `Usage:
-
-  quorate cluster replace MEMBER [--with ADDRESS] [flags]
+export const REPLACE_COMMAND: Subcommand = {
+  usage: `quorate cluster replace MEMBER [--with ADDRESS] [flags]
     Replace a member whose machine or disk is gone. MEMBER is its name, address or ID. The replacement joins as a learner; when
-    it has caught up, MEMBER is removed and the replacement is promoted to a voter.
+    it has caught up, MEMBER is removed and the replacement is promoted to a voter.`,
+  options: {
+    with: { type: "string", value: "ADDRESS", help: "The new machine. Default: the same one, with a new disk." },
+    ...RESIZE_OPTIONS,
+  },
+  epilog: EPILOG,
+  run: replace,
+};
 
-Flags:
-${optionsText(REPLACE_OPTIONS)}
-${EXIT_CODES}`;
+export const RESIZE_COMMAND: Subcommand = {
+  usage: `quorate cluster resize ADDRESS... [flags]
+    Change the membership to exactly the named members, one safe step at a time. Members that are not named are removed.`,
+  options: RESIZE_OPTIONS,
+  epilog: EPILOG,
+  run: resize,
+};
 
-const RESIZE_HELP = `Usage:
-
-  quorate cluster resize ADDRESS... [flags]
-    Change the membership to exactly the named members, one safe step at a time. Members that are not named are removed.
-
-Flags:
-${optionsText(RESIZE_OPTIONS)}
-${EXIT_CODES}`;
-
-/**
- * Runs `quorate cluster replace`. Like the other commands in this file, resolves with the exit code, and rejects with
- * {@link UsageError} or {@link CommandFailure}.
- */
-export async function replaceCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, REPLACE_OPTIONS);
-  if (values.help === true) return help(REPLACE_HELP);
+async function replace(values: OptionValues, names: readonly string[]): Promise<number> {
   const [name] = names;
   if (name === undefined || names.length > 1) throw new UsageError("name one member; --with names its replacement");
   if (values.with === "") throw new UsageError("--with has no value");
@@ -150,17 +126,13 @@ export async function replaceCommand(args: readonly string[]): Promise<number> {
   return exitCode;
 }
 
-export async function resizeCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, RESIZE_OPTIONS);
-  if (values.help === true) return help(RESIZE_HELP);
+async function resize(values: OptionValues, names: readonly string[]): Promise<number> {
   if (names.length === 0) throw new UsageError("name all members that the cluster should have");
   const locally = (view: LocalView): LocalChange => localResizeChange(view, names);
   return run(values, locally, (report) => resizeChange(memberStatesIn(report), names));
 }
 
-export async function removeCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, REMOVE_OPTIONS);
-  if (values.help === true) return help(REMOVE_HELP);
+async function remove(values: OptionValues, names: readonly string[]): Promise<number> {
   const [name] = names;
   if (name === undefined || names.length > 1) throw new UsageError("name one member");
   const locally = (view: LocalView): LocalChange => localRemoveChange(view, name);
@@ -181,11 +153,6 @@ export async function requireIntendedCluster(
   const directory = connection.areGiven ? textOf(values, "data-dir") : givenDirectory(values);
   const mismatch = await clusterMismatch(directory, report.clusterId);
   if (mismatch !== null) throw new CommandFailure(`${mismatch}; nothing was changed. ${NAME_ENDPOINTS}`);
-}
-
-function help(text: string): number {
-  process.stdout.write(text);
-  return 0;
 }
 
 async function run(

@@ -34,7 +34,7 @@ import {
   STATUS_TIMEOUTS,
 } from "../connection/connection-options.ts";
 import { addressText, Endpoint, isTimeout, parseAddress } from "../connection/endpoint-client.ts";
-import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
+import { type OptionValues, type Subcommand, textOf, UsageError } from "../option-parser.ts";
 import { type CollectedStatus, collectStatus, diagnoseStatus, statusOf } from "../status/status-collector.ts";
 import type { MemberStatus, StatusReport } from "../status/status-report.ts";
 import { shellQuote } from "../suggested-commands.ts";
@@ -42,33 +42,30 @@ import { memberStatesIn } from "./change-executor.ts";
 import { lifetimeOf } from "./join-token-command.ts";
 import { hostOf } from "./member-arguments.ts";
 
-export const ROLL_OPTIONS: OptionTable = {
-  run: {
-    type: "string",
-    value: "COMMAND",
-    help: "The shell command that restarts one member and then exits. {host}, {name} and {id} are replaced by the member's values.",
+export const ROLL_COMMAND: Subcommand = {
+  usage: `quorate cluster roll --run 'ssh {host} systemctl restart quorate' [flags]
+    Rolling restart or rolling upgrade: restart all members one at a time, the leader last. Each restart waits until the others are healthy.`,
+  options: {
+    run: {
+      type: "string",
+      value: "COMMAND",
+      help: "The shell command that restarts one member and then exits. {host}, {name} and {id} are replaced by the member's values.",
+    },
+    undo: {
+      type: "string",
+      value: "COMMAND",
+      help: "The shell command that rolls back --run for one member. It is run if a member does not come back.",
+    },
+    wait: { type: "string", value: "5m", help: "How long a member may take to come back." },
+    ...CONFIRMATION_OPTIONS,
+    "no-snapshot": { type: "boolean", help: "Do not save a snapshot first." },
+    ...CONNECTION_OPTIONS,
   },
-  undo: {
-    type: "string",
-    value: "COMMAND",
-    help: "The shell command that rolls back --run for one member. It is run if a member does not come back.",
-  },
-  wait: { type: "string", value: "5m", help: "How long a member may take to come back." },
-  ...CONFIRMATION_OPTIONS,
-  "no-snapshot": { type: "boolean", help: "Do not save a snapshot first." },
-  ...CONNECTION_OPTIONS,
-  help: { type: "boolean", short: "h" },
+  epilog:
+    "Exit codes: 0 all members were restarted and are healthy; 1 the cluster is not healthy, and no further member was touched; 2 invalid arguments.",
+  operands: "nowhere",
+  run,
 };
-
-const HELP = `Usage:
-
-  quorate cluster roll --run 'ssh {host} systemctl restart quorate' [flags]
-    Rolling restart or rolling upgrade: restart all members one at a time, the leader last. Each restart waits until the others are healthy.
-
-Flags:
-${optionsText(ROLL_OPTIONS)}
-Exit codes: 0 all members were restarted and are healthy; 1 the cluster is not healthy, and no further member was touched; 2 invalid arguments.
-`;
 
 const POLL_INTERVAL_MS = 1_000;
 /**
@@ -101,13 +98,7 @@ const BLOCKING_FINDINGS: readonly FindingKind[] = [
   "witness-rejects",
 ];
 
-/** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandFailure}. */
-export async function rollCommand(args: readonly string[]): Promise<number> {
-  const values = readOptions(args, ROLL_OPTIONS);
-  if (values.help === true) {
-    process.stdout.write(HELP);
-    return 0;
-  }
+async function run(values: OptionValues): Promise<number> {
   const template = textOf(values, "run");
   if (template === undefined)
     throw new UsageError("--run says how to restart a member: 'ssh {host} systemctl restart quorate'");
@@ -235,7 +226,7 @@ async function restart(command: string, probe: Endpoint | null, waitMs: number):
   const isSameProcess = async (): Promise<boolean> =>
     probe !== null && (await statusOf(probe).then(() => true, isTimeout)) && probe.connectionCount === 1;
   await isSameProcess();
-  const code = await run("sh", ["-c", command], process.env);
+  const code = await exitCodeOf("sh", ["-c", command], process.env);
   if (code !== 0) return `the command exited with ${code} for`;
   const deadlineMs = performance.now() + waitMs;
   for (let isFirst = true; await isSameProcess(); isFirst = false) {
@@ -367,10 +358,10 @@ function saveSnapshot(
   const flags = given.map((name) => `--${name}=${textOf(values, name)}`);
   if (values["insecure-skip-tls-verify"] === true) flags.push("--insecure-skip-tls-verify");
   const own = [process.argv[1]!, "ctl", `--endpoints=${endpoint}`, ...flags, "snapshot", "save", file];
-  return run(process.execPath, own, environment);
+  return exitCodeOf(process.execPath, own, environment);
 }
 
-function run(program: string, args: readonly string[], env: NodeJS.ProcessEnv): Promise<number | string> {
+function exitCodeOf(program: string, args: readonly string[], env: NodeJS.ProcessEnv): Promise<number | string> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { stdio: ["ignore", "inherit", "inherit"], env });
     child.on("error", reject);

@@ -3,38 +3,38 @@ import { existsSync } from "node:fs";
 import { WitnessRemoveRequest, WitnessResponse, WitnessSetRequest } from "@quorate/api/messages";
 import { diagnose, leaderOf } from "@quorate/health";
 import { readDestination } from "@quorate/server/backups";
+import { ownMethod } from "../../own-methods.ts";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { CONNECTION_OPTIONS, resolveConnection } from "../connection/connection-options.ts";
 import type { Endpoint } from "../connection/endpoint-client.ts";
 import { HOST_MEMBER_OPTIONS } from "../connection/member-on-this-host.ts";
-import { type OptionTable, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
+import { type OptionValues, type Subcommand, UsageError } from "../option-parser.ts";
 import type { StatusReport } from "../status/status-report.ts";
 import { ownCommand } from "../suggested-commands.ts";
 import { ChangeExecutor } from "./change-executor.ts";
 import { requireIntendedCluster } from "./membership-commands.ts";
 
-export const WITNESS_OPTIONS: OptionTable = {
-  remove: { type: "boolean", help: "Remove the witness, and delete its record." },
-  "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
-  ...CONNECTION_OPTIONS,
-  help: { type: "boolean", short: "h" },
-};
-
-const HELP = `Usage:
-
-  quorate cluster witness DIRECTORY|s3://BUCKET/PREFIX [flags]
+export const WITNESS_COMMAND: Subcommand = {
+  usage: `quorate cluster witness DIRECTORY|s3://BUCKET/PREFIX [flags]
     Give a cluster of 2 or 4 voting members a witness: one small record on shared storage, which votes as a tiebreaker.
     The storage must not depend on a member's machine. Every voter must be up, and must have the directory mounted at this
     path, or have the AWS_* variables for the bucket in its own environment. The voters test the storage first.
     The command also moves an existing witness, and replaces a record that was deleted or rolled back.
 
   quorate cluster witness --remove [flags]
-    Remove the witness, unless that would cost the quorum.
+    Remove the witness, unless that would cost the quorum.`,
+  options: {
+    remove: { type: "boolean", help: "Remove the witness, and delete its record." },
+    "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
+    ...CONNECTION_OPTIONS,
+  },
+  epilog:
+    "Exit codes: 0 the cluster is as requested; 1 the change was rejected or not confirmed, and can be repeated; 2 invalid arguments.",
+  run,
+};
 
-Flags:
-${optionsText(WITNESS_OPTIONS)}
-Exit codes: 0 the cluster is as requested; 1 the change was rejected or not confirmed, and can be repeated; 2 invalid arguments.
-`;
+const SET = ownMethod("Witness/WitnessSet", WitnessSetRequest, WitnessResponse);
+const REMOVE = ownMethod("Witness/WitnessRemove", WitnessRemoveRequest, WitnessResponse);
 
 /** The storage test makes about 100 consecutive operations. */
 const CHANGE_TIMEOUT_MS = 300_000;
@@ -46,13 +46,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/cannot use the storage: .*AWS_/, "a member reads the AWS_* variables from its own environment, at its start"],
 ];
 
-/** Resolves with the exit code. Rejects with {@link UsageError} or {@link CommandFailure}. */
-export async function witnessCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, WITNESS_OPTIONS);
-  if (values.help === true) {
-    process.stdout.write(HELP);
-    return 0;
-  }
+async function run(values: OptionValues, names: readonly string[]): Promise<number> {
   if (names.length !== (values.remove === true ? 0 : 1)) {
     throw new UsageError(
       `name one shared directory or s3://BUCKET/PREFIX, or give --remove; "${ownCommand()} cluster status" shows the witness`,
@@ -92,9 +86,7 @@ function locationOf(typed: string): string {
 /** Sets the witness, or removes it if `location` is null. Closes the endpoint. */
 async function change(endpoint: Endpoint, location: string | null): Promise<WitnessResponse> {
   try {
-    return await (location === null
-      ? endpoint.call("/quorate.Witness/WitnessRemove", WitnessRemoveRequest, WitnessResponse, {})
-      : endpoint.call("/quorate.Witness/WitnessSet", WitnessSetRequest, WitnessResponse, { location }));
+    return await (location === null ? endpoint.call(REMOVE, {}) : endpoint.call(SET, { location }));
   } catch (cause) {
     const { message } = cause as Error;
     if (/^unknown (service|method)/.test(message)) {

@@ -14,6 +14,7 @@ import { idText } from "@quorate/membership";
 import { divergedDirectory } from "@quorate/server/local-ca";
 import type { Copy } from "@quorate/server/recovery";
 import { counted } from "../../history/output-format.ts";
+import { ownMethod } from "../../own-methods.ts";
 import {
   CONFIRMATION_OPTIONS,
   CommandFailure,
@@ -29,14 +30,7 @@ import {
   STATUS_TIMEOUTS,
 } from "../connection/connection-options.ts";
 import { type Address, addressText, adviceFor, Endpoint, parseAddress } from "../connection/endpoint-client.ts";
-import {
-  type OptionTable,
-  type OptionValues,
-  optionsText,
-  readOptionsAndNames,
-  textOf,
-  UsageError,
-} from "../option-parser.ts";
+import { type OptionTable, type OptionValues, type Subcommand, textOf, UsageError } from "../option-parser.ts";
 import { collectStatus } from "../status/status-collector.ts";
 import type { MemberStatus, StatusReport } from "../status/status-report.ts";
 import {
@@ -46,7 +40,7 @@ import {
   throwUnlessAboutCopy,
 } from "./recovery-context.ts";
 
-export const MERGE_OPTIONS: OptionTable = {
+const MERGE_OPTIONS: OptionTable = {
   overwrite: { type: "boolean", help: "Use the copy's value in conflicts, and also put keys that have a lease." },
   "create-missing": {
     type: "boolean",
@@ -67,21 +61,18 @@ export const MERGE_OPTIONS: OptionTable = {
   "wal-dir": { type: "string", value: "DIR", help: "Where its WAL is, if it was started with --wal-dir." },
   ...IDENTITY_OPTIONS,
   ...CONNECTION_OPTIONS,
-  help: { type: "boolean", short: "h" },
 };
 
-const HELP = `Usage:
-
-  quorate cluster merge [COPY] [flags]
+export const MERGE_COMMAND: Subcommand = {
+  usage: `quorate cluster merge [COPY] [flags]
     List the acknowledged writes that the data directory here holds and the cluster lacks, ask, and apply them. That is the case after
     another member's VM or disk was reverted, and after a rescue or a restore that excluded this member. COPY names another
     data directory, one in aside/, or a snapshot. --endpoints names the cluster that gets the writes.
-    Conflicts, keys with a lease, and differences of users and roles are listed and left. The command may be run again.
-
-Flags:
-${optionsText(MERGE_OPTIONS)}
-Exit codes: 0 nothing is left to merge; 1 something is, and it says what; 2 invalid arguments.
-`;
+    Conflicts, keys with a lease, and differences of users and roles are listed and left. The command may be run again.`,
+  options: MERGE_OPTIONS,
+  epilog: "Exit codes: 0 nothing is left to merge; 1 something is, and it says what; 2 invalid arguments.",
+  run,
+};
 
 const RPC_TIMEOUT_MS = 10_000;
 const RELEASE = "its member moves its files to aside/, and rejoins as a new member";
@@ -97,13 +88,7 @@ interface Target {
   readonly records: readonly UnmergedWrites[];
 }
 
-/** Resolves with the exit code, and rejects with {@link UsageError} or {@link CommandFailure}. */
-export async function mergeCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, MERGE_OPTIONS);
-  if (values.help === true) {
-    process.stdout.write(HELP);
-    return 0;
-  }
+async function run(values: OptionValues, names: readonly string[]): Promise<number> {
   if (names.length > 1) throw new UsageError("name one data directory at most");
   if (!/^[1-9]\d{0,15}$/.test(textOf(values, "after-revision") ?? "1"))
     throw new UsageError("--after-revision takes a revision");
@@ -280,7 +265,7 @@ async function dismiss(
   )) {
     const endpoint = new Endpoint(addressOf(member, connection), connection.credentials, RPC_TIMEOUT_MS);
     await endpoint
-      .call("/quorate.Diagnosis/DismissUnmerged", DismissUnmergedRequest, DismissUnmergedResponse, {
+      .call(ownMethod("Diagnosis/DismissUnmerged", DismissUnmergedRequest, DismissUnmergedResponse), {
         clusterId,
         revision,
         peerUrl,

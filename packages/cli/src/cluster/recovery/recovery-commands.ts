@@ -1,9 +1,9 @@
 import { lacksSpace } from "@quorate/platform";
 import { CONFIRMATION_OPTIONS, CommandFailure, throwAsFailure } from "../confirmation-prompt.ts";
-import { type OptionTable, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
+import { type OptionTable, type OptionValues, type Subcommand, UsageError } from "../option-parser.ts";
 import { IDENTITY_OPTIONS, openRecoveryContext } from "./recovery-context.ts";
 
-export const RECOVERY_OPTIONS: OptionTable = {
+const RECOVERY_OPTIONS: OptionTable = {
   ...CONFIRMATION_OPTIONS,
   "data-dir": {
     type: "string",
@@ -25,10 +25,9 @@ export const RECOVERY_OPTIONS: OptionTable = {
   },
   cert: { type: "string", value: "FILE", help: "A client certificate that these ports accept." },
   key: { type: "string", value: "FILE", help: "The key of that certificate." },
-  help: { type: "boolean", short: "h" },
 };
 
-export const RESTORE_OPTIONS: OptionTable = {
+const RESTORE_OPTIONS: OptionTable = {
   from: {
     type: "string",
     value: "PLACE",
@@ -37,51 +36,35 @@ export const RESTORE_OPTIONS: OptionTable = {
   ...RECOVERY_OPTIONS,
 };
 
-const restOf = (
-  options: OptionTable,
-): string => `    Run it on the machine of one member, which may keep running. Other running members join the new cluster automatically, and every
-    member quarantines its old files in aside/ of its data directory. The revision is raised, so that clients' watches resync.
+const HOW_TO_RUN = `    Run it on the machine of one member, which may keep running. Other running members join the new cluster automatically, and every
+    member quarantines its old files in aside/ of its data directory. The revision is raised, so that clients' watches resync.`;
+const EPILOG =
+  "Exit codes: 0 the new cluster serves, or is ready to be started; 1 it is not, and it says why; 2 invalid arguments.";
 
-Flags:
-${optionsText(options)}
-Exit codes: 0 the new cluster serves, or is ready to be started; 1 it is not, and it says why; 2 invalid arguments.
-`;
-
-const RESCUE_HELP = `Usage:
-
-  quorate cluster rescue [COPY...] [flags]
+export const RESCUE_COMMAND: Subcommand = {
+  usage: `quorate cluster rescue [COPY...] [flags]
     Recover from quorum loss (disaster recovery), using the newest of the data here, that of running observers, and the COPYs: data
     directories of other members, snapshots and backups. Old members that return later exit, and keep their data.
     Also salvages a corrupt data directory whose member is stopped: it keeps all that is intact, takes the rest from the WAL, the
     COPYs and the member's backups where it can, and names what is lost.
-${restOf(RECOVERY_OPTIONS)}`;
+${HOW_TO_RUN}`,
+  options: RECOVERY_OPTIONS,
+  epilog: EPILOG,
+  run: (values, names) => run(values, names, true),
+};
 
-const RESTORE_HELP = `Usage:
-
-  quorate cluster restore BACKUP [flags]
+export const RESTORE_COMMAND: Subcommand = {
+  usage: `quorate cluster restore BACKUP [flags]
     Restore from a backup: replace the existing cluster with a new one that has the contents of BACKUP. BACKUP is a name from
     "quorate backup list", an s3:// URL (with the AWS_* variables), a snapshot file, or a data directory.
     An encrypted backup needs --identity. On a machine without the built-in CA it also restores the CA, so client files keep working.
-${restOf(RESTORE_OPTIONS)}`;
+${HOW_TO_RUN}`,
+  options: RESTORE_OPTIONS,
+  epilog: EPILOG,
+  run: (values, names) => run(values, names, false),
+};
 
-/**
- * Runs `quorate cluster rescue` (recovery from quorum loss). Resolves with the exit code. Rejects with
- * {@link UsageError} or {@link CommandFailure}. The same holds for `restoreCommand`.
- */
-export function rescueCommand(args: readonly string[]): Promise<number> {
-  return run(args, true);
-}
-
-export function restoreCommand(args: readonly string[]): Promise<number> {
-  return run(args, false);
-}
-
-async function run(args: readonly string[], isRescue: boolean): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, isRescue ? RECOVERY_OPTIONS : RESTORE_OPTIONS);
-  if (values.help === true) {
-    process.stdout.write(isRescue ? RESCUE_HELP : RESTORE_HELP);
-    return 0;
-  }
+async function run(values: OptionValues, names: readonly string[], isRescue: boolean): Promise<number> {
   if (!isRescue && names.length !== 1) throw new UsageError("name one backup");
   // Imported lazily, because shell completion imports this file.
   const { recover } = await import("./cluster-recovery.ts");

@@ -19,11 +19,11 @@ import { CONNECTION_OPTIONS, givenDirectory, resolveConnection } from "../connec
 import { HOST_MEMBER_OPTIONS } from "../connection/member-on-this-host.ts";
 import { ChangeExecutor, memberStatesIn } from "../membership/change-executor.ts";
 import { replaceChange } from "../membership/member-arguments.ts";
-import { type OptionTable, type OptionValues, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
+import { type OptionTable, type OptionValues, type Subcommand, UsageError } from "../option-parser.ts";
 import type { StatusReport } from "../status/status-report.ts";
 import { ownCommand } from "../suggested-commands.ts";
 
-export const REJOIN_OPTIONS: OptionTable = {
+const REJOIN_OPTIONS: OptionTable = {
   ...CONFIRMATION_OPTIONS,
   "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
   ...CONNECTION_OPTIONS,
@@ -32,23 +32,21 @@ export const REJOIN_OPTIONS: OptionTable = {
     value: "URLS",
     help: "With etcd's flags: client URLs of the other cluster, separated by commas.",
   },
-  help: { type: "boolean", short: "h" },
 };
 
-const HELP = `Usage:
-
-  quorate cluster rejoin TOKEN|PEER-URLS|--endpoints=URLS [flags]
+export const REJOIN_COMMAND: Subcommand = {
+  usage: `quorate cluster rejoin TOKEN|PEER-URLS|--endpoints=URLS [flags]
     Resolve a split brain. The member on this machine, which has to be the only one of its cluster, quarantines its data and joins the other
     cluster. It may be running, and keeps its flags. The other cluster admits it in place of its old member by one of these:
 
       TOKEN        a join token, which "quorate cluster replace" prints on the other cluster
       PEER-URLS    the join secret that both have; with etcd's flags, a "quorate cluster replace" that waits there
-      --endpoints  with etcd's flags: your credentials for the other cluster, with which this command replaces the member
-
-Flags:
-${optionsText(REJOIN_OPTIONS)}
-Exit codes: 0 the member has left its cluster, or will at its next start; 1 it has not; 2 invalid arguments.
-`;
+      --endpoints  with etcd's flags: your credentials for the other cluster, with which this command replaces the member`,
+  options: REJOIN_OPTIONS,
+  epilog:
+    "Exit codes: 0 the member has left its cluster, or will at its next start; 1 it has not; 2 invalid arguments.",
+  run,
+};
 
 const POLL_INTERVAL_MS = 100;
 /**
@@ -58,13 +56,7 @@ const TAKEN_WITHIN_MS = 30_000;
 const DONE_WITHIN_MS = 300_000;
 const CAUGHT_UP_WITHIN_MS = 3_600_000;
 
-/** Resolves with the exit code, and rejects with {@link UsageError} or {@link CommandFailure}. */
-export async function rejoinCommand(args: readonly string[]): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, REJOIN_OPTIONS);
-  if (values.help === true) {
-    process.stdout.write(HELP);
-    return 0;
-  }
+async function run(values: OptionValues, names: readonly string[]): Promise<number> {
   if ((names.length === 0) === (values.endpoints === undefined))
     throw new UsageError(
       'give a join token, peer URLs or --endpoints, as "cluster status" or "cluster replace" has printed',

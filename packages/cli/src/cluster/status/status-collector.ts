@@ -10,13 +10,8 @@
  * among the given endpoints. One such observer is then also asked for the status of members that this command cannot
  * reach.
  */
-import {
-  type Member,
-  MemberListRequest,
-  MemberListResponse,
-  StatusRequest,
-  StatusResponse,
-} from "@quorate/api/messages";
+import type { Member, MemberListResponse, StatusResponse } from "@quorate/api/messages";
+import { methods } from "@quorate/client/cluster";
 import {
   type Alarm,
   corruptionIn,
@@ -148,7 +143,7 @@ async function collectOnce(options: CollectOptions): Promise<CollectedStatus> {
 }
 
 async function queryEndpoint(endpoint: Endpoint): Promise<EndpointResult> {
-  const [status, members] = await Promise.allSettled([statusOf(endpoint), membersOf(endpoint)]);
+  const [status, members] = await Promise.allSettled([statusOf(endpoint), endpoint.call(methods.memberList, {})]);
   return {
     endpoint,
     status: status.status === "fulfilled" ? status.value : null,
@@ -463,12 +458,7 @@ function endpointFindings(
 }
 
 export function statusOf(endpoint: Endpoint): Promise<StatusResponse> {
-  return endpoint.call("/etcdserverpb.Maintenance/Status", StatusRequest, StatusResponse, {});
-}
-
-function membersOf(endpoint: Endpoint): Promise<MemberListResponse> {
-  const request = { linearizable: false };
-  return endpoint.call("/etcdserverpb.Cluster/MemberList", MemberListRequest, MemberListResponse, request);
+  return endpoint.call(methods.status, {});
 }
 
 function clusterIdOf({ members, status }: EndpointResult): bigint | null {

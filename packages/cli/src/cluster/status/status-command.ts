@@ -29,7 +29,7 @@ import {
 } from "../connection/connection-options.ts";
 import { type Address, addressText, parseAddress } from "../connection/endpoint-client.ts";
 import { clusterMismatch, HOST_MEMBER_OPTIONS, NAME_ENDPOINTS } from "../connection/member-on-this-host.ts";
-import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
+import { type OptionValues, type Subcommand, textOf, UsageError } from "../option-parser.ts";
 import { connectionFlags, ownCommand, shellQuote, suggestedCtlCommand } from "../suggested-commands.ts";
 import { trustedCaFindings } from "./ca-validity-check.ts";
 import { securityText } from "./security-listing.ts";
@@ -39,46 +39,36 @@ import { printable, roleOf, tablesOf } from "./status-tables.ts";
 import { witnessFindingsAtPeerPorts } from "./status-via-peer-port.ts";
 import { type RenderedStatus, watchStatus } from "./watch-mode.ts";
 
-export const STATUS_OPTIONS: OptionTable = {
-  ...CONNECTION_OPTIONS,
-  "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
-  "write-out": { type: "string", short: "w", value: "table", help: "table or json.", choices: ["table", "json"] },
-  security: {
-    type: "boolean",
-    help: "Also list each member's insecure settings, with their remedies. With authentication on, this needs the role root. The exit code does not depend on them.",
-  },
-  watch: {
-    type: "boolean",
-    help: "Refresh every two seconds, until Ctrl-C. Without a terminal, print each change of the findings.",
-  },
-  help: { type: "boolean", short: "h" },
-};
-
-const HELP = `Usage:
-
-  quorate cluster status [flags]
+export const STATUS_COMMAND: Subcommand = {
+  usage: `quorate cluster status [flags]
     Show every member of a running cluster, Quorate's or etcd's, diagnose problems, and print the commands that fix them:
     members that are down or lagging, slow disks, certificates that expire within 30 days, clock skew, network latency,
     alarms, a full database, memory, file descriptors, heavy-hitter clients, backups, observers, the witness.
-    QUOTA USED is how close a member is to rejecting writes. RECLAIMABLE is the space that a defragmentation would free.
-
-Flags:
-${optionsText(STATUS_OPTIONS)}
-Each member has two seconds to respond. A slow login at a running member gets 15 more.
+    QUOTA USED is how close a member is to rejecting writes. RECLAIMABLE is the space that a defragmentation would free.`,
+  options: {
+    ...CONNECTION_OPTIONS,
+    "data-dir": HOST_MEMBER_OPTIONS["data-dir"]!,
+    "write-out": { type: "string", short: "w", value: "table", help: "table or json.", choices: ["table", "json"] },
+    security: {
+      type: "boolean",
+      help: "Also list each member's insecure settings, with their remedies. With authentication on, this needs the role root. The exit code does not depend on them.",
+    },
+    watch: {
+      type: "boolean",
+      help: "Refresh every two seconds, until Ctrl-C. Without a terminal, print each change of the findings.",
+    },
+  },
+  epilog: `Each member has two seconds to respond. A slow login at a running member gets 15 more.
 
 Exit codes: 0 healthy; 1 degraded: the cluster works but something is wrong; 2 nothing can be written (DOWN), that
-could not be checked (Unknown), or invalid arguments.
-`;
+could not be checked (Unknown), or invalid arguments.`,
+  operands: "nowhere",
+  run,
+};
 
 const EXIT_CODES: Readonly<Record<Health, number>> = { healthy: 0, degraded: 1, unknown: 2, down: 2 };
 
-/** Resolves with the exit code. Throws {@link UsageError}. */
-export async function statusCommand(args: readonly string[]): Promise<number> {
-  const values = readOptions(args, STATUS_OPTIONS);
-  if (values.help === true) {
-    process.stdout.write(HELP);
-    return 0;
-  }
+async function run(values: OptionValues): Promise<number> {
   const format = textOf(values, "write-out") ?? "table";
   if (format !== "table" && format !== "json") {
     throw new UsageError(`--write-out must be table or json, not ${JSON.stringify(format)}`);

@@ -1,9 +1,3 @@
-/**
- * Fetches the status of unreachable members through an observer (read replica), for status-collector.ts. An observer's
- * clients often cannot reach the members' client ports. But the observer can reach the members' peer ports, which serve
- * the same status reports.
- */
-import { ReportRequest, ReportResponse } from "@quorate/api/messages";
 import {
   type ClusterReport,
   type Finding,
@@ -13,6 +7,7 @@ import {
   type ReportedMember,
   type SelfReport,
 } from "@quorate/health";
+import { REPORT } from "../../own-methods.ts";
 import type { Endpoint } from "../connection/endpoint-client.ts";
 import { reportedRelease } from "./release-detection.ts";
 import type { MemberStatus, StatusReport } from "./status-report.ts";
@@ -27,7 +22,7 @@ export function ownReportAt(endpoint: Endpoint): Promise<SelfReport | null> {
 
 /** Calls the Report RPC, for the whole cluster or only for the server at the endpoint. Rejects if the RPC fails. */
 export async function reportAt<Report>(endpoint: Endpoint, ofCluster: boolean): Promise<Report> {
-  const { json } = await endpoint.call("/quorate.Diagnosis/Report", ReportRequest, ReportResponse, { ofCluster });
+  const { json } = await endpoint.call(REPORT, { ofCluster });
   return JSON.parse(json) as Report;
 }
 

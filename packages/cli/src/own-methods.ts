@@ -1,0 +1,23 @@
+/** Describes the RPC methods that only Quorate has. Those of etcd are in the client's `methods`. */
+import { type MessageType, ReportRequest, ReportResponse } from "@quorate/api/messages";
+import type { Method } from "@quorate/client/cluster";
+
+/**
+ * Describes a method. `name` is like "Space/SpaceUsage". With `isLocal`, a member serves it without a leader. The
+ * client's `Cluster` retries such a method like a read, so send one that changes state only through an `Endpoint`.
+ */
+export function ownMethod<Request extends object, Response extends object>(
+  name: string,
+  request: MessageType<Request>,
+  response: MessageType<Response>,
+  { isLocal = false }: { readonly isLocal?: boolean } = {},
+): Method<Request, Response> {
+  return { path: `/quorate.${name}`, request, response, isWrite: false, isPrompt: false, isLocal };
+}
+
+export const REPORT: Method<ReportRequest, ReportResponse> = ownMethod(
+  "Diagnosis/Report",
+  ReportRequest,
+  ReportResponse,
+  { isLocal: true },
+);
