@@ -4,21 +4,27 @@
  * result. That member replaces the survivor whose log was used. The other survivors then join the new cluster. The lost
  * machines restart later (old-members.ts).
  *
- * The real command queries members over sockets, so this file chooses the survivor and the first revision itself.
+ * The real command queries members over sockets, so this file gathers the survivors' reports itself. The plan, the
+ * staging and the swap are the production code.
  */
-import { compareLogEnds } from "@quorate/health";
+
+import { compareLogEnds, type SelfReport } from "@quorate/health";
+import { stage } from "@quorate/lifecycle";
 import { newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
+import { planRecovery } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
+import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { Cluster } from "../cluster/cluster.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
+import { DATA } from "../cluster/supervisor-host.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import { isSameKey, type KeyEvent, type KeyState } from "../oracles/revision-ledger.ts";
-import { swapDataDirectory } from "./data-directory-swap.ts";
+import { copyDirectory, filesOn, makeDurably } from "./file-operations.ts";
 import { OfflineTools } from "./offline-tools.ts";
 import { knows, OldMembers } from "./old-members.ts";
 import { InitialStateOracle, isIntact, lose, type Recovered, type Recovery, type Source } from "./recovery.ts";
 import { differenceFromLedger, keysOf, leasesAndUsersOf, openSnapshot } from "./snapshot-file.ts";
 
-const RAISED_BY = 1_000_000_000;
+const BUILT = "/data/recovering";
 /** Within this many election timeouts, a leader that has lost its quorum steps down. */
 const NOTICED_TIMEOUTS = 2.5;
 
@@ -49,18 +55,22 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
   const followers = survivors.filter(
     (node) => node !== best && copy.roster?.members.some(({ id }) => id === node.id) && canFollow(node),
   );
-  const memberOf = ({ id, name }: SimNode) => ({ id, name, peerUrls: [peerUrlOf(name)] });
-  const along = followers.map(memberOf);
-  const options = {
-    by: "rescue",
-    copy,
-    old: copy.roster,
-    own: memberOf(best),
-    along,
-    revision: copy.revision + RAISED_BY,
-  } as const;
+  const memberOf = ({ id, name }: SimNode) => ({
+    id,
+    name,
+    peerUrls: [peerUrlOf(name)],
+    clientUrls: [],
+    isLearner: false,
+  });
+  const running = followers.map((node) => {
+    const report = { leader: null, lastEntry: endOf(node) } as Partial<SelfReport> as SelfReport;
+    return { member: memberOf(node), url: peerUrlOf(node.name), report };
+  });
+  const copies = [{ ...copy, path: best.name, writtenMs: 0 }];
+  const plan = planRecovery({ backup: null, copies, old: copy.roster, own: memberOf(best), running, nowMs: 0 });
+  const { along } = plan;
   const newId = (): bigint => (BigInt(rng.below(2 ** 30)) << 32n) | BigInt(rng.below(2 ** 30)) | 1n;
-  const { bootstrap, contents, successors } = newCluster(options, newId, tools.wallMs);
+  const { bootstrap, contents, successors } = newCluster(plan, newId, tools.wallMs);
   const initialMembers = new Map([[best.name, bootstrap]]);
   for (const each of along)
     initialMembers.set(each.name, { ...bootstrap, kind: "join", memberId: successors.get(each)! });
@@ -72,9 +82,11 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
   const { history } = next.operator;
   history.lists[0] = { ...history.latest, removed: [...new Set(contents.removedIds)] };
   const source = continueLedger(old, next, copy.file, heldRevision, best);
-  await tools.build(contents, bootstrap, first.disk);
+  makeDurably(first.disk, BUILT);
+  await tools.build(contents, bootstrap, first.disk, BUILT);
   best.retire();
-  await swapDataDirectory(sim, rng, best.disk, first.disk);
+  copyDirectory(best.disk, MEMBER_DIRECTORY, first.disk, MEMBER_DIRECTORY);
+  stage(BUILT, DATA, "rescued", filesOn(first.disk));
   sim.count("rescues");
   sim.coverage.reach(`a rescue takes ${along.length} along`);
   const initialState = new InitialStateOracle(recovery, next, source, contents.bumpRevision);
