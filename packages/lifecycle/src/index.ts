@@ -21,6 +21,7 @@ export {
   adopt,
   buildFollower,
   discardFollower,
+  hasOffer,
   quarantine,
   type StagedKind,
   stage,

@@ -47,6 +47,11 @@ export function stagedIn(dataDirectory: string, disk: Disk): StagedKind | null {
   return isSwapUnfinished(dataDirectory, disk) ? "following" : found;
 }
 
+/** True if a rescue or a restore has staged a directory that no swap has claimed yet. */
+export function hasOffer(dataDirectory: string, disk: Disk): boolean {
+  return STAGED_KINDS.some((kind) => kind !== "following" && disk.exists(stagedPath(dataDirectory, kind)));
+}
+
 /**
  * Cancels a pending replacement of member/, by atomically removing the prepared (staged) directory. Returns false if
  * that directory does not exist, perhaps because it has already replaced member/.

@@ -132,6 +132,8 @@ export function finishSwap(paths: MemberPaths, files: Files): void {
   disk.syncDirectory(dataDirectory);
   for (const name of namesIn(disk, `${journal}/old`)) {
     const old = `${journal}/old/${name}`;
+    // Whatever has deleted a running member's files may have deleted this too.
+    if (!disk.exists(`${old}/member`)) files.makeDurably(`${old}/member`);
     moveOut(member, `${old}/member`, staying(paths, files), files);
     for (const wal of disk.exists(`${old}/member/wal`) ? separateWals(paths, files) : [])
       moveContents(wal, `${old}/member/wal`, "keep", files, SEGMENT);

@@ -14,6 +14,7 @@ import { storageMachine } from "../storage/storage-threads.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { HeldFiles } from "./held-files.ts";
 import { saveHeldFiles } from "./save-held-files.ts";
+import { adoptStaged } from "./staging-and-quarantine.ts";
 
 async function started(t: TestContext): Promise<{ held: HeldFiles; disk: NodeDisk; member: string }> {
   const dataDirectory = fs.mkdtempSync(`${tmpdir()}/quorate-held-`);
@@ -179,12 +180,40 @@ test("a stopping member reports a write-back that stays incomplete, and keeps it
   fs.rmSync(member, { recursive: true });
   assert.equal(await held.check(), true);
   const warn = (text: string): void => {
-    if (!text.includes("quarantined")) return;
+    if (!text.includes("quarantined") || !isDeleting) return;
     fs.rmSync(`${member}/swap/new/db/1.rev`);
     fs.writeFileSync(`${member}/swap/new/identity`, "foreign");
   };
+  let isDeleting = true;
   const paths = { dataDirectory: dirname(member), walDirectory: `${member}/wal` };
-  const saved = saveHeldFiles(held, [], 1n, paths, machinePlatform({ ...silentLog, warn }), () => true);
+  const platform = machinePlatform({ ...silentLog, warn });
+  const saved = saveHeldFiles(held, [], 1n, paths, platform, () => true);
   await assert.rejects(saved, /deleted again each time/);
   assert.equal(String(held.smallFiles.get(`${member}/identity`)!.contents), "identity");
+  isDeleting = false;
+  await adoptStaged(paths, platform);
+  for (const name of ["identity", "db/1.rev"]) assert.equal(fs.readFileSync(`${member}/${name}`, "utf8"), name);
+});
+
+test("a write-back does not leave its own journal to the next start, after a part of that was deleted", async (t) => {
+  for (const [moved, deleted] of [
+    [/swap\/new\/db$/, () => "new/wal"],
+    [/member\/db$/, (swap: string) => `old/${fs.readdirSync(`${swap}/old`)[0]}/member`],
+  ] as const) {
+    const { held, member } = await started(t);
+    fs.rmSync(`${member}/wal/1.wal`);
+    assert.equal(await held.check(), true);
+    const platform = machinePlatform(silentLog);
+    const rename = t.mock.method(platform.disk, "rename", (from: string, to: string) => {
+      if (moved.test(from)) {
+        rename.mock.restore();
+        fs.rmSync(`${member}/swap/${deleted(`${member}/swap`)}`, { recursive: true });
+      }
+      fs.renameSync(from, to);
+    });
+    const paths = { dataDirectory: dirname(member), walDirectory: `${member}/wal` };
+    await saveHeldFiles(held, [], 1n, paths, platform, () => true);
+    await adoptStaged(paths, platform);
+    for (const name of ["wal/1.wal", "db/1.rev"]) assert.equal(fs.readFileSync(`${member}/${name}`, "utf8"), name);
+  }
 });

@@ -4,6 +4,7 @@
  * `planWriteBack` decides what to do. To write the files back, the held bytes are copied into a new member directory,
  * which is swapped for what is left. The result is the member as a crash would have left it.
  */
+
 import {
   createReadStream,
   createWriteStream,
@@ -19,7 +20,7 @@ import { basename, dirname, relative, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
 import { shellQuote } from "@quorate/health";
-import { asideName, hasEtcdWal, type MemberPaths, markerPath, planWriteBack } from "@quorate/lifecycle";
+import { asideName, hasEtcdWal, hasOffer, type MemberPaths, markerPath, planWriteBack } from "@quorate/lifecycle";
 import { DataDirectoryError, MemberIdFile, type Platform } from "@quorate/member";
 import { sleep, throwIfBroken } from "@quorate/platform";
 import { Wal, walIdentityOf } from "@quorate/wal";
@@ -27,7 +28,7 @@ import { DirectoryLock } from "../system/directory-lock.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { type HeldFile, type HeldFiles, isInPlace } from "./held-files.ts";
 import { makeDurably } from "./open-data-directory.ts";
-import { stagedIn, swapIn } from "./staging-and-quarantine.ts";
+import { stage, stagedIn, swapIn } from "./staging-and-quarantine.ts";
 
 const RETRY_MS = 2000;
 const SWAP_ATTEMPTS_MAX = 5;
@@ -104,7 +105,8 @@ export async function saveHeldFiles(
   const isReplaced = hasOtherWal(held, walDirectory, platform);
   if (isReplaced && isMarked && ownerFile.read() === memberId) ownerFile.remove();
   const isClaimed = isReplaced || (ownerFile.read() ?? memberId) !== memberId || (await DirectoryLock.isHeld(member));
-  const isStaged = stagedIn(dataDirectory) !== null;
+  // In a retry, a journal or a claimed directory is the earlier attempt's own, and may lack files.
+  const isStaged = attempt === 1 ? stagedIn(dataDirectory) !== null : hasOffer(dataDirectory, disk);
   const plan = planWriteBack({ files: "lost", hasOtherWal: isReplaced, isClaimed, isStaged });
   if (plan.kind === "saveBeside") {
     const kept = `${dataDirectory}/aside/${asideName("saved", platform)}`;
@@ -115,20 +117,24 @@ export async function saveHeldFiles(
     if (!plan.mustExit) return;
     throw new DataDirectoryError(`${member} now belongs to another member or process; this one's files are in ${kept}`);
   }
+  if (attempt > SWAP_ATTEMPTS_MAX) {
+    // A WAL opens even without its last segments, so the next start must not use what is left in member/.
+    stage(copy, dataDirectory, "following", platform);
+    throw new DataDirectoryError(
+      `files in ${member} were deleted again each time this member wrote them back; the next start puts a complete copy in place`,
+    );
+  }
   // From here on, it is the member itself that moves its directories.
   held.releaseDirectories();
   // Whatever deleted the files may strike again, and the swap keeps the copy inside member/.
-  const mayRetry = attempt < SWAP_ATTEMPTS_MAX;
   const isComplete = await swapIn(paths, copy, "damaged", platform).then(
     () => held.missingPaths().length === 0,
     (error: Error) => {
-      if (mayRetry && ((error.cause ?? error) as NodeJS.ErrnoException).code === "ENOENT") return false;
+      if (((error.cause ?? error) as NodeJS.ErrnoException).code === "ENOENT") return false;
       throw error;
     },
   );
-  if (!isComplete && mayRetry) return saveHeldFiles(held, locks, memberId, paths, platform, isStopping, attempt + 1);
-  if (!isComplete && isStopping())
-    throw new DataDirectoryError(`files in ${member} were deleted again each time this member wrote them back`);
+  if (!isComplete) return saveHeldFiles(held, locks, memberId, paths, platform, isStopping, attempt + 1);
   log.warn("the member's files are written back", { "data-dir": dataDirectory });
 }
 
