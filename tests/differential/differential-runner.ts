@@ -13,6 +13,7 @@ import {
   CompactionResponse,
   LeaseGrantRequest,
   LeaseGrantResponse,
+  type LeaseId,
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
   LeaseRevokeRequest,
@@ -188,7 +189,7 @@ export class DifferentialRunner {
         return;
       }
       case LeaseRevokeResponse: {
-        const { ID } = request as LeaseRevokeRequest;
+        const { ID } = request as LeaseId;
         known.leases = known.leases.filter((each) => each.id !== ID);
         return;
       }

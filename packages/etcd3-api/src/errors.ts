@@ -3,13 +3,7 @@
  * Each error's `cause` is the original error from Quorate's client, which names the member.
  */
 import { ERRORS, type ErrorKind } from "@quorate/api";
-import {
-  ClosedError,
-  identifyErrors,
-  type StatusName,
-  StoreError,
-  UnknownOutcomeError,
-} from "@quorate/client/internal-api";
+import { ClosedError, type StatusName, StoreError, UnknownOutcomeError } from "@quorate/client/internal-api";
 
 /** Marks errors after which the call is safe to retry and may succeed. */
 export const RecoverableError: unique symbol = Symbol.for("@quorate/client RecoverableError");
@@ -109,42 +103,6 @@ export class STMConflictError extends NamedError {
     super("others have changed what the transaction has read, each time it was tried");
   }
 }
-
-identifyErrors({
-  ClientRuntimeError,
-  ClientClosedError,
-  GRPCGenericError,
-  GRPCProtocolError,
-  GRPCInternalError,
-  GRPCCancelledError,
-  GRPCUnknownError,
-  GRPCInvalidArgumentError,
-  GRPCDeadlineExceededError,
-  GRPCNotFoundError,
-  GRPCAlreadyExistsError,
-  GRPCResourceExhastedError,
-  GRPCFailedPreconditionError,
-  GRPCAbortedError,
-  GRPCNotImplementedError,
-  GRPCOutOfRangeError,
-  GRPCDataLossError,
-  GRPCUnavailableError,
-  GRPCUnauthenticatedError,
-  EtcdError,
-  EtcdLeaseInvalidError,
-  EtcdRoleExistsError,
-  EtcdUserExistsError,
-  EtcdRoleNotGrantedError,
-  EtcdRoleNotFoundError,
-  EtcdUserNotFoundError,
-  EtcdLockFailedError,
-  EtcdAuthenticationFailedError,
-  EtcdInvalidAuthTokenError,
-  EtcdPermissionDeniedError,
-  EtcdWatchStreamEnded,
-  NotCampaigningError,
-  STMConflictError,
-});
 
 type ErrorClass = new (message: string, options?: ErrorOptions) => Error;
 

@@ -1,4 +1,7 @@
 /** A drop-in replacement for npm's etcd3, built on Quorate's client. */
+import { identifyErrors } from "@quorate/client/internal-api";
+import * as errors from "./errors.ts";
+
 export { type IPermissionRequest, type IPermissionResult, Role, User } from "./auth.ts";
 export type { CallContext, CallOptionsFactory, ICallable } from "./call-context.ts";
 export type { CallOptions, IDuplexStream, IRequestStream, IResponseStream } from "./calls.ts";
@@ -18,3 +21,6 @@ export {
   ComparatorBuilder,
 } from "./transaction.ts";
 export { WatchBuilder, Watcher } from "./watch.ts";
+
+const errorClasses = Object.entries(errors).filter(([, each]) => Object.prototype.isPrototypeOf.call(Error, each));
+identifyErrors(Object.fromEntries(errorClasses) as Record<string, new () => Error>);

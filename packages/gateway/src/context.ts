@@ -1,6 +1,6 @@
 /** The dependencies that the member provides to this package's HTTP handlers. */
 import { CONSOLE_PROTOCOL } from "@quorate/api";
-import type { Init, MessageType } from "@quorate/api/messages";
+import type { Init, MessageType, RpcMethod } from "@quorate/api/messages";
 import type { Clock, Random, Timers } from "@quorate/platform";
 import {
   type CallFailure,
@@ -63,12 +63,6 @@ export interface RunningCall {
   unpause(): void;
 }
 
-export interface UnaryMethod<Request extends object, Response extends object> {
-  readonly path: string;
-  readonly request: MessageType<Request>;
-  readonly response: MessageType<Response>;
-}
-
 /**
  * Calls the member's services in-process, on behalf of a client. Callbacks always run in a later event-loop turn, never
  * synchronously.
@@ -76,7 +70,7 @@ export interface UnaryMethod<Request extends object, Response extends object> {
 export interface Services {
   unary<Request extends object, Response extends object>(
     origin: CallOrigin,
-    method: UnaryMethod<Request, Response>,
+    method: RpcMethod<Request, Response>,
     request: Init<Request>,
     done: (failure: CallFailure | null, response: Response | null) => void,
   ): RunningCall;

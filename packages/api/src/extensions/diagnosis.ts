@@ -1,5 +1,5 @@
 /** The messages of quorate.Diagnosis, which reports more detail about a member than etcd's Status does. */
-import { ResponseHeader } from "../messages/cluster.ts";
+import { type HeaderOnly, headerOnly, ResponseHeader } from "../messages/cluster.ts";
 import { bool, embedded, int64, type MessageType, message, string } from "../messages/message-type.ts";
 
 export interface ReportRequest {
@@ -59,12 +59,4 @@ export const DismissUnmergedRequest: MessageType<DismissUnmergedRequest> = messa
   leftAtMs: int64(4, "left_at_ms"),
 });
 
-export interface DismissUnmergedResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const DismissUnmergedResponse: MessageType<DismissUnmergedResponse> = message(
-  "quorate.DismissUnmergedResponse",
-  {
-    header: embedded(1, () => ResponseHeader),
-  },
-);
+export const DismissUnmergedResponse: MessageType<HeaderOnly> = headerOnly("quorate.DismissUnmergedResponse");

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { InternalRaftRequest } from "../messages/index.ts";
+import { typeOf } from "../testing/reference-codec.ts";
 import { FirstKeyView } from "./first-key.ts";
 
 const view = new FirstKeyView();
 const keys = fc.uint8Array({ minLength: 1, maxLength: 300, size: "max" });
 const entries = fc.tuple(keys, fc.nat(3), fc.nat(4), fc.boolean()).map(([key, result, target, isTxn]) => {
   const operation = isTxn ? { txn: { compare: [{ result, target, key }] } } : { put: { key, value: key } };
-  return { key, data: InternalRaftRequest.encode(operation) };
+  return { key, data: typeOf("etcdserverpb.InternalRaftRequest").encode(operation) };
 });
 
 test("the key of a put, and of a transaction's first comparison, is found", () => {

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { property } from "@quorate/platform/testing";
 import fc from "fast-check";
-import { InternalRaftRequest } from "../messages/index.ts";
 import { mutated, someBytes, someNumber, someString } from "../testing/message-generators.ts";
 import {
   attempt,
@@ -154,7 +153,7 @@ test("revision metadata is read back, and a decoder that does not know the field
   const address = Buffer.alloc(ADDRESS_BYTES_MAX, "f");
   const stamped = encodeRaftRequest(7, 9, user, 3, RaftOp.Put, put, 0, put.length, 1_798_000_000_123, address);
   assert.ok(stamped.length <= plain.length + STAMP_BYTES_MAX);
-  assert.deepEqual(InternalRaftRequest.decode(stamped), InternalRaftRequest.decode(plain));
+  assert.deepEqual(type.decode(stamped), type.decode(plain));
   const view = new RaftRequestView();
   view.decode(stamped, 0, stamped.length);
   assert.deepEqual([view.timeMs, stamped.subarray(view.addressStart, view.addressEnd)], [1_798_000_000_123, address]);

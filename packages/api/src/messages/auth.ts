@@ -4,7 +4,7 @@
  */
 
 import { PermissionType } from "../enums.ts";
-import { ResponseHeader } from "./cluster.ts";
+import { type HeaderOnly, headerOnly, ResponseHeader } from "./cluster.ts";
 import type { MessageType } from "./message-type.ts";
 import {
   bool,
@@ -17,6 +17,14 @@ import {
   string,
   uint64,
 } from "./message-type.ts";
+
+/** A request that only names a user or a role. */
+export interface NameOnly {
+  readonly name: string;
+}
+function nameOnly(messageName: string): MessageType<NameOnly> {
+  return message(messageName, { name: string(1) });
+}
 
 export interface UserAddOptions {
   readonly noPassword: boolean;
@@ -59,14 +67,11 @@ export const Role: MessageType<Role> = message("authpb.Role", {
   keyPermission: repeated(embedded(2, () => Permission)),
 });
 
-export type AuthEnableRequest = NoFields;
-export const AuthEnableRequest: MessageType<AuthEnableRequest> = message("etcdserverpb.AuthEnableRequest", {});
+export const AuthEnableRequest: MessageType<NoFields> = message("etcdserverpb.AuthEnableRequest", {});
 
-export type AuthDisableRequest = NoFields;
-export const AuthDisableRequest: MessageType<AuthDisableRequest> = message("etcdserverpb.AuthDisableRequest", {});
+export const AuthDisableRequest: MessageType<NoFields> = message("etcdserverpb.AuthDisableRequest", {});
 
-export type AuthStatusRequest = NoFields;
-export const AuthStatusRequest: MessageType<AuthStatusRequest> = message("etcdserverpb.AuthStatusRequest", {});
+export const AuthStatusRequest: MessageType<NoFields> = message("etcdserverpb.AuthStatusRequest", {});
 
 export interface AuthenticateRequest {
   readonly name: string;
@@ -90,19 +95,9 @@ export const AuthUserAddRequest: MessageType<AuthUserAddRequest> = message("etcd
   hashedPassword: string(4),
 });
 
-export interface AuthUserGetRequest {
-  readonly name: string;
-}
-export const AuthUserGetRequest: MessageType<AuthUserGetRequest> = message("etcdserverpb.AuthUserGetRequest", {
-  name: string(1),
-});
+export const AuthUserGetRequest: MessageType<NameOnly> = nameOnly("etcdserverpb.AuthUserGetRequest");
 
-export interface AuthUserDeleteRequest {
-  readonly name: string;
-}
-export const AuthUserDeleteRequest: MessageType<AuthUserDeleteRequest> = message("etcdserverpb.AuthUserDeleteRequest", {
-  name: string(1),
-});
+export const AuthUserDeleteRequest: MessageType<NameOnly> = nameOnly("etcdserverpb.AuthUserDeleteRequest");
 
 export interface AuthUserChangePasswordRequest {
   readonly name: string;
@@ -140,12 +135,7 @@ export const AuthUserRevokeRoleRequest: MessageType<AuthUserRevokeRoleRequest> =
   },
 );
 
-export interface AuthRoleAddRequest {
-  readonly name: string;
-}
-export const AuthRoleAddRequest: MessageType<AuthRoleAddRequest> = message("etcdserverpb.AuthRoleAddRequest", {
-  name: string(1),
-});
+export const AuthRoleAddRequest: MessageType<NameOnly> = nameOnly("etcdserverpb.AuthRoleAddRequest");
 
 export interface AuthRoleGetRequest {
   readonly role: string;
@@ -154,11 +144,9 @@ export const AuthRoleGetRequest: MessageType<AuthRoleGetRequest> = message("etcd
   role: string(1),
 });
 
-export type AuthUserListRequest = NoFields;
-export const AuthUserListRequest: MessageType<AuthUserListRequest> = message("etcdserverpb.AuthUserListRequest", {});
+export const AuthUserListRequest: MessageType<NoFields> = message("etcdserverpb.AuthUserListRequest", {});
 
-export type AuthRoleListRequest = NoFields;
-export const AuthRoleListRequest: MessageType<AuthRoleListRequest> = message("etcdserverpb.AuthRoleListRequest", {});
+export const AuthRoleListRequest: MessageType<NoFields> = message("etcdserverpb.AuthRoleListRequest", {});
 
 export interface AuthRoleDeleteRequest {
   readonly role: string;
@@ -189,19 +177,10 @@ export const AuthRoleRevokePermissionRequest: MessageType<AuthRoleRevokePermissi
     rangeEnd: bytes(3, "range_end"),
   });
 
-export interface AuthEnableResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const AuthEnableResponse: MessageType<AuthEnableResponse> = message("etcdserverpb.AuthEnableResponse", {
-  header: embedded(1, () => ResponseHeader),
-});
+export type AuthEnableResponse = HeaderOnly;
+export const AuthEnableResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.AuthEnableResponse");
 
-export interface AuthDisableResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const AuthDisableResponse: MessageType<AuthDisableResponse> = message("etcdserverpb.AuthDisableResponse", {
-  header: embedded(1, () => ResponseHeader),
-});
+export const AuthDisableResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.AuthDisableResponse");
 
 export interface AuthStatusResponse {
   readonly header: ResponseHeader | undefined;
@@ -223,12 +202,7 @@ export const AuthenticateResponse: MessageType<AuthenticateResponse> = message("
   token: string(2),
 });
 
-export interface AuthUserAddResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const AuthUserAddResponse: MessageType<AuthUserAddResponse> = message("etcdserverpb.AuthUserAddResponse", {
-  header: embedded(1, () => ResponseHeader),
-});
+export const AuthUserAddResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.AuthUserAddResponse");
 
 export interface AuthUserGetResponse {
   readonly header: ResponseHeader | undefined;
@@ -239,50 +213,19 @@ export const AuthUserGetResponse: MessageType<AuthUserGetResponse> = message("et
   roles: repeated(string(2)),
 });
 
-export interface AuthUserDeleteResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const AuthUserDeleteResponse: MessageType<AuthUserDeleteResponse> = message(
-  "etcdserverpb.AuthUserDeleteResponse",
-  {
-    header: embedded(1, () => ResponseHeader),
-  },
+export const AuthUserDeleteResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.AuthUserDeleteResponse");
+
+export const AuthUserChangePasswordResponse: MessageType<HeaderOnly> = headerOnly(
+  "etcdserverpb.AuthUserChangePasswordResponse",
 );
 
-export interface AuthUserChangePasswordResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const AuthUserChangePasswordResponse: MessageType<AuthUserChangePasswordResponse> =
-  message<AuthUserChangePasswordResponse>("etcdserverpb.AuthUserChangePasswordResponse", {
-    header: embedded(1, () => ResponseHeader),
-  });
+export const AuthUserGrantRoleResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.AuthUserGrantRoleResponse");
 
-export interface AuthUserGrantRoleResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const AuthUserGrantRoleResponse: MessageType<AuthUserGrantRoleResponse> = message(
-  "etcdserverpb.AuthUserGrantRoleResponse",
-  {
-    header: embedded(1, () => ResponseHeader),
-  },
-);
-
-export interface AuthUserRevokeRoleResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const AuthUserRevokeRoleResponse: MessageType<AuthUserRevokeRoleResponse> = message(
+export const AuthUserRevokeRoleResponse: MessageType<HeaderOnly> = headerOnly(
   "etcdserverpb.AuthUserRevokeRoleResponse",
-  {
-    header: embedded(1, () => ResponseHeader),
-  },
 );
 
-export interface AuthRoleAddResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const AuthRoleAddResponse: MessageType<AuthRoleAddResponse> = message("etcdserverpb.AuthRoleAddResponse", {
-  header: embedded(1, () => ResponseHeader),
-});
+export const AuthRoleAddResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.AuthRoleAddResponse");
 
 export interface AuthRoleGetResponse {
   readonly header: ResponseHeader | undefined;
@@ -311,28 +254,12 @@ export const AuthUserListResponse: MessageType<AuthUserListResponse> = message("
   users: repeated(string(2)),
 });
 
-export interface AuthRoleDeleteResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const AuthRoleDeleteResponse: MessageType<AuthRoleDeleteResponse> = message(
-  "etcdserverpb.AuthRoleDeleteResponse",
-  {
-    header: embedded(1, () => ResponseHeader),
-  },
+export const AuthRoleDeleteResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.AuthRoleDeleteResponse");
+
+export const AuthRoleGrantPermissionResponse: MessageType<HeaderOnly> = headerOnly(
+  "etcdserverpb.AuthRoleGrantPermissionResponse",
 );
 
-export interface AuthRoleGrantPermissionResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const AuthRoleGrantPermissionResponse: MessageType<AuthRoleGrantPermissionResponse> =
-  message<AuthRoleGrantPermissionResponse>("etcdserverpb.AuthRoleGrantPermissionResponse", {
-    header: embedded(1, () => ResponseHeader),
-  });
-
-export interface AuthRoleRevokePermissionResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const AuthRoleRevokePermissionResponse: MessageType<AuthRoleRevokePermissionResponse> =
-  message<AuthRoleRevokePermissionResponse>("etcdserverpb.AuthRoleRevokePermissionResponse", {
-    header: embedded(1, () => ResponseHeader),
-  });
+export const AuthRoleRevokePermissionResponse: MessageType<HeaderOnly> = headerOnly(
+  "etcdserverpb.AuthRoleRevokePermissionResponse",
+);

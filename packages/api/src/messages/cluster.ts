@@ -17,6 +17,14 @@ export const ResponseHeader: MessageType<ResponseHeader> = message("etcdserverpb
   raftTerm: uint64(4, "raft_term"),
 });
 
+/** A response that has no field but its header. */
+export interface HeaderOnly {
+  readonly header: ResponseHeader | undefined;
+}
+export function headerOnly(name: string): MessageType<HeaderOnly> {
+  return message(name, { header: embedded(1, () => ResponseHeader) });
+}
+
 export interface Member {
   readonly ID: bigint;
   readonly name: string;
@@ -31,6 +39,15 @@ export const Member: MessageType<Member> = message("etcdserverpb.Member", {
   clientURLs: repeated(string(4)),
   isLearner: bool(5),
 });
+
+/** A response that lists the cluster's members. */
+export interface MembersResponse {
+  readonly header: ResponseHeader | undefined;
+  readonly members: readonly Member[];
+}
+function membersResponse(name: string): MessageType<MembersResponse> {
+  return message(name, { header: embedded(1, () => ResponseHeader), members: repeated(embedded(2, () => Member)) });
+}
 
 export interface MemberAddRequest {
   readonly peerURLs: readonly string[];
@@ -59,14 +76,7 @@ export const MemberRemoveRequest: MessageType<MemberRemoveRequest> = message("et
   ID: uid(1),
 });
 
-export interface MemberRemoveResponse {
-  readonly header: ResponseHeader | undefined;
-  readonly members: readonly Member[];
-}
-export const MemberRemoveResponse: MessageType<MemberRemoveResponse> = message("etcdserverpb.MemberRemoveResponse", {
-  header: embedded(1, () => ResponseHeader),
-  members: repeated(embedded(2, () => Member)),
-});
+export const MemberRemoveResponse: MessageType<MembersResponse> = membersResponse("etcdserverpb.MemberRemoveResponse");
 
 export interface MemberUpdateRequest {
   readonly ID: bigint;
@@ -77,14 +87,7 @@ export const MemberUpdateRequest: MessageType<MemberUpdateRequest> = message("et
   peerURLs: repeated(string(2)),
 });
 
-export interface MemberUpdateResponse {
-  readonly header: ResponseHeader | undefined;
-  readonly members: readonly Member[];
-}
-export const MemberUpdateResponse: MessageType<MemberUpdateResponse> = message("etcdserverpb.MemberUpdateResponse", {
-  header: embedded(1, () => ResponseHeader),
-  members: repeated(embedded(2, () => Member)),
-});
+export const MemberUpdateResponse: MessageType<MembersResponse> = membersResponse("etcdserverpb.MemberUpdateResponse");
 
 export interface MemberListRequest {
   readonly linearizable: boolean;
@@ -93,14 +96,8 @@ export const MemberListRequest: MessageType<MemberListRequest> = message("etcdse
   linearizable: bool(1),
 });
 
-export interface MemberListResponse {
-  readonly header: ResponseHeader | undefined;
-  readonly members: readonly Member[];
-}
-export const MemberListResponse: MessageType<MemberListResponse> = message("etcdserverpb.MemberListResponse", {
-  header: embedded(1, () => ResponseHeader),
-  members: repeated(embedded(2, () => Member)),
-});
+export type MemberListResponse = MembersResponse;
+export const MemberListResponse: MessageType<MembersResponse> = membersResponse("etcdserverpb.MemberListResponse");
 
 export interface MemberPromoteRequest {
   readonly ID: bigint;
@@ -109,11 +106,6 @@ export const MemberPromoteRequest: MessageType<MemberPromoteRequest> = message("
   ID: uid(1),
 });
 
-export interface MemberPromoteResponse {
-  readonly header: ResponseHeader | undefined;
-  readonly members: readonly Member[];
-}
-export const MemberPromoteResponse: MessageType<MemberPromoteResponse> = message("etcdserverpb.MemberPromoteResponse", {
-  header: embedded(1, () => ResponseHeader),
-  members: repeated(embedded(2, () => Member)),
-});
+export const MemberPromoteResponse: MessageType<MembersResponse> = membersResponse(
+  "etcdserverpb.MemberPromoteResponse",
+);

@@ -17,5 +17,5 @@ export * from "./locks.ts";
 export * from "./maintenance.ts";
 export { type EnumNames, type Field, type FieldKind, type Init, MessageType } from "./message-type.ts";
 export * from "./observer-protocol.ts";
-export { EXTENSION_MESSAGE_TYPES, MESSAGE_TYPES } from "./registry.ts";
+export * from "./registry.ts";
 export * from "./watch.ts";

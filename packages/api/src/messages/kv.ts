@@ -4,7 +4,7 @@
  */
 
 import { CompareResult, CompareTarget, EventType, SortOrder, SortTarget } from "../enums.ts";
-import { ResponseHeader } from "./cluster.ts";
+import { type HeaderOnly, headerOnly, ResponseHeader } from "./cluster.ts";
 import type { MessageType } from "./message-type.ts";
 import { bool, bound, bytes, embedded, enumeration, id, int64, message, oneof, repeated } from "./message-type.ts";
 
@@ -145,22 +145,12 @@ export interface RequestOp {
   readonly requestTxn: TxnRequest | undefined;
 }
 export const RequestOp: MessageType<RequestOp> = message("etcdserverpb.RequestOp", {
-  requestRange: oneof(
-    "request",
-    embedded(1, () => RangeRequest, "request_range"),
-  ),
-  requestPut: oneof(
-    "request",
-    embedded(2, () => PutRequest, "request_put"),
-  ),
-  requestDeleteRange: oneof(
-    "request",
-    embedded(3, () => DeleteRangeRequest, "request_delete_range"),
-  ),
-  requestTxn: oneof(
-    "request",
-    embedded(4, () => TxnRequest, "request_txn"),
-  ),
+  ...oneof("request", {
+    requestRange: embedded(1, () => RangeRequest, "request_range"),
+    requestPut: embedded(2, () => PutRequest, "request_put"),
+    requestDeleteRange: embedded(3, () => DeleteRangeRequest, "request_delete_range"),
+    requestTxn: embedded(4, () => TxnRequest, "request_txn"),
+  }),
 });
 
 export interface ResponseOp {
@@ -170,22 +160,12 @@ export interface ResponseOp {
   readonly responseTxn: TxnResponse | undefined;
 }
 export const ResponseOp: MessageType<ResponseOp> = message("etcdserverpb.ResponseOp", {
-  responseRange: oneof(
-    "response",
-    embedded(1, () => RangeResponse, "response_range"),
-  ),
-  responsePut: oneof(
-    "response",
-    embedded(2, () => PutResponse, "response_put"),
-  ),
-  responseDeleteRange: oneof(
-    "response",
-    embedded(3, () => DeleteRangeResponse, "response_delete_range"),
-  ),
-  responseTxn: oneof(
-    "response",
-    embedded(4, () => TxnResponse, "response_txn"),
-  ),
+  ...oneof("response", {
+    responseRange: embedded(1, () => RangeResponse, "response_range"),
+    responsePut: embedded(2, () => PutResponse, "response_put"),
+    responseDeleteRange: embedded(3, () => DeleteRangeResponse, "response_delete_range"),
+    responseTxn: embedded(4, () => TxnResponse, "response_txn"),
+  }),
 });
 
 export interface Compare {
@@ -205,11 +185,13 @@ export const Compare: MessageType<Compare> = message("etcdserverpb.Compare", {
   result: enumeration(1, CompareResult),
   target: enumeration(2, CompareTarget),
   key: bytes(3),
-  version: oneof("target_union", bound(4)),
-  createRevision: oneof("target_union", bound(5, "create_revision")),
-  modRevision: oneof("target_union", bound(6, "mod_revision")),
-  value: oneof("target_union", bytes(7)),
-  lease: oneof("target_union", id(8)),
+  ...oneof("target_union", {
+    version: bound(4),
+    createRevision: bound(5, "create_revision"),
+    modRevision: bound(6, "mod_revision"),
+    value: bytes(7),
+    lease: id(8),
+  }),
   rangeEnd: bytes(64, "range_end"),
 });
 
@@ -244,9 +226,4 @@ export const CompactionRequest: MessageType<CompactionRequest> = message("etcdse
   physical: bool(2),
 });
 
-export interface CompactionResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const CompactionResponse: MessageType<CompactionResponse> = message("etcdserverpb.CompactionResponse", {
-  header: embedded(1, () => ResponseHeader),
-});
+export const CompactionResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.CompactionResponse");

@@ -1,11 +1,19 @@
 /**
- * The messages of the Lease service, lease checkpoints in the Raft log, the stored lease, and the lease requests
- * between members. The fields are documented in proto/.
+ * The messages of the Lease service, lease checkpoints in the Raft log, and the lease requests between members.
+ * The fields are documented in proto/.
  */
 
-import { ResponseHeader } from "./cluster.ts";
+import { type HeaderOnly, headerOnly, ResponseHeader } from "./cluster.ts";
 import type { MessageType } from "./message-type.ts";
 import { bool, bound, bytes, embedded, id, int64, message, type NoFields, repeated, string } from "./message-type.ts";
+
+/** A message that only names a lease. */
+export interface LeaseId {
+  readonly ID: bigint;
+}
+function leaseId(name: string): MessageType<LeaseId> {
+  return message(name, { ID: id(1) });
+}
 
 export interface LeaseGrantRequest {
   readonly TTL: number;
@@ -29,19 +37,9 @@ export const LeaseGrantResponse: MessageType<LeaseGrantResponse> = message("etcd
   error: string(4),
 });
 
-export interface LeaseRevokeRequest {
-  readonly ID: bigint;
-}
-export const LeaseRevokeRequest: MessageType<LeaseRevokeRequest> = message("etcdserverpb.LeaseRevokeRequest", {
-  ID: id(1),
-});
+export const LeaseRevokeRequest: MessageType<LeaseId> = leaseId("etcdserverpb.LeaseRevokeRequest");
 
-export interface LeaseRevokeResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const LeaseRevokeResponse: MessageType<LeaseRevokeResponse> = message("etcdserverpb.LeaseRevokeResponse", {
-  header: embedded(1, () => ResponseHeader),
-});
+export const LeaseRevokeResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.LeaseRevokeResponse");
 
 export interface LeaseCheckpoint {
   readonly ID: bigint;
@@ -62,22 +60,7 @@ export const LeaseCheckpointRequest: MessageType<LeaseCheckpointRequest> = messa
   },
 );
 
-export interface LeaseCheckpointResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const LeaseCheckpointResponse: MessageType<LeaseCheckpointResponse> = message(
-  "etcdserverpb.LeaseCheckpointResponse",
-  {
-    header: embedded(1, () => ResponseHeader),
-  },
-);
-
-export interface LeaseKeepAliveRequest {
-  readonly ID: bigint;
-}
-export const LeaseKeepAliveRequest: MessageType<LeaseKeepAliveRequest> = message("etcdserverpb.LeaseKeepAliveRequest", {
-  ID: id(1),
-});
+export const LeaseKeepAliveRequest: MessageType<LeaseId> = leaseId("etcdserverpb.LeaseKeepAliveRequest");
 
 export interface LeaseKeepAliveResponse {
   readonly header: ResponseHeader | undefined;
@@ -123,34 +106,18 @@ export const LeaseTimeToLiveResponse: MessageType<LeaseTimeToLiveResponse> = mes
   },
 );
 
-export type LeaseLeasesRequest = NoFields;
-export const LeaseLeasesRequest: MessageType<LeaseLeasesRequest> = message("etcdserverpb.LeaseLeasesRequest", {});
+export const LeaseLeasesRequest: MessageType<NoFields> = message("etcdserverpb.LeaseLeasesRequest", {});
 
-export interface LeaseStatus {
-  readonly ID: bigint;
-}
-export const LeaseStatus: MessageType<LeaseStatus> = message("etcdserverpb.LeaseStatus", {
-  ID: id(1),
-});
+export type LeaseStatus = LeaseId;
+export const LeaseStatus: MessageType<LeaseId> = leaseId("etcdserverpb.LeaseStatus");
 
 export interface LeaseLeasesResponse {
   readonly header: ResponseHeader | undefined;
-  readonly leases: readonly LeaseStatus[];
+  readonly leases: readonly LeaseId[];
 }
 export const LeaseLeasesResponse: MessageType<LeaseLeasesResponse> = message("etcdserverpb.LeaseLeasesResponse", {
   header: embedded(1, () => ResponseHeader),
   leases: repeated(embedded(2, () => LeaseStatus)),
-});
-
-export interface StoredLease {
-  readonly ID: bigint;
-  readonly TTL: number;
-  readonly RemainingTTL: number;
-}
-export const StoredLease: MessageType<StoredLease> = message("leasepb.Lease", {
-  ID: id(1),
-  TTL: int64(2),
-  RemainingTTL: int64(3),
 });
 
 export interface LeaseInternalRequest {

@@ -1,6 +1,6 @@
 /** The messages of the Lock and Election services. The fields are documented in proto/. */
 
-import { ResponseHeader } from "./cluster.ts";
+import { type HeaderOnly, headerOnly, ResponseHeader } from "./cluster.ts";
 import { KeyValue } from "./kv.ts";
 import type { MessageType } from "./message-type.ts";
 import { bound, bytes, embedded, id, message } from "./message-type.ts";
@@ -30,12 +30,8 @@ export const UnlockRequest: MessageType<UnlockRequest> = message("v3lockpb.Unloc
   key: bytes(1),
 });
 
-export interface UnlockResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const UnlockResponse: MessageType<UnlockResponse> = message("v3lockpb.UnlockResponse", {
-  header: embedded(1, () => ResponseHeader),
-});
+export type UnlockResponse = HeaderOnly;
+export const UnlockResponse: MessageType<HeaderOnly> = headerOnly("v3lockpb.UnlockResponse");
 
 export interface CampaignRequest {
   readonly name: Uint8Array;
@@ -93,12 +89,7 @@ export const ResignRequest: MessageType<ResignRequest> = message("v3electionpb.R
   leader: embedded(1, () => LeaderKey),
 });
 
-export interface ResignResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const ResignResponse: MessageType<ResignResponse> = message("v3electionpb.ResignResponse", {
-  header: embedded(1, () => ResponseHeader),
-});
+export const ResignResponse: MessageType<HeaderOnly> = headerOnly("v3electionpb.ResignResponse");
 
 export interface ProclaimRequest {
   readonly leader: LeaderKey | undefined;
@@ -109,9 +100,4 @@ export const ProclaimRequest: MessageType<ProclaimRequest> = message("v3election
   value: bytes(2),
 });
 
-export interface ProclaimResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const ProclaimResponse: MessageType<ProclaimResponse> = message("v3electionpb.ProclaimResponse", {
-  header: embedded(1, () => ResponseHeader),
-});
+export const ProclaimResponse: MessageType<HeaderOnly> = headerOnly("v3electionpb.ProclaimResponse");

@@ -2,7 +2,7 @@
  * The messages of the Maintenance service and of gRPC's standard health service. The fields are documented in proto/.
  */
 import { AlarmAction, AlarmType, DowngradeAction, ServingStatus } from "../enums.ts";
-import { ResponseHeader } from "./cluster.ts";
+import { type HeaderOnly, headerOnly, ResponseHeader } from "./cluster.ts";
 import type { MessageType } from "./message-type.ts";
 import {
   bool,
@@ -21,8 +21,7 @@ import {
   uint64,
 } from "./message-type.ts";
 
-export type HashRequest = NoFields;
-export const HashRequest: MessageType<HashRequest> = message("etcdserverpb.HashRequest", {});
+export const HashRequest: MessageType<NoFields> = message("etcdserverpb.HashRequest", {});
 
 export interface HashResponse {
   readonly header: ResponseHeader | undefined;
@@ -53,8 +52,7 @@ export const HashKVResponse: MessageType<HashKVResponse> = message("etcdserverpb
   hashRevision: int64(4, "hash_revision"),
 });
 
-export type SnapshotRequest = NoFields;
-export const SnapshotRequest: MessageType<SnapshotRequest> = message("etcdserverpb.SnapshotRequest", {});
+export const SnapshotRequest: MessageType<NoFields> = message("etcdserverpb.SnapshotRequest", {});
 
 export interface SnapshotResponse {
   readonly header: ResponseHeader | undefined;
@@ -69,15 +67,9 @@ export const SnapshotResponse: MessageType<SnapshotResponse> = message("etcdserv
   version: string(4),
 });
 
-export type DefragmentRequest = NoFields;
-export const DefragmentRequest: MessageType<DefragmentRequest> = message("etcdserverpb.DefragmentRequest", {});
+export const DefragmentRequest: MessageType<NoFields> = message("etcdserverpb.DefragmentRequest", {});
 
-export interface DefragmentResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const DefragmentResponse: MessageType<DefragmentResponse> = message("etcdserverpb.DefragmentResponse", {
-  header: embedded(1, () => ResponseHeader),
-});
+export const DefragmentResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.DefragmentResponse");
 
 export interface MoveLeaderRequest {
   readonly targetID: bigint;
@@ -86,12 +78,7 @@ export const MoveLeaderRequest: MessageType<MoveLeaderRequest> = message("etcdse
   targetID: uid(1),
 });
 
-export interface MoveLeaderResponse {
-  readonly header: ResponseHeader | undefined;
-}
-export const MoveLeaderResponse: MessageType<MoveLeaderResponse> = message("etcdserverpb.MoveLeaderResponse", {
-  header: embedded(1, () => ResponseHeader),
-});
+export const MoveLeaderResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.MoveLeaderResponse");
 
 export interface AlarmRequest {
   /** An AlarmAction value. */
@@ -144,8 +131,7 @@ export const DowngradeResponse: MessageType<DowngradeResponse> = message("etcdse
   version: string(2),
 });
 
-export type StatusRequest = NoFields;
-export const StatusRequest: MessageType<StatusRequest> = message("etcdserverpb.StatusRequest", {});
+export const StatusRequest: MessageType<NoFields> = message("etcdserverpb.StatusRequest", {});
 
 export interface StatusResponse {
   readonly header: ResponseHeader | undefined;
@@ -203,8 +189,7 @@ export const HealthCheckResponse: MessageType<HealthCheckResponse> = message("gr
   status: enumeration(1, ServingStatus),
 });
 
-export type HealthListRequest = NoFields;
-export const HealthListRequest: MessageType<HealthListRequest> = message("grpc.health.v1.HealthListRequest", {});
+export const HealthListRequest: MessageType<NoFields> = message("grpc.health.v1.HealthListRequest", {});
 
 export interface HealthListEntry {
   readonly key: string;

@@ -28,15 +28,10 @@ export type FieldKind = ScalarKind | "message";
 /** Names of an enum's numbers. */
 export type EnumNames = Readonly<Record<string, number>>;
 
-/**
- * The declaration of one field in a message's field table. `Value` is the type of the field's property in decoded
- * messages.
- */
-interface FieldSpec<Value> {
+/** What a field table says about one field. */
+interface FieldTraits {
   readonly number: number;
   readonly kind: FieldKind;
-  /** The field's name in the .proto file, or undefined if it is the same as the property name. */
-  readonly protoName: string | undefined;
   readonly isRepeated: boolean;
   /** The name of the oneof that the field belongs to. */
   readonly oneof: string | undefined;
@@ -44,23 +39,24 @@ interface FieldSpec<Value> {
   readonly names: EnumNames | undefined;
   /** Whether the field is written even if it is zero, as the two fields of a map's entry are. */
   readonly isAlwaysWritten: boolean;
+}
+
+/** The declaration of one field in a field table. `Value` is the type of the field's property in decoded messages. */
+interface FieldSpec<Value> extends FieldTraits {
+  /** The field's name in the .proto file, or undefined if it is the same as the property name. */
+  readonly protoName: string | undefined;
   /** Never set. It only ties the spec to its property's type at compile time. */
   readonly phantom?: (value: Value) => Value;
 }
 
+type FieldTable<T> = { readonly [K in keyof T]: FieldSpec<T[K]> };
+
 /** A field of a message type, in the form that the encoder and decoder use at run time. */
-export interface Field {
+export interface Field extends FieldTraits {
   /** The field's property name in decoded messages. It is also the field's name in JSON. */
   readonly property: string;
   readonly protoName: string;
-  readonly number: number;
-  readonly kind: FieldKind;
   readonly tag: number;
-  readonly isRepeated: boolean;
-  readonly oneof: string | undefined;
-  readonly message: (() => MessageType<object>) | undefined;
-  readonly names: EnumNames | undefined;
-  readonly isAlwaysWritten: boolean;
 }
 
 /** The input for encoding: a deep partial of the message. Omitted fields are zero. */
@@ -96,7 +92,7 @@ export class MessageType<T extends object> {
   #zero: Bag | null = null;
   readonly #repeated: readonly Field[];
 
-  constructor(name: string, specs: { readonly [K in keyof T]: FieldSpec<T[K]> }) {
+  constructor(name: string, specs: FieldTable<T>) {
     this.name = name;
     const fields: Field[] = [];
     const byTag = new Map<number, Field>();
@@ -359,10 +355,7 @@ export function messageOf(field: Field): MessageType<object> {
  * Defines a message type from its field table. The compiler checks the table against the message's TypeScript
  * interface.
  */
-export function message<T extends object>(
-  name: string,
-  fields: { readonly [K in keyof T]: FieldSpec<T[K]> },
-): MessageType<T> {
+export function message<T extends object>(name: string, fields: FieldTable<T>): MessageType<T> {
   return new MessageType<T>(name, fields);
 }
 
@@ -405,11 +398,12 @@ export function entry<Value>(spec: FieldSpec<Value>): FieldSpec<Value> {
 }
 
 /**
- * Declares a field of a oneof. Its value is undefined if the field is unset, and zero only if it was explicitly set to
- * zero.
+ * Declares the fields of the oneof `union`, to be spread into a table. The value of each is undefined if the field is
+ * unset, and zero only if it was explicitly set to zero.
  */
-export function oneof<Value>(union: string, spec: FieldSpec<Value>): FieldSpec<Value | undefined> {
-  return { ...(spec as FieldSpec<unknown>), oneof: union } as FieldSpec<Value | undefined>;
+export function oneof<T>(union: string, specs: FieldTable<T>): FieldTable<{ [K in keyof T]: T[K] | undefined }> {
+  const entries = Object.entries<FieldTraits>(specs).map(([property, spec]) => [property, { ...spec, oneof: union }]);
+  return Object.fromEntries(entries);
 }
 
 function scalar<Value>(number: number, kind: FieldKind, protoName: string | undefined): FieldSpec<Value> {

@@ -1,4 +1,5 @@
-/** Looks up message types by the names that methods.ts uses. */
+/** Looks up message types by the names that methods.ts uses, and by the path of their method. */
+import { assert } from "@quorate/platform";
 import * as own from "../extensions/index.ts";
 import * as auth from "./auth.ts";
 import * as cluster from "./cluster.ts";
@@ -25,4 +26,44 @@ function byName(files: readonly Readonly<Record<string, unknown>>[]): ByName {
       .filter((value): value is MessageType<object> => value instanceof MessageType)
       .map((type) => [type.name, type]),
   );
+}
+
+/** Returns a message of etcd or of an extension by its full name, which must exist. */
+export function messageTypeNamed(name: string): MessageType<object> {
+  const type = MESSAGE_TYPES.get(name) ?? EXTENSION_MESSAGE_TYPES.get(name);
+  assert(type !== undefined, "every method's messages have a table");
+  return type;
+}
+
+/** An RPC method with the codecs of its messages. */
+export interface RpcMethod<Request extends object, Response extends object> {
+  /** The method's path, as sent in the :path header of the HTTP/2 request. */
+  readonly path: string;
+  readonly request: MessageType<Request>;
+  readonly response: MessageType<Response>;
+}
+
+type Messages = typeof own &
+  typeof auth &
+  typeof cluster &
+  typeof kv &
+  typeof lease &
+  typeof locks &
+  typeof maintenance &
+  typeof watch;
+
+/** The decoded form of the message with this short name, such as "PutRequest". */
+export type MessageOf<Name extends string> = Messages[Name & keyof Messages] extends MessageType<infer T> ? T : never;
+
+/** The method whose messages are named after `Name`: `RpcOf<"Put">` takes a PutRequest and returns a PutResponse. */
+export type RpcOf<Name extends string> = RpcMethod<MessageOf<`${Name}Request`>, MessageOf<`${Name}Response`>>;
+
+/** Returns a method whose messages are named after it, as in `rpcOf("etcdserverpb.KV", "Put")`. */
+export function rpcOf<Name extends string>(service: string, name: Name): RpcOf<Name> {
+  const [prefix] = service.split(".");
+  const [request, response] = [
+    messageTypeNamed(`${prefix}.${name}Request`),
+    messageTypeNamed(`${prefix}.${name}Response`),
+  ];
+  return { path: `/${service}/${name}`, request, response } as unknown as RpcOf<Name>;
 }

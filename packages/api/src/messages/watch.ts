@@ -28,18 +28,11 @@ export interface WatchRequest {
   readonly progressRequest: WatchProgressRequest | undefined;
 }
 export const WatchRequest: MessageType<WatchRequest> = message("etcdserverpb.WatchRequest", {
-  createRequest: oneof(
-    "request_union",
-    embedded(1, () => WatchCreateRequest, "create_request"),
-  ),
-  cancelRequest: oneof(
-    "request_union",
-    embedded(2, () => WatchCancelRequest, "cancel_request"),
-  ),
-  progressRequest: oneof(
-    "request_union",
-    embedded(3, () => WatchProgressRequest, "progress_request"),
-  ),
+  ...oneof("request_union", {
+    createRequest: embedded(1, () => WatchCreateRequest, "create_request"),
+    cancelRequest: embedded(2, () => WatchCancelRequest, "cancel_request"),
+    progressRequest: embedded(3, () => WatchProgressRequest, "progress_request"),
+  }),
 });
 
 export interface WatchCreateRequest {

@@ -5,6 +5,7 @@
  * {@link referenceEncode} takes and {@link referenceDecode} returns plain objects, as in ../messages. The views and
  * objects of ../fast-codecs are converted to the same form for comparison.
  */
+
 import { execFileSync } from "node:child_process";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
@@ -12,6 +13,7 @@ import { fileURLToPath } from "node:url";
 import {
   create,
   createFileRegistry,
+  type DescField,
   type DescMessage,
   type FileRegistry,
   fromBinary,
@@ -36,6 +38,7 @@ import {
   type TxnRequest,
 } from "../index.ts";
 import { EXTENSION_MESSAGE_TYPES, type Field, MESSAGE_TYPES, type MessageType } from "../messages/index.ts";
+import * as table from "../messages/message-type.ts";
 
 const INT64_MAX = 2n ** 63n - 1n;
 const MIN_INT64 = -(2n ** 63n);
@@ -43,11 +46,42 @@ const MIN_INT64 = -(2n ** 63n);
 /** The schemas in proto/. They are compiled when the tests start, so that they are never out of date. */
 export const registry: FileRegistry = compile();
 
+/**
+ * The messages of proto/ that the product has no table for: it never handles them, or only with a hand-written codec.
+ * Tests get tables that are derived from proto/.
+ */
+const WITHOUT_TABLE = [
+  "etcdserverpb.DowngradeVersionTestRequest",
+  "etcdserverpb.EmptyResponse",
+  "etcdserverpb.InternalRaftRequest",
+  "etcdserverpb.LeaseCheckpointResponse",
+  "etcdserverpb.RequestHeader",
+  "leasepb.Lease",
+  "membershippb.Member",
+  "membershippb.RaftAttributes",
+];
+
 /** The field tables of etcd's messages and of Quorate's extensions, by full name. */
 export const ALL_MESSAGE_TYPES: ReadonlyMap<string, MessageType<object>> = new Map([
+  ...WITHOUT_TABLE.map((name) => [name, derivedTable(name)] as const),
   ...MESSAGE_TYPES,
   ...EXTENSION_MESSAGE_TYPES,
 ]);
+
+function derivedTable(name: string): MessageType<object> {
+  const specOf = ({ message, name, number, scalar }: DescField) => {
+    if (message !== undefined) return table.embedded(number, () => typeOf(message.typeName), name);
+    if (scalar === ScalarType.STRING) return table.string(number, name);
+    if (scalar === ScalarType.BOOL) return table.bool(number, name);
+    if (scalar === ScalarType.INT64) return (name === "ID" ? table.id : table.int64)(number, name);
+    return (name === "ID" ? table.uid : table.uint64)(number, name);
+  };
+  const fields = descriptorOf(name).fields.map((field) => [
+    field.jsonName,
+    { ...specOf(field), isRepeated: field.fieldKind === "list" },
+  ]);
+  return table.message<object>(name, Object.fromEntries(fields));
+}
 
 export function descriptorOf(name: string): DescMessage {
   const desc = registry.getMessage(name);

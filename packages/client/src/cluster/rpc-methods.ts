@@ -1,14 +1,8 @@
 /** The table of etcd's RPC methods, with their message types and retry properties. */
 
-import type * as messages from "@quorate/api/messages";
-import { MESSAGE_TYPES, type MessageType } from "@quorate/api/messages";
-import { assert } from "@quorate/platform";
+import { type MessageOf, messageTypeNamed, type RpcMethod } from "@quorate/api/messages";
 
-export interface Method<Request extends object, Response extends object> {
-  /** The method's path, as sent in the :path header of the HTTP/2 request. */
-  readonly path: string;
-  readonly request: MessageType<Request>;
-  readonly response: MessageType<Response>;
+export interface Method<Request extends object, Response extends object> extends RpcMethod<Request, Response> {
   /** True if the call changes state, so that it is retried only when it was certainly not applied. */
   readonly isWrite: boolean;
   /**
@@ -27,11 +21,6 @@ type Rpc<Asked extends string, Answered extends string = Asked> = Method<
   MessageOf<`${Asked}Request`>,
   MessageOf<`${Answered}Response`>
 >;
-type MessageOf<Name extends string> = Name extends keyof typeof messages
-  ? (typeof messages)[Name] extends MessageType<infer Message>
-    ? Message
-    : never
-  : never;
 
 export const range: Rpc<"Range"> = read("etcdserverpb.KV/Range", "Range");
 export const rangeStream: Rpc<"Range", "RangeStream"> = read("etcdserverpb.KV/RangeStream", "Range", "RangeStream");
@@ -108,9 +97,9 @@ function read<Asked extends string, Answered extends string = Asked>(
   answered: Answered = asked as string as Answered,
 ): Rpc<Asked, Answered> {
   const [prefix] = path.split(".");
-  const request = typeNamed<MessageOf<`${Asked}Request`>>(`${prefix}.${asked}Request`);
-  const response = typeNamed<MessageOf<`${Answered}Response`>>(`${prefix}.${answered}Response`);
-  return { path: `/${path}`, request, response, isWrite: false, isPrompt: false };
+  const request = messageTypeNamed(`${prefix}.${asked}Request`);
+  const response = messageTypeNamed(`${prefix}.${answered}Response`);
+  return { path: `/${path}`, request, response, isWrite: false, isPrompt: false } as unknown as Rpc<Asked, Answered>;
 }
 
 function write<Name extends string>(path: string, name: Name): Rpc<Name> {
@@ -123,10 +112,4 @@ function promptWrite<Name extends string>(path: string, name: Name): Rpc<Name> {
 
 function local<Name extends string>(method: Rpc<Name>): Rpc<Name> {
   return { ...method, isLocal: true };
-}
-
-function typeNamed<Message extends object>(name: string): MessageType<Message> {
-  const type = MESSAGE_TYPES.get(name);
-  assert(type !== undefined, "every method's messages have a table");
-  return type as MessageType<object> as MessageType<Message>;
 }

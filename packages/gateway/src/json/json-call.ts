@@ -10,7 +10,7 @@
  * deadline expires or the client disconnects, the method is notified through `owner.cancelled`.
  */
 import { BEHIND, ERRORS } from "@quorate/api";
-import { MalformedJson } from "@quorate/api/messages";
+import { type JsonChunkEncoder, MalformedJson } from "@quorate/api/messages";
 import type { Timer } from "@quorate/platform";
 import {
   type BodySource,
@@ -32,7 +32,7 @@ import { certificateUserOf, httpStatusOf } from "../context.ts";
 import { MessageStream, type RequestListener, SingleMessage } from "./request-body.ts";
 import { metadataBytesOf, metadataOf, type Route } from "./routes-and-headers.ts";
 import type { Queued, SharedResources } from "./shared-resources.ts";
-import { jsonOf, LongJson, lineOf, protobufOf, sharedLineOf } from "./transcoding.ts";
+import { chunkEncoderOf, jsonOf, lineOf, protobufOf, sharedLineOf } from "./transcoding.ts";
 
 const JSON_TYPE = { "content-type": "application/json" } as const;
 /** The headers of successful responses. Error responses have only the content type, as in etcd. */
@@ -280,7 +280,7 @@ export class JsonCall
     this.#sent(totalBytes);
     this.#responded(StatusCode.Ok);
     this.#exchange.begin(200, this.#responseHeaders);
-    const json = new LongJson(this.#route.response, totalBytes);
+    const json = chunkEncoderOf(this.#route.response, totalBytes);
     this.#chunkedResponse = new ChunkedResponse(this.#exchange, totalBytes, source, json, this.#shared);
     this.#chunkedResponse.resume();
   }
@@ -412,7 +412,7 @@ const PIECE_BYTES = 64 * 1024;
 /**
  * A large response that is read from its source, converted to JSON and sent in chunks, as fast as the client reads:
  *
- *   source ── read ─▶ JSON converter (LongJson) ── send ─▶ HTTP response
+ *   source ── read ─▶ JsonChunkEncoder ──────── ── send ─▶ HTTP response
  *     │ no data yet: wait for `resume`                       │ send queue full: wait for `drained`
  *
  * The responses of all clients take turns, so that many large responses do not block the event loop.
@@ -420,7 +420,7 @@ const PIECE_BYTES = 64 * 1024;
 class ChunkedResponse implements ExchangeOwner, Reader {
   readonly #exchange: HttpExchange;
   readonly #source: BodySource;
-  readonly #json: LongJson;
+  readonly #json: JsonChunkEncoder;
   readonly #shared: SharedResources;
   #leftBytes: number;
   /** True while this response is waiting in the scheduler's queue. */
@@ -433,7 +433,13 @@ class ChunkedResponse implements ExchangeOwner, Reader {
   #isOver = false;
 
   /** The caller must have sent the response headers, and reserved the memory that `source` holds. */
-  constructor(exchange: HttpExchange, totalBytes: number, source: BodySource, json: LongJson, shared: SharedResources) {
+  constructor(
+    exchange: HttpExchange,
+    totalBytes: number,
+    source: BodySource,
+    json: JsonChunkEncoder,
+    shared: SharedResources,
+  ) {
     this.#exchange = exchange;
     this.#source = source;
     this.#json = json;
@@ -489,8 +495,6 @@ class ChunkedResponse implements ExchangeOwner, Reader {
   }
 }
 
-const UNAUTHENTICATED = 16;
-
 /** Formats an error body of the JSON API: an object with the gRPC status code and message. */
 function statusText(code: number, message: string): string {
   return JSON.stringify({ code, message });
@@ -499,6 +503,8 @@ function statusText(code: number, message: string): string {
 /** Sends an error response, with the HTTP status that corresponds to the gRPC `code`. */
 export function reject(exchange: HttpExchange, code: number, message: string): void {
   const headers: HeaderFields =
-    code === UNAUTHENTICATED ? { ...JSON_TYPE, "www-authenticate": message.replace(/[^\x20-\x7e]/g, "?") } : JSON_TYPE;
+    code === StatusCode.Unauthenticated
+      ? { ...JSON_TYPE, "www-authenticate": message.replace(/[^\x20-\x7e]/g, "?") }
+      : JSON_TYPE;
   exchange.respond(httpStatusOf(code), headers, statusText(code, message));
 }

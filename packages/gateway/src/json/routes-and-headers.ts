@@ -3,8 +3,7 @@
  * the metadata and the deadline.
  */
 import { MAX_AGE, METHODS_BY_PATH, type MethodKind, MIN_REVISION } from "@quorate/api";
-import { EXTENSION_MESSAGE_TYPES, MESSAGE_TYPES, type MessageType } from "@quorate/api/messages";
-import { assert } from "@quorate/platform";
+import { type MessageType, messageTypeNamed } from "@quorate/api/messages";
 import type { HttpRequest } from "@quorate/rpc";
 
 /** The gRPC method that a path of the JSON API maps to. */
@@ -33,8 +32,8 @@ const ROUTES: ReadonlyMap<string, Route> = new Map(
     const route = {
       path,
       kind,
-      request: typeOf(request),
-      response: typeOf(response),
+      request: messageTypeNamed(request),
+      response: messageTypeNamed(response),
       endsWithClient: END_WITH_CLIENT.has(path),
     };
     return http.map((each) => [each, route] as const);
@@ -47,12 +46,6 @@ const ROUTES: ReadonlyMap<string, Route> = new Map(
  */
 export function routeOf(path: string): Route | undefined {
   return ROUTES.get(path.startsWith("/v3beta/") ? `/v3/${path.slice("/v3beta/".length)}` : path);
-}
-
-function typeOf(name: string): MessageType<object> {
-  const type = MESSAGE_TYPES.get(name) ?? EXTENSION_MESSAGE_TYPES.get(name);
-  assert(type !== undefined, "every method's messages are known");
-  return type;
 }
 
 /**

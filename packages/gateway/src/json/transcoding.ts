@@ -60,21 +60,9 @@ export function sharedLineOf(
   return lineWriter.bytes();
 }
 
-/** Converts a large protobuf message to JSON incrementally. */
-export class LongJson {
-  readonly #pieces: JsonChunkEncoder;
-
-  constructor(type: MessageType<object>, totalBytes: number) {
-    this.#pieces = new JsonChunkEncoder(type, totalBytes, UNARY_OPTIONS);
-  }
-
-  /**
-   * Consumes the next chunk of the protobuf message, and returns the JSON for that chunk. Both the chunk and the result
-   * are borrowed until the next call.
-   */
-  add(piece: Uint8Array): Uint8Array {
-    return this.#pieces.add(piece);
-  }
+/** Returns an encoder that converts the large response of a unary call to JSON incrementally. */
+export function chunkEncoderOf(type: MessageType<object>, totalBytes: number): JsonChunkEncoder {
+  return new JsonChunkEncoder(type, totalBytes, UNARY_OPTIONS);
 }
 
 const [MARK_0, MARK_1, MARK_2] = [0xef, 0xbb, 0xbf] as const;

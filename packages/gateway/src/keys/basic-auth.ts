@@ -13,28 +13,18 @@
  * HMAC key is random and never leaves this process. Failed logins are never cached. The number of concurrent password
  * checks is limited, fairly across users and connections, in server/src/auth/passwords.ts.
  */
+
 import { createHmac } from "node:crypto";
 import { ERRORS } from "@quorate/api";
-import {
-  AuthenticateRequest,
-  AuthenticateResponse,
-  type Init,
-  type MessageType,
-  TxnRequest,
-  TxnResponse,
-} from "@quorate/api/messages";
+import { type Init, type MessageType, type RpcMethod, rpcOf } from "@quorate/api/messages";
 import type { Random } from "@quorate/platform";
-import type { CallFailure, CallOrigin, RunningCall, Services, StreamReader, UnaryMethod } from "../context.ts";
+import type { CallFailure, CallOrigin, RunningCall, Services, StreamReader } from "../context.ts";
 import { type Credentials, credentialsOf } from "./key-request.ts";
 
 const TOKENS_MAX = 1024;
-const AUTHENTICATE = {
-  path: "/etcdserverpb.Auth/Authenticate",
-  request: AuthenticateRequest,
-  response: AuthenticateResponse,
-} as const;
+const AUTHENTICATE = rpcOf("etcdserverpb.Auth", "Authenticate");
 /** Validates a token with an empty transaction, which touches no key and fails if the token is invalid. */
-const TRY_TOKEN = { path: "/etcdserverpb.KV/Txn", request: TxnRequest, response: TxnResponse } as const;
+const TRY_TOKEN = rpcOf("etcdserverpb.KV", "Txn");
 
 /** Receives the result of a login. The token is null if authentication is disabled, since services then need none. */
 type TokenReader = (failure: CallFailure | null, token: string | null) => void;
@@ -58,7 +48,7 @@ export class BasicAuthServices implements Services {
 
   unary<Request extends object, Response extends object>(
     origin: CallOrigin,
-    method: UnaryMethod<Request, Response>,
+    method: RpcMethod<Request, Response>,
     request: Init<Request>,
     done: (failure: CallFailure | null, response: Response | null) => void,
   ): RunningCall {

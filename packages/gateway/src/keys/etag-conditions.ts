@@ -10,9 +10,8 @@
  */
 
 import { CompareResult, CompareTarget } from "@quorate/api";
-import { type Init, type RequestOp, TxnRequest, TxnResponse } from "@quorate/api/messages";
+import { type Init, type RequestOp, type RpcOf, rpcOf, type TxnRequest, type TxnResponse } from "@quorate/api/messages";
 import type { HttpExchange } from "@quorate/rpc";
-import type { UnaryMethod } from "../context.ts";
 import { BadRequest, type Problem } from "./error-responses.ts";
 
 export interface EntityTag {
@@ -62,11 +61,7 @@ export function revisionsOf(tags: readonly EntityTag[], isStrict: boolean): numb
   return tags.flatMap(({ revision, isWeak }) => (revision === null || (isStrict && isWeak) ? [] : [revision]));
 }
 
-export const TXN: UnaryMethod<TxnRequest, TxnResponse> = {
-  path: "/etcdserverpb.KV/Txn",
-  request: TxnRequest,
-  response: TxnResponse,
-};
+export const TXN: RpcOf<"Txn"> = rpcOf("etcdserverpb.KV", "Txn");
 
 export interface Condition {
   readonly compare: readonly { readonly result: number; readonly target: number; readonly revision: number }[];

@@ -9,9 +9,9 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import { RangeRequest, RangeResponse } from "@quorate/api/messages";
+import { type Init, type KeyValue, type RpcMethod, type RpcOf, rpcOf } from "@quorate/api/messages";
 import type { HeaderFields, HttpExchange } from "@quorate/rpc";
-import type { GatewayContext, UnaryMethod } from "../context.ts";
+import type { CallOrigin, GatewayContext, Services } from "../context.ts";
 import { BOUND_PARAMETERS, boundedOrigin, isBounded } from "./bounded-staleness.ts";
 import { respondWithFailure, respondWithProblem } from "./error-responses.ts";
 import { type EntityTags, entityTag, revisionsOf, tagsIn } from "./etag-conditions.ts";
@@ -32,13 +32,7 @@ export const VALUE_PARAMETERS: readonly string[] = [
   "wait",
 ];
 
-export const RANGE: UnaryMethod<RangeRequest, RangeResponse> = {
-  path: "/etcdserverpb.KV/Range",
-  request: RangeRequest,
-  response: RangeResponse,
-};
-
-type KeyValue = RangeResponse["kvs"][number];
+export const RANGE: RpcOf<"Range"> = rpcOf("etcdserverpb.KV", "Range");
 
 /** Handles GET and HEAD for a key's value. Throws BadRequest. */
 export function handleGet({ services }: GatewayContext, request: KeyRequest): void {
@@ -47,27 +41,39 @@ export function handleGet({ services }: GatewayContext, request: KeyRequest): vo
   const serializable = isGiven(parameters, "serializable") || isBounded(request);
   const ifMatch = tagsIn(exchange, "If-Match");
   const ifNoneMatch = tagsIn(exchange, "If-None-Match");
-  const call = services.unary(
-    boundedOrigin(request, { minRevision: revision }),
-    RANGE,
-    { key, revision, serializable },
-    (failure, response) => {
-      if (failure !== null) return respondWithFailure(request, failure);
-      const found = response!.kvs[0];
-      const store = { "store-revision": String(response!.header!.revision) };
-      if (found === undefined) return respondWithProblem(exchange, { ...missing(request), headers: store });
-      const headers = { ...headersOf(found), ...store };
-      if (ifMatch !== null && !includes(ifMatch, found, true)) {
-        respondWithProblem(exchange, {
-          status: 412,
-          error: `the key's ETag is ${entityTag(found.modRevision)}`,
-          headers,
-        });
-      } else if (ifNoneMatch !== null && includes(ifNoneMatch, found, false)) exchange.respond(304, headers, "");
-      else respondWithValue(exchange, found, headers);
-    },
-  );
-  exchange.owner = { cancelled: () => call.abandon() };
+  const origin = boundedOrigin(request, { minRevision: revision });
+  readFor(request, services, origin, RANGE, { key, revision, serializable }, ({ header, kvs: [found] }) => {
+    const store = { "store-revision": String(header!.revision) };
+    if (found === undefined) return respondWithProblem(exchange, { ...missing(request), headers: store });
+    const headers = { ...headersOf(found), ...store };
+    if (ifMatch !== null && !includes(ifMatch, found, true)) {
+      respondWithProblem(exchange, {
+        status: 412,
+        error: `the key's ETag is ${entityTag(found.modRevision)}`,
+        headers,
+      });
+    } else if (ifNoneMatch !== null && includes(ifNoneMatch, found, false)) exchange.respond(304, headers, "");
+    else respondWithValue(exchange, found, headers);
+  });
+}
+
+/**
+ * Makes a read on behalf of `request`, and passes its response to `go`. A failure is sent to the client instead. The
+ * read is abandoned if the client disconnects.
+ */
+export function readFor<Request extends object, Response extends object>(
+  request: KeyRequest,
+  services: Services,
+  origin: CallOrigin,
+  method: RpcMethod<Request, Response>,
+  message: Init<Request>,
+  go: (response: Response) => void,
+): void {
+  const call = services.unary(origin, method, message, (failure, response) => {
+    if (failure !== null) respondWithFailure(request, failure);
+    else go(response!);
+  });
+  request.exchange.owner = { cancelled: () => call.abandon() };
 }
 
 /**

@@ -9,12 +9,12 @@
  */
 
 import { ERRORS, KEY_VERSIONS } from "@quorate/api";
-import { type KeyValue, STAMPS_MAX, type Stamp, StampsRequest, StampsResponse } from "@quorate/api/messages";
+import { type KeyValue, rpcOf, STAMPS_MAX, type Stamp } from "@quorate/api/messages";
 import type { ExchangeOwner, HeaderFields, HttpExchange } from "@quorate/rpc";
 import type { CallFailure, RunningCall } from "../context.ts";
 import { BOUND_PARAMETERS, consistencyQuery } from "./bounded-staleness.ts";
-import { abortWithError, BadRequest, respondWithFailure, respondWithProblem } from "./error-responses.ts";
-import { RANGE } from "./get-value.ts";
+import { abortWithError, BadRequest, respondWithProblem } from "./error-responses.ts";
+import { RANGE, readFor } from "./get-value.ts";
 import { JSON_LINES, type JsonChange, jsonKeyOf, jsonVersionOf } from "./key-json.ts";
 import type { KeyRequest } from "./key-request.ts";
 import { checkParameters, isGiven, limitOf, revisionOf } from "./query-parameters.ts";
@@ -22,7 +22,7 @@ import type { ViewContext } from "./streaming-reads.ts";
 import { readCurrentRevision, respondToHead } from "./streaming-reads.ts";
 
 const VERSIONS = { ...RANGE, path: KEY_VERSIONS } as const;
-const STAMPS = { path: "/quorate.History/Stamps", request: StampsRequest, response: StampsResponse } as const;
+const STAMPS = rpcOf("quorate.History", "Stamps");
 
 /** The default and maximum number of versions per page. */
 const LIMIT = 100;
@@ -40,13 +40,13 @@ export function handleHistory(context: ViewContext, request: KeyRequest): void {
   const isSerializable = isGiven(parameters, "serializable");
   readCurrentRevision(services, request, { known: requested, isSerializable }, (newest) => {
     const revision = requested ?? newest;
-    const call = services.unary(
+    readFor(
+      request,
+      services,
       request,
       VERSIONS,
       { key, revision, limit, serializable: true },
-      (failure, response) => {
-        if (failure !== null) return respondWithFailure(request, failure);
-        const { kvs: versions, more } = response!;
+      ({ kvs: versions, more }) => {
         if (versions.length === 0) {
           return respondWithProblem(exchange, {
             status: 404,
@@ -62,32 +62,15 @@ export function handleHistory(context: ViewContext, request: KeyRequest): void {
           ...(next === null ? {} : { link: `<${next}>; rel="next"` }),
         };
         if (exchange.request.method === "HEAD") return respondToHead(exchange, headers);
-        readStamps(context, request, versions, (stamps) => {
+        const revisions = versions.map(({ modRevision }) => modRevision);
+        readFor(request, services, request, STAMPS, { revisions }, ({ stamps }) => {
           exchange.begin(200, headers);
-          new VersionLines(context, request, versions, stamps, revision).sendNext();
+          const byRevision = new Map(stamps.map((stamp) => [stamp.revision, stamp]));
+          new VersionLines(context, request, versions, byRevision, revision).sendNext();
         });
       },
     );
-    exchange.owner = { cancelled: () => call.abandon() };
   });
-}
-
-/**
- * Fetches the revision metadata (time, user, address) of the versions and passes it to `go`. On failure, sends an error
- * response instead.
- */
-function readStamps(
-  { services }: ViewContext,
-  request: KeyRequest,
-  versions: readonly KeyValue[],
-  go: (stamps: ReadonlyMap<number, Stamp>) => void,
-): void {
-  const revisions = versions.map(({ modRevision }) => modRevision);
-  const call = services.unary(request, STAMPS, { revisions }, (failure, response) => {
-    if (failure !== null) respondWithFailure(request, failure);
-    else go(new Map(response!.stamps.map((stamp) => [stamp.revision, stamp])));
-  });
-  request.exchange.owner = { cancelled: () => call.abandon() };
 }
 
 /** Formats revision metadata as JSON fields. Omits fields that are unknown or hidden from this user. */

@@ -18,14 +18,13 @@ import { handleHistory } from "./history.ts";
 import { KeyRequest } from "./key-request.ts";
 import { handleList } from "./list.ts";
 import { handleWait } from "./long-poll.ts";
-import { remove, Uploads, WRITE_PARAMETERS, write } from "./put-and-delete.ts";
+import { remove, WRITE_PARAMETERS, write } from "./put-and-delete.ts";
 import { checkParameters } from "./query-parameters.ts";
 import { handleWatch } from "./sse-watch.ts";
 import type { ViewContext } from "./streaming-reads.ts";
 
 export class KeyUrls {
   readonly #context: ViewContext;
-  readonly #uploads: Uploads;
 
   constructor(context: GatewayContext) {
     this.#context = {
@@ -33,7 +32,6 @@ export class KeyUrls {
       services: new BasicAuthServices(context.services, context.random),
       turns: turnsOf(context),
     };
-    this.#uploads = new Uploads(context.maxRequestBytes, context.bodyMemory);
   }
 
   /** Handles a request whose path is "/kv" or starts with "/kv/". */
@@ -61,7 +59,7 @@ export class KeyUrls {
       case "PUT":
         checkParameters(parameters, WRITE_PARAMETERS);
         checkKey(request);
-        return write(this.#context, this.#uploads, request);
+        return write(this.#context, request);
       case "DELETE":
         checkParameters(parameters, []);
         checkKey(request);
@@ -82,7 +80,7 @@ function checkKey({ key }: KeyRequest): void {
   if (key.length === 0) throw new BadRequest("the URL names no key", "a key follows /kv/, as in /kv/app/config");
 }
 
-function notAllowed(method: string): Parameters<typeof respondWithProblem>[1] {
+function notAllowed(method: string): Problem {
   const error = `${method} is not used here`;
   const hint = method === "POST" ? "to store a value: curl -T FILE, or curl -X PUT -d VALUE" : "use GET, PUT or DELETE";
   return { status: 405, error, hint, headers: { allow: "GET, HEAD, PUT, DELETE" } };

@@ -119,7 +119,7 @@ function respondWithValues(context: ViewContext, request: KeyRequest, list: List
   if (isEmpty) return exchange.respond(200, { ...headers, ...JSON_LINES }, "");
   const key = after === null ? spanBelow(prefix).key : keyAfter(after);
   const rangeEnd = last === undefined ? prefixEnd(prefix) : keyAfter(last.name);
-  sendValues(context, request, { key, rangeEnd, revision }, headers);
+  exchange.owner = new ValueLines(context, request, { key, rangeEnd, revision }, headers);
 }
 
 function respondWithNames(request: KeyRequest, list: ListRequest, { entries, next: last }: ListPage): void {
@@ -360,10 +360,6 @@ interface ValuesRange extends KeySpan {
  *
  *     {"key":"app/config","value":"…","revision":17,"createRevision":3,"version":2}
  */
-function sendValues(context: ViewContext, request: KeyRequest, range: ValuesRange, headers: HeaderFields): void {
-  request.exchange.owner = new ValueLines(context, request, range, headers);
-}
-
 class ValueLines implements StreamReader, ExchangeOwner {
   /** A one-byte limit makes the range stream deliver only one chunk per event-loop turn. */
   readonly highWaterBytes = 1;

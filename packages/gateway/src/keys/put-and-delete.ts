@@ -7,16 +7,7 @@
  *
  * If a put times out, its outcome is unknown. The client may find the key and rely on it, so the lease is not revoked.
  */
-import {
-  DeleteRangeRequest,
-  DeleteRangeResponse,
-  LeaseGrantRequest,
-  LeaseGrantResponse,
-  LeaseRevokeRequest,
-  LeaseRevokeResponse,
-  PutRequest,
-  PutResponse,
-} from "@quorate/api/messages";
+import { rpcOf } from "@quorate/api/messages";
 import type { BodyReader, ExchangeOwner, HttpExchange, HttpRequest } from "@quorate/rpc";
 import { BodyBuffer, type BodyMemoryLimiter, type IncomingBody } from "../body-buffers.ts";
 import type { CallFailure, GatewayContext, Services } from "../context.ts";
@@ -39,32 +30,24 @@ import {
 } from "./etag-conditions.ts";
 import { leaseText, RANGE } from "./get-value.ts";
 import type { KeyRequest } from "./key-request.ts";
-import { ttlSeconds } from "./query-parameters.ts";
+import { secondsOf } from "./query-parameters.ts";
 
 /** The query parameters that a PUT accepts. */
 export const WRITE_PARAMETERS: readonly string[] = ["ttl"];
 
-const PUT = { path: "/etcdserverpb.KV/Put", request: PutRequest, response: PutResponse } as const;
-const GRANT = {
-  path: "/etcdserverpb.Lease/LeaseGrant",
-  request: LeaseGrantRequest,
-  response: LeaseGrantResponse,
-} as const;
-const REVOKE = {
-  path: "/etcdserverpb.Lease/LeaseRevoke",
-  request: LeaseRevokeRequest,
-  response: LeaseRevokeResponse,
-} as const;
+const PUT = rpcOf("etcdserverpb.KV", "Put");
+const GRANT = rpcOf("etcdserverpb.Lease", "LeaseGrant");
+const REVOKE = rpcOf("etcdserverpb.Lease", "LeaseRevoke");
 const NO_LEASE = 0n;
 
 /** Handles PUT /kv/KEY. Throws BadRequest. */
-export function write({ services, bodyMemory }: GatewayContext, uploads: Uploads, request: KeyRequest): void {
+export function write({ services, bodyMemory, maxRequestBytes }: GatewayContext, request: KeyRequest): void {
   const { exchange, parameters } = request;
   checkBody(exchange.request);
   const ttl = parameters.get("ttl");
-  const seconds = ttl === null ? null : ttlSeconds(ttl);
+  const seconds = ttl === null ? null : secondsOf(ttl, "ttl");
   const condition = conditionOf(exchange);
-  uploads.readBody(exchange, (value) => {
+  readUpload(exchange, maxRequestBytes, bodyMemory, (value) => {
     if (value.length === 0 && !announcesBody(exchange.request)) respondWithProblem(exchange, NO_BODY);
     else new Write(services, request, condition, value).begin(seconds, bodyMemory);
   });
@@ -192,11 +175,7 @@ class Write implements IncomingBody {
   }
 }
 
-const DELETE = {
-  path: "/etcdserverpb.KV/DeleteRange",
-  request: DeleteRangeRequest,
-  response: DeleteRangeResponse,
-} as const;
+const DELETE = rpcOf("etcdserverpb.KV", "DeleteRange");
 
 /**
  * Handles DELETE /kv/KEY. It deletes exactly one key; there is no way to delete a prefix.
@@ -233,34 +212,21 @@ export function remove({ services }: GatewayContext, request: KeyRequest): void 
 const NOTHING = "there was no such key; a DELETE removes one key, not those below it\n";
 
 /**
- * Reads the bodies of PUT requests. An oversized body is rejected by its Content-Length before the client sends it, or
- * else as soon as it exceeds the limit. All uploads in progress share one memory limit.
+ * Reads the body of a PUT request, and calls `done` with it unless it is rejected or the client disconnects. A body
+ * above `maxBytes` is rejected by its Content-Length before the client sends it, or else as soon as it exceeds the
+ * limit. All uploads in progress share `memory`.
  */
-export class Uploads {
-  readonly #maxBytes: number;
-  readonly #memory: BodyMemoryLimiter;
-
-  /** `maxBytes` is the maximum size of one body. */
-  constructor(maxBytes: number, memory: BodyMemoryLimiter) {
-    this.#maxBytes = maxBytes;
-    this.#memory = memory;
-  }
-
-  /** The memory used by uploads in progress, in bytes. */
-  get heldBytes(): number {
-    return this.#memory.heldBytes;
-  }
-
-  /** Calls `done` with the complete body, unless the body is rejected or the client disconnects. */
-  readBody(exchange: HttpExchange, done: (body: Buffer) => void): void {
-    if (Number(exchange.request.header("content-length") ?? 0) > this.#maxBytes) {
-      respondWithProblem(exchange, tooLarge(this.#maxBytes));
-      return;
-    }
-    const upload = new Upload(exchange, this.#maxBytes, this.#memory, done);
-    exchange.owner = upload;
-    exchange.readBody(upload);
-  }
+export function readUpload(
+  exchange: HttpExchange,
+  maxBytes: number,
+  memory: BodyMemoryLimiter,
+  done: (body: Buffer) => void,
+): void {
+  if (Number(exchange.request.header("content-length") ?? 0) > maxBytes)
+    return respondWithProblem(exchange, tooLarge(maxBytes));
+  const upload = new Upload(exchange, maxBytes, memory, done);
+  exchange.owner = upload;
+  exchange.readBody(upload);
 }
 
 class Upload implements BodyReader, ExchangeOwner, IncomingBody {

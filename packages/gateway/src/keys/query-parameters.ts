@@ -64,11 +64,6 @@ export function limitOf(parameters: URLSearchParams, max: number): number | null
 
 const SECONDS: Readonly<Record<string, number>> = { d: 86_400, h: 3600, m: 60, s: 1 };
 
-/** Parses the `ttl` parameter into seconds, at least 1. Throws BadRequest. */
-export function ttlSeconds(text: string): number {
-  return secondsOf(text, "ttl");
-}
-
 /**
  * Parses a duration such as 30, 30s, 5m, 1h30m or 7d into seconds, at least 1. `name` is the parameter's name for the
  * error message. Throws BadRequest.

@@ -7,8 +7,8 @@ import { Reader, WireType } from "@quorate/protobuf";
 import type { HeaderFields, HttpExchange, ReadScheduler, Reader as TurnReader } from "@quorate/rpc";
 import type { GatewayContext, RunningCall, Services } from "../context.ts";
 import { boundedOrigin, isBounded } from "./bounded-staleness.ts";
-import { respondWithFailure, respondWithProblem } from "./error-responses.ts";
-import { RANGE } from "./get-value.ts";
+import { respondWithProblem } from "./error-responses.ts";
+import { RANGE, readFor } from "./get-value.ts";
 import { type KeyRequest, spanBelow } from "./key-request.ts";
 
 /** The dependencies of the list, history, watch and wait handlers. */
@@ -48,9 +48,8 @@ export function readCurrentRevision(
   const range = { key, keysOnly: true, serializable: isSerializable || isBounded(request) };
   const read = (isCurrent: boolean): void => {
     const origin = boundedOrigin(request, isCurrent ? { maxAgeMs: 0 } : {});
-    const call = services.unary(origin, RANGE, range, (failure, response) => {
-      if (failure !== null) return respondWithFailure(request, failure);
-      const newest = response!.header!.revision;
+    readFor(request, services, origin, RANGE, range, ({ header }) => {
+      const newest = header!.revision;
       // The client has seen a later revision than this member returned. Either the cluster was restored from a backup,
       // or this member merely lags behind the one that the client used before. The request allows stale reads, so
       // repeat the read with up-to-date data to find out which.
@@ -63,7 +62,6 @@ export function readCurrentRevision(
         headers: { "store-revision": `${newest}` },
       });
     });
-    exchange.owner = { cancelled: () => call.abandon() };
   };
   read(false);
 }
