@@ -6,10 +6,9 @@ import type { ClusterReport } from "@quorate/health";
 import { createContext } from "preact";
 import { useCallback, useContext, useEffect, useRef, useState } from "preact/hooks";
 import { Drafts } from "./keys/drafts.ts";
-import type { KeyRange } from "./keys/key-calls.ts";
 import { Samples } from "./load/metric-samples.ts";
 import { CallError, isRefusal, type LoginState, Member } from "./member/api-client.ts";
-import { base64Of } from "./member/bytes.ts";
+import { jsonRangeOf, type KeyRange } from "./member/bytes.ts";
 import { PageState } from "./member/page-state.ts";
 
 export class Page {
@@ -58,6 +57,39 @@ export interface Live<Value> {
 }
 
 type Load<Value> = (member: Member, signal: AbortSignal) => Promise<Value>;
+
+/** A hook that calls `load` once, when the component is mounted, and aborts it when the component is removed. */
+export function useLoaded<Value>(load: Load<Value>): Omit<Live<Value>, "refresh"> {
+  const { member } = usePage();
+  const [state, setState] = useState<Omit<Live<Value>, "refresh">>({ value: undefined, error: null });
+  useEffect(() => {
+    const controller = new AbortController();
+    load(member, controller.signal).then(
+      (value) => setState({ value, error: null }),
+      (error: Error) => controller.signal.aborted || setState({ value: undefined, error }),
+    );
+    return () => controller.abort();
+  }, []);
+  return state;
+}
+
+/**
+ * A hook for what the user does, such as submitting a form. `attempt` runs `work` and never rejects. `isBusy` is true
+ * meanwhile, and `error` is why the last attempt failed.
+ */
+export function useAttempt() {
+  const { member } = usePage();
+  const [state, setState] = useState<{ isBusy: boolean; error: Error | null }>({ isBusy: false, error: null });
+  const attempt = async (work: (member: Member) => Promise<unknown>): Promise<void> => {
+    setState({ isBusy: true, error: null });
+    const error = await work(member).then(
+      () => null,
+      (reason: Error) => reason,
+    );
+    setState({ isBusy: false, error });
+  };
+  return { ...state, attempt };
+}
 
 /**
  * A hook that polls `load`, like {@link useLiveInFrame}. It also shows the page's loading indicator until the first
@@ -202,9 +234,7 @@ async function untilChanged(
   if (ranges.length === 0) return pause(RETRY_MS, signal);
   const watch = new AbortController();
   let refusal: string | null = null;
-  const requests = ranges.map(({ key, end }) => ({
-    create_request: { key: base64Of(key), range_end: base64Of(end), start_revision: `${revision + 1}` },
-  }));
+  const requests = ranges.map((range) => ({ create_request: { ...jsonRangeOf(range), start_revision: revision + 1 } }));
   try {
     await member.follow<WatchAnswer>("/v3/watch", requests, AbortSignal.any([signal, watch.signal]), (answer) => {
       const { events = [], canceled = false, compact_revision = "0", cancel_reason = "" } = answer;

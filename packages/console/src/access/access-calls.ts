@@ -1,9 +1,9 @@
 /** API calls of the "Users and roles" page. Each call, even a read, adds an entry to the Raft log. */
 
 import { CallError, isDenied, isFromLearner, type Member } from "../member/api-client.ts";
-import { base64Of, bytesOfBase64 } from "../member/bytes.ts";
+import { bytesOfBase64, jsonRangeOf, type KeyRange } from "../member/bytes.ts";
 import { CERTIFICATE_TOKEN } from "../member/local-proxy.ts";
-import { ALL_KEYS, type KeyRange, type Permission } from "./permissions.ts";
+import { ALL_KEYS, type Permission } from "./permissions.ts";
 
 /** The user and the role that may do everything. */
 export const ROOT = "root";
@@ -87,16 +87,13 @@ export function addUser(member: Member, name: string, password: string): Promise
 }
 
 /** Grants a permission, replacing any that the role had for exactly this range. */
-export function grant(member: Member, role: string, { key, end, canRead, canWrite }: Permission): Promise<void> {
+export function grant(member: Member, role: string, { canRead, canWrite, ...range }: Permission): Promise<void> {
   const permType: PermissionType = canRead && canWrite ? "READWRITE" : canWrite ? "WRITE" : "READ";
-  return manage(member, "role/grant", {
-    name: role,
-    perm: { permType, key: base64Of(key), range_end: base64Of(end) },
-  });
+  return manage(member, "role/grant", { name: role, perm: { permType, ...jsonRangeOf(range) } });
 }
 
-export function revoke(member: Member, role: string, { key, end }: KeyRange): Promise<void> {
-  return manage(member, "role/revoke", { role, key: base64Of(key), range_end: base64Of(end) });
+export function revoke(member: Member, role: string, range: KeyRange): Promise<void> {
+  return manage(member, "role/revoke", { role, ...jsonRangeOf(range) });
 }
 
 /** Rewords the errors of rejected auth requests for display. Returns other errors unchanged. */

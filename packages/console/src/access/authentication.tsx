@@ -1,12 +1,12 @@
 /** Shows whether authentication is enabled, and enables or disables it. */
 
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { Button } from "../components/controls.tsx";
 import { Confirmation } from "../components/dialog.tsx";
 import { ErrorNotice } from "../components/notice.tsx";
 import { countText } from "../components/number-format.ts";
 import type { Member } from "../member/api-client.ts";
-import { usePage } from "../page-hooks.ts";
+import { useLoaded } from "../page-hooks.ts";
 import { addUser, listUsers, logIn, manage, ROOT, readUser, turnAuthentication } from "./access-calls.ts";
 import { NewPassword } from "./users.tsx";
 
@@ -76,17 +76,9 @@ interface Found {
  * out.
  */
 function TurnOn({ onClose }: { onClose: () => void }) {
-  const { member } = usePage();
-  const [found, setFound] = useState<Found | null>(null);
-  const [error, setError] = useState<Error | null>(null);
+  const { value: found = null, error } = useLoaded(look);
   const [password, setPassword] = useState("");
-  useEffect(() => {
-    const controller = new AbortController();
-    const { signal } = controller;
-    look(member, signal).then(setFound, (reason) => signal.aborted || setError(reason as Error));
-    return () => controller.abort();
-  }, []);
-  const run = async (): Promise<string> => {
+  const run = async (member: Member): Promise<string> => {
     // Read the state again, because this may be a retry after a partial failure.
     const { hasRoot, hasRootRole } = await look(member);
     if (!hasRoot) await addUser(member, ROOT, password);

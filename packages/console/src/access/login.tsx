@@ -1,13 +1,13 @@
 /** The login status in the page header, and the login dialog. */
 
-import { useEffect, useRef, useState } from "preact/hooks";
-import { Button } from "../components/controls.tsx";
+import { useEffect, useRef } from "preact/hooks";
+import { Button, submitting } from "../components/controls.tsx";
 import { Dialog } from "../components/dialog.tsx";
 import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { CallError } from "../member/api-client.ts";
 import { shownText } from "../member/bytes.ts";
 import { isBehindLocalProxy } from "../member/local-proxy.ts";
-import { useLiveInFrame, usePage, useSession } from "../page-hooks.ts";
+import { useAttempt, useLiveInFrame, usePage, useSession } from "../page-hooks.ts";
 import { hrefOf } from "../routing.ts";
 import { isAuthenticationOn, logIn, logInWithCertificate } from "./access-calls.ts";
 
@@ -50,24 +50,16 @@ function FindOut() {
 export function LogIn() {
   const { member } = usePage();
   const { lastUser } = useSession();
-  const [error, setError] = useState<Error | null>(null);
-  const [isBusy, setBusy] = useState(false);
+  const { attempt, isBusy, error } = useAttempt();
   const password = useRef<HTMLInputElement>(null);
-  const submit = async (event: SubmitEvent): Promise<void> => {
-    event.preventDefault();
-    const fields = new FormData(event.currentTarget as HTMLFormElement);
-    const user = String(fields.get("username"));
-    setBusy(true);
-    setError(null);
-    try {
-      await logIn(member, user, String(fields.get("password")));
-    } catch (reason) {
-      if (isOff(reason as Error)) member.noteAuthentication(false);
-      setError(explained(reason as Error));
-      setBusy(false);
-      password.current?.select();
-    }
+  const refused = (reason: Error): never => {
+    if (isOff(reason)) member.noteAuthentication(false);
+    password.current?.select();
+    throw explained(reason);
   };
+  const submit = submitting((field) =>
+    attempt(() => logIn(member, field("username"), field("password")).catch(refused)),
+  );
   return (
     <Dialog title={lastUser === null ? "Log in" : "Log in again"} onClose={() => member.askToLogIn(false)}>
       <form onSubmit={submit}>

@@ -1,7 +1,9 @@
 /** Displays a list of permissions: key ranges and their access types. */
+
 import type { ComponentChildren } from "preact";
 import { countText } from "../components/number-format.ts";
-import { describe, type KeyRange, type Permission } from "./permissions.ts";
+import type { KeyRange } from "../member/bytes.ts";
+import { describe, type Permission } from "./permissions.ts";
 
 interface PermissionListProps {
   readonly permissions: readonly Permission[];

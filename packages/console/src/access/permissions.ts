@@ -1,11 +1,5 @@
 /** Role permissions: key ranges with read access, write access or both. */
-import { compareBytes, keyAfter, keyOfText, prefixEnd, textOfKey } from "../member/bytes.ts";
-
-export interface KeyRange {
-  readonly key: Uint8Array;
-  /** The exclusive end of the range. Empty means a single key; one zero byte means no upper bound. */
-  readonly end: Uint8Array;
-}
+import { compareBytes, type KeyRange, keyAfter, keyOfText, prefixEnd, textOfKey } from "../member/bytes.ts";
 
 export interface Permission extends KeyRange {
   readonly canRead: boolean;

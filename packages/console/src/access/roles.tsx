@@ -1,12 +1,13 @@
 /** The detail page of a role: its permissions and its users. */
 
-import { useEffect, useState } from "preact/hooks";
-import { Button, Link, TextField } from "../components/controls.tsx";
+import { useState } from "preact/hooks";
+import { Button, Link, submitting, TextField } from "../components/controls.tsx";
 import { Confirmation } from "../components/dialog.tsx";
 import { Card, Detail } from "../components/lists.tsx";
-import { Empty, ErrorNotice, Notice } from "../components/notice.tsx";
+import { Empty, EmptyCard, ErrorNotice, Notice } from "../components/notice.tsx";
+import type { Member } from "../member/api-client.ts";
 import { shownText } from "../member/bytes.ts";
-import { useLive, usePage } from "../page-hooks.ts";
+import { useAttempt, useLive, useLoaded } from "../page-hooks.ts";
 import { goTo, hrefOf } from "../routing.ts";
 import { grant, manage, ROOT, type RoleUsers, readRole, refusedText, revoke, usersOfRole } from "./access-calls.ts";
 import { accessText, PermissionList, RangeText } from "./permission-list.tsx";
@@ -19,14 +20,9 @@ const SHOWN = 500;
 export function RoleView({ name }: { name: string }) {
   const { value, error, refresh } = useLive((member, signal) => readRole(member, name, signal), EVERY_MS, [name]);
   const users = useLive((member, signal) => usersOfRole(member, name, signal), USERS_EVERY_MS, [name]);
-  const { member } = usePage();
   const [isDeleting, setDeleting] = useState(false);
-  const [refusal, setRefusal] = useState<Error | null>(null);
-  const remove = async (permission: Permission): Promise<void> => {
-    setRefusal(null);
-    await revoke(member, name, permission).catch(setRefusal);
-    refresh();
-  };
+  const { attempt, error: refusal } = useAttempt();
+  const remove = (permission: Permission) => attempt((member) => revoke(member, name, permission)).then(refresh);
   // Only root is allowed to change a role or to list users. So if the list of users has loaded, the current user is
   // also allowed to change roles.
   const mayChange = users.value !== undefined && name !== ROOT;
@@ -38,11 +34,7 @@ export function RoleView({ name }: { name: string }) {
   return (
     <Detail from={["access", "Users and roles"]} title={title}>
       <ErrorNotice error={refusal ?? (error === null ? null : refusedText(error))} />
-      {value === null && (
-        <section class="card">
-          <Empty>There is no such role.</Empty>
-        </section>
-      )}
+      {value === null && <EmptyCard>There is no such role.</EmptyCard>}
       {value != null && (
         <>
           <Card title="Allows">
@@ -119,27 +111,20 @@ function GrantForm({ role, onGranted }: { role: string; onGranted: () => void })
   const [kind, setKind] = useState<RangeKind>("prefix");
   const [text, setText] = useState("");
   const [end, setEnd] = useState("");
-  const { member } = usePage();
-  const [error, setError] = useState<Error | null>(null);
+  const { attempt, error } = useAttempt();
   const [canRead, canWrite] = [rights !== "write", rights !== "read"];
   const range = rangeOf(kind, text, end);
   const permission: Permission | null = range === null ? null : { key: range.key, end: range.end, canRead, canWrite };
-  const submit = async (event: SubmitEvent): Promise<void> => {
-    event.preventDefault();
+  const allow = async (member: Member): Promise<void> => {
     if (permission === null) return;
-    try {
-      await grant(member, role, permission);
-      setText("");
-      setEnd("");
-      setError(null);
-      onGranted();
-    } catch (reason) {
-      setError(reason as Error);
-    }
+    await grant(member, role, permission);
+    setText("");
+    setEnd("");
+    onGranted();
   };
   return (
     <Card title="Allow more">
-      <form onSubmit={submit}>
+      <form onSubmit={submitting(() => attempt(allow))}>
         <div class="grant">
           <Choice label="Access" value={rights} choices={ACCESS_TYPES} onChange={setRights} />
           <Choice label="Keys" value={kind} choices={KINDS} onChange={setKind} />
@@ -226,15 +211,9 @@ export function NewRole({ onClose }: { onClose: (name: string | null) => void })
 }
 
 function DeleteRole({ name, onClose }: { name: string; onClose: (done: string | null) => void }) {
-  const { member } = usePage();
-  const [users, setUsers] = useState<RoleUsers | null>(null);
-  useEffect(() => {
-    const controller = new AbortController();
-    const unknown = { names: [], checkedCount: 0, hasMore: true };
-    usersOfRole(member, name, controller.signal).then(setUsers, () => controller.signal.aborted || setUsers(unknown));
-    return () => controller.abort();
-  }, [name]);
-  const run = async (): Promise<string> => {
+  const unknown: RoleUsers = { names: [], checkedCount: 0, hasMore: true };
+  const { value: users = null } = useLoaded((member, signal) => usersOfRole(member, name, signal).catch(() => unknown));
+  const run = async (member: Member): Promise<string> => {
     await manage(member, "role/delete", { role: name });
     goTo("access");
     return "The role is deleted.";

@@ -1,13 +1,13 @@
 /** The detail page of a user: roles, effective permissions and editing controls. */
 
 import { useState } from "preact/hooks";
-import { Button, Link, TextField } from "../components/controls.tsx";
+import { Button, Link, submitting, TextField } from "../components/controls.tsx";
 import { Confirmation, useConfirmation } from "../components/dialog.tsx";
 import { Card, Detail } from "../components/lists.tsx";
-import { Empty, ErrorNotice } from "../components/notice.tsx";
+import { Empty, EmptyCard, ErrorNotice } from "../components/notice.tsx";
 import type { Member } from "../member/api-client.ts";
 import { shownText } from "../member/bytes.ts";
-import { useLive, usePage, useSession } from "../page-hooks.ts";
+import { useAttempt, useLive, useSession } from "../page-hooks.ts";
 import { goTo, hrefOf } from "../routing.ts";
 import { addUser, listRoles, manage, ROOT, readRole, readUser, refusedText } from "./access-calls.ts";
 import { PermissionList } from "./permission-list.tsx";
@@ -24,21 +24,13 @@ const ROLES_MAX = 100;
 const PERMISSIONS_SHOWN = 200;
 
 export function UserView({ name }: { name: string }) {
-  const { member } = usePage();
   const user = useLive((member, signal) => readUser(member, name, signal), EVERY_MS, [name]);
   const known = useLive(listRoles, EVERY_MS);
   const action = useConfirmation<"password" | "delete">(user.refresh);
-  const [error, setError] = useState<Error | null>(null);
-  const change = async (method: string, request: object): Promise<void> => {
-    setError(null);
-    await manage(member, method, request).catch(setError);
-    user.refresh();
-  };
-  const give = (event: SubmitEvent): void => {
-    event.preventDefault();
-    const role = String(new FormData(event.currentTarget as HTMLFormElement).get("role"));
-    void change("user/grant", { user: name, role });
-  };
+  const { attempt, error } = useAttempt();
+  const change = (method: string, request: object) =>
+    attempt((member) => manage(member, method, request)).then(user.refresh);
+  const give = submitting((field) => change("user/grant", { user: name, role: field("role") }));
   const roles = user.value ?? [];
   // Only root may list roles. The root user can be granted the root role even if that role was never created.
   const others = [...new Set([...(known.value ?? []), ...(name === ROOT ? [ROOT] : [])])].filter(
@@ -66,11 +58,7 @@ export function UserView({ name }: { name: string }) {
     <Detail from={["access", "Users and roles"]} title={title}>
       {action.done}
       <ErrorNotice error={error ?? (user.error === null ? null : refusedText(user.error))} />
-      {user.value === null && (
-        <section class="card">
-          <Empty>There is no such user.</Empty>
-        </section>
-      )}
+      {user.value === null && <EmptyCard>There is no such user.</EmptyCard>}
       {user.value != null && (
         <>
           <Card title="Roles" tool={giving}>

@@ -26,22 +26,13 @@ interface ActionDialogProps extends DialogProps {
   readonly onAction: (action: Action) => void;
 }
 
-export function ActionDialog({ action, report, earlier, onAction, onClose }: ActionDialogProps) {
-  if (action.kind === "disarm") return <Disarm alarms={action.alarms} report={report} onClose={onClose} />;
-  const { member } = action;
-  if (action.kind === "lead") return <Lead member={member} report={report} onClose={onClose} />;
-  if (action.kind === "defragment") return <Defragment member={member} report={report} onClose={onClose} />;
+export function ActionDialog({ action, earlier, onAction, ...dialog }: ActionDialogProps) {
+  if (action.kind === "disarm") return <Disarm alarms={action.alarms} {...dialog} />;
+  const { kind, member } = action;
+  if (kind === "lead") return <Lead member={member} {...dialog} />;
+  if (kind === "defragment") return <Defragment member={member} {...dialog} />;
   const onLead = (next: ReportedMember): void => onAction({ kind: "lead", member: next });
-  return (
-    <ChangeDialog
-      kind={action.kind}
-      member={member}
-      report={report}
-      earlier={earlier}
-      onLead={onLead}
-      onClose={onClose}
-    />
-  );
+  return <ChangeDialog kind={kind} member={member} earlier={earlier} onLead={onLead} {...dialog} />;
 }
 
 interface MemberActionProps extends DialogProps {

@@ -1,14 +1,11 @@
 /** A confirmation dialog for an action that must be sent to a specific member. */
 import { nameOf, type ReportedMember } from "@quorate/health";
-import type { ComponentChildren } from "preact";
 import { Command, ctl, userOfCommands } from "../components/command.tsx";
-import { Confirmation, Dialog } from "../components/dialog.tsx";
-import type { Member } from "../member/api-client.ts";
+import { Confirmation, type ConfirmationProps, Dialog } from "../components/dialog.tsx";
 import { consoleUrlOf } from "../member/local-proxy.ts";
 import { useSession } from "../page-hooks.ts";
 
-interface MemberSpecificActionProps {
-  readonly title: string;
+interface MemberSpecificActionProps extends Omit<ConfirmationProps, "button"> {
   /** The member that can perform the action; undefined if there currently is none. */
   readonly at: ReportedMember | undefined;
   /** The ID of the member that serves this page. */
@@ -17,11 +14,6 @@ interface MemberSpecificActionProps {
   readonly why: string;
   /** The arguments of the equivalent `quorate ctl` command. */
   readonly words: string;
-  /** True if the action is destructive. Default false. */
-  readonly isDangerous?: boolean;
-  readonly run: (caller: Member) => Promise<string>;
-  readonly onClose: (done: string | null) => void;
-  readonly children: ComponentChildren;
 }
 
 /**
@@ -29,25 +21,10 @@ interface MemberSpecificActionProps {
  * serves it. If the action needs another member, the dialog links to that member's console and shows the equivalent
  * command.
  */
-export function MemberSpecificAction({
-  title,
-  at,
-  askedId,
-  why,
-  words,
-  isDangerous = false,
-  run,
-  onClose,
-  children,
-}: MemberSpecificActionProps) {
+export function MemberSpecificAction({ at, askedId, why, words, ...confirmation }: MemberSpecificActionProps) {
+  const { title, onClose, children } = confirmation;
   const user = userOfCommands(useSession());
-  if (at?.id === askedId) {
-    return (
-      <Confirmation title={title} button={title} isDangerous={isDangerous} run={run} onClose={onClose}>
-        {children}
-      </Confirmation>
-    );
-  }
+  if (at?.id === askedId) return <Confirmation {...confirmation} button={title} />;
   const url = at?.clientUrls[0];
   return (
     <Dialog title={title} onClose={() => onClose(null)}>

@@ -2,6 +2,7 @@
  * The table of the cluster's observers (non-voting read replicas). It shows each observer's replication lag and the
  * member that it replicates from.
  */
+
 import {
   type ClusterReport,
   conditionText,
@@ -11,7 +12,7 @@ import {
   shortened,
   unlistedCount,
 } from "@quorate/health";
-import { Card } from "../components/lists.tsx";
+import { Card, Table } from "../components/lists.tsx";
 import { countText } from "../components/number-format.ts";
 
 /**
@@ -37,34 +38,23 @@ export function ObserverList({ observers, report }: { observers: readonly Observ
     source === null ? "nobody" : nameOf(report.members.find(({ id }) => id === source) ?? { id: source, name: "" });
   return (
     <Card title="Observers" count={count}>
-      <table class="folding">
-        <thead>
-          <tr>
-            <th>Name</th>
-            <th>State</th>
-            <th>Follows</th>
-            <th>Address</th>
-            <th>Version</th>
+      <Table class="folding" columns={["Name", "State", "Follows", "Address", "Version"]}>
+        {shown.map((observer) => (
+          <tr key={observer.id}>
+            <td>
+              {shortened(observer.name) || observer.id}
+              {observer.id === report.askedId && <span class="faint"> (serves this page)</span>}
+            </td>
+            <td data-label="State">
+              <span class={`badge ${COLORS[observer.condition]}`}>{conditionText(observer)}</span>
+              {observer.entriesBehind > 0 && ` ${countText(observer.entriesBehind)} entries behind`}
+            </td>
+            <td data-label="Follows">{sourceOf(observer)}</td>
+            <td data-label="Address">{shortened(observer.clientUrls.join(" "))}</td>
+            <td data-label="Version">{shortened(observer.version)}</td>
           </tr>
-        </thead>
-        <tbody>
-          {shown.map((observer) => (
-            <tr key={observer.id}>
-              <td>
-                {shortened(observer.name) || observer.id}
-                {observer.id === report.askedId && <span class="faint"> (serves this page)</span>}
-              </td>
-              <td data-label="State">
-                <span class={`badge ${COLORS[observer.condition]}`}>{conditionText(observer)}</span>
-                {observer.entriesBehind > 0 && ` ${countText(observer.entriesBehind)} entries behind`}
-              </td>
-              <td data-label="Follows">{sourceOf(observer)}</td>
-              <td data-label="Address">{shortened(observer.clientUrls.join(" "))}</td>
-              <td data-label="Version">{shortened(observer.version)}</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
+        ))}
+      </Table>
       {count > shown.length && (
         <p class="list-end faint">
           And {countText(count - shown.length)} more. {observersText(observers, report)}

@@ -1,6 +1,7 @@
 /** The cluster's witness: its location, its state, and which voters can reach it. */
+
 import { type ClusterReport, witnessAccessText, witnessStatusOf } from "@quorate/health";
-import { Card } from "../components/lists.tsx";
+import { Card, Table } from "../components/lists.tsx";
 import { shownText } from "../member/bytes.ts";
 
 const COLORS = { standby: "", engaged: "warning", partial: "warning", unavailable: "bad" } as const;
@@ -10,24 +11,15 @@ export function WitnessCard({ report }: { report: ClusterReport }) {
   if (witness === undefined) return null;
   return (
     <Card title="Witness">
-      <table class="folding">
-        <thead>
-          <tr>
-            <th>Location</th>
-            <th>State</th>
-            <th>Access</th>
-          </tr>
-        </thead>
-        <tbody>
-          <tr>
-            <td>{shownText(witness.location)}</td>
-            <td data-label="State">
-              <span class={`badge ${COLORS[witness.state]}`}>{witness.state}</span>
-            </td>
-            <td data-label="Access">{witnessAccessText(witness)}</td>
-          </tr>
-        </tbody>
-      </table>
+      <Table class="folding" columns={["Location", "State", "Access"]}>
+        <tr>
+          <td>{shownText(witness.location)}</td>
+          <td data-label="State">
+            <span class={`badge ${COLORS[witness.state]}`}>{witness.state}</span>
+          </td>
+          <td data-label="Access">{witnessAccessText(witness)}</td>
+        </tr>
+      </Table>
     </Card>
   );
 }

@@ -29,6 +29,15 @@ export function Link({ to, text, ...attributes }: { to: string; text: string; cl
   );
 }
 
+/** Returns a form's submit handler, which passes the form's fields to `submit` instead of loading a page. */
+export function submitting(submit: (field: (name: string) => string) => void): (event: SubmitEvent) => void {
+  return (event) => {
+    event.preventDefault();
+    const fields = new FormData(event.currentTarget as HTMLFormElement);
+    submit((name) => String(fields.get(name)));
+  };
+}
+
 /** One name and value in a description list. */
 export function Fact({ name, children }: { name: string; children: ComponentChildren }) {
   return (

@@ -3,8 +3,8 @@
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Member } from "../member/api-client.ts";
-import { usePage } from "../page-hooks.ts";
-import { Button } from "./controls.tsx";
+import { useAttempt } from "../page-hooks.ts";
+import { Button, submitting } from "./controls.tsx";
 import { Done, ErrorNotice } from "./notice.tsx";
 
 interface DialogProps {
@@ -43,7 +43,7 @@ export function Dialog({ title, onClose, children }: DialogProps) {
   );
 }
 
-interface ConfirmationProps {
+export interface ConfirmationProps {
   readonly title: string;
   /** The label of the confirm button, which names the action, as in "Delete the key". */
   readonly button: string;
@@ -63,19 +63,8 @@ interface ConfirmationProps {
 /** A dialog that explains an action and runs it once the user confirms. */
 export function Confirmation(props: ConfirmationProps) {
   const { title, button, isDangerous = false, isReady = true, action, run, onClose, children } = props;
-  const { member } = usePage();
-  const [error, setError] = useState<Error | null>(null);
-  const [isBusy, setBusy] = useState(false);
-  const submit = async (event: SubmitEvent): Promise<void> => {
-    event.preventDefault();
-    setBusy(true);
-    try {
-      onClose(await run(member));
-    } catch (reason) {
-      setError(reason as Error);
-      setBusy(false);
-    }
-  };
+  const { attempt, isBusy, error } = useAttempt();
+  const submit = submitting(() => attempt((member) => run(member).then(onClose)));
   return (
     <Dialog title={title} onClose={() => onClose(null)}>
       <form onSubmit={submit}>

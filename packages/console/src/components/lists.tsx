@@ -3,7 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { hrefOf } from "../routing.ts";
-import { Button } from "./controls.tsx";
+import { Button, submitting } from "./controls.tsx";
 import { ErrorNotice } from "./notice.tsx";
 import { countText } from "./number-format.ts";
 import "./lists.css";
@@ -29,6 +29,29 @@ export function Card({ title, count = 0, tool, error = null, children }: CardPro
       <ErrorNotice error={error} />
       {children}
     </section>
+  );
+}
+
+interface TableProps {
+  /** The headings; "" for a column of buttons. */
+  readonly columns: readonly string[];
+  readonly class: string;
+  /** The rows. */
+  readonly children: ComponentChildren;
+}
+
+export function Table({ columns, class: look, children }: TableProps) {
+  return (
+    <table class={look}>
+      <thead>
+        <tr>
+          {columns.map((column) => (
+            <th key={column}>{column}</th>
+          ))}
+        </tr>
+      </thead>
+      <tbody>{children}</tbody>
+    </table>
   );
 }
 
@@ -82,12 +105,8 @@ interface FindProps {
 
 /** A form that opens an item by its name or ID. */
 export function Find({ label, hint, onFind, children }: FindProps) {
-  const submit = (event: SubmitEvent): void => {
-    event.preventDefault();
-    onFind(String(new FormData(event.currentTarget as HTMLFormElement).get("typed")));
-  };
   return (
-    <form class="find push" onSubmit={submit}>
+    <form class="find push" onSubmit={submitting((field) => onFind(field("typed")))}>
       {children}
       <input name="typed" class="mono" aria-label={label} placeholder={hint} autocomplete="off" required />
       <button type="submit">Look up</button>

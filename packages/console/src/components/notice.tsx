@@ -68,3 +68,12 @@ export function Done({ text, onDismiss }: { text: string; onDismiss: () => void 
 export function Empty({ children }: { children: ComponentChildren }) {
   return <p class="empty">{children}</p>;
 }
+
+/** Stands in for the cards of something that does not exist. */
+export function EmptyCard({ children }: { children: ComponentChildren }) {
+  return (
+    <section class="card">
+      <Empty>{children}</Empty>
+    </section>
+  );
+}

@@ -9,8 +9,8 @@ import { ErrorNotice } from "../components/notice.tsx";
 import { countText } from "../components/number-format.ts";
 import type { Member } from "../member/api-client.ts";
 import { keyAfter, keyOfText } from "../member/bytes.ts";
-import { usePage } from "../page-hooks.ts";
-import { countKeys, type KeyRecord, type ListPage, listKeys, rangeBelow, removeKey, removeRange } from "./key-calls.ts";
+import { useLoaded } from "../page-hooks.ts";
+import { countKeys, type KeyRecord, listKeys, rangeBelow, removeKey, removeRange } from "./key-calls.ts";
 
 interface DeleteKeyProps {
   readonly text: string;
@@ -21,8 +21,7 @@ interface DeleteKeyProps {
 /** Deletes one key, unless it has been modified since it was displayed. */
 export function DeleteKey({ text, record, onClose }: DeleteKeyProps) {
   const run = async (member: Member): Promise<string> => {
-    const { isDone } = await removeKey(member, record.key, record.modRevision);
-    if (isDone) return "";
+    if ((await removeKey(member, record.key, record.modRevision)) !== null) return "";
     throw new Error("somebody else has just changed this key, and it is still there; close this and look at it");
   };
   return (
@@ -48,23 +47,17 @@ const NAMED = 8;
 
 /** Deletes all keys with a prefix, after the user confirms by typing the prefix. */
 export function DeleteBelow({ prefix, onClose }: { prefix: string; onClose: () => void }) {
-  const { member } = usePage();
-  const [found, setFound] = useState<{ count: number; first: ListPage } | null>(null);
   const [typed, setTyped] = useState("");
   const [deleted, setDeleted] = useState<number | null>(null);
-  const [error, setError] = useState<Error | null>(null);
   const stop = useRef(new AbortController());
   const bytes = keyOfText(prefix);
   const action = `delete all keys that begin with ${prefix}`;
-  useEffect(() => {
-    const { signal } = stop.current;
-    const first = listKeys(member, { prefix: bytes, separator: "", after: null, limit: NAMED }, signal);
-    Promise.all([countKeys(member, bytes, signal), first]).then(
-      ([count, first]) => setFound({ count, first }),
-      (reason) => signal.aborted || setError(reason as Error),
-    );
-    return () => stop.current.abort();
-  }, []);
+  const { value: found = null, error } = useLoaded(async (member, signal) => {
+    const listed = listKeys(member, { prefix: bytes, separator: "", after: null, limit: NAMED }, signal);
+    const [count, first] = await Promise.all([countKeys(member, bytes, signal), listed]);
+    return { count, first };
+  });
+  useEffect(() => () => stop.current.abort(), []);
   const run = async (member: Member): Promise<string> => {
     setDeleted(0);
     const passed = (count: number): void => setDeleted((before) => (before ?? 0) + count);

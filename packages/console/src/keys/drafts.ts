@@ -15,6 +15,11 @@ export interface Draft {
   readonly timeToLive: string;
 }
 
+/** Returns a draft that begins with the value of `base`, or empty for a new key. */
+export function draftOf(base: KeyRecord | null): Draft {
+  return { base, edited: editedForm(base?.value ?? new Uint8Array()), file: null, timeToLive: "" };
+}
+
 export class Drafts {
   #user: string | null = null;
   readonly #ofUser: Map<string, Draft> = new Map();

@@ -5,14 +5,14 @@
 
 import { sizeText } from "@quorate/platform/formats";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { Button, focusIfLost, TextField } from "../components/controls.tsx";
+import { Button, focusIfLost, submitting, TextField } from "../components/controls.tsx";
 import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { grantLease, revokeLease } from "../leases/lease-calls.ts";
 import type { Member } from "../member/api-client.ts";
 import { compareBytes, textOfKey } from "../member/bytes.ts";
-import { usePage } from "../page-hooks.ts";
+import { useAttempt } from "../page-hooks.ts";
 import { bytesOfEdited, type Draft, editedForm, secondsOf } from "./drafts.ts";
-import { type KeyRecord, type Outcome, writeKey } from "./key-calls.ts";
+import { type KeyRecord, writeKey } from "./key-calls.ts";
 import { DiffView } from "./value/diff-view.tsx";
 import { readValue } from "./value/value.ts";
 import { download } from "./value/value-view.tsx";
@@ -38,9 +38,7 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
    * still editing.
    */
   const [compared, setCompared] = useState<{ readonly record: KeyRecord | null } | null>(null);
-  const { member } = usePage();
-  const [isBusy, setBusy] = useState(false);
-  const [error, setError] = useState<Error | null>(null);
+  const { attempt, isBusy, error } = useAttempt();
   useEffect(() => {
     const ask = (event: BeforeUnloadEvent): void => event.preventDefault();
     addEventListener("beforeunload", ask);
@@ -63,35 +61,28 @@ export function EditKey({ keyBytes, fileName, draft, current, onChange, onEnd, o
         ? "Write the time to live like 30s, 5m or 1h 30m."
         : null;
 
-  const save = async (): Promise<void> => {
-    setBusy(true);
-    try {
-      const outcome = await store(
-        member,
-        keyBytes,
-        value!,
-        current?.modRevision ?? 0,
-        current === null ? seconds : null,
-      );
-      if (outcome.isDone) return onEnd(outcome.revision);
-      setError(null);
-      onOutdated();
-    } catch (reason) {
-      setError(reason as Error);
-    }
-    setBusy(false);
+  const save = async (member: Member): Promise<void> => {
+    const revision = await store(
+      member,
+      keyBytes,
+      value!,
+      current?.modRevision ?? 0,
+      current === null ? seconds : null,
+    );
+    if (revision === null) onOutdated();
+    else onEnd(revision);
   };
+  const submit = submitting(() => {
+    if (problem !== null) return;
+    if (isSeen) void attempt(save);
+    else setCompared({ record: current });
+  });
 
   return (
     <form
       ref={form}
       class="edit-key"
-      onSubmit={(event) => {
-        event.preventDefault();
-        if (problem !== null) return;
-        if (isSeen) void save();
-        else setCompared({ record: current });
-      }}
+      onSubmit={submit}
       onKeyDown={(event) => {
         if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) event.currentTarget.requestSubmit();
       }}
@@ -168,17 +159,16 @@ async function store(
   value: Uint8Array,
   modRevision: number,
   seconds: number | null,
-): Promise<Outcome> {
+): Promise<number | null> {
   if (seconds === null) return writeKey(member, key, value, modRevision);
   const lease = await grantLease(member, seconds);
-  let isStored = false;
+  let revision: number | null = null;
   try {
-    const outcome = await writeKey(member, key, value, modRevision, lease);
-    isStored = outcome.isDone;
-    return outcome;
+    revision = await writeKey(member, key, value, modRevision, lease);
+    return revision;
   } finally {
     // The lease is useless without its key. If the revocation fails too, the lease simply expires.
-    if (!isStored) await revokeLease(member, lease).catch(() => {});
+    if (revision === null) await revokeLease(member, lease).catch(() => {});
   }
 }
 

@@ -3,6 +3,7 @@
 import { localTimeText, sizeText } from "@quorate/platform/formats";
 import { useEffect, useState } from "preact/hooks";
 import { Button } from "../components/controls.tsx";
+import { Table } from "../components/lists.tsx";
 import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { CallError, type Member, readLines } from "../member/api-client.ts";
 import { bytesOfBase64, pathOfKey, shownText, textOfKey } from "../member/bytes.ts";
@@ -61,9 +62,11 @@ export function HistoryView({ keyBytes, current, revision, past, onChanged }: Hi
   const left = versions.find((each) => each.revision === older) ?? versions[versions.indexOf(right!) + 1];
   const bringBack = async ({ value }: Version): Promise<void> => {
     try {
-      const outcome = await writeKey(member, keyBytes, value, current?.modRevision ?? 0);
-      setError(outcome.isDone ? null : new Error("somebody else has just changed the key; look at its versions again"));
-      onChanged(outcome.isDone ? outcome.revision : null);
+      const written = await writeKey(member, keyBytes, value, current?.modRevision ?? 0);
+      setError(
+        written !== null ? null : new Error("somebody else has just changed the key; look at its versions again"),
+      );
+      onChanged(written);
     } catch (reason) {
       setError(reason as Error);
     }
@@ -71,73 +74,60 @@ export function HistoryView({ keyBytes, current, revision, past, onChanged }: Hi
   if (right === undefined) return <p class="empty">No version of it is kept.</p>;
   return (
     <div class="stack">
-      <div class="scroll versions-kept">
-        <table class="versions">
-          <thead>
-            <tr>
-              <th>Compare</th>
-              <th>When ({timeZoneName()})</th>
-              <th>By</th>
-              <th />
-            </tr>
-          </thead>
-          <tbody>
-            {versions.map((each) => {
-              const { revision, version, value, stamp } = each;
-              const isDeletion = version === 0;
-              return (
-                <tr key={revision} class={each === left || each === right ? "chosen" : ""}>
-                  <td class="compared">
-                    <input
-                      type="radio"
-                      name="older"
-                      aria-label={`Revision ${revision} on the left`}
-                      checked={each === left}
-                      onChange={() => choose([revision, right.revision])}
-                    />
-                    <input
-                      type="radio"
-                      name="newer"
-                      aria-label={`Revision ${revision} on the right`}
-                      checked={each === right}
-                      onChange={() => choose([left?.revision ?? null, revision])}
-                    />
-                  </td>
-                  <td class="version-time">
-                    <a
-                      href={hrefOf("keys", text, `${revision}`)}
-                      title={`All keys as they were at revision ${revision}`}
-                    >
-                      {stamp.time === undefined ? "unknown" : localTimeText(Date.parse(stamp.time))}
-                    </a>
-                    <small>
-                      revision {revision}
-                      {!isDeletion && `, version ${version}, ${sizeText(value.length)}`}
-                      {isDeletion && (
-                        <>
-                          , <a href={hrefOf("keys", text, `${revision - 1}`)}>all keys just before</a>
-                        </>
-                      )}
-                    </small>
-                  </td>
-                  <td class="version-author">
-                    <Author stamp={stamp} />
-                  </td>
-                  <td class="version-state">
-                    {each === then && <span class="badge warning">then</span>}{" "}
-                    {isDeletion ? (
-                      <span class="badge bad">deleted</span>
-                    ) : revision === current?.modRevision ? (
-                      <span class="badge good">current</span>
-                    ) : (
-                      past === null && <Button text="Restore" class="quiet" onClick={() => bringBack(each)} />
+      <div class="versions-kept">
+        <Table class="versions" columns={["Compare", `When (${timeZoneName()})`, "By", ""]}>
+          {versions.map((each) => {
+            const { revision, version, value, stamp } = each;
+            const isDeletion = version === 0;
+            return (
+              <tr key={revision} class={each === left || each === right ? "chosen" : ""}>
+                <td class="compared">
+                  <input
+                    type="radio"
+                    name="older"
+                    aria-label={`Revision ${revision} on the left`}
+                    checked={each === left}
+                    onChange={() => choose([revision, right.revision])}
+                  />
+                  <input
+                    type="radio"
+                    name="newer"
+                    aria-label={`Revision ${revision} on the right`}
+                    checked={each === right}
+                    onChange={() => choose([left?.revision ?? null, revision])}
+                  />
+                </td>
+                <td class="version-time">
+                  <a href={hrefOf("keys", text, `${revision}`)} title={`All keys as they were at revision ${revision}`}>
+                    {stamp.time === undefined ? "unknown" : localTimeText(Date.parse(stamp.time))}
+                  </a>
+                  <small>
+                    revision {revision}
+                    {!isDeletion && `, version ${version}, ${sizeText(value.length)}`}
+                    {isDeletion && (
+                      <>
+                        , <a href={hrefOf("keys", text, `${revision - 1}`)}>all keys just before</a>
+                      </>
                     )}
-                  </td>
-                </tr>
-              );
-            })}
-          </tbody>
-        </table>
+                  </small>
+                </td>
+                <td class="version-author">
+                  <Author stamp={stamp} />
+                </td>
+                <td class="version-state">
+                  {each === then && <span class="badge warning">then</span>}{" "}
+                  {isDeletion ? (
+                    <span class="badge bad">deleted</span>
+                  ) : revision === current?.modRevision ? (
+                    <span class="badge good">current</span>
+                  ) : (
+                    past === null && <Button text="Restore" class="quiet" onClick={() => bringBack(each)} />
+                  )}
+                </td>
+              </tr>
+            );
+          })}
+        </Table>
       </div>
       <ErrorNotice error={error} action={`change the key ${text}`} />
       {next !== null && (

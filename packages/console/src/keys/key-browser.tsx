@@ -3,11 +3,11 @@
 import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { readRole, readUser } from "../access/access-calls.ts";
 import { describe } from "../access/permissions.ts";
-import { isTakenElsewhere, Link } from "../components/controls.tsx";
+import { isTakenElsewhere, Link, submitting } from "../components/controls.tsx";
 import { ErrorNotice, Notice } from "../components/notice.tsx";
 import { isRefusal, type Member, refusalInWords } from "../member/api-client.ts";
 import { keyOfText, textOfKey } from "../member/bytes.ts";
-import { pause, useFollowed, usePage, useSession } from "../page-hooks.ts";
+import { pause, useFollowed, useLoaded, usePage, useSession } from "../page-hooks.ts";
 import { goTo, hrefOf } from "../routing.ts";
 import { type ListRequest, listKeys } from "./key-calls.ts";
 import { KeyTree, type Row } from "./key-tree.ts";
@@ -113,17 +113,14 @@ export function KeyBrowser({ openKey, past, onNew, onDelete }: KeyBrowserProps) 
   const explain = (error: Error): Error => refusalInWords(error, user, action);
   const rootError = tree.root.error;
   const toTree = (): void => element.current?.querySelector<HTMLElement>("[role=tree]")?.focus();
+  const openTyped = submitting(() => {
+    const isKey = tree.root.entries?.some(({ text, revision }) => text === typed && revision !== null);
+    if (isKey) goTo("keys", typed, moment);
+    else toTree();
+  });
   return (
     <section class="card key-browser" ref={element} aria-label="All keys">
-      <form
-        class="key-search"
-        onSubmit={(event) => {
-          event.preventDefault();
-          const isKey = tree.root.entries?.some(({ text, revision }) => text === typed && revision !== null);
-          if (isKey) goTo("keys", typed, moment);
-          else toTree();
-        }}
-      >
+      <form class="key-search" onSubmit={openTyped}>
         <input
           type="search"
           aria-label="Find keys"
@@ -156,7 +153,13 @@ export function KeyBrowser({ openKey, past, onNew, onDelete }: KeyBrowserProps) 
       </form>
       {rootError === null && <ErrorNotice error={error} action={action} />}
       {isRefusal(rootError) && user !== null ? (
-        <ReadableKeys user={user} moment={moment} refusal={explain(rootError!).message} onPrefix={setSearch} />
+        <ReadableKeys
+          key={user}
+          user={user}
+          moment={moment}
+          refusal={explain(rootError!).message}
+          onPrefix={setSearch}
+        />
       ) : (
         <TreeView
           tree={tree}
@@ -183,13 +186,7 @@ interface ReadableKeysProps {
 
 /** Shows links to the readable keys and prefixes of a user who may not list all keys. */
 export function ReadableKeys({ user, moment, refusal, onPrefix }: ReadableKeysProps) {
-  const { member } = usePage();
-  const [readable, setReadable] = useState<readonly Readable[]>([]);
-  useEffect(() => {
-    const controller = new AbortController();
-    readableBy(member, user, controller.signal).then(setReadable, () => setReadable([]));
-    return () => controller.abort();
-  }, [user]);
+  const { value: readable = [] } = useLoaded((member, signal) => readableBy(member, user, signal));
   return (
     <Notice kind="info">
       {`${refusal.charAt(0).toUpperCase()}${refusal.slice(1)}.`}

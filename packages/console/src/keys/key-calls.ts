@@ -6,6 +6,8 @@ import {
   base64Of,
   bytesOfBase64,
   compareBytes,
+  jsonRangeOf,
+  type KeyRange,
   keyAfter,
   keyOfPath,
   pathOfKey,
@@ -24,12 +26,6 @@ export interface KeyRecord {
   readonly version: number;
   /** The lease ID; null if the key has no lease. */
   readonly lease: string | null;
-}
-
-/** The keys from `key` (inclusive) to `end` (exclusive). */
-export interface KeyRange {
-  readonly key: Uint8Array;
-  readonly end: Uint8Array;
 }
 
 /**
@@ -83,6 +79,7 @@ interface JsonAnswer {
   readonly header: { readonly revision: string };
   readonly kvs?: readonly JsonRecord[];
   readonly count?: string;
+  readonly succeeded?: boolean;
 }
 
 interface JsonName {
@@ -125,17 +122,17 @@ async function listByRange(
   { prefix, after, limit, revision = 0 }: ListRequest,
   signal?: AbortSignal,
 ): Promise<ListPage> {
-  const key = after === null ? prefix : keyAfter(after);
-  const range = {
-    key: base64Of(key),
-    range_end: base64Of(prefixEnd(prefix)),
-    limit: `${limit}`,
-    revision: `${revision}`,
-    keys_only: true,
-  };
-  const { header, kvs = [], count = "0" } = await member.call<JsonAnswer>("/v3/kv/range", range, signal);
-  const entries = kvs.map(({ key, mod_revision }) => entryOf(bytesOfBase64(key), Number(mod_revision)));
-  return { revision: Number(header.revision), entries, next: Number(count) > kvs.length ? entries.at(-1)!.name : null };
+  const range = { key: after === null ? prefix : keyAfter(after), end: prefixEnd(prefix) };
+  const found = await readRange(member, range, { limit, revision, keys_only: true }, signal);
+  const entries = found.records.map(({ key, modRevision }) => entryOf(key, modRevision));
+  return { revision: found.revision, entries, next: found.count > entries.length ? entries.at(-1)!.name : null };
+}
+
+/** Reads a range. `options` are further fields of the request. `count` ignores their limit. */
+export async function readRange(member: Member, range: KeyRange, options: object, signal?: AbortSignal) {
+  const request = { ...jsonRangeOf(range), ...options };
+  const { header, kvs = [], count = "0" } = await member.call<JsonAnswer>("/v3/kv/range", request, signal);
+  return { revision: Number(header.revision), records: kvs.map(recordOf), count: Number(count) };
 }
 
 function entryOf(name: Uint8Array, revision: number | null): ListEntry {
@@ -149,12 +146,11 @@ export async function readKey(
   signal?: AbortSignal,
   revision: number = 0,
 ): Promise<{ readonly record: KeyRecord | null; readonly revision: number }> {
-  const range = { key: base64Of(key), revision: `${revision}` };
-  const { header, kvs = [] } = await member.readWithFallback(
-    (serializable, signal) => member.call<JsonAnswer>("/v3/kv/range", { ...range, serializable }, signal),
+  const found = await member.readWithFallback(
+    (serializable, signal) => readRange(member, { key, end: new Uint8Array() }, { revision, serializable }, signal),
     signal,
   );
-  return { record: kvs[0] === undefined ? null : recordOf(kvs[0]), revision: Number(header.revision) };
+  return { record: found.records[0] ?? null, revision: found.revision };
 }
 
 interface JsonMoment {
@@ -191,9 +187,7 @@ export function historyCalls(member: Member, signal: AbortSignal): HistoryCalls 
 }
 
 export async function countKeys(member: Member, prefix: Uint8Array, signal?: AbortSignal): Promise<number> {
-  const { key, end } = rangeBelow(prefix);
-  const range = { key: base64Of(key), range_end: base64Of(end), count_only: true };
-  return Number((await member.call<JsonAnswer>("/v3/kv/range", range, signal)).count ?? 0);
+  return (await readRange(member, rangeBelow(prefix), { count_only: true }, signal)).count;
 }
 
 /**
@@ -203,14 +197,9 @@ export function rangeBelow(prefix: Uint8Array): KeyRange {
   return { key: prefix.length === 0 ? new Uint8Array(1) : prefix, end: prefixEnd(prefix) };
 }
 
-/** The result of a conditional write: its revision, or the conflicting current record. */
-export type Outcome =
-  | { readonly isDone: true; readonly revision: number }
-  | { readonly isDone: false; readonly current: KeyRecord | null };
-
 /**
  * Writes a value if the key's mod revision is still `modRevision` (0: if the key does not exist). If `lease` is null,
- * the key keeps its current lease.
+ * the key keeps its current lease. Resolves with the revision of the write, or with null after a conflict.
  */
 export function writeKey(
   member: Member,
@@ -218,37 +207,28 @@ export function writeKey(
   value: Uint8Array,
   modRevision: number,
   lease: string | null = null,
-): Promise<Outcome> {
+): Promise<number | null> {
   const put = { key: base64Of(key), value: base64Of(value) };
   const leaseFields = lease !== null ? { lease: decimalOfId(lease) } : modRevision === 0 ? {} : { ignore_lease: true };
   return change(member, key, modRevision, { request_put: { ...put, ...leaseFields } });
 }
 
-/** Deletes the key if its mod revision is still `modRevision`. */
-export function removeKey(member: Member, key: Uint8Array, modRevision: number): Promise<Outcome> {
+/** Deletes the key if its mod revision is still `modRevision`. Resolves like {@link writeKey}. */
+export function removeKey(member: Member, key: Uint8Array, modRevision: number): Promise<number | null> {
   return change(member, key, modRevision, { request_delete_range: { key: base64Of(key) } });
 }
 
-async function change(member: Member, key: Uint8Array, modRevision: number, operation: object): Promise<Outcome> {
-  const name = base64Of(key);
-  const { header, succeeded, responses } = await member.write<{
-    header: { revision: string };
-    succeeded?: boolean;
-    responses?: readonly { response_range?: JsonAnswer }[];
-  }>("/v3/kv/txn", {
-    compare: [{ key: name, target: "MOD", result: "EQUAL", mod_revision: `${modRevision}` }],
-    success: [operation],
-    failure: [{ request_range: { key: name } }],
-  });
-  if (succeeded === true) return { isDone: true, revision: Number(header.revision) };
-  const found = responses?.[0]?.response_range?.kvs?.[0];
-  return { isDone: false, current: found === undefined ? null : recordOf(found) };
+async function change(member: Member, key: Uint8Array, modRevision: number, operation: object): Promise<number | null> {
+  const compare = [{ key: base64Of(key), target: "MOD", result: "EQUAL", mod_revision: `${modRevision}` }];
+  const { header, succeeded } = await member.write<JsonAnswer>("/v3/kv/txn", { compare, success: [operation] });
+  return succeeded === true ? Number(header.revision) : null;
 }
 
 /** Deletes a range and returns the number of deleted keys. */
-export async function removeRange(member: Member, { key, end }: KeyRange, signal?: AbortSignal): Promise<number> {
-  const range = { key: base64Of(key), range_end: base64Of(end) };
-  return Number((await member.write<{ deleted?: string }>("/v3/kv/deleterange", range, signal)).deleted ?? 0);
+export async function removeRange(member: Member, range: KeyRange, signal?: AbortSignal): Promise<number> {
+  return Number(
+    (await member.write<{ deleted?: string }>("/v3/kv/deleterange", jsonRangeOf(range), signal)).deleted ?? 0,
+  );
 }
 
 function recordOf({ key, value, create_revision, mod_revision, version, lease = "0" }: JsonRecord): KeyRecord {

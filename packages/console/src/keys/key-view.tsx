@@ -11,7 +11,7 @@ import { keyAfter, keyOfText } from "../member/bytes.ts";
 import { useFollowed, useLive, usePage, useSession } from "../page-hooks.ts";
 import { hrefOf } from "../routing.ts";
 import { DeleteKey } from "./delete-keys.tsx";
-import { type Draft, editedForm } from "./drafts.ts";
+import { type Draft, draftOf } from "./drafts.ts";
 import { EditKey } from "./edit-key.tsx";
 import { HistoryView } from "./history.tsx";
 import { type KeyRecord, readKey } from "./key-calls.ts";
@@ -90,11 +90,7 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
         </h2>
         {record !== null && draft === undefined && past === null && (
           <div class="row push">
-            <Button
-              text="Edit"
-              class="primary"
-              onClick={() => setDraft({ base: record, edited: editedForm(record.value), file: null, timeToLive: "" })}
-            />
+            <Button text="Edit" class="primary" onClick={() => setDraft(draftOf(record))} />
             <Button text="Delete" class="danger" onClick={() => setDeleting(true)} />
           </div>
         )}
@@ -110,10 +106,7 @@ export function KeyView({ text, past }: { text: string; past: Past | null }) {
         <p class="faint">There was no key of this name then.</p>
       )}
       {value !== undefined && record === null && past === null && draft === undefined && (
-        <Missing
-          wasThere={last.current !== null}
-          onCreate={() => setDraft({ base: null, edited: { form: "text", text: "" }, file: null, timeToLive: "" })}
-        />
+        <Missing wasThere={last.current !== null} onCreate={() => setDraft(draftOf(null))} />
       )}
       {draft !== undefined && value !== undefined ? (
         <EditKey

@@ -11,6 +11,7 @@ import { isBehindLocalProxy } from "../member/local-proxy.ts";
 import { usePage, useSession } from "../page-hooks.ts";
 import { goTo, hrefOf, type PageProps } from "../routing.ts";
 import { DeleteBelow } from "./delete-keys.tsx";
+import { draftOf } from "./drafts.ts";
 import { KeyBrowser } from "./key-browser.tsx";
 import { readKey } from "./key-calls.ts";
 import { KeyView } from "./key-view.tsx";
@@ -43,8 +44,7 @@ function Keys({ place, moment }: PageProps) {
   const hasKeys = past !== undefined && (error === null || past?.moment === moment);
   const close = (): void => setAsked(null);
   const write = (name: string): void => {
-    const draft = { base: null, edited: { form: "text", text: "" }, file: null, timeToLive: "" } as const;
-    drafts.of(session?.user ?? null).set(name, draft);
+    drafts.of(session?.user ?? null).set(name, draftOf(null));
     close();
     goTo("keys", name);
   };
@@ -103,18 +103,14 @@ function Keys({ place, moment }: PageProps) {
 function NoKey({ isPast }: { isPast: boolean }) {
   const user = userOfCommands(useSession());
   const url = new URL("../kv/NAME", location.href).href;
-  if (isPast) {
-    return (
-      <section class="card key-view none">
-        <Empty>Choose a key to see the value that it had then, and what has become of it.</Empty>
-      </section>
-    );
-  }
+  const shown = isPast
+    ? "the value that it had then, and what has become of it"
+    : "its value and its history, and to change it";
   return (
     <section class="card key-view none">
-      <Empty>Choose a key to see its value and its history, and to change it.</Empty>
+      <Empty>Choose a key to see {shown}.</Empty>
       {/* The URL of `quorate console` holds its secret, which other users could read in curl's arguments. */}
-      {!isBehindLocalProxy() && (
+      {!isPast && !isBehindLocalProxy() && (
         <>
           <p class="faint">From a shell, a file becomes a key’s value, and a key’s value a file:</p>
           <Command text={["-T FILE", "-o FILE"].map((flags) => curl(flags, url, user)).join("\n")} />

@@ -9,7 +9,7 @@ import { countText } from "../components/number-format.ts";
 import { isRefusal } from "../member/api-client.ts";
 import { textOfKey } from "../member/bytes.ts";
 import { goTo, hrefOf } from "../routing.ts";
-import { type Change, type KeyTree, type Level, NEXT_PAGE, type Row, type Search } from "./key-tree.ts";
+import { type Change, type KeyTree, NEXT_PAGE, type Row } from "./key-tree.ts";
 
 const ROW_PX = 32;
 /** The number of extra rows rendered beyond each edge, for smooth scrolling. */
@@ -22,7 +22,8 @@ interface TreeViewProps extends Omit<RowProps, "row" | "change"> {
   readonly onShown: (rows: readonly Row[]) => void;
 }
 
-export function TreeView({ tree, openKey, search, moment, onShown, onNew, onDelete, explain }: TreeViewProps) {
+export function TreeView({ tree, openKey, onShown, ...rowProps }: TreeViewProps) {
+  const { search, moment } = rowProps;
   const element = useRef<HTMLDivElement>(null);
   const [{ top, height }, setView] = useState({ top: 0, height: 600 });
   const [activeId, setActive] = useState<string | null>(null);
@@ -125,15 +126,7 @@ export function TreeView({ tree, openKey, search, moment, onShown, onNew, onDele
                 if (row.kind !== "key" || target === currentTarget) use(row);
               }}
             >
-              <RowContents
-                row={row}
-                change={"entry" in row ? tree.changeOf(row.entry.text) : null}
-                search={search}
-                moment={moment}
-                explain={explain}
-                onNew={onNew}
-                onDelete={onDelete}
-              />
+              <RowContents row={row} change={"entry" in row ? tree.changeOf(row.entry.text) : null} {...rowProps} />
             </div>
           ))}
         </div>
@@ -167,7 +160,7 @@ function RowContents({ row, change, search, moment, explain, onNew, onDelete }: 
   const name = (
     <>
       <bdi class={change === "deleted" ? "gone" : ""}>{label === "" ? "(empty name)" : label}</bdi>
-      {change !== null && <span class={`key-change ${change}`}>{change}</span>}
+      {change !== null && <span class={`badge ${change === "deleted" ? "bad" : "accent"}`}>{change}</span>}
     </>
   );
   if (kind === "key") {
@@ -200,7 +193,7 @@ function RowContents({ row, change, search, moment, explain, onNew, onDelete }: 
 /** Renders a status row: "show more", loading, empty or error. */
 function Note({ row, search, moment, explain }: Pick<RowProps, "row" | "search" | "moment" | "explain">) {
   const { kind, level, depth } = row;
-  if (level.search !== null) return <SearchNote kind={kind} level={level} search={level.search} explain={explain} />;
+  if (level.search !== null) return <SearchNote row={row} explain={explain} />;
   if (kind === "more") return <span class="tree-action">Show {countText(NEXT_PAGE)} more</span>;
   if (kind === "loading") return <span class="faint">Loading…</span>;
   if (kind === "error") {
@@ -232,12 +225,8 @@ function Failed({ message }: { message: string }) {
 }
 
 /** Shows the progress of a substring search. */
-function SearchNote({
-  kind,
-  level,
-  search,
-  explain,
-}: { kind: string; level: Level; search: Search } & Pick<RowProps, "explain">) {
+function SearchNote({ row: { kind, level }, explain }: Pick<RowProps, "row" | "explain">) {
+  const search = level.search!;
   // Strip the 0xff bytes from the displayed search position. They were appended to the cursor to skip the keys that
   // begin with the search text.
   const upTo = search.behind === null ? "" : ` up to ${textOfKey(search.behind).replace(/(\\xff){8}$/, "")}`;

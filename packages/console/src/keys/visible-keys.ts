@@ -1,9 +1,9 @@
 /** Keeps the visible rows of the key tree up to date: reloads them and returns the key ranges to watch. */
 
 import { isRefusal } from "../member/api-client.ts";
-import { compareBytes, keyAfter, prefixEnd } from "../member/bytes.ts";
+import { compareBytes, type KeyRange, keyAfter, prefixEnd } from "../member/bytes.ts";
 import type { Followed } from "../page-hooks.ts";
-import type { KeyRange, ListEntry } from "./key-calls.ts";
+import type { ListEntry } from "./key-calls.ts";
 import type { KeyTree, Level, ListKeys, Row } from "./key-tree.ts";
 
 /** Extra entries to request, so that a refresh also finds new keys between the visible ones. */

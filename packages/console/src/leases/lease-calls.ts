@@ -4,7 +4,7 @@
  */
 
 import { CallError, isDenied, type Member } from "../member/api-client.ts";
-import { base64Of, bytesOfBase64, prefixEnd } from "../member/bytes.ts";
+import { bytesOfBase64 } from "../member/bytes.ts";
 
 export interface Lease {
   readonly id: string;
@@ -12,24 +12,6 @@ export interface Lease {
   readonly grantedSeconds: number;
   /** The attached keys; null if they were not requested, or if this user may not read all of them. */
   readonly keys: readonly Uint8Array[] | null;
-}
-
-/**
- * A holder or waiter of a lock: one key under the lock's prefix. The oldest key holds the lock, and the others wait in
- * creation order.
- */
-export interface Contender {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-  readonly createRevision: number;
-  /** The key's lease ID; null if the key stays until it is deleted. */
-  readonly lease: string | null;
-}
-
-export interface Contenders {
-  /** The lock's holder and first waiters in queue order, up to the requested limit. */
-  readonly first: readonly Contender[];
-  readonly count: number;
 }
 
 const NOT_FOUND = 5;
@@ -84,35 +66,4 @@ export async function revokeLease(member: Member, id: string): Promise<void> {
   } catch (error) {
     if (!(error instanceof CallError && error.code === NOT_FOUND)) throw error;
   }
-}
-
-/** Reads the holder and waiters of a lock. `name` is the lock's name, without the trailing slash. */
-export async function readContenders(
-  member: Member,
-  name: Uint8Array,
-  limit: number,
-  signal?: AbortSignal,
-): Promise<Contenders> {
-  const prefix = new Uint8Array([...name, 0x2f]);
-  const { kvs = [], count = "0" } = await member.call<{
-    kvs?: readonly { key: string; value?: string; create_revision: string; lease?: string }[];
-    count?: string;
-  }>(
-    "/v3/kv/range",
-    {
-      key: base64Of(prefix),
-      range_end: base64Of(prefixEnd(prefix)),
-      sort_target: "CREATE",
-      sort_order: "ASCEND",
-      limit: `${limit}`,
-    },
-    signal,
-  );
-  const first = kvs.map(({ key, value, create_revision, lease = "0" }) => ({
-    key: bytesOfBase64(key),
-    value: bytesOfBase64(value),
-    createRevision: Number(create_revision),
-    lease: lease === "0" ? null : hexOfId(lease),
-  }));
-  return { first, count: Number(count) };
 }

@@ -3,12 +3,12 @@
 import { useEffect, useState } from "preact/hooks";
 import { Button, Fact, Link } from "../components/controls.tsx";
 import { Confirmation, useConfirmation } from "../components/dialog.tsx";
-import { Card, Detail, Find, TruncatedList, usePagination } from "../components/lists.tsx";
-import { Empty, ErrorNotice, Notice } from "../components/notice.tsx";
+import { Card, Detail, Find, Table, TruncatedList, usePagination } from "../components/lists.tsx";
+import { Empty, EmptyCard, ErrorNotice, Notice } from "../components/notice.tsx";
 import { countText, ttlText } from "../components/number-format.ts";
 import type { Member } from "../member/api-client.ts";
 import { textOfKey } from "../member/bytes.ts";
-import { useLive, usePage } from "../page-hooks.ts";
+import { useLive, useLoaded } from "../page-hooks.ts";
 import { goTo, hrefOf } from "../routing.ts";
 import { type Lease, readLease, revokeLease } from "./lease-calls.ts";
 import { idOfText, lockNameOf } from "./lock-finder.ts";
@@ -38,40 +38,29 @@ export function LeaseList({ ids, onRevoke, round }: LeaseListProps) {
       {ids.length === 0 ? (
         <Empty>There are no leases. Keys with a time to live, locks and elections bring some.</Empty>
       ) : (
-        <table class="folding">
-          <thead>
-            <tr>
-              <th>Lease</th>
-              <th>Expires in</th>
-              <th>Granted for</th>
-              <th>Its keys</th>
-              <th />
+        <Table class="folding" columns={["Lease", "Expires in", "Granted for", "Its keys", ""]}>
+          {leases.map((lease) => (
+            <tr key={lease.id}>
+              <td>
+                <Link class="mono whole" to={hrefOf("leases", lease.id)} text={lease.id} />
+              </td>
+              <td data-label="Expires in">
+                <TimeLeft lease={lease} />
+              </td>
+              <td data-label="Granted for" class="whole">
+                {ttlText(lease.grantedSeconds)}
+              </td>
+              <td>
+                {lease.keys === null && <span class="faint">not all visible to you</span>}
+                {lease.keys?.length === 0 && <span class="faint">no keys</span>}
+                {lease.keys !== null && <KeyLinks keys={lease.keys} limit={LIST_NAMED} />}
+              </td>
+              <td class="deeds">
+                <Button text="Revoke …" aria-label={`Revoke lease ${lease.id}`} onClick={() => onRevoke(lease.id)} />
+              </td>
             </tr>
-          </thead>
-          <tbody>
-            {leases.map((lease) => (
-              <tr key={lease.id}>
-                <td>
-                  <Link class="mono whole" to={hrefOf("leases", lease.id)} text={lease.id} />
-                </td>
-                <td data-label="Expires in">
-                  <TimeLeft lease={lease} />
-                </td>
-                <td data-label="Granted for" class="whole">
-                  {ttlText(lease.grantedSeconds)}
-                </td>
-                <td class="wide">
-                  {lease.keys === null && <span class="faint">not all visible to you</span>}
-                  {lease.keys?.length === 0 && <span class="faint">no keys</span>}
-                  {lease.keys !== null && <KeyLinks keys={lease.keys} limit={LIST_NAMED} />}
-                </td>
-                <td class="deeds">
-                  <Button text="Revoke …" aria-label={`Revoke lease ${lease.id}`} onClick={() => onRevoke(lease.id)} />
-                </td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
+          ))}
+        </Table>
       )}
       {pager}
     </Card>
@@ -110,9 +99,7 @@ export function LeaseView({ id }: { id: string }) {
       {revocation.done}
       <ErrorNotice error={error} />
       {value === null && !revocation.done && (
-        <section class="card">
-          <Empty>There is no such lease. It has expired or was revoked, and its keys were deleted.</Empty>
-        </section>
+        <EmptyCard>There is no such lease. It has expired or was revoked, and its keys were deleted.</EmptyCard>
       )}
       {value != null && (
         <section class="card">
@@ -161,17 +148,7 @@ interface RevokeLeaseProps {
  * locks.
  */
 export function RevokeLease({ id, lock, onClose }: RevokeLeaseProps) {
-  const { member } = usePage();
-  const [lease, setLease] = useState<Lease | null | undefined>(undefined);
-  const [error, setError] = useState<Error | null>(null);
-  useEffect(() => {
-    const controller = new AbortController();
-    readLease(member, id, controller.signal).then(
-      setLease,
-      (reason) => controller.signal.aborted || setError(reason as Error),
-    );
-    return () => controller.abort();
-  }, [id]);
+  const { value: lease, error } = useLoaded((member, signal) => readLease(member, id, signal));
   const run = async (member: Member): Promise<string> => {
     await revokeLease(member, id);
     return lock === null
@@ -263,5 +240,5 @@ export function TimeLeft({ lease }: { lease: Lease }) {
     return () => clearInterval(timer);
   }, [lease]);
   const left = Math.max(0, lease.secondsLeft - past);
-  return <span class="time-left">{left === 0 ? "a moment" : ttlText(left)}</span>;
+  return <span class="time-left whole">{left === 0 ? "a moment" : ttlText(left)}</span>;
 }

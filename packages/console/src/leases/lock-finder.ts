@@ -2,8 +2,9 @@
  * Discovers locks and elections. No API lists them, but each holder and waiter has a key `<name>/<lease ID>` attached
  * to that lease. With many leases the scan is spread over several rounds, to keep each round cheap.
  */
+import type { KeyRecord } from "../keys/key-calls.ts";
 import { keyOfText, textOfKey } from "../member/bytes.ts";
-import type { Contender, Lease } from "./lease-calls.ts";
+import type { Lease } from "./lease-calls.ts";
 
 const NEW_LEASES_A_ROUND = 200;
 const KNOWN_LEASES_A_ROUND = 50;
@@ -80,7 +81,7 @@ const EXEC = /, process \d+, since \S+Z$/;
  * True if the key belongs to an election candidate rather than to a lock's holder or waiter. Candidates have a
  * non-empty value. `quorate exec` also stores a value in its lock key, so its values are excluded.
  */
-export function isCandidate({ lease, value }: Contender): boolean {
+export function isCandidate({ lease, value }: Pick<KeyRecord, "lease" | "value">): boolean {
   return lease !== null && value.length > 0 && !EXEC.test(new TextDecoder().decode(value));
 }
 

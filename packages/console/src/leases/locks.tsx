@@ -3,14 +3,15 @@
 import { useState } from "preact/hooks";
 import { Button, Link } from "../components/controls.tsx";
 import { useConfirmation } from "../components/dialog.tsx";
-import { Card, Detail, Find, Pager, pageStart } from "../components/lists.tsx";
-import { Empty, ErrorNotice, Notice } from "../components/notice.tsx";
+import { Card, Detail, Find, Pager, pageStart, Table } from "../components/lists.tsx";
+import { Empty, EmptyCard, ErrorNotice, Notice } from "../components/notice.tsx";
 import { countText } from "../components/number-format.ts";
+import { type KeyRecord, rangeBelow, readRange } from "../keys/key-calls.ts";
 import { isDenied, type Member } from "../member/api-client.ts";
 import { keyOfText, shownBytes, textOfKey } from "../member/bytes.ts";
 import { useLive } from "../page-hooks.ts";
 import { goTo, hrefOf } from "../routing.ts";
-import { type Contender, type Lease, readContenders, readLease } from "./lease-calls.ts";
+import { type Lease, readLease } from "./lease-calls.ts";
 import { KeyLink, KeyLinks, RevokeLease, TimeLeft } from "./leases.tsx";
 import { isCandidate, LockFinder, lockNameOf, pathOfLock } from "./lock-finder.ts";
 
@@ -22,12 +23,17 @@ const PAGE_SIZE = 12;
  * waiters.
  */
 interface ShownLock {
-  readonly contenders: readonly { readonly contender: Contender; readonly lease: Lease | null }[];
+  readonly contenders: readonly { readonly contender: KeyRecord; readonly lease: Lease | null }[];
   readonly count: number;
 }
 
+/**
+ * Reads a lock, whose `name` has no trailing slash. Each key under its prefix is a contender: the oldest holds the lock,
+ * and the others wait in creation order.
+ */
 async function readLock(member: Member, name: Uint8Array, limit: number, signal: AbortSignal): Promise<ShownLock> {
-  const { first, count } = await readContenders(member, name, limit, signal);
+  const options = { sort_target: "CREATE", sort_order: "ASCEND", limit };
+  const { records: first, count } = await readRange(member, rangeBelow(Uint8Array.of(...name, 0x2f)), options, signal);
   const leases = await Promise.all(
     first.map(({ lease }) => (lease === null ? null : readLease(member, lease, signal))),
   );
@@ -76,34 +82,25 @@ export function LockList({ ids, round }: LockListProps) {
         <Empty>{lookedAt < value.leaseCount ? "None found yet." : "Nobody holds a lock or leads an election."}</Empty>
       )}
       {locks.length > 0 && (
-        <table class="folding">
-          <thead>
-            <tr>
-              <th>Name</th>
-              <th>Held by</th>
-              <th class="number">Waiting</th>
+        <Table class="folding counted" columns={["Name", "Held by", "Waiting"]}>
+          {locks.map(({ name, lock }) => (
+            <tr key={name}>
+              <td>
+                <Link class="mono" to={hrefOf("leases", pathOfLock(name))} text={name} />
+              </td>
+              <td>
+                {lock === null ? (
+                  <span class="faint">You may not read its keys.</span>
+                ) : (
+                  <Holder {...lock.contenders[0]!} />
+                )}
+              </td>
+              <td class="number" data-label="Waiting">
+                {lock === null ? "" : countText(lock.count - 1)}
+              </td>
             </tr>
-          </thead>
-          <tbody>
-            {locks.map(({ name, lock }) => (
-              <tr key={name}>
-                <td>
-                  <Link class="mono" to={hrefOf("leases", pathOfLock(name))} text={name} />
-                </td>
-                <td class="wide">
-                  {lock === null ? (
-                    <span class="faint">You may not read its keys.</span>
-                  ) : (
-                    <Holder {...lock.contenders[0]!} />
-                  )}
-                </td>
-                <td class="number" data-label="Waiting">
-                  {lock === null ? "" : countText(lock.count - 1)}
-                </td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
+          ))}
+        </Table>
       )}
       <Pager count={count} start={start} pageSize={PAGE_SIZE} onMove={setWanted} />
       {ids !== null && value !== undefined && lookedAt < value.leaseCount && (
@@ -159,9 +156,7 @@ export function LockView({ name, text }: LockViewProps) {
         <ErrorNotice error={error} />
       )}
       {value !== undefined && holder === undefined && (
-        <section class="card">
-          <p class="empty">It is free: nobody holds it or waits for it.</p>
-        </section>
+        <EmptyCard>It is free: nobody holds it or waits for it.</EmptyCard>
       )}
       {lasting >= 0 && lasting < value!.count - 1 && (
         <Notice kind="warning">
@@ -206,7 +201,7 @@ const VALUE_BYTES_SHOWN = 120;
 const NAMED = 2;
 
 interface HolderProps {
-  readonly contender: Contender;
+  readonly contender: KeyRecord;
   /** The lease of this lock holder or waiter; null if it has just expired or there is none. */
   readonly lease: Lease | null;
 }
@@ -230,7 +225,7 @@ function Holder({ contender, lease }: HolderProps) {
     <>
       {value.length > 0 && (
         <div>
-          <bdi class="candidate">{shownBytes(value.subarray(0, VALUE_BYTES_SHOWN))}</bdi>
+          <bdi class="name">{shownBytes(value.subarray(0, VALUE_BYTES_SHOWN))}</bdi>
           {value.length > VALUE_BYTES_SHOWN && "…"}
         </div>
       )}

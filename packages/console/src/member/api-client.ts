@@ -130,11 +130,12 @@ export class Member {
 
   /** Sends a GET if `request` is null, otherwise a POST. Several requests are sent as newline-delimited JSON. */
   async ask(path: string, request: Request | readonly Request[] | null, signal?: AbortSignal): Promise<Response> {
+    const lines = [request].flat().map((each) => JSON.stringify(each));
     const { session } = this.logIns.value;
     const response = await fetch(path.startsWith("/") ? `..${path}` : path, {
       method: request === null ? "GET" : "POST",
       headers: { accept: "application/json", ...(session === null ? {} : { authorization: session.token }) },
-      body: request === null ? null : [request].flat().map(jsonOf).join("\n"),
+      body: request === null ? null : lines.join("\n"),
       signal: signal ?? null,
       // This setting makes the browser send its client certificate, and any credentials that a proxy requires.
       credentials: "same-origin",
@@ -211,10 +212,6 @@ export class Member {
       () => false,
     );
   }
-}
-
-function jsonOf(message: object): string {
-  return JSON.stringify(message);
 }
 
 /** Passes each line of the response to `received`, and cancels the response when that returns false. */

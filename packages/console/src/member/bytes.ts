@@ -13,6 +13,17 @@ export function base64Of(bytes: Uint8Array): string {
   return btoa(binary);
 }
 
+export interface KeyRange {
+  readonly key: Uint8Array;
+  /** The exclusive end of the range. Empty means a single key; one zero byte means no upper bound. */
+  readonly end: Uint8Array;
+}
+
+/** Returns a range as the fields of an API request. */
+export function jsonRangeOf({ key, end }: KeyRange): { key: string; range_end: string } {
+  return { key: base64Of(key), range_end: base64Of(end) };
+}
+
 /** Decodes UTF-8. Returns null if the bytes are invalid. */
 export function textOf(bytes: Uint8Array): string | null {
   try {
