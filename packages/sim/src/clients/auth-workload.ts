@@ -6,13 +6,13 @@
 
 import { ERRORS, PermissionType } from "@quorate/api";
 import { WatchRequest, WatchResponse } from "@quorate/api/messages";
-import { type Actor, ClusterActor, type PendingCondition } from "../actor.ts";
+import { type Actor, Checker, ClusterActor, type PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
 import { writeIntervalMsOf } from "../engine/run-config.ts";
 import { AppliedRequests } from "../oracles/applied-requests.ts";
-import { ROOT } from "../oracles/auth-model.ts";
+import { type AuthState, ROOT } from "../oracles/auth-model.ts";
 import { describeRange } from "../oracles/kv-formatting.ts";
 import { type AccessDemand, type Attempt, type Login, Permissions } from "../oracles/permissions.ts";
 import { GRANTS, ROLES, rangeOf, USERS, userCallOf } from "./auth-call-generator.ts";
@@ -21,31 +21,29 @@ import { type CallResult, errorOf, type Reply, type RequestOf } from "./rpc-call
 
 const TIMEOUT_MS = 8000;
 
-export class AuthWorkload extends ClusterActor<Cluster> implements Actor {
+export class AuthWorkload extends Checker<Cluster> implements Actor {
+  protected readonly oracle = "permissions";
+
   constructor(cluster: Cluster) {
     super(cluster);
     const { prngs, config } = cluster.sim;
     const isAboutUsers = config.profile === "leases" || config.profile === "everything";
     if (!prngs.parameter("auth", isAboutUsers ? [true, false] : [true, false, false, false, false, false])) return;
-    new RootLogins(cluster);
+    keepRootLoggedIn(cluster);
     // Skip a cluster that came from a disaster recovery (`era` above 0). It may already have users, while the checker's
     // model of the permissions starts with none.
     if (cluster.ledger.era > 0) return;
     const permissions = new Permissions(cluster, new AppliedRequests(cluster));
-    new Administrator(cluster, permissions);
+    const everyMs = writeIntervalMsOf(config) * prngs.parameter("users change every", [3, 8]);
+    cluster.sim.every("admin", everyMs, (rng) => administer(cluster, permissions.latest, rng));
     // The non-root users use leases only in those simulation runs whose checkers wait for leases to expire.
     for (const name of USERS) new LimitedUser(name, cluster, permissions, isAboutUsers);
   }
 
   pendingForService(): PendingCondition | null {
-    const cluster = this.cluster;
-    const rejecting = cluster.runningNodes().find((node) => rejectsRoot(cluster, node));
+    const rejecting = this.cluster.runningNodes().find((node) => rejectsRoot(this.cluster, node));
     if (rejecting === undefined) return null;
-    return {
-      oracle: "permissions",
-      rule: "every member accepts root's token after the faults heal",
-      detail: rejecting.name,
-    };
+    return this.pending("every member accepts root's token after the faults heal", rejecting.name);
   }
 }
 
@@ -64,109 +62,87 @@ function isTokenKnown(cluster: Cluster, token: string, at: SimNode): boolean {
 
 /**
  * Keeps root logged in at every member. A member forgets root's token after a restart or a snapshot, for example, and
- * rejects calls until this class has logged in again.
+ * rejects calls until root has logged in again.
  */
-class RootLogins extends ClusterActor<Cluster> {
-  readonly #waitingAt = new Set<SimNode>();
-
-  constructor(cluster: Cluster) {
-    super(cluster);
-    this.#poll();
-  }
-
-  #poll(): void {
-    const { sim, calls } = this.cluster;
-    sim.time.after(sim.config.heartbeatMs, () => this.#poll());
-    for (const at of this.cluster.runningNodes()) {
-      if (!rejectsRoot(this.cluster, at) || this.#waitingAt.has(at)) continue;
-      // A learner accepts no logins, but learns the tokens of logins at other members from the Raft log.
-      const known = [...calls.rootTokens.values()].find((token) => isTokenKnown(this.cluster, token, at));
-      if (known !== undefined) calls.rootTokens.set(at, known);
-      else this.#logIn(at, at.member.isLearner ? (this.cluster.leader() ?? at) : at);
-    }
-  }
-
-  #logIn(node: SimNode, at: SimNode): void {
-    const { sim, calls } = this.cluster;
-    const request = { name: ROOT, password: ROOT };
-    this.#waitingAt.add(node);
-    calls.send(at, "Authenticate", request, 4 * sim.config.electionMs, ({ response }) => {
-      this.#waitingAt.delete(node);
+function keepRootLoggedIn(cluster: Cluster): void {
+  const { sim, calls } = cluster;
+  const waitingAt = new Set<SimNode>();
+  const logIn = (node: SimNode, at: SimNode): void => {
+    waitingAt.add(node);
+    calls.send(at, "Authenticate", { name: ROOT, password: ROOT }, 4 * sim.config.electionMs, ({ response }) => {
+      waitingAt.delete(node);
       if (response === null) return;
       sim.trace.line(ROOT, () => `has logged in at ${at.name}`);
       calls.rootTokens.set(at, response.token);
     });
-  }
+  };
+  const poll = (): void => {
+    sim.time.after(sim.config.heartbeatMs, poll);
+    for (const at of cluster.runningNodes()) {
+      if (!rejectsRoot(cluster, at) || waitingAt.has(at)) continue;
+      // A learner accepts no logins, but learns the tokens of logins at other members from the Raft log.
+      const known = [...calls.rootTokens.values()].find((token) => isTokenKnown(cluster, token, at));
+      if (known !== undefined) calls.rootTokens.set(at, known);
+      else logIn(at, at.member.isLearner ? (cluster.leader() ?? at) : at);
+    }
+  };
+  poll();
 }
 
 /**
- * A simulated administrator that changes users and roles. It consults a reference model of the users and roles to
- * choose changes that usually succeed. It sends each change without waiting for the previous one.
+ * One step of the simulated administrator, who changes users and roles. It consults the reference model to choose
+ * changes that usually succeed, and sends each change without waiting for the previous one.
  */
-class Administrator extends ClusterActor<Cluster> {
-  readonly #permissions: Permissions;
-
-  constructor(cluster: Cluster, permissions: Permissions) {
-    super(cluster);
-    const { sim } = cluster;
-    this.#permissions = permissions;
-    const everyMs = writeIntervalMsOf(sim.config) * sim.prngs.parameter("users change every", [3, 8]);
-    sim.every("admin", everyMs, (rng) => this.#step(rng));
-  }
-
-  #step(rng: Prng): void {
-    const at = rng.pickIfAny(this.cluster.runningNodes());
-    if (at === null) return;
-    const { isEnabled, users, roles } = this.#permissions.latest;
-    const call = <Method extends string>(method: Method, request: RequestOf<Method>): void => {
-      const { trace } = this.sim;
-      trace.line("admin", () => `asks ${at.name}: ${method} ${JSON.stringify(request, keysAsText)}`);
-      this.cluster.calls.send(at, method, request, TIMEOUT_MS, (reply) => {
-        trace.line("admin", () => `response from ${at.name} of ${method}: ${errorOf(reply) ?? "done"}`);
-      });
-    };
-    const [name, role, password] = [rng.pick(USERS), rng.pick(ROLES), `p${rng.below(1000)}`];
-    const keys = bytesOfRange(rng.pick(GRANTS));
-    const { READ, WRITE, READWRITE } = PermissionType;
-    const permType = rng.pick([READ, WRITE, READWRITE, READWRITE]);
-    const grant = (): void => call("RoleGrantPermission", { name: role, perm: { ...keys, permType } });
-    if (!isEnabled) {
-      // Each of these auth setup requests depends on the request before it, which usually reaches the Raft log first.
-      call("UserAdd", { name: ROOT, password: ROOT });
-      call("UserGrantRole", { user: ROOT, role: ROOT });
-      call("AuthEnable", {});
-    } else if (!users.get(name)?.roles.includes(role)) {
-      if (!users.has(name)) call("UserAdd", { name, password });
-      if (!roles.has(role)) call("RoleAdd", { name: role });
-      call("UserGrantRole", { user: name, role });
-      grant();
-    } else if (rng.oneIn(6)) {
-      const backwards = { ...keys, rangeEnd: Buffer.from("a") };
-      rng.pick([
-        () => call("UserDelete", { name: rng.pick([ROOT, "nobody"]) }),
-        () => call("UserRevokeRole", { name: rng.pick([ROOT, name]), role: ROOT }),
-        () => call("UserGrantRole", { user: name, role: rng.pick([role, "none"]) }),
-        () => call("RoleDelete", { role: rng.pick([ROOT, "none"]) }),
-        () => call("RoleAdd", { name: role }),
-        () => call("RoleGrantPermission", { name: role, perm: backwards }),
-        () => call("RoleRevokePermission", { role, ...backwards }),
-      ])();
-    } else {
-      const changePassword = (): void => call("UserChangePassword", { name, password });
-      rng.pick([
-        grant,
-        grant,
-        grant,
-        grant,
-        changePassword,
-        changePassword,
-        changePassword,
-        () => call("RoleRevokePermission", { role, ...keys }),
-        () => call("UserRevokeRole", { name, role }),
-        () => call("UserDelete", { name }),
-        () => call("RoleDelete", { role }),
-      ])();
-    }
+function administer(cluster: Cluster, { isEnabled, users, roles }: AuthState, rng: Prng): void {
+  const at = rng.pickIfAny(cluster.runningNodes());
+  if (at === null) return;
+  const call = <Method extends string>(method: Method, request: RequestOf<Method>): void => {
+    cluster.sim.trace.line("admin", () => `asks ${at.name}: ${method} ${JSON.stringify(request, keysAsText)}`);
+    cluster.calls.send(at, method, request, TIMEOUT_MS, (reply) => {
+      cluster.sim.trace.line("admin", () => `response from ${at.name} of ${method}: ${errorOf(reply) ?? "done"}`);
+    });
+  };
+  const [name, role, password] = [rng.pick(USERS), rng.pick(ROLES), `p${rng.below(1000)}`];
+  const keys = bytesOfRange(rng.pick(GRANTS));
+  const { READ, WRITE, READWRITE } = PermissionType;
+  const permType = rng.pick([READ, WRITE, READWRITE, READWRITE]);
+  const grant = (): void => call("RoleGrantPermission", { name: role, perm: { ...keys, permType } });
+  if (!isEnabled) {
+    // Each of these auth setup requests depends on the request before it, which usually reaches the Raft log first.
+    call("UserAdd", { name: ROOT, password: ROOT });
+    call("UserGrantRole", { user: ROOT, role: ROOT });
+    call("AuthEnable", {});
+  } else if (!users.get(name)?.roles.includes(role)) {
+    if (!users.has(name)) call("UserAdd", { name, password });
+    if (!roles.has(role)) call("RoleAdd", { name: role });
+    call("UserGrantRole", { user: name, role });
+    grant();
+  } else if (rng.oneIn(6)) {
+    const backwards = { ...keys, rangeEnd: Buffer.from("a") };
+    rng.pick([
+      () => call("UserDelete", { name: rng.pick([ROOT, "nobody"]) }),
+      () => call("UserRevokeRole", { name: rng.pick([ROOT, name]), role: ROOT }),
+      () => call("UserGrantRole", { user: name, role: rng.pick([role, "none"]) }),
+      () => call("RoleDelete", { role: rng.pick([ROOT, "none"]) }),
+      () => call("RoleAdd", { name: role }),
+      () => call("RoleGrantPermission", { name: role, perm: backwards }),
+      () => call("RoleRevokePermission", { role, ...backwards }),
+    ])();
+  } else {
+    const changePassword = (): void => call("UserChangePassword", { name, password });
+    rng.pick([
+      grant,
+      grant,
+      grant,
+      grant,
+      changePassword,
+      changePassword,
+      changePassword,
+      () => call("RoleRevokePermission", { role, ...keys }),
+      () => call("UserRevokeRole", { name, role }),
+      () => call("UserDelete", { name }),
+      () => call("RoleDelete", { role }),
+    ])();
   }
 }
 

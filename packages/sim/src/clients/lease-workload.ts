@@ -2,7 +2,7 @@
  * Creates the simulated lease, lock and election clients, and the checkers for them. Simulation runs that focus on
  * leases get many such clients, and some other runs get a few.
  */
-import { type Actor, ClusterActor, type PendingCondition } from "../actor.ts";
+import type { Actor, PendingCondition } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { writeIntervalMsOf } from "../engine/run-config.ts";
 import { LeaseScenarios } from "../faults/lease-scenarios.ts";
@@ -49,7 +49,7 @@ export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
     deadlines,
     queues,
     ...lockClients,
-    new LongLeaseRevoker(cluster, oracles),
+    longLeaseRevokerOf(cluster, oracles),
     new LeaseScenarios(cluster, nemesis, oracles),
   ];
 }
@@ -58,28 +58,23 @@ export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
  * Revokes the leases with long TTLs after the clients have stopped. Otherwise their periodic lease checkpoints would
  * keep the cluster from becoming idle.
  */
-class LongLeaseRevoker extends ClusterActor<Cluster> implements Actor {
-  readonly #calls: LeaseCalls;
-  #nextMs = 0;
-
-  constructor(cluster: Cluster, oracles: LeaseOracles) {
-    super(cluster);
-    this.#calls = new LeaseCalls("tidy", cluster, oracles);
-  }
-
-  pendingForQuiescence(): PendingCondition | null {
-    const { time, config } = this.sim;
-    const at = this.cluster.leader();
+function longLeaseRevokerOf(cluster: Cluster, oracles: LeaseOracles): Actor {
+  const calls = new LeaseCalls("tidy", cluster, oracles);
+  let nextMs = 0;
+  const pendingForQuiescence = (): PendingCondition | null => {
+    const { time, config } = cluster.sim;
+    const at = cluster.leader();
     if (at === null) return null;
     const { lessor } = at.member.state;
     const long = lessor.leases().filter((id) => lessor.timeToLive(id)!.grantedTtlSeconds > AWAITED_TTL_SECONDS);
     if (long.length === 0) return null;
-    if (time.nowMs >= this.#nextMs) {
-      this.#nextMs = time.nowMs + 2 * config.electionMs;
-      for (const id of long) this.#calls.revoke(at, id);
+    if (time.nowMs >= nextMs) {
+      nextMs = time.nowMs + 2 * config.electionMs;
+      for (const id of long) calls.revoke(at, id);
     }
     return { oracle: "liveness", rule: "leases can be revoked after the faults heal", detail: `lease ${long[0]}` };
-  }
+  };
+  return { pendingForQuiescence };
 }
 
 /** In some runs, grants a single burst of many leases, which are never renewed. */

@@ -143,15 +143,8 @@ export class Calls extends ClusterActor<ClusterView> {
     token?: string | null,
   ): void {
     const { path, type, decode } = rpcOf(method);
-    this.call(
-      at,
-      path,
-      type,
-      request,
-      timeoutMs,
-      ({ bytes, error }) => done?.({ response: bytes && decode(bytes), error }),
-      token,
-    );
+    const finish = ({ bytes, error }: CallResult): void => done?.({ response: bytes && decode(bytes), error });
+    this.call(at, path, type, request, timeoutMs, finish, token);
   }
 
   /**

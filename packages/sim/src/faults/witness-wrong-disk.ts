@@ -7,6 +7,7 @@
  * The impostor lacks an acknowledged write, so its election violates leader completeness. Only `copyCatchesUp` reverts
  * the real disk, because its member continues on the copy.
  */
+
 import { isVoteRequest, MessageType, Role } from "@quorate/raft";
 import { createDetachedNode, initialMembersOf } from "../cluster/cluster.ts";
 import { type DiskImage, imageOf, restoreImage } from "../cluster/disk-image.ts";
@@ -14,6 +15,7 @@ import type { SimNode } from "../cluster/node.ts";
 import { isReleased } from "../oracles/witness-rules.ts";
 import type { Fault } from "./fault.ts";
 import { failOperation, type Scenario, type Script, scenarioFault } from "./witness-scenario.ts";
+import { revertDisk } from "./wrong-data-faults.ts";
 
 /** An impostor runs for this many election timeouts, which is less than a rejected member defers the witness's vote. */
 const IMPOSTOR_TIMEOUTS = 3;
@@ -146,7 +148,7 @@ function* copyMeetsDeposed(scenario: Scenario): Script {
 /** Only the recorded vote exposes the copy. The other voter has all writes, so the copy catches up and can take over. */
 function* copyCatchesUp(scenario: Scenario): Script {
   const { cluster, rng, witness, leader, follower } = scenario;
-  const { sim, operator, durability, invariants } = cluster;
+  const { sim, operator } = cluster;
   yield* scenario.write(follower);
   const image = imageOf(follower.disk);
   const { term } = follower.raft;
@@ -156,11 +158,8 @@ function* copyCatchesUp(scenario: Scenario): Script {
   yield* scenario.write(follower);
   yield* crashVoters(scenario);
   if (!hasVote() || witness.record.leaderTerm > term) yield "abandon";
-  sim.trace.line(follower.name, () => "GETS THE OLD COPY OF ITS DISK");
-  restoreImage(follower.disk, image);
+  revertDisk(cluster, follower, image);
   follower.wasReverted = true;
-  durability.forget(follower.id);
-  invariants.forgetVotesOf(follower.id);
   scenario.start(follower);
   yield* scenario.wait(IMPOSTOR_TIMEOUTS);
   if (!rng.oneIn(3)) {

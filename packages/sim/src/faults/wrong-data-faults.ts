@@ -71,7 +71,7 @@ export const WRONG_DATA_FAULTS: readonly Fault[] = [
       later(lastsMs, () => {
         const { operator } = cluster;
         if (victim.state !== "up" || operator.history.latest !== list || !operator.allowsChanges) return;
-        if (operator.writeOff(victim)) new OldCopy(cluster, victim, image).begin();
+        if (operator.writeOff(victim)) runOnOldCopy(cluster, victim, image);
       });
       return true;
     },
@@ -88,92 +88,65 @@ export const WRONG_DATA_FAULTS: readonly Fault[] = [
  *   down ── the others have caught up ──▶ runs with the copy ──┬─ detects the rollback, and exits ──▶ replaced
  *                                                              └─ a new leader updates the member ──▶ healthy again
  */
-class OldCopy {
-  readonly #cluster: Cluster;
-  readonly #node: SimNode;
-  readonly #image: DiskImage;
-  /** The member's last log index and term when it was killed. */
-  readonly #lastIndex: number;
-  readonly #term: number;
-  #isDetected = false;
-
-  constructor(cluster: Cluster, node: SimNode, image: DiskImage) {
-    this.#cluster = cluster;
-    this.#node = node;
-    this.#image = image;
-    this.#lastIndex = node.raft.lastIndex;
-    this.#term = node.raft.term;
-  }
-
-  begin(): void {
-    const { sim, operator, serviceManager, nodes } = this.#cluster;
-    const node = this.#node;
-    const list = operator.history.latest;
-    const others = nodes.filter((each) => each !== node && votersOf(list).includes(each.id));
-    serviceManager.end(node, "kill", (OLD_COPY_TIMEOUTS + 1) * sim.config.electionMs);
-    const { process } = node;
-    const isMissed = (): boolean =>
-      node.process !== process || node.state !== "down" || operator.history.latest !== list;
-    this.#when(
-      () => isMissed() || others.every((each) => this.#isPast(each)),
-      (isSo) => (isSo && !isMissed() ? this.#rollBack() : operator.keep(node)),
-    );
-  }
-
-  opening(node: SimNode): void {
-    if (node !== this.#node) return;
-    this.#cluster.serviceManager.allowFailure(node, (error) => {
-      this.#isDetected ||= error instanceof LogRollbackDetected;
-      if (this.#isDetected) this.#cluster.sim.time.after(0, () => this.#cluster.operator.replace(node));
-      // After the rollback is detected, the member's supervisor (which restarts and repairs the member) might exit with
-      // an error too. That exit is allowed: the member cannot rejoin, because the cluster expects no new member at this
-      // address.
-      return error instanceof LogRollbackDetected || (this.#isDetected && `${error}`.includes("as an old copy does"));
+function runOnOldCopy(cluster: Cluster, node: SimNode, image: DiskImage): void {
+  const { sim, operator, serviceManager, nodes } = cluster;
+  const { lastIndex, term } = node.raft;
+  const list = operator.history.latest;
+  const others = nodes.filter((each) => each !== node && votersOf(list).includes(each.id));
+  /** True if the member has applied every entry that the rollback loses, and an entry of the last lost term or later. */
+  const isPast = (each: SimNode): boolean => {
+    if (each.state !== "up") return false;
+    const { appliedIndex, appliedTerm } = each.member.state.backend;
+    return appliedIndex >= lastIndex && appliedTerm >= term;
+  };
+  let isDetected = false;
+  const isExpected = (error: unknown): boolean => {
+    isDetected ||= error instanceof LogRollbackDetected;
+    if (isDetected) sim.time.after(0, () => operator.replace(node));
+    // After the rollback is detected, the member's supervisor (which restarts and repairs the member) might exit with
+    // an error too. That exit is allowed: the member cannot rejoin, because the cluster expects no new member at this
+    // address.
+    return error instanceof LogRollbackDetected || (isDetected && `${error}`.includes("as an old copy does"));
+  };
+  const rollBack = (): void => {
+    revertDisk(cluster, node, image);
+    const stopListening = cluster.listen({
+      opening: (each) => each === node && serviceManager.allowFailure(node, isExpected),
     });
-  }
-
-  #rollBack(): void {
-    const { sim, operator, serviceManager, durability, invariants } = this.#cluster;
-    const node = this.#node;
-    sim.trace.line(node.name, () => "GETS THE OLD COPY OF ITS DISK");
-    restoreImage(node.disk, this.#image);
-    durability.forget(node.id);
-    invariants.forgetVotesOf(node.id);
-    const stopListening = this.#cluster.listen(this);
     serviceManager.startLater(node, 0);
-    this.#when(
-      () => node.state === "retired" || this.#isPast(node),
-      () => {
-        stopListening();
-        const isIntact = this.#isPast(node);
-        sim.count(isIntact ? "oldCopiesCaughtUp" : this.#isDetected ? "oldCopiesFoundOut" : "oldCopiesGivenUp");
-        if (isIntact) operator.keep(node);
-        else operator.replace(node);
-      },
-    );
-  }
-
-  /**
-   * True if `node` has applied every entry that the rolled-back member had before its rollback. `node` must also have
-   * applied an entry of that member's last term or a later term.
-   */
-  #isPast(node: SimNode): boolean {
-    if (node.state !== "up") return false;
-    const { appliedIndex, appliedTerm } = node.member.state.backend;
-    return appliedIndex >= this.#lastIndex && appliedTerm >= this.#term;
-  }
-
-  /** Calls `done` with true as soon as the condition holds, or with false on timeout. */
-  #when(condition: () => boolean, done: (isSo: boolean) => void): void {
-    const { time, config } = this.#cluster.sim;
-    const untilMs = time.nowMs + OLD_COPY_TIMEOUTS * config.electionMs;
-    const poll = (): void => {
-      const isSo = condition();
-      if (isSo || time.nowMs >= untilMs) done(isSo);
-      else time.after(config.heartbeatMs, poll);
+    const decide = (): void => {
+      stopListening();
+      const isIntact = isPast(node);
+      sim.count(isIntact ? "oldCopiesCaughtUp" : isDetected ? "oldCopiesFoundOut" : "oldCopiesGivenUp");
+      if (isIntact) operator.keep(node);
+      else operator.replace(node);
     };
-    time.after(config.heartbeatMs, poll);
-  }
+    when(cluster, () => node.state === "retired" || isPast(node), decide);
+  };
+  serviceManager.end(node, "kill", (OLD_COPY_TIMEOUTS + 1) * sim.config.electionMs);
+  const { process } = node;
+  const isMissed = (): boolean => node.process !== process || node.state !== "down" || operator.history.latest !== list;
+  const proceed = (isSo: boolean): void => (isSo && !isMissed() ? rollBack() : operator.keep(node));
+  when(cluster, () => isMissed() || others.every(isPast), proceed);
+}
+
+/** Puts an old copy in place of a stopped member's disk. The oracles forget what the member has promised. */
+export function revertDisk({ sim, durability, invariants }: Cluster, node: SimNode, image: DiskImage): void {
+  sim.trace.line(node.name, () => "GETS THE OLD COPY OF ITS DISK");
+  restoreImage(node.disk, image);
+  durability.forget(node.id);
+  invariants.forgetVotesOf(node.id);
+}
+
+/** Calls `done` with true as soon as the condition holds, or with false on timeout. */
+function when({ sim: { time, config } }: Cluster, condition: () => boolean, done: (isSo: boolean) => void): void {
+  const untilMs = time.nowMs + OLD_COPY_TIMEOUTS * config.electionMs;
+  const poll = (): void => {
+    const isSo = condition();
+    if (isSo || time.nowMs >= untilMs) done(isSo);
+    else time.after(config.heartbeatMs, poll);
+  };
+  time.after(config.heartbeatMs, poll);
 }
 
 /**

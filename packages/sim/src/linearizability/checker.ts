@@ -86,15 +86,6 @@ export type SearchVerdict<Op, State> =
     }
   | { readonly kind: "unknown"; readonly steps: number };
 
-/** Searches for a linearization. Returns "unknown" after `budget` model steps. `history` may be in any order. */
-export function search<Op extends Timed, State>(
-  model: Model<Op, State>,
-  history: readonly Op[],
-  budget: number,
-): SearchVerdict<Op, State> {
-  return new Search(model, history, budget).run();
-}
-
 /**
  * One node on the current search path: the operations linearized so far, and the model's state.
  */
@@ -134,7 +125,8 @@ interface Configuration<Op, State> extends Position<Op, State> {
   next: number;
 }
 
-class Search<Op extends Timed, State> {
+/** One search for a linearization. It gives up with "unknown" after `budget` model steps. `history` may be in any order. */
+export class Search<Op extends Timed, State> {
   readonly #model: Model<Op, State>;
   readonly #known: readonly (Op & { readonly return: number })[];
   readonly #unknown: readonly Op[];

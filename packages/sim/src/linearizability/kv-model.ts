@@ -15,7 +15,7 @@
  *   put "b", no response                      "b"      above 5        at least 6
  *   get at revision 9 finds "b" with mod 7    "b"      7              at least 9
  */
-import { type Model, search } from "./checker.ts";
+import { type Model, Search } from "./checker.ts";
 import {
   type Compare,
   changedStore,
@@ -71,8 +71,6 @@ const key: Omit<Model<Operation, KeyState>, "effect" | "rank"> = {
         return state.value === null ? null : changed(state, output!.revision, null);
       case "txn":
         return input.kind === "txn" ? stepTxn(state, input, output!) : null;
-      default:
-        return output satisfies never;
     }
   },
 
@@ -89,8 +87,6 @@ const key: Omit<Model<Operation, KeyState>, "effect" | "rank"> = {
         const compared = input.compare.target === "mod" ? input.compare.modRevision : 0;
         return changedUnknown(Math.max(state.revision, compared), input.write);
       }
-      default:
-        return input satisfies never;
     }
   },
 
@@ -195,7 +191,7 @@ export function checkKv(history: readonly Operation[], options: KvCheckOptions =
   let steps = 0;
   let undecided: string | null = null;
   for (const [key, operations] of Map.groupBy(history, ({ input }) => input.key)) {
-    const verdict = search(keyModel(operations), operations, budget);
+    const verdict = new Search(keyModel(operations), operations, budget).run();
     steps += verdict.steps;
     if (verdict.kind === "unknown") undecided ??= key;
     if (verdict.kind === "illegal") {

@@ -65,8 +65,6 @@ export function changedStore({ input, output }: Operation): boolean {
       return output.deleted > 0;
     case "txn":
       return output.succeeded && input.kind === "txn" && !deletesWhatIsAbsent(input);
-    default:
-      return output satisfies never;
   }
 }
 
@@ -87,8 +85,6 @@ export function valueWritten(input: KvInput): string | null {
     case "get":
     case "delete":
       return null;
-    default:
-      return input satisfies never;
   }
 }
 
@@ -111,8 +107,6 @@ function describeInput(input: KvInput): string {
         compare.target === "mod" ? `mod(${input.key}) = ${compare.modRevision}` : `${input.key} = ${compare.value}`;
       return `if ${condition} then ${input.write === null ? `delete ${input.key}` : `put ${input.key} = ${input.write}`}`;
     }
-    default:
-      return input satisfies never;
   }
 }
 
@@ -127,8 +121,6 @@ function describeOutput(output: KvOutput): string {
       return `${output.deleted} deleted ${at}`;
     case "txn":
       return output.succeeded ? `succeeded ${at}` : `not so, ${describeFound(output.found)} ${at}`;
-    default:
-      return output satisfies never;
   }
 }
 

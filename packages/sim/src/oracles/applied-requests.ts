@@ -1,7 +1,7 @@
 /**
  * Notifies the lease and permission checkers of every request in the Raft log. They are notified when the first member
  * has applied the request, before any client can see its result. equal-state.ts checks that all other members reach the
- * same state.
+ * same state. The notifications end with a restore, which voids the earlier guarantees about leases and users.
  */
 
 import { type ErrorKind, type RaftOp, RaftRequestView } from "@quorate/api";
@@ -23,29 +23,14 @@ export interface AppliedRequest {
 }
 
 export class AppliedRequests extends ClusterActor<Cluster> {
-  readonly #listeners: ((request: AppliedRequest) => void)[] = [];
-  readonly #rejectionListeners: ((request: AppliedRequest, error: ErrorKind) => void)[] = [];
+  /** The listeners for the requests that took effect. */
+  readonly onApplied: ((request: AppliedRequest) => void)[] = [];
+  readonly onRejected: ((request: AppliedRequest, error: ErrorKind) => void)[] = [];
   /** The entries that some member has received for applying but none has applied yet, by index. */
   readonly #entries = new Map<number, Entry>();
   /** The IDs of the requests that leaders have proposed for their own terms. */
   readonly #leaderRequests = new Set<string>();
   readonly #view = new RaftRequestView();
-
-  /**
-   * True until the cluster is restored from a backup. A restore voids the earlier guarantees about leases and users.
-   */
-  get isFirstEra(): boolean {
-    return this.cluster.ledger.era === 0;
-  }
-
-  /** Registers a listener for the requests that took effect. */
-  onApplied(listener: (request: AppliedRequest) => void): void {
-    this.#listeners.push(listener);
-  }
-
-  onRejected(listener: (request: AppliedRequest, error: ErrorKind) => void): void {
-    this.#rejectionListeners.push(listener);
-  }
 
   applying(_node: SimNode, entry: Entry, isFirst: boolean): void {
     if (isFirst && entry.type === EntryType.Normal && entry.data.length > 0) this.#entries.set(entry.index, entry);
@@ -60,7 +45,7 @@ export class AppliedRequests extends ClusterActor<Cluster> {
     beforeEachCall(proposals, "entryApplied", (_idHigh, _idLow, outcome) => {
       const entry = this.#entries.get(state.backend.appliedIndex);
       if (entry !== undefined) this.#entries.delete(entry.index);
-      if (entry !== undefined && this.isFirstEra) this.#notify(node, entry, outcome.error);
+      if (entry !== undefined && this.cluster.ledger.era === 0) this.#notify(node, entry, outcome.error);
     });
   }
 
@@ -74,7 +59,7 @@ export class AppliedRequests extends ClusterActor<Cluster> {
       isFromLeader: this.#leaderRequests.has(`${view.idHigh} ${view.idLow}`),
       decode: (type) => type.decode(data, view.start, view.end),
     };
-    if (error === null) for (const listener of this.#listeners) listener(request);
-    else for (const listener of this.#rejectionListeners) listener(request, error);
+    if (error === null) for (const listener of this.onApplied) listener(request);
+    else for (const listener of this.onRejected) listener(request, error);
   }
 }

@@ -80,10 +80,8 @@ export class DiskCleanup extends Checker<Cluster> implements Actor {
   #unflushed(node: SimNode): PendingCondition | null {
     const { appliedIndex, flushedIndex, unflushedCount } = node.member.state.backend;
     if (flushedIndex === appliedIndex && unflushedCount === 0) return null;
-    return this.pending(
-      "what is applied reaches the database",
-      `${node.name} has applied ${appliedIndex} and flushed ${flushedIndex}`,
-    );
+    const detail = `${node.name} has applied ${appliedIndex} and flushed ${flushedIndex}`;
+    return this.pending("what is applied reaches the database", detail);
   }
 
   #leftOver(node: SimNode): PendingCondition | null {
@@ -108,19 +106,15 @@ export class DiskCleanup extends Checker<Cluster> implements Actor {
     const needless = segments.filter((path) => (reached.get(path) ?? 0) < markedIndex);
     // Besides the spare WAL segments, allow for the new segment that the WAL starts after a snapshot.
     if (markedIndex > firstMark && needless.length > SPARE_SEGMENTS + 1) {
-      return this.pending(
-        "the WAL releases the segments that the database covers",
-        `${node.name} has ${segments.length} segments, and a snapshot marker at ${markedIndex}`,
-      );
+      const detail = `${node.name} has ${segments.length} segments, and a snapshot marker at ${markedIndex}`;
+      return this.pending("the WAL releases the segments that the database covers", detail);
     }
     const hasCommitted = backend.flushedIndex > (this.#healedAt.get(backend) ?? backend.flushedIndex);
     const sizeBytes = backend.storage.sizeBytes();
     const droppedBytes = sizeBytes - backend.storage.sizeInUseBytes();
     if (!hasCommitted || droppedBytes <= sizeBytes * DROPPED_SHARE || hasCorruptDatabase(node)) return null;
-    return this.pending(
-      "the space of compacted revisions is reclaimed",
-      `${node.name} keeps ${droppedBytes} of ${sizeBytes} bytes as garbage`,
-    );
+    const detail = `${node.name} keeps ${droppedBytes} of ${sizeBytes} bytes as garbage`;
+    return this.pending("the space of compacted revisions is reclaimed", detail);
   }
 }
 

@@ -10,7 +10,7 @@ import { assert } from "@quorate/platform";
 import type { Entry, HardState } from "@quorate/raft";
 
 export class DurableLog {
-  #base = 0;
+  base = 0;
   #baseTerm = 0;
   #terms: number[] = [];
   term = 0;
@@ -19,16 +19,12 @@ export class DurableLog {
   commit = 0;
 
   get lastIndex(): number {
-    return this.#base + this.#terms.length;
-  }
-
-  get base(): number {
-    return this.#base;
+    return this.base + this.#terms.length;
   }
 
   /** Returns the term at an index, or undefined if the index is before the base or after the last entry. */
   termAt(index: number): number | undefined {
-    return index === this.#base ? this.#baseTerm : this.#terms[index - this.#base - 1];
+    return index === this.base ? this.#baseTerm : this.#terms[index - this.base - 1];
   }
 
   /**
@@ -36,14 +32,14 @@ export class DurableLog {
    * first entry.
    */
   holds(index: number, term: number): boolean {
-    return index <= this.#base || this.termAt(index) === term;
+    return index <= this.base || this.termAt(index) === term;
   }
 
   append(entries: readonly Entry[]): void {
     for (const { index, term } of entries) {
-      if (index <= this.#base) continue;
+      if (index <= this.base) continue;
       assert(index <= this.lastIndex + 1, "a log grows without a gap");
-      this.#terms.length = index - this.#base - 1;
+      this.#terms.length = index - this.base - 1;
       this.#terms.push(term);
     }
   }
@@ -56,13 +52,13 @@ export class DurableLog {
 
   /** Resets the log to be empty after `index`. The machine's state includes everything up to that index. */
   restartAt(index: number, term: number): void {
-    this.#base = index;
+    this.base = index;
     this.#baseTerm = term;
     this.#terms = [];
   }
 
   /** Forgets the entries from `index` on, because an unfinished write may or may not have replaced them. */
   truncate(index: number): void {
-    if (index > this.#base) this.#terms.length = Math.min(this.#terms.length, index - this.#base - 1);
+    if (index > this.base) this.#terms.length = Math.min(this.#terms.length, index - this.base - 1);
   }
 }

@@ -35,7 +35,8 @@ export class LeaderAvailability extends ClusterActor<Cluster> {
   highestTerm = 0;
   /** For each term, the simulated time at which its leader was elected. */
   readonly electedMs: Map<number, number> = new Map();
-  readonly #listeners: ((leadership: Leadership) => void)[] = [];
+  /** The listeners that are called at each poll that finds a leader. */
+  readonly onPoll: ((leadership: Leadership) => void)[] = [];
   /** The simulated time at which each member last stopped being leader. Infinite while it leads. */
   readonly #ledMs = new Map<SimNode, number>();
   #leadership: Leadership | null = null;
@@ -72,11 +73,6 @@ export class LeaderAvailability extends ClusterActor<Cluster> {
     else if (this.#ledMs.get(node) === LEADS) this.#ledMs.set(node, this.sim.time.nowMs);
   }
 
-  /** Registers a listener that is called at each poll that finds a leader. */
-  onPoll(listener: (leadership: Leadership) => void): void {
-    this.#listeners.push(listener);
-  }
-
   #poll(): void {
     const { sim, ledger } = this.cluster;
     if (ledger.era > 0) return;
@@ -90,7 +86,7 @@ export class LeaderAvailability extends ClusterActor<Cluster> {
     if (leadership === null || leadership.node !== node || leadership.term !== term) return;
     if (!isAvailable(leadership)) leadership.availableSinceMs = sim.time.nowMs;
     leadership.lastIndex = node.raft.lastIndex;
-    for (const listener of this.#listeners) listener(leadership);
+    for (const listener of this.onPoll) listener(leadership);
   }
 }
 

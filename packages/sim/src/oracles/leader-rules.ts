@@ -36,11 +36,8 @@ export class LeaderRules extends Checker<Cluster> implements Actor {
         const committed = asked.get(Buffer.from(requestContext).toString("hex")) ?? 0;
         if (confirmed >= committed) continue;
         const detail = `${node.name} receives read index ${confirmed}, and requested it when ${committed} was committed`;
-        this.fail(
-          "a read is confirmed at no earlier index than was committed when it was asked",
-          detail,
-          "strict-serializability",
-        );
+        const rule = "a read is confirmed at no earlier index than was committed when it was asked";
+        this.fail(rule, detail, "strict-serializability");
       }
       return ready;
     };

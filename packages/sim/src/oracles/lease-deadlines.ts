@@ -45,7 +45,6 @@ const SPREAD_MS = 1000 / 750;
 
 export class LeaseDeadlines extends Checker<Cluster> implements Actor {
   protected readonly oracle = "no-lease-late";
-  readonly #requests: AppliedRequests;
   readonly #lifetimes: LeaseLifetimes;
   readonly #leader: LeaderAvailability;
   /** The deadline of each lease. A lease has none between a grant or renewal and the next poll of the leader. */
@@ -60,11 +59,10 @@ export class LeaseDeadlines extends Checker<Cluster> implements Actor {
 
   constructor(cluster: Cluster, requests: AppliedRequests, lifetimes: LeaseLifetimes, leader: LeaderAvailability) {
     super(cluster);
-    this.#requests = requests;
     this.#lifetimes = lifetimes;
     this.#leader = leader;
-    leader.onPoll((leadership) => this.#poll(leadership));
-    requests.onApplied(({ op, decode, node }) => {
+    leader.onPoll.push((leadership) => this.#poll(leadership));
+    requests.onApplied.push(({ op, decode, node }) => {
       if (op !== RaftOp.LeaseCheckpoint) return;
       for (const { ID, remainingTTL } of decode(LeaseCheckpointRequest).checkpoints) {
         // A renewal clears the lease's checkpoint through a Raft entry, which may be applied even after the renewal
@@ -102,7 +100,7 @@ export class LeaseDeadlines extends Checker<Cluster> implements Actor {
     // leader.
     if (deadline === undefined || deadline.setMs > sentMs - config.electionMs) return false;
     const { node, term } = deadline.leadership;
-    if (node !== this.cluster.leader() || node.raft.term !== term || !this.#requests.isFirstEra) return false;
+    if (node !== this.cluster.leader() || node.raft.term !== term || this.cluster.ledger.era > 0) return false;
     if (this.cluster.nodes.some((other) => other !== node && this.#leader.hasLed(other, sentMs))) return false;
     const leftMs = deadline.dueMs - node.process.monotonicMs() + (time.nowMs - sentMs) * (1 + config.clockDrift);
     this.#checkRemaining(id, seconds, leftMs);
@@ -130,7 +128,7 @@ export class LeaseDeadlines extends Checker<Cluster> implements Actor {
 
   pendingForQuiescence(): PendingCondition | null {
     const left = [...this.#lifetimes.living.values()].find((lifetime) => lifetime.ttlMs <= AWAITED_TTL_SECONDS * 1000);
-    if (left === undefined || !this.#requests.isFirstEra) return null;
+    if (left === undefined || this.cluster.ledger.era > 0) return null;
     return this.pending("leases that nobody renews are gone in the end", `lease ${left.id}`);
   }
 

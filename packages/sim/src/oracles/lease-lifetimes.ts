@@ -49,7 +49,6 @@ const UNAWARE_TIMEOUTS = 2;
 export class LeaseLifetimes extends Checker<Cluster> implements Actor {
   protected readonly oracle = "no-lease-early";
   readonly living: Map<bigint, Lifetime> = new Map();
-  readonly #requests: AppliedRequests;
   readonly #leader: LeaderAvailability;
   readonly #lifetimes = new Map<bigint, Lifetime[]>();
   /** The expired leases, each with the earliest time at which its leader could have considered it expired. */
@@ -62,16 +61,15 @@ export class LeaseLifetimes extends Checker<Cluster> implements Actor {
 
   constructor(cluster: Cluster, requests: AppliedRequests, leader: LeaderAvailability) {
     super(cluster);
-    this.#requests = requests;
     this.#leader = leader;
-    requests.onApplied((request) => {
+    requests.onApplied.push((request) => {
       if (request.op === RaftOp.LeaseGrant) this.#granted(request);
       else if (request.op === RaftOp.LeaseRevoke) this.#revoked(request);
       else if (request.op === RaftOp.LeaseCheckpoint) this.#checkpointed(request);
     });
     cluster.ledger.onChange((change) => this.#changed(change));
-    leader.onPoll((leadership) => this.#checkClocks(leadership));
-    leader.onPoll(() => this.#checkCheckpoints());
+    leader.onPoll.push((leadership) => this.#checkClocks(leadership));
+    leader.onPoll.push(() => this.#checkCheckpoints());
   }
 
   /** Call before a client sends a revocation. */
@@ -86,7 +84,7 @@ export class LeaseLifetimes extends Checker<Cluster> implements Actor {
 
   /** Records that a lease grant or renewal sent at `sentMs` has just succeeded with this TTL. */
   promised(id: bigint, sentMs: number, ttlSeconds: number): void {
-    if (!this.#requests.isFirstEra) return;
+    if (this.cluster.ledger.era > 0) return;
     const { electionMs, clockDrift } = this.sim.config;
     const untilMs = sentMs + (ttlSeconds * 1000) / (1 + clockDrift);
     const lifetimes = this.since(id, sentMs - UNAWARE_TIMEOUTS * electionMs);
@@ -104,7 +102,7 @@ export class LeaseLifetimes extends Checker<Cluster> implements Actor {
   /** Checks a "lease not found" response to a request sent at `sentMs`. */
   notFound(id: bigint, sentMs: number): void {
     const lifetime = this.living.get(id);
-    if (lifetime === undefined || lifetime.grantedMs >= sentMs || !this.#requests.isFirstEra) return;
+    if (lifetime === undefined || lifetime.grantedMs >= sentMs || this.cluster.ledger.era > 0) return;
     const detail = `lease ${id} lives since ${lifetime.grantedMs.toFixed(1)}, the request is of ${sentMs.toFixed(1)}`;
     this.fail("only a lease that is gone is not found", detail);
   }
@@ -123,7 +121,7 @@ export class LeaseLifetimes extends Checker<Cluster> implements Actor {
    * request was sent.
    */
   checkKeys(id: bigint, oldestRevision: number, keys: readonly string[]): void {
-    if (!this.#requests.isFirstEra) return;
+    if (this.cluster.ledger.era > 0) return;
     const { ledger } = this.cluster;
     const actual = String(keys.toSorted());
     for (let revision = ledger.revision; revision >= oldestRevision; revision--) {
@@ -137,7 +135,7 @@ export class LeaseLifetimes extends Checker<Cluster> implements Actor {
   /** Checks a LeaseLeases response. A member serves it from its local state, which may be stale. */
   listed(ids: readonly bigint[]): void {
     const unknown = ids.find((id) => !this.#lifetimes.has(id));
-    if (unknown === undefined || !this.#requests.isFirstEra) return;
+    if (unknown === undefined || this.cluster.ledger.era > 0) return;
     this.fail("only leases that were granted are listed", `lease ${unknown}`);
   }
 
@@ -231,7 +229,7 @@ export class LeaseLifetimes extends Checker<Cluster> implements Actor {
   }
 
   #changed({ index, events }: Change): void {
-    if (!this.#requests.isFirstEra) return;
+    if (this.cluster.ledger.era > 0) return;
     this.#deleted = { index, leases: [] };
     for (const { key, state } of events) {
       const before = this.#leaseOfKey.get(key);

@@ -53,7 +53,7 @@ export class Liveness extends Checker<Cluster> implements Actor {
   }
 
   pendingForService(): PendingCondition | null {
-    const cluster = this.cluster;
+    const { cluster } = this;
     if (cluster.leader() === null) return this.#waits("a leader is elected after the faults heal");
     const silent = [...cluster.live(), ...cluster.liveObservers()].filter(
       (node) => node.state !== "up" || !(node.member.isLearner || this.#served.has(node)),

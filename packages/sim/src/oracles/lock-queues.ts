@@ -64,7 +64,7 @@ export class LockQueues extends Checker<Cluster> implements Actor {
     super(cluster);
     this.#lifetimes = lifetimes;
     cluster.ledger.onChange((change) => this.#changed(change));
-    leader.onPoll((leadership) => this.#poll(leadership));
+    leader.onPoll.push((leadership) => this.#poll(leadership));
   }
 
   /** Call before sending Lock or Campaign. The caller records the outcome in the returned object. */

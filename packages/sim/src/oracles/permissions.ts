@@ -70,8 +70,8 @@ export class Permissions extends Checker<Cluster> {
 
   constructor(cluster: Cluster, requests: AppliedRequests) {
     super(cluster);
-    requests.onApplied((request) => this.#applied(request));
-    requests.onRejected((request, error) => {
+    requests.onApplied.push((request) => this.#applied(request));
+    requests.onRejected.push((request, error) => {
       if (MODEL_REJECTIONS.includes(error)) this.#changed(request, error);
     });
   }

@@ -43,12 +43,7 @@ interface Watched {
   announcedIndex: number;
 }
 
-interface KnownEntry {
-  readonly term: number;
-  readonly previousTerm: number;
-  readonly type: number;
-  readonly data: Uint8Array;
-}
+type KnownEntry = Entry & { readonly previousTerm: number };
 
 export class RaftInvariants extends Checker<ClusterView> implements Actor {
   protected readonly oracle = "state-machine-safety";
@@ -186,7 +181,10 @@ export class RaftInvariants extends Checker<ClusterView> implements Actor {
       this.fail("only committed entries are applied", `${name} at ${applied}, committed ${committed}`);
     }
     watched.applied = applied;
-    this.#checkState(name, applied, store.revision);
+    this.#revisions[applied] ??= store.revision;
+    if (this.#revisions[applied] === store.revision) return;
+    const detail = `${name} is at revision ${store.revision} at ${applied}, another at ${this.#revisions[applied]}`;
+    this.fail("equal index, equal state", detail, "equal-state");
   }
 
   /** Checks that all members have the same state. They must be quiescent, with the same applied index. */
@@ -223,12 +221,8 @@ export class RaftInvariants extends Checker<ClusterView> implements Actor {
       const terms = this.#entries[entry.index]!;
       const known = terms.find((each) => each.term === entry.term);
       if (known === undefined) {
-        terms.push({ term: entry.term, previousTerm, type: entry.type, data: entry.data });
-      } else if (
-        known.previousTerm !== previousTerm ||
-        known.type !== entry.type ||
-        Buffer.compare(known.data, entry.data) !== 0
-      ) {
+        terms.push({ ...entry, previousTerm });
+      } else if (known.previousTerm !== previousTerm || !isSameContent(known, entry)) {
         const detail = `entry ${entry.term}/${entry.index} of ${this.cluster.nameOf(id)} is not the others'`;
         this.fail("logs match", detail, "log-matching");
       }
@@ -285,7 +279,7 @@ export class RaftInvariants extends Checker<ClusterView> implements Actor {
       expected++;
       const known = this.#applied[entry.index];
       if (known === undefined) this.#firstApplied(watched.node, entry, config);
-      else if (known.term !== entry.term || known.type !== entry.type || Buffer.compare(known.data, entry.data) !== 0) {
+      else if (known.term !== entry.term || !isSameContent(known, entry)) {
         const detail = `${name} applies ${entry.term}/${entry.index}, others ${known.term}/${known.index}`;
         this.fail("state machines are safe", detail);
       }
@@ -338,17 +332,12 @@ export class RaftInvariants extends Checker<ClusterView> implements Actor {
     }
     this.#operations.set(id, at);
   }
-
-  #checkState(name: string, applied: number, revision: number): void {
-    const known = this.#revisions[applied];
-    if (known === undefined) this.#revisions[applied] = revision;
-    else if (known !== revision) {
-      const detail = `${name} is at revision ${revision} at ${applied}, another at ${known}`;
-      this.fail("equal index, equal state", detail, "equal-state");
-    }
-  }
 }
 
 function isSameConfig(a: ConfState, b: ConfState): boolean {
   return String(a.voters) === String(b.voters) && String(a.votersOutgoing) === String(b.votersOutgoing);
+}
+
+function isSameContent(a: Entry, b: Entry): boolean {
+  return a.type === b.type && Buffer.compare(a.data, b.data) === 0;
 }

@@ -30,10 +30,8 @@ export class ResourceLeaks extends Checker<Cluster> implements Actor {
       };
       const [what, count] = Object.entries(kept).find(([, each]) => each > 0) ?? [];
       if (what === undefined) continue;
-      return this.pending(
-        "a quiescent member holds no resources of finished calls",
-        `${node.name} keeps ${count} ${what}`,
-      );
+      const detail = `${node.name} keeps ${count} ${what}`;
+      return this.pending("a quiescent member holds no resources of finished calls", detail);
     }
     return null;
   }

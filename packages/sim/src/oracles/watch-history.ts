@@ -91,10 +91,8 @@ export class WatchHistory {
   progressed(revision: number): void {
     const missing = this.expectedUpTo(revision);
     if (missing.length > 0 || revision < this.next - 1 || revision > this.#ledger.revision) {
-      throw this.#violation(
-        "progress is honest",
-        `receives progress to ${revision}, and lacks ${describeEvents(missing)}`,
-      );
+      const detail = `receives progress to ${revision}, and lacks ${describeEvents(missing)}`;
+      throw this.#violation("progress is honest", detail);
     }
     this.next = revision + 1;
   }
