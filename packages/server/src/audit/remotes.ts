@@ -2,7 +2,6 @@
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
-import { MalformedDer } from "@quorate/certificates/der";
 import type { Remote } from "@quorate/member/audit";
 import { remoteOf } from "../system/sockets.ts";
 import { commonNameOf } from "../tls/certificate-verification.ts";
@@ -25,13 +24,5 @@ function addressOf(socket: Duplex): string {
 
 function certificateOf(socket: Duplex): Remote["certificate"] {
   const leaf = (socket as Partial<TLSSocket>).getPeerX509Certificate?.();
-  if (leaf === undefined) return null;
-  const serial = leaf.serialNumber.toLowerCase();
-  try {
-    return { name: commonNameOf(leaf.raw), serial };
-  } catch (error) {
-    // A rejected certificate may be one that OpenSSL parses and our stricter reader does not.
-    if (error instanceof MalformedDer) return { name: "", serial };
-    throw error;
-  }
+  return leaf === undefined ? null : { name: commonNameOf(leaf.raw), serial: leaf.serialNumber.toLowerCase() };
 }

@@ -25,6 +25,7 @@ import { FairQueue } from "@quorate/member";
 import type { Clock, Log } from "@quorate/platform";
 import type { JwtConfig, SignMethod } from "../config/auth-token.ts";
 import { textOf } from "../config/config-file.ts";
+import { BoundedCache } from "../system/bounded-cache.ts";
 
 type Jose = typeof import("jose");
 
@@ -60,12 +61,10 @@ interface Verified {
 export class JwtTokens implements Tokens {
   readonly #jose: Jose;
   readonly #keys: JwtKeys;
-  readonly #signMethod: SignMethod;
-  readonly #ttlMs: number;
-  readonly #clock: Pick<Clock, "wallMs">;
-  readonly #log: Log;
+  readonly #config: JwtConfig;
+  readonly #deps: JwtTokensDeps;
   /** The cache of verified tokens, oldest first. */
-  readonly #verified = new Map<string, Verified>();
+  readonly #verified = new BoundedCache<Verified>(CACHE_SIZE_MAX);
   /** For each token that is queued for verification or being verified, the calls that wait for the result. */
   readonly #waiting = new Map<string, Done[]>();
   readonly #queue = new FairQueue<Unverified>({ max: WAITING_TOKENS_MAX, sourceOf: ({ source }) => source });
@@ -83,10 +82,8 @@ export class JwtTokens implements Tokens {
   private constructor(jose: Jose, keys: JwtKeys, config: JwtConfig, deps: JwtTokensDeps) {
     this.#jose = jose;
     this.#keys = keys;
-    this.#signMethod = config.signMethod;
-    this.#ttlMs = config.ttlMs;
-    this.#clock = deps.clock;
-    this.#log = deps.log;
+    this.#config = config;
+    this.#deps = deps;
   }
 
   nonce(): string {
@@ -101,18 +98,22 @@ export class JwtTokens implements Tokens {
       done(null);
       return;
     }
-    const exp = Math.floor((this.#clock.wallMs() + this.#ttlMs) / 1000);
+    const exp = Math.floor((this.#deps.clock.wallMs() + this.#config.ttlMs) / 1000);
     new this.#jose.SignJWT({ exp, revision: login.revision, username: login.user })
-      .setProtectedHeader({ alg: this.#signMethod, typ: "JWT" })
+      .setProtectedHeader({ alg: this.#config.signMethod, typ: "JWT" })
       .sign(signing)
       .then(
         (token) => {
           const identity = { user: login.user, revision: login.revision };
-          this.#addToCache(token, { identity, expiresAtMs: exp * 1000 });
+          this.#verified.add(token, { identity, expiresAtMs: exp * 1000 });
           done(token);
         },
         (error: unknown) => {
-          this.#log.error("failed to sign a JWT token", { "user-name": login.user, revision: login.revision, error });
+          this.#deps.log.error("failed to sign a JWT token", {
+            "user-name": login.user,
+            revision: login.revision,
+            error,
+          });
           done(null);
         },
       );
@@ -123,7 +124,7 @@ export class JwtTokens implements Tokens {
    */
   known(token: string): Identity | undefined {
     const verified = this.#verified.get(token);
-    if (verified === undefined || this.#clock.wallMs() >= verified.expiresAtMs) return undefined;
+    if (verified === undefined || this.#deps.clock.wallMs() >= verified.expiresAtMs) return undefined;
     return verified.identity;
   }
 
@@ -165,7 +166,7 @@ export class JwtTokens implements Tokens {
   dropAll(): void {}
 
   expire(): void {
-    const nowMs = this.#clock.wallMs();
+    const nowMs = this.#deps.clock.wallMs();
     for (const [token, { expiresAtMs }] of this.#verified) if (nowMs >= expiresAtMs) this.#verified.delete(token);
   }
 
@@ -177,7 +178,7 @@ export class JwtTokens implements Tokens {
       this.#verifying++;
       this.#verify(token).then((verified) => {
         this.#verifying--;
-        if (verified !== null) this.#addToCache(token, verified);
+        if (verified !== null) this.#verified.add(token, verified);
         this.#notify(token, verified?.identity ?? null);
         this.#verifyNext();
       });
@@ -188,14 +189,14 @@ export class JwtTokens implements Tokens {
   async #verify(token: string): Promise<Verified | null> {
     try {
       const { payload } = await this.#jose.jwtVerify(token, this.#keys.verifying, {
-        algorithms: [this.#signMethod],
-        currentDate: new Date(this.#clock.wallMs()),
+        algorithms: [this.#config.signMethod],
+        currentDate: new Date(this.#deps.clock.wallMs()),
       });
       return verifiedOf(payload);
     } catch (error) {
       // Only the message is logged: the error's other fields hold the token's claims.
       const { message } = error as Error;
-      this.#log.debug("failed to parse a JWT token", { error: message });
+      this.#deps.log.debug("failed to parse a JWT token", { error: message });
       return null;
     }
   }
@@ -205,13 +206,6 @@ export class JwtTokens implements Tokens {
     this.#waiting.delete(token);
     this.#waitingCalls -= waiting.length;
     for (const done of waiting) done(identity);
-  }
-
-  #addToCache(token: string, verified: Verified): void {
-    this.#verified.set(token, verified);
-    if (this.#verified.size <= CACHE_SIZE_MAX) return;
-    const [oldest] = this.#verified.keys();
-    this.#verified.delete(oldest!);
   }
 }
 
@@ -255,6 +249,7 @@ interface KeyType {
 
 /** Shorter RSA keys are insecure, and jose rejects them. */
 const RSA_BITS_MIN = 2048;
+const CURVES: Partial<Record<SignMethod, string>> = { ES256: "prime256v1", ES384: "secp384r1", ES512: "secp521r1" };
 
 /**
  * Reads and validates the keys of --auth-token=jwt at startup, so that a wrong key fails the start instead of every
@@ -271,8 +266,8 @@ function readJwtKeys({ signMethod, publicKeyFile, privateKeyFile }: JwtConfig): 
     const secret = createSecretKey(privateBytes);
     return { signing: secret, verifying: secret };
   }
-  const signing = privateBytes === null || privateBytes.length === 0 ? null : privateKeyOf(textOf(privateBytes), type);
-  const given = publicBytes === null || publicBytes.length === 0 ? null : publicKeyOf(textOf(publicBytes), type);
+  const signing = privateBytes === null || privateBytes.length === 0 ? null : keyIn(privateBytes, "private", type);
+  const given = publicBytes === null || publicBytes.length === 0 ? null : keyIn(publicBytes, "public", type);
   if (signing === null) {
     if (given === null) throw new JwtKeyError("auth: missing key data");
     return { signing, verifying: given };
@@ -294,64 +289,25 @@ function readKeyFile(path: string): Buffer {
 
 /** Returns the key type that a method requires, or null if it uses a shared secret. */
 function keyTypeOf(method: SignMethod): KeyType | null {
-  switch (method) {
-    case "RS256":
-    case "RS384":
-    case "RS512":
-    case "PS256":
-    case "PS384":
-    case "PS512":
-      return { name: "RSA", type: "rsa" };
-    case "ES256":
-      return { name: "ECDSA", type: "ec", curve: "prime256v1" };
-    case "ES384":
-      return { name: "ECDSA", type: "ec", curve: "secp384r1" };
-    case "ES512":
-      return { name: "ECDSA", type: "ec", curve: "secp521r1" };
-    case "EdDSA":
-      return { name: "Ed25519", type: "ed25519" };
-    case "HS256":
-    case "HS384":
-    case "HS512":
-      return null;
-    default:
-      return method satisfies never;
-  }
+  if (method.startsWith("HS")) return null;
+  if (method === "EdDSA") return { name: "Ed25519", type: "ed25519" };
+  const curve = CURVES[method];
+  return curve === undefined ? { name: "RSA", type: "rsa" } : { name: "ECDSA", type: "ec", curve };
 }
 
-function privateKeyOf(pem: string, type: KeyType): KeyObject {
-  const problem = `key is not a valid ${type.name} private key`;
-  return checked(
-    parsed(() => createPrivateKey(pem), pem, problem),
-    type,
-    problem,
-  );
-}
-
-/** Parses a PEM public key, or extracts the public key from a PEM certificate. */
-function publicKeyOf(pem: string, type: KeyType): KeyObject {
-  const problem = `key is not a valid ${type.name} public key`;
+/** Parses and validates a PEM key. A public key may also be extracted from a certificate. */
+function keyIn(bytes: Buffer, kind: "private" | "public", { name, type, curve }: KeyType): KeyObject {
+  const pem = textOf(bytes);
+  const problem = `key is not a valid ${name} ${kind} key`;
   // Node would derive the public key from a private one, but a private key in the public key file is a mistake.
-  if (pem.includes("PRIVATE KEY-----")) throw new JwtKeyError(problem);
-  return checked(
-    parsed(() => createPublicKey(pem), pem, problem),
-    type,
-    problem,
-  );
-}
-
-function parsed(parse: () => KeyObject, pem: string, problem: string): KeyObject {
-  if (!pem.includes("-----BEGIN ")) {
-    throw new JwtKeyError("invalid key: Key must be a PEM encoded PKCS1 or PKCS8 key");
-  }
+  if (kind === "public" && pem.includes("PRIVATE KEY-----")) throw new JwtKeyError(problem);
+  if (!pem.includes("-----BEGIN ")) throw new JwtKeyError("invalid key: Key must be a PEM encoded PKCS1 or PKCS8 key");
+  let key: KeyObject;
   try {
-    return parse();
+    key = kind === "private" ? createPrivateKey(pem) : createPublicKey(pem);
   } catch (error) {
     throw new JwtKeyError(problem, { cause: error });
   }
-}
-
-function checked(key: KeyObject, { type, curve }: KeyType, problem: string): KeyObject {
   if (key.asymmetricKeyType !== type) throw new JwtKeyError(problem);
   const { modulusLength, namedCurve } = key.asymmetricKeyDetails ?? {};
   if (curve !== undefined && namedCurve !== curve) {

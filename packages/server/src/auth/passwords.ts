@@ -20,9 +20,6 @@
  */
 
 import { createHmac, randomBytes } from "node:crypto";
-import * as nodeModule from "node:module";
-import { dirname } from "node:path";
-import { Worker } from "node:worker_threads";
 import {
   BCRYPT_INPUT_BYTES,
   FairQueue,
@@ -33,8 +30,9 @@ import {
   truncatedForBcrypt,
 } from "@quorate/member";
 import { assert, type Log, type Random, type Timer, type Timers } from "@quorate/platform";
-import { codeRangeLimit } from "../system/address-space.ts";
+import { BoundedCache } from "../system/bounded-cache.ts";
 import { workerScript } from "../system/worker-scripts.ts";
+import { startHelperThread } from "../system/worker-threads.ts";
 
 interface PasswordsOptions {
   /** bcrypt's cost for new hashes, 4 to 31. */
@@ -116,7 +114,7 @@ export class Passwords implements PasswordHasher {
   readonly #startThread: StartPasswordThread;
   readonly #key: Buffer = randomBytes(32);
   /** An LRU cache that maps the digests of correct passwords to their users, least recently used first. */
-  readonly #cache = new Map<string, string>();
+  readonly #cache = new BoundedCache<string>(CACHE_SIZE_MAX);
   readonly #queue: FairQueue<Job>;
   #running: Job | null = null;
   /** The queued and running verifications, by digest. */
@@ -161,7 +159,7 @@ export class Passwords implements PasswordHasher {
     const password = truncatedForBcrypt(check.password);
     const digest = this.#digestOf(check.user, check.hash, password);
     if (this.#cache.has(digest)) {
-      this.#addToCache(digest, check.user);
+      this.#cache.add(digest, check.user);
       done("right");
       return;
     }
@@ -218,7 +216,8 @@ export class Passwords implements PasswordHasher {
     while (this.#running === null) {
       const job = this.#queue.next();
       if (job === undefined) {
-        this.#scheduleIdleStop();
+        // Without a thread, no timer is pending.
+        if (this.#thread !== null) this.#setTimer(IDLE_MS, () => this.#stopThread());
         return;
       }
       if (!isWanted(job)) this.#finish(job, "Timeout");
@@ -240,7 +239,7 @@ export class Passwords implements PasswordHasher {
     const job = this.#running;
     assert(job !== null, "an answer about a password was asked for");
     this.#running = null;
-    if (job.user !== null && answer.kind === "verified" && answer.isRight) this.#addToCache(job.digest, job.user);
+    if (job.user !== null && answer.kind === "verified" && answer.isRight) this.#cache.add(job.digest, job.user);
     this.#finish(job, answer);
     this.#runNext();
   }
@@ -254,35 +253,20 @@ export class Passwords implements PasswordHasher {
     this.#runNext();
   }
 
-  #scheduleIdleStop(): void {
-    if (this.#thread === null) this.#setTimer(null);
-    else this.#setTimer(IDLE_MS, () => this.#stopThread());
-  }
-
   #stopThread(): void {
-    this.#setTimer(null);
+    this.#timer?.cancel();
     this.#thread?.end();
     this.#thread = null;
   }
 
-  #setTimer(delayMs: null): void;
-  #setTimer(delayMs: number, fire: () => void): void;
-  #setTimer(delayMs: number | null, fire?: () => void): void {
+  #setTimer(delayMs: number, fire: () => void): void {
     this.#timer?.cancel();
-    this.#timer = delayMs === null ? null : this.#timers.after(delayMs, fire!);
+    this.#timer = this.#timers.after(delayMs, fire);
   }
 
   #finish(job: Job, answer: PasswordResponse | PasswordFailure): void {
     if (job.user !== null) this.#checks.delete(job.digest);
     notify(job, answer);
-  }
-
-  #addToCache(digest: string, user: string): void {
-    this.#cache.delete(digest);
-    this.#cache.set(digest, user);
-    if (this.#cache.size <= CACHE_SIZE_MAX) return;
-    const [oldest] = this.#cache.keys();
-    this.#cache.delete(oldest!);
   }
 
   #digestOf(user: string, hash: Uint8Array, password: string): string {
@@ -304,9 +288,8 @@ function isWanted(job: Job): boolean {
  * `$2a$`.
  */
 function parseHash(hash: Uint8Array): BcryptHash | null {
-  const match = /^\$2[^$]?\$(\d\d)\$([./A-Za-z0-9]{22})([./A-Za-z0-9]{31})/.exec(Buffer.from(hash).toString("latin1"));
-  if (match === null) return null;
-  const [, cost, salt, digest] = match as unknown as [string, string, string, string];
+  const [, cost, salt = "", digest = ""] =
+    /^\$2[^$]?\$(\d\d)\$([./A-Za-z0-9]{22})([./A-Za-z0-9]{31})/.exec(Buffer.from(hash).toString("latin1")) ?? [];
   return Number(cost) >= COST_MIN && Number(cost) <= COST_MAX ? { cost: Number(cost), salt, digest } : null;
 }
 
@@ -348,16 +331,7 @@ export type StartPasswordThread = (owner: PasswordThreadListener) => PasswordThr
  * substitute their own implementation.
  */
 const startPasswordThread: StartPasswordThread = (owner) => {
-  // Node 20 has no compile cache.
-  const cache = nodeModule.getCompileCacheDir?.();
-  const worker = new Worker(workerScript("password-worker", import.meta.url), {
-    name: "quorate-passwords",
-    // A worker does not inherit a compile cache that was enabled through the API, so pass it in the environment.
-    env: cache === undefined ? process.env : { NODE_COMPILE_CACHE: dirname(cache), ...process.env },
-    resourceLimits: { maxYoungGenerationSizeMb: 2, ...codeRangeLimit() },
-    // Do not inherit Node's options: a worker exits immediately if --input-type is among them.
-    execArgv: [],
-  });
+  const worker = startHelperThread("quorate-passwords", workerScript("password-worker", import.meta.url));
   let isOver = false;
   const lost = (error: Error): void => {
     if (isOver) return;

@@ -56,7 +56,8 @@ export async function compare(
   }
 }
 
-async function digestOf(chunks: AsyncIterable<Uint8Array>): Promise<string> {
+/** Resolves with the SHA-256 of the bytes, in hexadecimal. */
+export async function digestOf(chunks: AsyncIterable<Uint8Array>): Promise<string> {
   const hash = createHash("sha256");
   for await (const chunk of chunks) hash.update(chunk);
   return hash.digest("hex");

@@ -2,7 +2,7 @@
  * Verifies a snapshot before it becomes a backup: restores it like `quorate utl snapshot restore`, and hashes the
  * restored data.
  */
-import { createHash } from "node:crypto";
+
 import { createReadStream } from "node:fs";
 import { appendFile, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
@@ -10,6 +10,7 @@ import { CompactedError } from "@quorate/mvcc";
 import { silentLog } from "@quorate/platform";
 import { restoreSnapshot } from "../offline-tools/restore-snapshot.ts";
 import { keysHashOf } from "../offline-tools/snapshot-file.ts";
+import { digestOf } from "./destination.ts";
 import { checkFreeSpace } from "./directory-destination.ts";
 
 /** The result of HashKV on the running member. */
@@ -31,9 +32,7 @@ const SEGMENT_BYTES = 1024 * 1024;
 
 /** Appends the SHA-256 digest with which a snapshot file ends. Restore tools reject a file without it. */
 export async function appendDigest(path: string): Promise<void> {
-  const hash = createHash("sha256");
-  for await (const chunk of createReadStream(path)) hash.update(chunk as Buffer);
-  await appendFile(path, hash.digest());
+  await appendFile(path, await digestOf(createReadStream(path)), "hex");
 }
 
 /**

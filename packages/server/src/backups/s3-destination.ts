@@ -1,11 +1,3 @@
-/**
- * A backup destination under a prefix in an S3 or S3-compatible bucket. Objects appear atomically, even after a
- * multipart upload, so a backup is uploaded directly under its final name. The object is then read back. It is deleted
- * if the bytes are wrong, but not if the read fails, because an unreadable object may still be intact.
- *
- * This file, its imports and the AWS SDK form a separate bundle (build/build.js), which is loaded only when S3 is used.
- */
-import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { open, rm, stat } from "node:fs/promises";
 import type { Readable } from "node:stream";
@@ -23,7 +15,7 @@ import {
 import { Upload } from "@aws-sdk/lib-storage";
 import { type Backup, backupOf, byTime, type DestinationAddress } from "../config/backup-names.ts";
 import type { ServerSideEncryption } from "../config/backups.ts";
-import type { BackupDestination } from "./destination.ts";
+import { type BackupDestination, digestOf } from "./destination.ts";
 import { type BucketClient, backOff, openClient, RETRIES_MAX, TIMING, type Timing } from "./s3-client.ts";
 import { ArchivedError, BucketError, explained, type SdkError, StalledError } from "./s3-errors.ts";
 
@@ -217,15 +209,11 @@ export class S3Destination implements BackupDestination {
         await s3.send(new AbortMultipartUploadCommand({ ...this.#objectOf(name), UploadId })).catch(() => {});
       }
       // NoSuchUpload also results when the completion request succeeded, but was retried because its response was lost.
-      if ((error as SdkError).Code === "NoSuchUpload" && (await this.#isListed(name))) return;
+      if ((error as SdkError).Code === "NoSuchUpload" && (await this.list()).some((each) => each.name === name)) return;
       this.#explain("s3:PutObject")(error as SdkError);
     } finally {
       Body.destroy();
     }
-  }
-
-  async #isListed(name: string): Promise<boolean> {
-    return (await this.list()).some((each) => each.name === name);
   }
 
   /**
@@ -335,10 +323,4 @@ export class S3Destination implements BackupDestination {
       throw explained(error, permission, this.#client.secrets);
     };
   }
-}
-
-async function digestOf(chunks: AsyncIterable<Uint8Array>): Promise<string> {
-  const hash = createHash("sha256");
-  for await (const chunk of chunks) hash.update(chunk);
-  return hash.digest("hex");
 }

@@ -9,6 +9,7 @@ import { isIP } from "node:net";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { externalDataInterceptor, parseKnownFiles } from "@smithy/core/config";
+import { unlessFailing } from "../system/best-effort.ts";
 import { decodeText } from "../system/text-decoding.ts";
 
 /** The non-empty AWS_* environment variables, each passed through {@link cleanValue}, and HOME. */
@@ -67,10 +68,12 @@ export function readText(path: string): string {
  */
 export async function readProfile(variables: Variables): Promise<Profile> {
   const problems: string[] = [];
+  // A container may run under a user ID that has no entry in /etc/passwd.
+  const home = variables.HOME || (unlessFailing(homedir) ?? "/");
   const [filepath, configFilepath] = (["AWS_SHARED_CREDENTIALS_FILE", "AWS_CONFIG_FILE"] as const).map((variable) => {
     const usual = variable === "AWS_CONFIG_FILE" ? "~/.aws/config" : "~/.aws/credentials";
     const given = variables[variable] ?? usual;
-    const path = given.startsWith("~/") ? join(homeOf(variables), given.slice(2)) : given;
+    const path = given.startsWith("~/") ? join(home, given.slice(2)) : given;
     let text = "";
     try {
       text = readText(path);
@@ -89,15 +92,6 @@ export async function readProfile(variables: Variables): Promise<Profile> {
   const sections = await parseKnownFiles(location);
   const values = Object.hasOwn(sections, location.profile) ? sections[location.profile]! : null;
   return { location, values, services: sections[`services.${values?.services}`] ?? {}, problems };
-}
-
-function homeOf(variables: Variables): string {
-  try {
-    return variables.HOME || homedir();
-  } catch {
-    // A container may run under a user ID that has no entry in /etc/passwd.
-    return "/";
-  }
 }
 
 /**

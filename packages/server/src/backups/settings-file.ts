@@ -2,8 +2,10 @@
  * Stores a member's backup settings in its data directory, so that `cluster restore` can find them when no member is
  * running.
  */
-import { readFileSync, writeFileSync } from "node:fs";
+
+import { writeFileSync } from "node:fs";
 import { type BackupSettings, backupSettingsIn } from "@quorate/health";
+import { textOrEmpty, unlessFailing } from "../system/best-effort.ts";
 
 /** Writes the settings without an fsync, because every start rewrites them. Throws file system errors. */
 export function saveSettings(dataDirectory: string, settings: BackupSettings): void {
@@ -18,23 +20,15 @@ export function saveSettings(dataDirectory: string, settings: BackupSettings): v
 export function savedSettings(dataDirectory: string): BackupSettings | undefined {
   const to = savedDestination(dataDirectory);
   if (to === null) return undefined;
-  try {
-    const settings = backupSettingsIn(readFileSync(`${pathIn(dataDirectory)}.json`, "utf8"));
-    return settings?.to === to ? settings : { to };
-  } catch {
-    return { to };
-  }
+  const settings = unlessFailing(() => backupSettingsIn(textOrEmpty(`${pathIn(dataDirectory)}.json`)));
+  return settings?.to === to ? settings : { to };
 }
 
 /**
  * Reads the saved destination. Returns null if the member has never run with --backup-to, or the file is unreadable.
  */
 export function savedDestination(dataDirectory: string): string | null {
-  try {
-    return readFileSync(pathIn(dataDirectory), "utf8").replace(/\n$/, "") || null;
-  } catch {
-    return null;
-  }
+  return textOrEmpty(pathIn(dataDirectory)).replace(/\n$/, "") || null;
 }
 
 function pathIn(dataDirectory: string): string {

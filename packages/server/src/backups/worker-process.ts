@@ -102,14 +102,17 @@ export class BackupWorkers {
     if (this.#isStopped) throw new Error("the member is stopping");
     if (this.#alive.size >= PROCESSES_MAX)
       throw new Error(`${PROCESSES_MAX} earlier attempts still hang, and cannot be killed`);
-    const { promise: gone, reject } = rejection();
     let onMessage = (_answer: WorkerResponse): void => {};
+    let onFailure = (_error: Error): void => {};
+    const gone = new Promise<Error>((resolve) => {
+      onFailure = resolve;
+    });
     const worker: BackupWorker = new WorkerProcess({
       name: "backup worker",
       script: workerScript("backup-worker", import.meta.url),
       shared,
       onMessage: (answer) => onMessage(answer),
-      onFailure: reject,
+      onFailure,
       onExit: () => this.#alive.delete(worker),
     });
     this.#alive.add(worker);
@@ -129,9 +132,10 @@ export class BackupWorkers {
           };
         });
         worker.send({ kind, args });
-        const { result, problem } = await Promise.race([gone, answered]);
-        if (problem !== undefined) throw new Error(problem);
-        return result;
+        const answer = await Promise.race([gone, answered]);
+        if (answer instanceof Error) throw answer;
+        if (answer.problem !== undefined) throw new Error(answer.problem);
+        return answer.result;
       } finally {
         timer.cancel();
         onMessage = () => {};
@@ -150,14 +154,4 @@ export class BackupWorkers {
     this.#isStopped = true;
     for (const worker of this.#alive) worker.kill("the member is stopping");
   }
-}
-
-/** Returns a promise that can only reject, and that does not cause an unhandled rejection. */
-function rejection(): { promise: Promise<never>; reject: (error: Error) => void } {
-  let reject!: (error: Error) => void;
-  const promise = new Promise<never>((_, failed) => {
-    reject = failed;
-  });
-  promise.catch(() => {});
-  return { promise, reject };
 }

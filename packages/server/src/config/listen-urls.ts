@@ -1,9 +1,9 @@
 /** Parses and validates the URLs that a member listens on and advertises, with etcd's rules and error messages. */
 
-import { readFileSync } from "node:fs";
 import { BlockList, isIP } from "node:net";
 import { type NetworkInterfaceInfo, networkInterfaces } from "node:os";
 import { advertiseProblem, isTls, listenProblem, parseUrls, type ServiceUrl } from "@quorate/membership";
+import { textOrEmpty } from "../system/best-effort.ts";
 import { FLAG_BY_NAME } from "./flags.ts";
 import { ConfigError, type SettingValues } from "./settings.ts";
 
@@ -125,6 +125,11 @@ export function pageHostsOf(
   return [...advertised, ...named].map((name) => name.toLowerCase());
 }
 
+/** True if the host stands for all addresses of this machine. */
+export function isWildcard({ host }: Pick<ServiceUrl, "host">): boolean {
+  return host === "" || host === "0.0.0.0" || host === "::";
+}
+
 /** True if the host is "localhost" or a loopback address. */
 export function isLoopback({ host }: Pick<ServiceUrl, "host">): boolean {
   const family = isIP(host);
@@ -156,13 +161,7 @@ export function localAddressIn(advertisePeerUrls: readonly string[]): string | n
 export function defaultHost(towards = "0.0.0.0"): string | null {
   const beside = addressInSameSubnet(towards, Object.values(networkInterfaces()).flat());
   if (beside !== null || isIP(towards) === 6) return beside;
-  let table: string;
-  try {
-    table = readFileSync("/proc/net/route", "utf8");
-  } catch {
-    return null;
-  }
-  const name = interfaceTowards(table, towards);
+  const name = interfaceTowards(textOrEmpty("/proc/net/route"), towards);
   if (name === null) return null;
   return networkInterfaces()[name]?.find((each) => each.family === "IPv4")?.address ?? null;
 }

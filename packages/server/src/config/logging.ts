@@ -2,8 +2,11 @@
 import { fileURLToPath } from "node:url";
 import { asConfigError, ConfigError, type SettingValues } from "./settings.ts";
 
+const LEVELS = ["debug", "info", "warn", "error", "panic", "fatal"] as const;
+const LEVEL_ALIASES: Readonly<Record<string, string>> = { "": "info", warning: "warn", dpanic: "panic" };
+
 export interface LogConfig {
-  readonly level: "debug" | "info" | "warn" | "error" | "panic" | "fatal";
+  readonly level: (typeof LEVELS)[number];
   readonly format: "json" | "console";
   /** Each output is default, stderr, stdout, systemd/journal or a file path. */
   readonly outputs: readonly string[];
@@ -47,24 +50,10 @@ function outputsOf(texts: readonly string[]): string[] {
 
 /** Parses a log level. It is case-insensitive and accepts the aliases of Go's zap library. */
 function levelOf(text: string): LogConfig["level"] {
-  const level = text.toLowerCase();
-  switch (level) {
-    case "debug":
-    case "info":
-    case "warn":
-    case "error":
-    case "panic":
-    case "fatal":
-      return level;
-    case "":
-      return "info";
-    case "warning":
-      return "warn";
-    case "dpanic":
-      return "panic";
-    default:
-      throw new ConfigError(`unrecognized level: ${JSON.stringify(text)}`);
-  }
+  const given = text.toLowerCase();
+  const level = LEVELS.find((each) => each === (LEVEL_ALIASES[given] ?? given));
+  if (level === undefined) throw new ConfigError(`unrecognized level: ${JSON.stringify(text)}`);
+  return level;
 }
 
 export interface LogRotation {

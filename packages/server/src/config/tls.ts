@@ -59,39 +59,28 @@ interface SelfSigned {
 export type TlsPort = "client" | "peer";
 
 /** The TLS flag names of each port. Only a configuration file can set `allowedCommonName` for clients. */
-const NAMES = {
-  client: {
-    certFile: "cert-file",
-    keyFile: "key-file",
-    dialCertFile: "client-cert-file",
-    dialKeyFile: "client-key-file",
-    trustedCaFile: "trusted-ca-file",
-    certAuth: "client-cert-auth",
-    crlFile: "client-crl-file",
-    allowedCommonName: "client-cert-allowed-cn",
-    allowedHostname: "client-cert-allowed-hostname",
-    auto: "auto-tls",
-  },
-  peer: {
-    certFile: "peer-cert-file",
-    keyFile: "peer-key-file",
-    dialCertFile: "peer-client-cert-file",
-    dialKeyFile: "peer-client-key-file",
-    trustedCaFile: "peer-trusted-ca-file",
-    certAuth: "peer-client-cert-auth",
-    crlFile: "peer-crl-file",
-    allowedCommonName: "peer-cert-allowed-cn",
-    allowedHostname: "peer-cert-allowed-hostname",
-    auto: "peer-auto-tls",
-  },
-} as const;
+function flagNamesOf(port: TlsPort) {
+  const prefix = port === "peer" ? "peer-" : "";
+  return {
+    certFile: `${prefix}cert-file`,
+    keyFile: `${prefix}key-file`,
+    dialCertFile: `${prefix}client-cert-file`,
+    dialKeyFile: `${prefix}client-key-file`,
+    trustedCaFile: `${prefix}trusted-ca-file`,
+    certAuth: `${prefix}client-cert-auth`,
+    crlFile: `${port}-crl-file`,
+    allowedCommonName: `${port}-cert-allowed-cn`,
+    allowedHostname: `${port}-cert-allowed-hostname`,
+    auto: `${prefix}auto-tls`,
+  };
+}
 
 /**
  * Returns the TLS configuration of a port. `text` returns a flag's value by name, and `listenUrls` are the port's URLs.
  * Throws an Error for invalid flags, with etcd's message where etcd has one.
  */
 export function tlsOf(port: TlsPort, text: (name: string) => string, listenUrls: readonly ServiceUrl[]): TlsConfig {
-  const names = NAMES[port];
+  const names = flagNamesOf(port);
   const shown = keyPairOf(text(names.certFile), text(names.keyFile));
   const dialled = dialKeyPairOf(text(names.dialCertFile), text(names.dialKeyFile));
   const allowedCommonNames = list(text(names.allowedCommonName));
@@ -106,7 +95,7 @@ export function tlsOf(port: TlsPort, text: (name: string) => string, listenUrls:
   const isAuto = asksForAuto && shown === null;
   if (isAuto) rejectWithAutoTls(port, text);
   const keyPair = isAuto ? selfSignedFiles(port, text) : shown;
-  const trustedCaFile = orNull(text(names.trustedCaFile));
+  const trustedCaFile = text(names.trustedCaFile) || null;
   const isCertAuth = isTrue(text(names.certAuth));
   return {
     keyPair,
@@ -116,13 +105,13 @@ export function tlsOf(port: TlsPort, text: (name: string) => string, listenUrls:
     trustedCaFile,
     requireClientCertificate: trustedCaFile !== null || isCertAuth,
     usesCommonNames: isCertAuth,
-    crlFile: orNull(text(names.crlFile)),
+    crlFile: text(names.crlFile) || null,
     allowedCommonNames,
     allowedHostnames,
     checksRemoteAddress: port === "peer" && !isTrue(text("peer-skip-client-san-verification")),
     // Members discovered by SRV records must have a certificate for that domain, unless a trusted CA file is
     // configured.
-    serverName: port === "peer" && trustedCaFile === null ? orNull(text("discovery-srv")) : null,
+    serverName: port === "peer" && trustedCaFile === null ? text("discovery-srv") || null : null,
     ...versionsOf(text),
   };
 }
@@ -156,7 +145,7 @@ function dialKeyPairOf(certFile: string, keyFile: string): KeyPairFiles | null {
  * auto-TLS, but ignoring them would admit every client.
  */
 function rejectWithAutoTls(port: TlsPort, text: (name: string) => string): void {
-  const { auto, certFile, trustedCaFile, certAuth, crlFile, allowedCommonName, allowedHostname } = NAMES[port];
+  const { auto, certFile, trustedCaFile, certAuth, crlFile, allowedCommonName, allowedHostname } = flagNamesOf(port);
   const isGiven = (name: string): boolean => (name === certAuth ? isTrue(text(name)) : text(name) !== "");
   for (const name of [trustedCaFile, certAuth, crlFile, allowedCommonName, allowedHostname]) {
     if (!isGiven(name)) continue;
@@ -192,10 +181,6 @@ function versionsOf(text: (name: string) => string): Pick<TlsConfig, "minVersion
     throw new Error("cipher suites cannot be configured when only TLS1.3 is enabled");
   }
   return { minVersion, maxVersion, ciphers: opensslCiphers(suites) };
-}
-
-function orNull(text: string): string | null {
-  return text === "" ? null : text;
 }
 
 function list(text: string): string[] {

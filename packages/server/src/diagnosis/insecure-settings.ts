@@ -30,12 +30,14 @@ export interface SecurityState {
   readonly modeOf: (path: string) => number | null;
 }
 
-type Checks = (config: Config, state: SecurityState) => Iterable<InsecureSetting>;
+/** Possible insecure settings by ID, each with whether it applies. */
+type Checks = Record<string, Omit<InsecureSetting, "id"> & { readonly applies: boolean }>;
 
 /** Returns the insecure settings, each ID at most once, in a fixed order. No text contains a secret. */
 export function insecureSettingsOf(config: Config, state: SecurityState): InsecureSetting[] {
-  const all: readonly Checks[] = [authentication, clientPort, peerPort, otherPorts, browsers, discovery, backups, host];
-  return all.flatMap((checks) => [...checks(config, state)]);
+  const groups = [authentication, clientPort, peerPort, otherPorts, browsers, discovery, backups, host];
+  const all = groups.flatMap((checksOf) => Object.entries(checksOf(config, state)));
+  return all.flatMap(([id, { applies, risk, remedy }]) => (applies ? { id, risk, remedy } : []));
 }
 
 /** True if no other machine can connect to any port of this member. */
@@ -48,269 +50,230 @@ const ENABLE_AUTHENTICATION =
 const BCRYPT_COST_MIN = 4;
 const BCRYPT_COST_DEFAULT = 10;
 
-function* authentication(config: Config, { isAuthEnabled }: SecurityState): Iterable<InsecureSetting> {
+function authentication(config: Config, { isAuthEnabled }: SecurityState): Checks {
   const urls = clientUrlsOf(config);
   const local = urls.filter((url) => url.path === "" && isLoopback(url) && !asksForCertificate(url, config.tls));
-  if (!isAuthEnabled && local.length < urls.length) {
-    yield {
-      id: "authentication-off",
+  const cost = config.bcryptCostConfigured;
+  return {
+    "authentication-off": {
+      applies: !isAuthEnabled && local.length < urls.length,
       risk: "Authentication is off, so every client that can connect may read and change all keys, users and members.",
       remedy: ENABLE_AUTHENTICATION,
-    };
-  }
-  if (!isAuthEnabled && local.length > 0) {
-    yield {
-      id: "loopback-without-authentication",
+    },
+    "loopback-without-authentication": {
+      applies: !isAuthEnabled && local.length > 0,
       risk: `Every user and process on this machine has full access through ${listOf(local)}, without a certificate or password.`,
       remedy: ENABLE_AUTHENTICATION,
-    };
-  }
-  if (config.anonymousReader !== undefined && config.servesGateway) {
-    yield {
-      id: "anonymous-reader",
+    },
+    "anonymous-reader": {
+      applies: config.anonymousReader !== undefined && config.servesGateway,
       risk: "Requests without credentials read everything under /kv/ that the user in --anonymous-reader may read, including history.",
       remedy: "Remove --anonymous-reader, unless all those keys are public.",
-    };
-  }
-  const cost = config.bcryptCostConfigured;
-  if (cost >= BCRYPT_COST_MIN && cost < BCRYPT_COST_DEFAULT) {
-    yield {
-      id: "low-bcrypt-cost",
+    },
+    "low-bcrypt-cost": {
+      applies: cost >= BCRYPT_COST_MIN && cost < BCRYPT_COST_DEFAULT,
       risk: `With --bcrypt-cost=${cost}, passwords are guessed from a stolen database ${2 ** (BCRYPT_COST_DEFAULT - cost)} times as fast as by default.`,
       remedy: 'Remove --bcrypt-cost, and set each password again with "quorate ctl user passwd NAME".',
-    };
-  }
+    },
+  };
 }
 
-function* clientPort(config: Config): Iterable<InsecureSetting> {
+function clientPort(config: Config): Checks {
   const { tls } = config;
   const exposed = clientUrlsOf(config).filter(isExposed);
   const [plain, encrypted] = [exposed.filter((url) => !isTls(url)), exposed.filter(isTls)];
-  if (plain.length > 0) {
-    yield {
-      id: "client-plaintext",
+  const hasTls = [...clientUrlsOf(config), ...config.listenMetricsUrls].some(isTls);
+  return {
+    "client-plaintext": {
+      applies: plain.length > 0,
       risk: `Anyone on the network path can read and change the keys, passwords and tokens that clients send to ${listOf(plain)}.`,
       remedy: "Use https:// in the client URLs, and set --cert-file and --key-file.",
-    };
-  }
-  if (encrypted.length > 0 && !tls.requireClientCertificate) {
-    yield {
-      id: "client-without-mtls",
+    },
+    "client-without-mtls": {
+      applies: encrypted.length > 0 && !tls.requireClientCertificate,
       risk: `Anyone who can reach ${listOf(encrypted)} can connect without a certificate.`,
       remedy: "Set --client-cert-auth and --trusted-ca-file.",
-    };
-  }
-  if (![...clientUrlsOf(config), ...config.listenMetricsUrls].some(isTls)) return;
-  if (tls.selfSigned !== null) {
-    yield {
-      id: "client-auto-tls",
+    },
+    "client-auto-tls": {
+      applies: hasTls && tls.selfSigned !== null,
       risk: "No CA vouches for the certificate of --auto-tls, so clients that skip its verification cannot detect an impostor.",
       remedy: "Remove --auto-tls, and set --cert-file and --key-file.",
-    };
-  }
-  if (trustsSystemCas(tls)) {
-    yield {
-      id: "client-system-cas",
+    },
+    "client-system-cas": {
+      applies: hasTls && trustsSystemCas(tls),
       risk: "Every CA that this machine trusts can issue a client certificate for any user.",
       remedy: "Set --trusted-ca-file.",
-    };
-  }
+    },
+  };
 }
 
-function* peerPort(config: Config, state: SecurityState): Iterable<InsecureSetting> {
+function peerPort(config: Config, state: SecurityState): Checks {
   const { peerTls, tls } = config;
   const urls = peerUrlsOf(config, state);
   // Passwords do not apply on the peer port, so with authentication on, even a loopback port is a way around them.
   const guarded = urls.filter((url) => isExposed(url) || (state.isAuthEnabled && url.path === ""));
   const [plain, encrypted] = [guarded.filter((url) => !isTls(url)), guarded.filter(isTls)];
   const access = "can download the database and act as a member, without a password";
-  if (plain.length > 0) {
-    yield {
-      id: "peer-plaintext",
+  const acceptsAnyName = urls.some(isTls) && peerTls.requireClientCertificate && !restrictsNames(peerTls);
+  return {
+    "peer-plaintext": {
+      applies: plain.length > 0,
       risk: `Anyone who can reach ${listOf(plain)} ${access}. Replication is not encrypted.`,
       remedy:
         "Use https:// in the peer URLs, and set --peer-cert-file, --peer-key-file, --peer-client-cert-auth and --peer-trusted-ca-file. " +
         'In an existing cluster, also run "quorate ctl member update ID --peer-urls=URL".',
-    };
-  }
-  if (encrypted.length > 0 && !peerTls.requireClientCertificate) {
-    yield {
-      id: "peer-without-mtls",
+    },
+    "peer-without-mtls": {
+      applies: encrypted.length > 0 && !peerTls.requireClientCertificate,
       risk: `Anyone who can reach ${listOf(encrypted)} ${access} or certificate.`,
       remedy: "Set --peer-client-cert-auth and --peer-trusted-ca-file.",
-    };
-  }
-  if (peerTls.selfSigned !== null) {
-    yield {
-      id: "peer-auto-tls",
+    },
+    "peer-auto-tls": {
+      applies: peerTls.selfSigned !== null,
       risk: "With --peer-auto-tls no peer is verified, so anyone on the network path can pose as a member.",
       remedy: "Remove --peer-auto-tls, and set --peer-cert-file and --peer-key-file.",
-    };
-  }
-  if (!urls.some(isTls) || !peerTls.requireClientCertificate || restrictsNames(peerTls)) return;
-  if (trustsSystemCas(peerTls)) {
-    yield {
-      id: "peer-system-cas",
+    },
+    "peer-system-cas": {
+      applies: acceptsAnyName && trustsSystemCas(peerTls),
       risk: "Every CA that this machine trusts can issue a certificate that passes for a member's.",
       remedy: "Set --peer-trusted-ca-file.",
-    };
-  } else if (peerTls.trustedCaFile === tls.trustedCaFile) {
-    yield {
-      id: "peer-accepts-clients",
+    },
+    "peer-accepts-clients": {
+      applies: acceptsAnyName && !trustsSystemCas(peerTls) && peerTls.trustedCaFile === tls.trustedCaFile,
       risk: `Clients and peers have the same CA, so the holder of a client certificate ${access}.`,
       remedy: "Set --peer-cert-allowed-cn to the members' common name, or give the peers a CA of their own.",
-    };
-  }
-  if (!peerTls.checksRemoteAddress) {
-    yield {
-      id: "peer-skips-san-verification",
+    },
+    "peer-skips-san-verification": {
+      applies: acceptsAnyName && !peerTls.checksRemoteAddress,
       risk: "Neither the address nor the name in a peer's certificate is checked, so any certificate of the peer CA works from anywhere.",
       remedy: "Remove --peer-skip-client-san-verification, or set --peer-cert-allowed-cn.",
-    };
-  }
+    },
+  };
 }
 
-function* otherPorts(config: Config, { isDebuggerOpen }: SecurityState): Iterable<InsecureSetting> {
+function otherPorts(config: Config, { isDebuggerOpen }: SecurityState): Checks {
   const open = config.listenMetricsUrls.filter((url) => isExposed(url) && !asksForCertificate(url, config.tls));
-  if (open.length > 0) {
-    yield {
-      id: "metrics-without-mtls",
+  return {
+    "metrics-without-mtls": {
+      applies: open.length > 0,
       risk: `Anyone who can reach ${listOf(open)} can read this member's metrics and health.`,
       remedy: "Give --listen-metrics-urls a loopback address, or use https:// there and set --trusted-ca-file.",
-    };
-  }
-  if (config.servesProfiles) {
-    yield {
-      id: "pprof",
+    },
+    pprof: {
+      applies: config.servesProfiles,
       risk: "Every client can fetch profiles under /debug/pprof/ without a password, which slows the member.",
       remedy: "Remove --enable-pprof.",
-    };
-  }
-  if (isDebuggerOpen) {
-    yield {
-      id: "debugger",
+    },
+    debugger: {
+      applies: isDebuggerOpen,
       risk: "Every user on this machine can read this process's memory and run code in it, through Node's debugger.",
       remedy: "Remove --inspect from NODE_OPTIONS and from Node's arguments.",
-    };
-  }
+    },
+  };
 }
 
-function* browsers(config: Config, { isAuthEnabled }: SecurityState): Iterable<InsecureSetting> {
-  if (!config.servesGateway) return;
-  if (config.keyOrigins.includes("*")) {
-    yield {
-      id: "cors-wildcard",
-      risk: "With --cors=*, every web page can call this member from the browser of anyone who can reach it.",
-      remedy: "List only your own origins in --cors, or remove it.",
-    };
-  }
+function browsers(config: Config, { isAuthEnabled }: SecurityState): Checks {
+  if (!config.servesGateway) return {};
   const { hostWhitelist, pageHosts } = config;
   const allowsAnyHost = pageHosts === null && (hostWhitelist.length === 0 || hostWhitelist.includes("*"));
   const plain = clientUrlsOf(config).filter((url) => url.path === "" && !isTls(url));
-  // A page that uses DNS rebinding has no password, so it gains nothing while authentication is on.
-  if (allowsAnyHost && plain.length > 0 && !isAuthEnabled) {
-    yield {
-      id: "host-wildcard",
+  return {
+    "cors-wildcard": {
+      applies: config.keyOrigins.includes("*"),
+      risk: "With --cors=*, every web page can call this member from the browser of anyone who can reach it.",
+      remedy: "List only your own origins in --cors, or remove it.",
+    },
+    // A page that uses DNS rebinding has no password, so it gains nothing while authentication is on.
+    "host-wildcard": {
+      applies: allowsAnyHost && plain.length > 0 && !isAuthEnabled,
       risk: `Any host name is accepted at ${listOf(plain)}, so a web page can read and write keys through a browser that can reach it (DNS rebinding).`,
       remedy: "List the names and addresses that clients use in --host-whitelist, or enable authentication.",
-    };
-  }
+    },
+  };
 }
 
-function* discovery({ discovery }: Config): Iterable<InsecureSetting> {
-  if (discovery === null) return;
+function discovery({ discovery }: Config): Checks {
+  if (discovery === null) return {};
   const risk = "so anyone on the network path can read the discovery token and choose the members of a new cluster.";
   const hasTls = !discovery.insecureTransport || discovery.certFile !== null || discovery.caFile !== null;
   const urls = discovery.endpoints.map((each) => (each.includes("://") ? each : `http${hasTls ? "s" : ""}://${each}`));
-  if (urls.some(isRemotePlaintext)) {
-    yield {
-      id: "discovery-plaintext",
+  return {
+    "discovery-plaintext": {
+      applies: urls.some(isRemotePlaintext),
       risk: `A discovery endpoint has no TLS, ${risk}`,
       remedy: "Use https:// in --discovery-endpoints.",
-    };
-  }
-  if (discovery.insecureSkipTlsVerify) {
-    yield {
-      id: "discovery-skips-verification",
+    },
+    "discovery-skips-verification": {
+      applies: discovery.insecureSkipTlsVerify,
       risk: `The discovery endpoints' certificates are not verified, ${risk}`,
       remedy: "Remove --discovery-insecure-skip-tls-verify, and set --discovery-cacert.",
-    };
-  }
+    },
+  };
 }
 
-function* backups({ backups }: Config, { environment, isObserver }: SecurityState): Iterable<InsecureSetting> {
+function backups({ backups }: Config, { environment, isObserver }: SecurityState): Checks {
   // An observer takes no backups.
-  if (backups === null || isObserver) return;
-  if (backups.encryption === null) {
-    yield {
-      id: "backups-unencrypted",
+  if (backups === null || isObserver) return {};
+  const isBucket = backups.destination.startsWith("s3://");
+  const variable = environment.AWS_ENDPOINT_URL_S3?.trim() ? "AWS_ENDPOINT_URL_S3" : "AWS_ENDPOINT_URL";
+  return {
+    "backups-unencrypted": {
+      applies: backups.encryption === null,
       risk: "Anyone who can read a backup gets all keys and password hashes.",
       remedy: "Set --backup-encrypt-to to an age public key, and keep its private key away from the members.",
-    };
-  }
-  if (!backups.destination.startsWith("s3://")) return;
-  const variable = environment.AWS_ENDPOINT_URL_S3?.trim() ? "AWS_ENDPOINT_URL_S3" : "AWS_ENDPOINT_URL";
-  if (isRemotePlaintext(environment[variable]?.replace(/["']/g, "").trim() ?? "")) {
-    yield {
-      id: "backups-plaintext",
+    },
+    "backups-plaintext": {
+      applies: isBucket && isRemotePlaintext(environment[variable]?.replace(/["']/g, "").trim() ?? ""),
       risk: "Backups travel to S3 without TLS, so anyone on the network path can copy or withhold them.",
       remedy: `Use https:// in ${variable}.`,
-    };
-  }
-  if (environment.NODE_TLS_REJECT_UNAUTHORIZED === "0") {
-    yield {
-      id: "backups-skip-verification",
+    },
+    "backups-skip-verification": {
+      applies: isBucket && environment.NODE_TLS_REJECT_UNAUTHORIZED === "0",
       risk: "The S3 server's certificate is not verified, so anyone on the network path can copy or withhold the backups.",
       remedy: "Remove NODE_TLS_REJECT_UNAUTHORIZED, and name the server's CA in AWS_CA_BUNDLE.",
-    };
-  }
+    },
+  };
 }
 
-function* host(config: Config, state: SecurityState): Iterable<InsecureSetting> {
+function host(config: Config, state: SecurityState): Checks {
   // A member that runs has used up its join token. An observer's token stays valid until it expires.
   const secrets = state.secretArguments.filter((name) => name !== "join" || state.isObserver);
-  if (secrets.length > 0) {
-    const variables = secrets.map(environmentName).join(" and ");
-    yield {
-      id: "secret-in-arguments",
-      risk: `Every user on this machine can read ${secrets.map((name) => `--${name}`).join(" and ")} in the process list.`,
-      remedy: `Set ${variables} in the environment instead.`,
-    };
-  }
+  const variables = secrets.map(environmentName).join(" and ");
   // Access through the group is not reported, because that is how a volume or key is shared on purpose.
   const openToOthers = (paths: readonly (string | null | undefined)[]): string[] =>
     [...new Set(paths)].flatMap((path) => (path && ((state.modeOf(path) ?? 0) & 0o007) !== 0 ? path : []));
   const { dataDirectory, walDirectory, tls, peerTls, authToken } = config;
   const directories = openToOthers([dataDirectory, walDirectory.startsWith(`${dataDirectory}/`) ? null : walDirectory]);
-  if (directories.length > 0) {
-    yield {
-      id: "data-directory-permissions",
-      risk: `The permissions of ${directories.join(" and ")} do not keep other users of this machine away from the data.`,
-      remedy: `Run "chmod 700 ${directories.map(quotedAbsolutePath).join(" ")}".`,
-    };
-  }
   const keys = openToOthers([
     ...[tls.keyPair, peerTls.keyPair, peerTls.dialKeyPair].map((pair) => pair?.keyFile),
     config.builtInCa && `${config.builtInCa.directory}/authority.key`,
     authToken.kind === "jwt" ? authToken.privateKeyFile : null,
     config.discovery?.keyFile,
   ]);
-  if (keys.length > 0) {
-    yield {
-      id: "key-file-permissions",
+  return {
+    "secret-in-arguments": {
+      applies: secrets.length > 0,
+      risk: `Every user on this machine can read ${secrets.map((name) => `--${name}`).join(" and ")} in the process list.`,
+      remedy: `Set ${variables} in the environment instead.`,
+    },
+    "data-directory-permissions": {
+      applies: directories.length > 0,
+      risk: `The permissions of ${directories.join(" and ")} do not keep other users of this machine away from the data.`,
+      remedy: `Run "chmod 700 ${directories.map(quotedAbsolutePath).join(" ")}".`,
+    },
+    "key-file-permissions": {
+      applies: keys.length > 0,
       risk: `The permissions of ${keys.join(" and ")} do not keep other users of this machine away from a private key.`,
       remedy: `Run "chmod o-rwx ${keys.map(quotedAbsolutePath).join(" ")}".`,
-    };
-  }
-  if (!config.isSynced) {
-    yield {
-      id: "no-fsync",
+    },
+    "no-fsync": {
+      applies: !config.isSynced,
       risk:
         "With --unsafe-no-fsync, a crash or power loss of this machine loses acknowledged writes, and this member may " +
         "have to be replaced. If only this process exits, nothing is lost.",
       remedy: "Remove --unsafe-no-fsync.",
-    };
-  }
+    },
+  };
 }
 
 function clientUrlsOf({ listenClientUrls, listenClientHttpUrls }: Config): readonly ServiceUrl[] {

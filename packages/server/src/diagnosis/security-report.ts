@@ -1,10 +1,12 @@
 /** Reads the state that the checks of insecure-settings.ts need, and reports or logs their result. */
+
 import { statSync } from "node:fs";
 import type { SecurityReport } from "@quorate/health";
 import type { MemberView } from "@quorate/member";
 import type { Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import { secretFlagsIn } from "../config/secret-redaction.ts";
+import { unlessFailing } from "../system/best-effort.ts";
 import { debuggerAddress } from "../system/process-hardening.ts";
 import { insecureSettingsOf, listensOnlyLocally, type SecurityState } from "./insecure-settings.ts";
 
@@ -38,15 +40,7 @@ function stateOf(member: CheckedMember): SecurityState {
     isDebuggerOpen: debuggerAddress() !== undefined,
     secretArguments: secretFlagsIn(process.argv.slice(2)),
     environment: process.env,
-    modeOf,
+    // A directory above the file may not be searchable, or the volume may have failed. Other code reports both.
+    modeOf: (path) => unlessFailing(() => statSync(path, { throwIfNoEntry: false })?.mode) ?? null,
   };
-}
-
-function modeOf(path: string): number | null {
-  try {
-    return statSync(path, { throwIfNoEntry: false })?.mode ?? null;
-  } catch {
-    // A directory above the file is not searchable, or the volume has failed. Other code reports both.
-    return null;
-  }
 }

@@ -222,11 +222,7 @@ export class Access {
     const { cors } = this.#rules;
     const allowsAll = cors.length === 0 || cors.includes("*");
     if (!allowsAll && !cors.includes(origin)) return {};
-    return {
-      "access-control-allow-methods": "POST, GET, OPTIONS, PUT, DELETE",
-      "access-control-allow-origin": allowsAll ? "*" : origin,
-      "access-control-allow-headers": "accept, content-type, authorization",
-    };
+    return { ...FOR_API, "access-control-allow-origin": allowsAll ? "*" : origin };
   }
 
   #hostIsAllowed(host: string): boolean {

@@ -203,8 +203,8 @@ export class ConnectionLimiter {
   readonly #uses = new Map<Connection, ConnectionUse>();
   /** The number of pending requests per connection. HTTP/1.1 pipelining allows more than one. */
   readonly #requests = new Map<Connection, number>();
-  readonly #rejections = new ThrottledWarning("too many connections; turning new ones away", "turned-away");
-  readonly #closures = new ThrottledWarning("too many connections; closing some to make room", "closed");
+  /** For each warning, the time of its last log line and the number of events since. */
+  readonly #warned = new Map<keyof typeof WARNINGS, { readonly loggedMs: number; count: number }>();
 
   constructor(options: ConnectionLimiterOptions) {
     this.endpoint = options.endpoint;
@@ -227,7 +227,7 @@ export class ConnectionLimiter {
     if (this.count >= this.slots + this.#options.overflowSlots) {
       const candidate = this.#evictionCandidate();
       if (candidate === undefined) {
-        this.#countRejected(this.#rejections);
+        this.#countRejected("turned-away");
         this.#signalAlive(connection);
         return false;
       }
@@ -263,7 +263,7 @@ export class ConnectionLimiter {
     if (this.#slotHolders.has(connection)) return true;
     if (!this.#hasSlot()) {
       if (mayOverflow) return true;
-      this.#countRejected(this.#rejections);
+      this.#countRejected("turned-away");
       return false;
     }
     if (this.#connecting.delete(connection)) this.#slotHolders.add(connection);
@@ -392,7 +392,7 @@ export class ConnectionLimiter {
   }
 
   #close(connection: Connection): void {
-    this.#countRejected(this.#closures);
+    this.#countRejected("closed");
     this.release(connection);
     this.#signalAlive(connection);
     connection.destroy();
@@ -407,34 +407,26 @@ export class ConnectionLimiter {
     if (this.endpoint === "peer" && connection.bytesRead === 0) connection.write?.("\r\n");
   }
 
-  #countRejected(warning: ThrottledWarning): void {
+  #countRejected(field: keyof typeof WARNINGS): void {
+    const { endpoint, clock, log, advice } = this.#options;
+    const warned = this.#warned.get(field) ?? { loggedMs: Number.NEGATIVE_INFINITY, count: 0 };
     this.rejectedCount++;
-    warning.count++;
-    const { clock, log, advice } = this.#options;
+    warned.count++;
     const nowMs = clock.monotonicMs();
-    if (nowMs - warning.loggedMs < LOG_INTERVAL_MS) return;
-    log.warn(warning.message, {
-      endpoint: this.endpoint,
+    if (nowMs - warned.loggedMs < LOG_INTERVAL_MS) return;
+    log.warn(WARNINGS[field], {
+      endpoint,
       connections: this.count,
       limit: this.slots,
-      [warning.field]: warning.count,
+      [field]: warned.count,
       ...advice,
     });
-    warning.loggedMs = nowMs;
-    warning.count = 0;
+    this.#warned.set(field, { loggedMs: nowMs, count: 0 });
   }
 }
 
-/** A rate-limited warning that counts the events between two log lines. */
-class ThrottledWarning {
-  readonly message: string;
-  readonly field: string;
-  /** The number of events since the last log line. */
-  count = 0;
-  loggedMs: number = Number.NEGATIVE_INFINITY;
-
-  constructor(message: string, field: string) {
-    this.message = message;
-    this.field = field;
-  }
-}
+/** The rate-limited warnings, by the log field that counts their events. */
+const WARNINGS = {
+  "turned-away": "too many connections; turning new ones away",
+  closed: "too many connections; closing some to make room",
+} as const;

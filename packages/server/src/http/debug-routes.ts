@@ -10,7 +10,7 @@ import type { Config } from "../config/config.ts";
 import { redactedArguments } from "../config/secret-redaction.ts";
 import { Profiles } from "../profiling/profiles.ts";
 import { descriptorLimit, memoryUse } from "../system/process-stats.ts";
-import type { HttpResponse } from "./responses.ts";
+import { type HttpResponse, PLAIN_TEXT, type Respond } from "./responses.ts";
 
 export interface DebugSources {
   /** The process's command line. */
@@ -64,7 +64,7 @@ export class DebugRoutes {
    * Handles a request for a path that {@link knows} accepts. Calls `respond` once, either immediately or when the
    * profile is done.
    */
-  handle(path: string, query: URLSearchParams, respond: (response: HttpResponse) => void): void {
+  handle(path: string, query: URLSearchParams, respond: Respond): void {
     const { profiles } = this.#sources;
     if (path === "/debug/vars") {
       respond({ status: 200, headers: { "content-type": "application/json; charset=utf-8" }, body: this.#variables() });
@@ -82,12 +82,7 @@ export class DebugRoutes {
     return `{\n${lines.join(",\n")}\n}\n`;
   }
 
-  #profile(
-    profiles: ProfileSource,
-    name: string,
-    query: URLSearchParams,
-    respond: (response: HttpResponse) => void,
-  ): void {
+  #profile(profiles: ProfileSource, name: string, query: URLSearchParams, respond: Respond): void {
     const attach = (body: Uint8Array): void =>
       respond({
         status: 200,
@@ -122,15 +117,7 @@ export class DebugRoutes {
 
 /** Returns a plain-text response. The x-go-pprof header makes pprof display an error's text. */
 function plainText(status: number, body: string): HttpResponse {
-  return {
-    status,
-    headers: {
-      "content-type": "text/plain; charset=utf-8",
-      "x-content-type-options": "nosniff",
-      ...(status === 200 ? {} : { "x-go-pprof": "1" }),
-    },
-    body,
-  };
+  return { status, headers: status === 200 ? PLAIN_TEXT : { ...PLAIN_TEXT, "x-go-pprof": "1" }, body };
 }
 
 const ROLES: Readonly<Record<Role, string>> = ["StateFollower", "StateCandidate", "StateLeader", "StatePreCandidate"];

@@ -10,6 +10,7 @@
  * open, because load balancers open connections in advance. The connection limiter (connection-limiter.ts) caps the
  * number of connections, and evicts silent ones first.
  */
+
 import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
@@ -18,6 +19,7 @@ import { CONSOLE_PROTOCOL } from "@quorate/api";
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import { type Log, plainAddress } from "@quorate/platform";
 import type { AcceptedHttp1, ConnectionUse } from "@quorate/rpc";
+import { isWildcard } from "../config/listen-urls.ts";
 import { BatchAcceptor } from "../system/batch-acceptor.ts";
 import { keepAlive } from "../system/sockets.ts";
 import type { TlsAcceptor } from "../tls/acceptor.ts";
@@ -91,22 +93,16 @@ export class Listener {
   readonly #plainHost: string | null;
   readonly #log: Log;
   readonly #decideMs: number;
-  readonly #otherUrls: readonly ServiceUrl[];
-  readonly #reusePort: boolean;
-  readonly #overLimit: ListenerOptions["overLimit"];
-  readonly #rejectPlaintext: ListenerOptions["rejectPlaintext"];
+  readonly #options: ListenerOptions;
 
   /**
    * All `urls` have the same address. TLS is offered if any of them has a TLS scheme, and plaintext likewise. As an
    * exception, if the first URL is a wildcard address, a plaintext URL may name one specific local address.
    */
   constructor(urls: readonly ServiceUrl[], tls: TlsAcceptor | null, log: Log, options: ListenerOptions = {}) {
-    const { decideMs = DECIDE_MS, limiter = null, otherUrls = [], reusePort = false } = options;
-    this.#reusePort = reusePort;
-    this.#overLimit = options.overLimit;
-    this.#rejectPlaintext = options.rejectPlaintext;
+    const { decideMs = DECIDE_MS, limiter = null } = options;
+    this.#options = options;
     this.urls = urls;
-    this.#otherUrls = otherUrls;
     this.#decideMs = decideMs;
     this.#limiter = limiter;
     this.#tls = urls.some(isTls) ? tls : null;
@@ -129,7 +125,7 @@ export class Listener {
     if (url.path !== "") await removeDeadSocket(url.path);
     try {
       if (url.path !== "") await this.#bind({ path: url.path });
-      else if (isAnyAddress(url.host) && !this.#leavesIpv6(url)) await this.#bindToAll(url);
+      else if (isWildcard(url) && !this.#leavesIpv6(url)) await this.#bindToAll(url);
       else await this.#bind({ port: url.port, host: url.host === "localhost" ? "127.0.0.1" : url.host });
     } catch (error) {
       throw new ListenError(url, error as NodeJS.ErrnoException);
@@ -144,7 +140,8 @@ export class Listener {
   }
 
   #leavesIpv6({ host, port }: ServiceUrl): boolean {
-    return host === "0.0.0.0" && this.#otherUrls.some((each) => each.port === port && each.host.includes(":"));
+    const { otherUrls = [] } = this.#options;
+    return host === "0.0.0.0" && otherUrls.some((each) => each.port === port && each.host.includes(":"));
   }
 
   /**
@@ -161,7 +158,11 @@ export class Listener {
   }
 
   async #bind(address: { readonly path: string } | { readonly port: number; readonly host: string }): Promise<void> {
-    this.#server.listen({ ...address, backlog: 1024, reusePort: "port" in address && this.#reusePort });
+    this.#server.listen({
+      ...address,
+      backlog: 1024,
+      reusePort: "port" in address && this.#options.reusePort === true,
+    });
     await once(this.#server, "listening");
   }
 
@@ -196,7 +197,7 @@ export class Listener {
     // Node caches the address at its first use. The kernel does not report it once the client has reset the connection.
     void socket.remoteAddress;
     if (this.#limiter?.admit(socket) === false) {
-      this.#overLimit?.(socket, REASON);
+      this.#options.overLimit?.(socket, REASON);
       socket.destroy();
       return;
     }
@@ -247,7 +248,7 @@ export class Listener {
         // Reject the connection before the TLS handshake, which would cost a signature and delay the client's next
         // attempt.
         if (tls === null || (wantsSlot && this.#limiter?.takeSlot(connection) === false)) {
-          if (tls !== null) this.#overLimit?.(socket, REASON);
+          if (tls !== null) this.#options.overLimit?.(socket, REASON);
           socket.destroy();
           return;
         }
@@ -260,8 +261,8 @@ export class Listener {
           this.#decide(connection, secure, null, true);
         };
         tls.accept(socket, accepted, { begins, maySpeakHttp1: !wantsSlot });
-      } else if (!mayBePlain && protocol === "http1" && this.#rejectPlaintext !== undefined) {
-        this.#rejectPlaintext(socket, received);
+      } else if (!mayBePlain && protocol === "http1" && this.#options.rejectPlaintext !== undefined) {
+        this.#options.rejectPlaintext(socket, received);
       } else if (!mayBePlain || !isNegotiated(socket, protocol)) {
         socket.destroy();
       } else if (protocol === "http2" && grpc !== undefined) {
@@ -272,7 +273,7 @@ export class Listener {
           const use = grpc(socket, received);
           this.#limiter?.trackUse(connection, use);
         } else {
-          this.#overLimit?.(socket, REASON);
+          this.#options.overLimit?.(socket, REASON);
           socket.write(TOO_MANY_CONNECTIONS);
           socket.destroySoon();
         }
@@ -325,26 +326,14 @@ function isNegotiated(
 /** The error codes of a kernel on which IPv6 is missing or disabled. */
 const NO_IPV6: readonly string[] = ["EAFNOSUPPORT", "EADDRNOTAVAIL", "EINVAL"];
 
-function isAnyAddress(host: string): boolean {
-  return host === "" || host === "0.0.0.0" || host === "::";
-}
-
 /**
  * Removes a stale Unix socket file. A killed process leaves its file behind, and every later start would fail to bind
  * the address.
  */
-function removeDeadSocket(path: string): Promise<void> {
-  return new Promise((resolve) => {
-    const probe = connect(path);
-    probe.on("connect", () => {
-      probe.destroy();
-      resolve();
-    });
-    probe.on("error", ({ code }: NodeJS.ErrnoException) => {
-      if (code === "ECONNREFUSED") rmSync(path, { force: true });
-      resolve();
-    });
-  });
+async function removeDeadSocket(path: string): Promise<void> {
+  const probe = connect(path);
+  await once(probe, "connect").catch(({ code }) => code === "ECONNREFUSED" && rmSync(path, { force: true }));
+  probe.destroy();
 }
 
 /** Ignores socket errors. Clients vanish all the time, and the "close" event that follows does the cleanup. */

@@ -9,9 +9,8 @@ import { type MemberStatus, versionBody } from "@quorate/member";
 import type { HttpRequest } from "@quorate/rpc";
 import type { Access } from "./browser-access.ts";
 import type { DebugRoutes } from "./debug-routes.ts";
-import { Compression, type HttpResponse, json, text } from "./responses.ts";
+import { Compression, type HttpResponse, json, type Respond, text } from "./responses.ts";
 
-type Respond = (response: HttpResponse) => void;
 type CheckName =
   | "data_corruption"
   | "serializable_read"

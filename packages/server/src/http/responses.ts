@@ -7,7 +7,7 @@ export interface HttpResponse {
   readonly body: string | Uint8Array;
 }
 
-const PLAIN_TEXT: Readonly<Record<string, string>> = {
+export const PLAIN_TEXT: Readonly<Record<string, string>> = {
   "content-type": "text/plain; charset=utf-8",
   "x-content-type-options": "nosniff",
 };
@@ -20,7 +20,7 @@ export function json(status: number, body: string): HttpResponse {
   return { status, headers: { "content-type": "application/json" }, body };
 }
 
-type Respond = (response: HttpResponse) => void;
+export type Respond = (response: HttpResponse) => void;
 
 /** The smallest body worth compressing. A shorter one fits into one packet anyway. */
 const BODY_BYTES_MIN = 1400;

@@ -10,7 +10,7 @@ import { resolve } from "node:path";
 import { parentPort, workerData } from "node:worker_threads";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import { type Config, configOf } from "../config/config.ts";
-import { defaultHost, isLoopback } from "../config/listen-urls.ts";
+import { defaultHost, isLoopback, isWildcard } from "../config/listen-urls.ts";
 import { asConfigError, type Settings } from "../config/settings.ts";
 import { openLog } from "../log/outputs.ts";
 import { ZapLog } from "../log/zap-log.ts";
@@ -195,12 +195,8 @@ export function embeddedConfig(given: Settings): Config {
  * address.
  */
 function reachable(urls: string): string {
-  const hostOf = ({ host }: ServiceUrl): string | null =>
-    ["", "0.0.0.0", "::"].includes(host) ? (defaultHost() ?? "127.0.0.1") : null;
-  return asConfigError(() => parseUrls(urls))
-    .map((url) => {
-      const host = url.path === "" ? hostOf(url) : null;
-      return host === null ? url.text : `${url.scheme}://${host}:${url.port}`;
-    })
-    .join(",");
+  const textOf = (url: ServiceUrl): string =>
+    url.path === "" && isWildcard(url) ? `${url.scheme}://${defaultHost() ?? "127.0.0.1"}:${url.port}` : url.text;
+  const listened = asConfigError(() => parseUrls(urls));
+  return listened.map(textOf).join(",");
 }

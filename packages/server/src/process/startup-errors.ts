@@ -3,12 +3,14 @@
  * Normally that is the last log line. If bootstrapping from etcd's flags failed, etcd's line "discovery failed"
  * follows, because tools wait for it.
  */
+
 import { networkInterfaces } from "node:os";
 import { UNREACHABLE_JOINER } from "@quorate/lifecycle/bootstrap/operator-advice";
 import { BootstrapError } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
 import { lacksSpace } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
+import { isWildcard } from "../config/listen-urls.ts";
 import { formatAdvice } from "../data-directory/salvage-advice.ts";
 import { ListenError } from "../http/listener.ts";
 import type { ZapLog } from "../log/zap-log.ts";
@@ -122,10 +124,6 @@ function describePortOwner(url: ServiceUrl, config: Config): string {
 
 function isSameAddress(a: ServiceUrl, b: ServiceUrl): boolean {
   return a.path === b.path && a.port === b.port && (a.host === b.host || isWildcard(a) || isWildcard(b));
-}
-
-function isWildcard({ host }: ServiceUrl): boolean {
-  return host === "" || host === "0.0.0.0" || host === "::";
 }
 
 function ownAddresses(): string {

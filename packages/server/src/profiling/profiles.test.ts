@@ -35,10 +35,10 @@ const callFrame = (functionName: string, lineNumber = 0) => ({
 
 /** `inner < outer: value` for each sample. */
 function shown({ samples }: Profile): string[] {
-  return samples.map(({ innermost, values }) => {
+  return samples.map(({ innermost, value }) => {
     const names: string[] = [];
     for (let frame: Frame | null = innermost; frame !== null; frame = frame.caller) names.push(frame.name);
-    return `${names.join(" < ")}: ${values.join()}`;
+    return `${names.join(" < ")}: ${value}`;
   });
 }
 
@@ -102,12 +102,11 @@ test("a sample lists its stack innermost first, and each function is encoded onc
   const put: Frame = { name: "put", file: "b.js", line: 9, caller: turn };
   const cpu = { type: "cpu", unit: "nanoseconds" };
   const file = pprofFile({
-    measures: [cpu],
+    measure: cpu,
     samples: [
-      { innermost: put, values: [300] },
-      { innermost: turn, values: [5] },
+      { innermost: put, value: 300 },
+      { innermost: turn, value: 5 },
     ],
-    periodMeasure: cpu,
     period: 10,
     wallMs: 3,
     durationMs: 2,

@@ -94,35 +94,22 @@ export function cpuProfile(profile: Profiler.Profile, wallMs: number): Profile {
     const time = microseconds.get(id) ?? 0;
     const innermost = frames.get(id) ?? null;
     if (time > 0 && innermost !== null && callFrame.functionName !== "(idle)") {
-      found.push({ innermost, values: [time * 1000] });
+      found.push({ innermost, value: time * 1000 });
     }
   }
-  return {
-    measures: [CPU_TIME],
-    samples: found,
-    periodMeasure: CPU_TIME,
-    period: CPU_PERIOD_US * 1000,
-    wallMs,
-    durationMs: (profile.endTime - profile.startTime) / 1000,
-  };
+  const durationMs = (profile.endTime - profile.startTime) / 1000;
+  return { measure: CPU_TIME, samples: found, period: CPU_PERIOD_US * 1000, wallMs, durationMs };
 }
 
 export function heapProfile(profile: HeapProfiler.SamplingHeapProfile, wallMs: number): Profile {
   const found: Sample[] = [];
   const visit = (node: HeapProfiler.SamplingHeapProfileNode, caller: Frame | null): void => {
     const innermost = frameOf(node.callFrame, caller);
-    if (node.selfSize > 0 && innermost !== null) found.push({ innermost, values: [Math.round(node.selfSize)] });
+    if (node.selfSize > 0 && innermost !== null) found.push({ innermost, value: Math.round(node.selfSize) });
     for (const each of node.children) visit(each, innermost);
   };
   visit(profile.head, null);
-  return {
-    measures: [SPACE_IN_USE],
-    samples: found,
-    periodMeasure: SPACE_IN_USE,
-    period: HEAP_PERIOD_BYTES,
-    wallMs,
-    durationMs: 0,
-  };
+  return { measure: SPACE_IN_USE, samples: found, period: HEAP_PERIOD_BYTES, wallMs, durationMs: 0 };
 }
 
 /** Converts a V8 call frame. Returns null for V8's root node, which is not a function. */
@@ -150,16 +137,15 @@ export interface Frame {
 
 interface Sample {
   readonly innermost: Frame;
-  /** One value for each of the profile's measures. */
-  readonly values: readonly number[];
+  /** In the unit of the profile's measure. */
+  readonly value: number;
 }
 
 export interface Profile {
-  readonly measures: readonly Measure[];
+  readonly measure: Measure;
   readonly samples: readonly Sample[];
-  /** The sampling period, in the unit of `periodMeasure`. */
+  /** The sampling period, in the unit of `measure`. */
   readonly period: number;
-  readonly periodMeasure: Measure;
   readonly wallMs: number;
   /** The profile's duration, or 0 for a point-in-time profile. */
   readonly durationMs: number;
@@ -199,17 +185,17 @@ class ProfileWriter {
 
   write(profile: Profile): Uint8Array {
     const out = this.#out;
-    for (const each of profile.measures) this.#measure(PROFILE.measure, each);
+    this.#measure(PROFILE.measure, profile.measure);
     for (const each of profile.samples) this.#sample(each);
     this.#nanoseconds(PROFILE.timeNanos, profile.wallMs);
     this.#nanoseconds(PROFILE.durationNanos, profile.durationMs);
-    this.#measure(PROFILE.periodMeasure, profile.periodMeasure);
+    this.#measure(PROFILE.periodMeasure, profile.measure);
     this.#number(PROFILE.period, profile.period);
     for (const text of this.#texts.keys()) out.stringField(PROFILE.text, text);
     return out.bytes();
   }
 
-  #sample({ innermost, values }: Sample): void {
+  #sample({ innermost, value }: Sample): void {
     const locations: number[] = [];
     for (let frame: Frame | null = innermost; frame !== null; frame = frame.caller) {
       locations.push(this.#locationOf(frame));
@@ -217,7 +203,7 @@ class ProfileWriter {
     const out = this.#out;
     const start = out.begin(PROFILE.sample);
     this.#numbers(SAMPLE.locations, locations);
-    this.#numbers(SAMPLE.values, values);
+    this.#numbers(SAMPLE.values, [value]);
     out.finish(start);
   }
 
@@ -254,11 +240,8 @@ class ProfileWriter {
   }
 
   #textOf(text: string): number {
-    const known = this.#texts.get(text);
-    if (known !== undefined) return known;
-    const id = this.#texts.size;
-    this.#texts.set(text, id);
-    return id;
+    if (!this.#texts.has(text)) this.#texts.set(text, this.#texts.size);
+    return this.#texts.get(text)!;
   }
 
   #number(tag: number, value: number): void {

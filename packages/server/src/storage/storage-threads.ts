@@ -1,8 +1,7 @@
 /** Runs the storage engine's writer and background tasks in worker threads (storage-worker.ts). */
+
 import { existsSync, rmSync } from "node:fs";
-import * as nodeModule from "node:module";
-import { dirname } from "node:path";
-import { Worker } from "node:worker_threads";
+import type { Worker } from "node:worker_threads";
 import {
   type ManifestState,
   removeDirectory,
@@ -17,11 +16,12 @@ import {
   type WriterThread,
 } from "@quorate/mvcc";
 import { type Disk, throwIfBroken } from "@quorate/platform";
-import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "../system/address-space.ts";
+import { checkThreadSpace, freeAddressBytes } from "../system/address-space.ts";
 import { MachineClock } from "../system/clock.ts";
 import type { PinnedDirectories } from "../system/disk.ts";
 import { databaseFilesMax, descriptorLimit } from "../system/process-stats.ts";
 import { workerScript } from "../system/worker-scripts.ts";
+import { startHelperThread } from "../system/worker-threads.ts";
 import { FilePrefetcher } from "./file-prefetcher.ts";
 import { storageDisk } from "./storage-disk.ts";
 import type { StorageWorkerData, WriterCall, WriterMessage } from "./storage-worker.ts";
@@ -152,15 +152,7 @@ export function startThread(
   try {
     const freeBytes = freeAddressBytes();
     checkThreadSpace(freeBytes);
-    thread = new Worker(workerScript("storage-worker", import.meta.url), {
-      name,
-      workerData,
-      env: environmentVariables(),
-      // These threads allocate only short-lived views, so a small young generation is enough and saves memory.
-      resourceLimits: { maxYoungGenerationSizeMb: 2, ...codeRangeLimit(freeBytes) },
-      // Do not inherit Node's options: a thread exits immediately if --input-type is among them.
-      execArgv: [],
-    });
+    thread = startHelperThread(name, workerScript("storage-worker", import.meta.url), workerData, freeBytes);
   } catch (error) {
     const { message, code = "" } = error as NodeJS.ErrnoException;
     queueMicrotask(() => ended({ detail: message, code }));
@@ -174,15 +166,4 @@ export function startThread(
   });
   thread.on("exit", (code) => ended({ detail: crash || `the thread ended with code ${code}`, code: "" }));
   return thread;
-}
-
-/**
- * Returns the environment variables for a thread, including the compile cache directory if there is one. A thread does
- * not inherit a cache that was enabled through the API.
- */
-function environmentVariables(): NodeJS.ProcessEnv {
-  // Node 20 has no compile cache.
-  const cache = nodeModule.getCompileCacheDir?.();
-  // The active cache directory is a version-specific subdirectory of the configured one.
-  return cache === undefined ? process.env : { NODE_COMPILE_CACHE: dirname(cache), ...process.env };
 }

@@ -2,7 +2,7 @@
  * Measures the virtual address space that is left for new threads. V8 aborts the process if it cannot reserve a
  * thread's memory. Space is short only under `ulimit -v`, or on small boards with 39-bit addresses.
  */
-import { readFileSync } from "node:fs";
+import { textOrEmpty } from "./best-effort.ts";
 import { virtualMemoryLimitBytes } from "./process-stats.ts";
 
 /**
@@ -27,12 +27,8 @@ interface AddressSpaceFacts {
 
 /** Returns the size of the largest mapping that the process could create, or Infinity if that is unknown. */
 export function freeAddressBytes(): number {
-  try {
-    const read = (name: string): string => readFileSync(`/proc/self/${name}`, "latin1");
-    return freeAddressBytesOf({ maps: read("maps"), limits: read("limits"), status: read("status") });
-  } catch {
-    return Number.POSITIVE_INFINITY;
-  }
+  const read = (name: string): string => textOrEmpty(`/proc/self/${name}`, "latin1");
+  return freeAddressBytesOf({ maps: read("maps"), limits: read("limits"), status: read("status") });
 }
 
 export function freeAddressBytesOf({ maps, limits, status }: AddressSpaceFacts): number {

@@ -12,9 +12,11 @@
  *
  * All are regular files, which every file system and every copying tool supports.
  */
+
 import fs from "node:fs";
 import { hostname } from "node:os";
 import { dirname } from "node:path";
+import { textOrEmpty } from "./best-effort.ts";
 import { FileLock } from "./file-lock.ts";
 import { holderOfDeleted, lockedFiles, writerOf } from "./proc-locks.ts";
 
@@ -170,13 +172,9 @@ const PID_FILE_FLAGS = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_NONBLOCK;
  * there is no PID file.
  */
 function holderInPidFile(directory: string): string | null {
-  try {
-    const [, id, host] = /^process ([0-9]+) on (\S+)/.exec(fs.readFileSync(`${directory}/${PID_FILE}`, "utf8")) ?? [];
-    if (id === undefined) return null;
-    return host === hostname() ? id : `${id} on ${host}`;
-  } catch {
-    return null;
-  }
+  const [, id, host] = /^process ([0-9]+) on (\S+)/.exec(textOrEmpty(`${directory}/${PID_FILE}`)) ?? [];
+  if (id === undefined) return null;
+  return host === hostname() ? id : `${id} on ${host}`;
 }
 
 /**

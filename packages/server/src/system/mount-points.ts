@@ -6,8 +6,10 @@
  * exist whether or not the volume does. These calls hang on an unresponsive share, so a running member leaves them
  * to worker processes.
  */
+
 import { readFile, realpath, stat } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
+import { withoutOctalEscapes } from "./mounts.ts";
 
 export interface Placement {
   /** The absolute path without symbolic links. */
@@ -83,8 +85,6 @@ export function mountPointsIn(fstab: string): string[] {
   return fstab.split("\n").flatMap((line) => {
     const [source = "", target = "", , options = ""] = line.trim().split(/\s+/);
     if (source.startsWith("#") || !target.startsWith("/") || /(?:^|,)r?bind(?:,|$)/.test(options)) return [];
-    return resolve(
-      target.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))),
-    );
+    return resolve(withoutOctalEscapes(target));
   });
 }

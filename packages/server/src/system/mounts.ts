@@ -1,6 +1,8 @@
 /** Distinguishes mount points and symbolic links from plain directories. */
-import { lstatSync, readFileSync, realpathSync, statSync } from "node:fs";
+
+import { lstatSync, realpathSync, statSync } from "node:fs";
 import { dirname } from "node:path";
+import { textOrEmpty } from "./best-effort.ts";
 
 /**
  * Returns whether the path is a mount point or a symbolic link, or null if it is neither or does not exist. Throws
@@ -22,13 +24,11 @@ export function mountKindOf(path: string): "mount" | "link" | null {
  * for space, tab, newline and backslash.
  */
 function mountPoints(): string[] {
-  try {
-    const unescaped = (text: string): string =>
-      text.replace(/\\([0-7]{3})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 8)));
-    return readFileSync("/proc/self/mountinfo", "utf8")
-      .split("\n")
-      .map((line) => unescaped(line.split(" ")[4] ?? ""));
-  } catch {
-    return [];
-  }
+  const lines = textOrEmpty("/proc/self/mountinfo").split("\n");
+  return lines.map((line) => withoutOctalEscapes(line.split(" ")[4] ?? ""));
+}
+
+/** Decodes a path in fstab(5) or mountinfo, where "\040" is a space. */
+export function withoutOctalEscapes(text: string): string {
+  return text.replace(/\\([0-7]{3})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 8)));
 }

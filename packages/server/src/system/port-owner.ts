@@ -4,8 +4,10 @@
  *
  *   /proc/net/tcp, tcp6, unix ──▶ the listening socket's inode ──▶ /proc/PID/fd/* that is "socket:[inode]" ──▶ PID
  */
-import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
+
+import { readdirSync, readlinkSync, statSync } from "node:fs";
 import { basename } from "node:path";
+import { textOrEmpty, unlessFailing } from "./best-effort.ts";
 
 export interface PortOwner {
   readonly pid: number;
@@ -19,12 +21,8 @@ const LISTENING = "0A";
  * Returns the process that listens on a TCP port (at any address) or on a Unix socket path, or null if none is found.
  */
 export function portOwnerOf(at: { readonly port: number } | { readonly path: string }): PortOwner | null {
-  try {
-    const inodes = "port" in at ? [...tcpInodes("tcp", at.port), ...tcpInodes("tcp6", at.port)] : unixInodes(at.path);
-    return inodes.length === 0 ? null : ownerOf(new Set(inodes.map((inode) => `socket:[${inode}]`)));
-  } catch {
-    return null;
-  }
+  const inodes = "port" in at ? [...tcpInodes("tcp", at.port), ...tcpInodes("tcp6", at.port)] : unixInodes(at.path);
+  return inodes.length === 0 ? null : unlessFailing(() => ownerOf(new Set(inodes.map((inode) => `socket:[${inode}]`))));
 }
 
 /**
@@ -48,13 +46,8 @@ function unixInodes(path: string): string[] {
 }
 
 function rowsOf(table: string): string[][] {
-  let text: string;
-  try {
-    text = readFileSync(`/proc/net/${table}`, "latin1");
-  } catch {
-    // /proc/net/tcp6 is missing if IPv6 is disabled.
-    return [];
-  }
+  // /proc/net/tcp6 is missing if IPv6 is disabled.
+  const text = textOrEmpty(`/proc/net/${table}`, "latin1");
   return text.split("\n").map((line) => line.trim().split(/\s+/));
 }
 
@@ -63,20 +56,13 @@ function ownerOf(sockets: ReadonlySet<string>): PortOwner | null {
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
     try {
       if (statSync(`/proc/${pid}`).uid !== ownUser) continue;
-      const isHolder = readdirSync(`/proc/${pid}/fd`).some((fd) => sockets.has(linkOf(`/proc/${pid}/fd/${fd}`)));
+      // A file descriptor may have been closed since the listing.
+      const linkOf = (fd: string): string => unlessFailing(() => readlinkSync(`/proc/${pid}/fd/${fd}`)) ?? "";
+      const isHolder = readdirSync(`/proc/${pid}/fd`).some((fd) => sockets.has(linkOf(fd)));
       if (isHolder) return { pid: Number(pid), program: basename(readlinkSync(`/proc/${pid}/exe`)) };
     } catch {
       // The process has exited, or permission is denied.
     }
   }
   return null;
-}
-
-/** Returns the target of a link in /proc/PID/fd, or "" if the file descriptor has been closed. */
-function linkOf(path: string): string {
-  try {
-    return readlinkSync(path);
-  } catch {
-    return "";
-  }
 }

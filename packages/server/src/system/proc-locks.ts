@@ -7,8 +7,10 @@
  * Of the locks held in other containers, only OFDLCK locks are listed. etcd uses them on its WAL segments but not on
  * its database, so callers should check both files. Other operating systems have no such list.
  */
+
 import { readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { unlessFailing } from "./best-effort.ts";
 
 /**
  * Matches a line of /proc/locks. Groups: "-> " if the process is waiting, the access type, the PID, the major and minor
@@ -48,10 +50,11 @@ export function holderOfDeleted(path: string, suspect: number): number | null {
   const holders = (readTable() ?? "").split("\n").map((line) => Number(LOCK.exec(line)?.[3]));
   for (const id of new Set([suspect, ...holders])) {
     if (!(id > 0) || id === process.pid) continue;
-    for (const name of ifVisible(() => readdirSync(`/proc/${id}/fd`)) ?? []) {
+    for (const name of unlessFailing(() => readdirSync(`/proc/${id}/fd`)) ?? []) {
       const link = `/proc/${id}/fd/${name}`;
       // In another container, the same path may be on another volume.
-      if (ifVisible(() => readlinkSync(link) === target && statSync(link).dev === statSync(directory).dev)) return id;
+      if (unlessFailing(() => readlinkSync(link) === target && statSync(link).dev === statSync(directory).dev))
+        return id;
     }
   }
   return null;
@@ -63,16 +66,7 @@ export function isLocked(table: string, device: bigint, inode: bigint): boolean 
 }
 
 function readTable(): string | null {
-  return ifVisible(() => readFileSync("/proc/locks", "utf8"));
-}
-
-/** Returns null if `read` fails: /proc may be missing, and a process may have exited or belong to another user. */
-function ifVisible<T>(read: () => T): T | null {
-  try {
-    return read();
-  } catch {
-    return null;
-  }
+  return unlessFailing(() => readFileSync("/proc/locks", "utf8"));
 }
 
 function locksOn(table: string, device: bigint, inode: bigint): RegExpExecArray[] {

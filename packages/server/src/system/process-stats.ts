@@ -1,36 +1,30 @@
 /** Reads statistics about this process: file descriptors, memory and network traffic. */
-import { readdirSync, readFileSync, statSync } from "node:fs";
+
+import { readdirSync, statSync } from "node:fs";
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
 import type { Intervals, Log } from "@quorate/platform";
+import { textOrEmpty, unlessFailing } from "./best-effort.ts";
 
 const OWN = "/proc/self/fd";
 
 /** Returns the limit on open files, or Infinity if there is none or it is unknown. */
 export function descriptorLimit(): number {
-  const [, limit] = /Max open files\s+(\d+)/.exec(processLimits()) ?? [];
+  const [, limit] = /Max open files\s+(\d+)/.exec(textOrEmpty("/proc/self/limits") || reportedLimits()) ?? [];
   return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
 }
 
-function processLimits(): string {
-  try {
-    return readFileSync("/proc/self/limits", "utf8");
-  } catch {
-    // Without /proc, use Node's diagnostic report.
-    const { userLimits } = process.report.getReport() as { userLimits?: { open_files?: { soft: number | string } } };
-    return `Max open files ${userLimits?.open_files?.soft}`;
-  }
+/** Imitates /proc/self/limits, for systems without it, from Node's diagnostic report. */
+function reportedLimits(): string {
+  const { userLimits } = process.report.getReport() as { userLimits?: { open_files?: { soft: number | string } } };
+  return `Max open files ${userLimits?.open_files?.soft}`;
 }
 
 /** Returns the number of open file descriptors, or NaN if it is unknown. */
 export function descriptorsUsed(): number {
-  try {
-    // Since Linux 6.2 the size of /proc/self/fd is the number of open file descriptors. Prefer that, because listing
-    // tens of thousands of entries would block the event loop.
-    return statSync(OWN).size || readdirSync(OWN).length;
-  } catch {
-    return Number.NaN;
-  }
+  // Since Linux 6.2 the size of /proc/self/fd is the number of open file descriptors. Prefer that, because listing
+  // tens of thousands of entries would block the event loop.
+  return unlessFailing(() => statSync(OWN).size || readdirSync(OWN).length) ?? Number.NaN;
 }
 
 /** The interval between checks of file descriptor usage, the same as in etcd. */
@@ -119,13 +113,13 @@ export function virtualMemoryBytes(): number {
 
 /** Returns the limit on virtual memory, or Infinity if there is none. */
 export function virtualMemoryLimitBytes(): number {
-  const line = /^Max address space\s+(\S+)/m.exec(textOf("/proc/self/limits"));
+  const line = /^Max address space\s+(\S+)/m.exec(textOrEmpty("/proc/self/limits"));
   return line === null ? Number.NaN : line[1] === "unlimited" ? Number.POSITIVE_INFINITY : Number(line[1]);
 }
 
 /** Bytes received and sent by all processes of this network namespace; in a container that is usually this process alone. */
 export function networkBytes(): { readonly received: number; readonly sent: number } {
-  const lines = textOf("/proc/self/net/netstat").split("\n");
+  const lines = textOrEmpty("/proc/self/net/netstat").split("\n");
   const at = lines.findIndex((line) => line.startsWith("IpExt:"));
   const names = lines[at]?.split(" ") ?? [];
   const values = lines[at + 1]?.split(" ") ?? [];
@@ -134,15 +128,7 @@ export function networkBytes(): { readonly received: number; readonly sent: numb
 }
 
 function numberIn(path: string, pattern: RegExp): number {
-  return Number(pattern.exec(textOf(path))?.[1] ?? Number.NaN);
-}
-
-function textOf(path: string): string {
-  try {
-    return readFileSync(path, "utf8");
-  } catch {
-    return "";
-  }
+  return Number(pattern.exec(textOrEmpty(path))?.[1] ?? Number.NaN);
 }
 
 /**

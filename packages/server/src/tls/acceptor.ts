@@ -186,16 +186,10 @@ const TURN_HANDSHAKES_MAX = 8;
  */
 export class HandshakeQueue {
   readonly #nextTurn: (run: () => void) => void;
-  readonly #turn: () => void = () => this.#beginSome();
   readonly #clock: Clock;
   #turnSetMs = 0;
-  /**
-   * The current batch of queued TLS handshakes, in arrival order. The handshakes before index `#at` have started; new
-   * handshakes are appended to `#later`.
-   */
-  #batch: (() => void)[] = [];
-  #at = 0;
-  #later: (() => void)[] = [];
+  /** The queued TLS handshakes, in arrival order. */
+  readonly #waiting: (() => void)[] = [];
   #isTurnSet = false;
 
   /** `nextTurn` calls back in the next turn of the event loop. */
@@ -206,7 +200,7 @@ export class HandshakeQueue {
 
   /** Queues `begin` for a later event-loop turn, in FIFO order. `begin` must not throw. */
   add(begin: () => void): void {
-    this.#later.push(begin);
+    this.#waiting.push(begin);
     this.#setTurn();
   }
 
@@ -214,25 +208,14 @@ export class HandshakeQueue {
     if (this.#isTurnSet) return;
     this.#isTurnSet = true;
     this.#turnSetMs = this.#clock.monotonicMs();
-    this.#nextTurn(this.#turn);
+    this.#nextTurn(() => this.#beginSome());
   }
 
   #beginSome(): void {
-    const waitingCount = this.#batch.length - this.#at + this.#later.length;
     const allowed = 1 + Math.floor((this.#clock.monotonicMs() - this.#turnSetMs) / TURN_MS_PER_HANDSHAKE);
-    const count = Math.min(waitingCount, allowed, TURN_HANDSHAKES_MAX);
+    const due = this.#waiting.splice(0, Math.min(allowed, TURN_HANDSHAKES_MAX));
     this.#isTurnSet = false;
-    if (count < waitingCount) this.#setTurn();
-    for (let i = 0; i < count; i++) this.#beginOne();
-  }
-
-  #beginOne(): void {
-    if (this.#at === this.#batch.length) {
-      this.#batch = this.#later;
-      this.#at = 0;
-      this.#later = [];
-    }
-    const begin = this.#batch[this.#at++]!;
-    begin();
+    if (this.#waiting.length > 0) this.#setTurn();
+    for (const begin of due) begin();
   }
 }

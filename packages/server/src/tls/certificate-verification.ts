@@ -99,7 +99,8 @@ export function checkAccepted(
   const leaf = presented[0];
   if (leaf === undefined) return done({ error: NO_CERTIFICATE, names: null });
   // A resumed session has no chain to verify, so the result of its full handshake applies.
-  const resumed = secure.isSessionReused() ? files.verified.get(leaf, wallMs) : null;
+  const known = secure.isSessionReused() ? files.verified.get(leaf.fingerprint256) : undefined;
+  const resumed = known !== undefined && wallMs <= known.untilMs ? known : null;
   const chain = resumed === null ? chainOfClient(presented, files, wallMs) : [];
   if (typeof chain === "string") {
     const notAfterMs = Date.parse(leaf.validTo);
@@ -119,7 +120,7 @@ export function checkAccepted(
   const rejection = isAllowedName ? revocationOf(files, presented, chain) : NOT_ALLOWED;
   if (rejection !== null) return done({ error: rejection, names, isFormer: isAllowed(config, leaf) });
   if (resumed === null)
-    files.verified.add(leaf, { untilMs: Math.min(...chain.map((each) => each.notAfterMs)), issuer });
+    files.verified.add(leaf.fingerprint256, { untilMs: Math.min(...chain.map((each) => each.notAfterMs)), issuer });
   const remote = secure.remoteAddress;
   if (names === null || !config.checksRemoteAddress || remote === undefined) return finish(null);
   checkRemoteAddress(names, remote, resolver, finish);

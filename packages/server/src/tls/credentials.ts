@@ -19,7 +19,6 @@
  * - open connections are never affected.
  */
 
-import type { X509Certificate } from "node:crypto";
 import { statSync } from "node:fs";
 import type { SecureContext, SecureContextOptions } from "node:tls";
 import { CaPool, trustedByMember } from "@quorate/certificates";
@@ -28,6 +27,7 @@ import { isTls, type ServiceUrl } from "@quorate/membership";
 import type { Clock, Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import type { KeyPairFiles, TlsConfig, TlsPort } from "../config/tls.ts";
+import { BoundedCache } from "../system/bounded-cache.ts";
 import type { CertificateGate } from "./certificate-gate.ts";
 import { type KeyPair, readPair, readRevoked, readTrusted, type TrustedCas } from "./pem-files.ts";
 
@@ -54,8 +54,13 @@ export interface LoadedFiles {
   acceptCas(): CaPool;
   /** Returns the CAs trusted for outgoing connections to members. */
   dialCas(): CaPool;
-  /** The verified certificates whose sessions can be resumed. */
-  readonly verified: VerifiedLeaves;
+  /**
+   * The client certificates that were verified in a full TLS handshake, by SHA-256 fingerprint, so that resumed sessions
+   * can be checked against them. A resumed session carries only the leaf certificate, without intermediates, so it cannot
+   * be verified again. Its session ticket proves nothing either, because tickets are sent before the certificate is
+   * verified.
+   */
+  readonly verified: BoundedCache<VerifiedLeaf>;
   /** The certificates as PEM: our own, each followed by its chain, and the trusted CAs. */
   readonly pems: { readonly own: readonly string[]; readonly trusted: string | null };
 }
@@ -66,11 +71,11 @@ export class Credentials {
   /** Null without the built-in CA. */
   readonly gate: CertificateGate | null;
   readonly #log: Log;
-  readonly #presented: WatchedFiles<KeyPair | null>;
+  readonly #presented: WatchedFiles<KeyPair, KeyPairFiles>;
   /** The certificate for outgoing connections. It is the same as `#presented`, unless a separate one is configured. */
-  readonly #dialled: WatchedFiles<KeyPair | null>;
-  readonly #trusted: WatchedFiles<TrustedCas | null>;
-  readonly #revoked: WatchedFiles<ReadonlySet<bigint> | null>;
+  readonly #dialled: WatchedFiles<KeyPair, KeyPairFiles>;
+  readonly #trusted: WatchedFiles<TrustedCas>;
+  readonly #revoked: WatchedFiles<ReadonlySet<bigint>>;
   readonly #system = new SystemTrust();
   #loaded: LoadedFiles;
   #checkedMs: number;
@@ -85,10 +90,10 @@ export class Credentials {
     this.gate = gate;
     this.#log = log;
     this.#checkedMs = clock.monotonicMs();
-    this.#presented = watchedPair(keyPair);
-    this.#dialled = dialKeyPair === keyPair ? this.#presented : watchedPair(dialKeyPair);
-    this.#trusted = watchedFile(trustedCaFile, readTrusted);
-    this.#revoked = watchedFile(crlFile, readRevoked);
+    this.#presented = new WatchedFiles(keyPair, readPair);
+    this.#dialled = dialKeyPair === keyPair ? this.#presented : new WatchedFiles(dialKeyPair, readPair);
+    this.#trusted = new WatchedFiles(trustedCaFile, readTrusted);
+    this.#revoked = new WatchedFiles(crlFile, readRevoked);
     this.#loaded = this.#load();
   }
 
@@ -100,14 +105,9 @@ export class Credentials {
     const nowMs = this.clock.monotonicMs();
     if (nowMs - this.#checkedMs >= RECHECK_MS) {
       this.#checkedMs = nowMs;
-      this.#recheck();
+      this.reload();
     }
     return this.#loaded;
-  }
-
-  /** Checks for changed files at once, for a caller that has just written them. */
-  reload(): void {
-    this.#recheck();
   }
 
   /** Keeps the loaded files until the process stops using them, for a caller that has deleted the key on purpose. */
@@ -120,7 +120,8 @@ export class Credentials {
     return trustedCaFile === null ? "" : (this.gate?.formerCas(trustedCaFile).join("") ?? "");
   }
 
-  #recheck(): void {
+  /** Checks for changed files at once, for a caller that has just written them. */
+  reload(): void {
     const changed: string[] = [];
     const unlessUnusable = (use: () => void): void => {
       try {
@@ -129,7 +130,7 @@ export class Credentials {
         this.#log.warn("cannot use a changed TLS file; keeping its previous contents", { error });
       }
     };
-    for (const part of new Set<WatchedFiles<unknown>>([this.#presented, this.#dialled, this.#trusted, this.#revoked])) {
+    for (const part of new Set([this.#presented, this.#dialled, this.#trusted, this.#revoked])) {
       unlessUnusable(() => {
         if (part.recheck()) changed.push(...part.files);
       });
@@ -172,25 +173,26 @@ export class Credentials {
       revoked: this.#revoked.value,
       acceptCas: () => cas ?? this.#system.accepting,
       dialCas: () => cas ?? this.#system.dialling,
-      verified: new VerifiedLeaves(),
+      verified: new BoundedCache(LEAVES_MAX),
       pems: { own: [presented, dialled].flatMap((pair) => pair?.cert ?? []), trusted: trusted?.pem ?? null },
     };
   }
 }
 
 /** One or two files that are read together, and the value that was last read from them successfully. */
-class WatchedFiles<T> {
+class WatchedFiles<T, Source extends KeyPairFiles | string = string> {
   readonly files: readonly string[];
-  readonly #read: () => T;
+  readonly #read: () => T | null;
   /** The files' identity, size and times when they were last read, successfully or not. */
   #fingerprint: string;
-  value: T;
+  /** Null if no file is configured. */
+  value: T | null;
 
-  constructor(files: readonly string[], read: () => T) {
-    this.files = files;
-    this.#read = read;
-    this.#fingerprint = fingerprintOf(files);
-    this.value = read();
+  constructor(source: Source | null, read: (source: Source) => T) {
+    this.files = source === null ? [] : typeof source === "string" ? [source] : [source.certFile, source.keyFile];
+    this.#read = () => (source === null ? null : read(source));
+    this.#fingerprint = fingerprintOf(this.files);
+    this.value = this.#read();
   }
 
   /**
@@ -205,18 +207,6 @@ class WatchedFiles<T> {
     this.value = this.#read();
     return true;
   }
-}
-
-function watchedPair(pair: KeyPairFiles | null): WatchedFiles<KeyPair | null> {
-  return pair === null
-    ? new WatchedFiles([], () => null)
-    : new WatchedFiles([pair.certFile, pair.keyFile], () => readPair(pair));
-}
-
-function watchedFile<T>(file: string | null, read: (file: string) => T): WatchedFiles<T | null> {
-  return file === null
-    ? new WatchedFiles<T | null>([], () => null)
-    : new WatchedFiles<T | null>([file], () => read(file));
 }
 
 /** Returns a string that changes whenever one of the files is written, replaced, relinked or removed. */
@@ -256,29 +246,6 @@ function sessionOptions(): SecureContextOptions {
  * evicted, and those clients are verified again from the certificates they present.
  */
 const LEAVES_MAX = 65_536;
-
-/**
- * Caches the client certificates that were verified in a full TLS handshake, so that resumed sessions can be checked
- * against them. A resumed session carries only the leaf certificate, without intermediates, so it cannot be verified
- * again. Its session ticket proves nothing either, because tickets are sent before the certificate is verified. The
- * cache is replaced whenever the TLS files change.
- */
-class VerifiedLeaves {
-  readonly #byFingerprint = new Map<string, VerifiedLeaf>();
-
-  add({ fingerprint256 }: X509Certificate, verified: VerifiedLeaf): void {
-    const all = this.#byFingerprint;
-    all.delete(fingerprint256);
-    all.set(fingerprint256, verified);
-    if (all.size > LEAVES_MAX) all.delete(all.keys().next().value!);
-  }
-
-  /** Returns null if the certificate is unknown, or its chain has expired. */
-  get({ fingerprint256 }: X509Certificate, nowMs: number): VerifiedLeaf | null {
-    const verified = this.#byFingerprint.get(fingerprint256);
-    return verified !== undefined && nowMs <= verified.untilMs ? verified : null;
-  }
-}
 
 interface VerifiedLeaf {
   /** The earliest expiry in the certificate's chain, in milliseconds since 1970. */

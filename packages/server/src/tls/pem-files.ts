@@ -27,15 +27,12 @@ export interface KeyPair {
 
 /** Reads a certificate and its key, which may be in one file, in either order. */
 export function readPair({ certFile, keyFile }: KeyPairFiles): KeyPair {
-  const certificates = readCertificates(certFile);
+  const certificates = parseCertificates(certFile, certificatesIn);
   const cert = certificates.map((each) => each.toString()).join("");
   const key = firstKeyIn(pemText(readTlsFile(keyFile)));
-  try {
-    if (/ENCRYPTED/.test(key)) throw new Error("the key is encrypted, and there is no way to give its passphrase");
-    checkKeyMatches(certificates[0]!, key);
-  } catch (error) {
-    throw unusable(`cannot use TLS key ${keyFile} with certificate ${certFile}`, error);
-  }
+  orUnusable(`cannot use TLS key ${keyFile} with certificate ${certFile}`, () =>
+    checkKeyMatches(certificates[0]!, key),
+  );
   return { cert, key, warning: warningOf(certificates[0]!.publicKey, keyFile) };
 }
 
@@ -47,48 +44,34 @@ export interface TrustedCas {
 
 /** Reads a member's CA file. Rejects the file if any certificate in it is corrupt or invalid by Go's rules. */
 export function readTrusted(file: string): TrustedCas {
-  const pem = pemText(readTlsFile(file));
-  try {
+  return parseCertificates(file, (pem) => {
     const certificates = trustedByMember(pem);
-    return {
-      pem: certificates.map(({ x509 }) => x509.toString()).join(""),
-      cas: new CaPool(certificates),
-    };
-  } catch (error) {
-    throw unusable(`cannot use TLS certificate ${file}`, error);
-  }
+    return { pem: certificates.map(({ x509 }) => x509.toString()).join(""), cas: new CaPool(certificates) };
+  });
 }
 
 /** Reads a client's CA file, skipping any corrupt certificates in it. */
 export function readTrustedByClient(file: string): TrustedCas {
-  const pem = pemText(readTlsFile(file));
-  try {
-    return { pem, cas: caPoolFromPem(pem) };
-  } catch (error) {
-    throw unusable(`cannot use TLS certificate ${file}`, error);
-  }
+  return parseCertificates(file, (pem) => ({ pem, cas: caPoolFromPem(pem) }));
 }
 
-function readCertificates(file: string): X509Certificate[] {
+function parseCertificates<T>(file: string, parse: (pem: string) => T): T {
   const pem = pemText(readTlsFile(file));
-  try {
-    return certificatesIn(pem);
-  } catch (error) {
-    throw unusable(`cannot use TLS certificate ${file}`, error);
-  }
+  return orUnusable(`cannot use TLS certificate ${file}`, () => parse(pem));
 }
 
 export function readRevoked(file: string): ReadonlySet<bigint> {
   const bytes = readTlsFile(file);
-  try {
-    return revokedSerials(bytes);
-  } catch (error) {
-    throw unusable(`cannot use certificate revocation list ${file}`, error);
-  }
+  return orUnusable(`cannot use certificate revocation list ${file}`, () => revokedSerials(bytes));
 }
 
-function unusable(what: string, cause: unknown): UnusableTlsFile {
-  return new UnusableTlsFile(`${what}: ${causeOf(cause)}`, { cause });
+/** Returns the result of `use`, and rethrows any error as an {@link UnusableTlsFile} that begins with `what`. */
+function orUnusable<T>(what: string, use: () => T): T {
+  try {
+    return use();
+  } catch (cause) {
+    throw new UnusableTlsFile(`${what}: ${causeOf(cause)}`, { cause });
+  }
 }
 
 /** An error's reason, without the codes and library names that OpenSSL puts in front. */
@@ -98,17 +81,16 @@ export function causeOf(error: unknown): string {
 }
 
 function readTlsFile(file: string): Buffer {
-  try {
+  return orUnusable(`cannot read TLS file ${file}`, () => {
     const { size } = statSync(file);
     if (size > FILE_BYTES_MAX) throw new Error(`${size} bytes are more than ${FILE_BYTES_MAX}`);
     return readFileSync(file);
-  } catch (error) {
-    throw unusable(`cannot read TLS file ${file}`, error);
-  }
+  });
 }
 
 /** Throws if the key does not match the certificate, or if clients would reject the key. */
 function checkKeyMatches(leaf: X509Certificate, key: string): void {
+  if (/ENCRYPTED/.test(key)) throw new Error("the key is encrypted, and there is no way to give its passphrase");
   // Loaded lazily, because a member without TLS does not need these modules.
   const { createPrivateKey } = process.getBuiltinModule("node:crypto");
   const { createSecureContext } = process.getBuiltinModule("node:tls");

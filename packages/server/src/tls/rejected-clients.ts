@@ -11,10 +11,11 @@
  *
  * The member is not reachable through such a connection: a separate server, without any service, handles it.
  */
+
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { CERTIFICATE_REFUSED, METHODS_BY_PATH, StatusCode } from "@quorate/api";
-import type { Clock, Timers } from "@quorate/platform";
+import type { Platform } from "@quorate/member";
 import { type HttpExchange, type HttpHandler, type Method, RpcServer } from "@quorate/rpc";
 import type { Config } from "../config/config.ts";
 import { NO_CERTIFICATE, type Rejection } from "./certificate-verification.ts";
@@ -24,11 +25,6 @@ export interface ConsoleAccess extends Pick<Config, "servesConsole"> {
   /** Null if the operator provides the certificates. */
   readonly builtInCa: object | null;
   readonly tls: Pick<Config["tls"], "requireClientCertificate">;
-}
-
-interface RejectedClientsDeps {
-  readonly clock: Clock;
-  readonly timers: Timers;
 }
 
 /** The time that a rejected client gets to send its request and read the response. */
@@ -45,9 +41,9 @@ const PAGE = {
 
 export class RejectedClients {
   readonly #access: ConsoleAccess;
-  readonly #deps: RejectedClientsDeps;
+  readonly #deps: Pick<Platform, "clock" | "timers">;
 
-  constructor(access: ConsoleAccess, deps: RejectedClientsDeps) {
+  constructor(access: ConsoleAccess, deps: Pick<Platform, "clock" | "timers">) {
     this.#access = access;
     this.#deps = deps;
   }

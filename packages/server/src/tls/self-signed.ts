@@ -11,6 +11,7 @@ import { dirname } from "node:path";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import type { Clock, Log } from "@quorate/platform";
 import type { TlsConfig } from "../config/tls.ts";
+import { unlessFailing } from "../system/best-effort.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { issue, KeyUsage, type Name, Purpose } from "./certificate-issuer.ts";
 
@@ -34,11 +35,13 @@ export function ensureSelfSigned({ keyPair, selfSigned }: TlsConfig, { makePriva
   const { certFile, keyFile } = keyPair;
   const nowMs = clock.wallMs();
   if (existsSync(certFile) && existsSync(keyFile)) {
-    const validity = validityIn(certFile);
-    if (validity !== null && validity.fromMs > nowMs) {
-      log.warn(NOT_YET_VALID, { path: certFile, "valid-from": new Date(validity.fromMs).toISOString() });
-    }
-    if (validity === null || validity.untilMs >= nowMs) return;
+    const { X509Certificate } = process.getBuiltinModule("node:crypto");
+    const certificate = unlessFailing(() => new X509Certificate(readFileSync(certFile)));
+    // A file that is not a certificate is reported later, when it is loaded.
+    if (certificate === null) return;
+    const from = new Date(certificate.validFrom);
+    if (from.getTime() > nowMs) log.warn(NOT_YET_VALID, { path: certFile, "valid-from": from.toISOString() });
+    if (Date.parse(certificate.validTo) >= nowMs) return;
   }
   const fixtures = dirname(dirname(certFile));
   for (const directory of [dirname(fixtures), fixtures, dirname(certFile)]) makePrivate(directory);
@@ -51,20 +54,6 @@ export function ensureSelfSigned({ keyPair, selfSigned }: TlsConfig, { makePriva
   log.info("created cert file", { path: certFile });
   writePrivateFile(keyFile, keyPem);
   log.info("created key file", { path: keyFile });
-}
-
-/**
- * Returns the certificate's validity period, or null if the file is not a certificate. That error is reported later,
- * when the file is loaded.
- */
-function validityIn(certFile: string): { readonly fromMs: number; readonly untilMs: number } | null {
-  const { X509Certificate } = process.getBuiltinModule("node:crypto");
-  try {
-    const { validFrom, validTo } = new X509Certificate(readFileSync(certFile));
-    return { fromMs: Date.parse(validFrom), untilMs: Date.parse(validTo) };
-  } catch {
-    return null;
-  }
 }
 
 interface SelfSignedOptions {

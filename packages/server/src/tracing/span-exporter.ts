@@ -3,11 +3,13 @@
  * slow or down, spans wait in a queue of at most a few megabytes, and further ones are dropped. A batch that the
  * collector rejects is dropped, immediately or after retries, and later batches are still sent.
  */
+
 import { connect } from "node:net";
 import type { Clock, Log, Timer, Timers } from "@quorate/platform";
-import { MalformedMessage, Reader, Writer } from "@quorate/protobuf";
+import { Reader, Writer } from "@quorate/protobuf";
 import { RpcClient, type RpcError, StatusCode } from "@quorate/rpc";
 import type { TracingConfig } from "../config/tracing.ts";
+import { readable } from "./operation-spans.ts";
 import type { Attributes, Scope, Span } from "./span.ts";
 
 /**
@@ -335,15 +337,6 @@ function requestedDelayMs(base64: string): number | null {
     return delay === undefined ? 0 : Math.max(0, numberAt(delay, 0x08) * 1000 + numberAt(delay, 0x10) / 1e6);
   }
   return null;
-}
-
-function readable<T>(read: () => T): T | null {
-  try {
-    return read();
-  } catch (error) {
-    if (error instanceof MalformedMessage) return null;
-    throw error;
-  }
 }
 
 function textAt(message: Uint8Array, tag: number): string {

@@ -64,14 +64,7 @@ export function traceContextOf(parent: string | undefined, state: string | undef
   if (parent === undefined) return null;
   const parts = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/.exec(parent);
   if (parts === null) return null;
-  const [, version, traceId, spanId, flagsText, more] = parts as unknown as [
-    string,
-    string,
-    string,
-    string,
-    string,
-    string?,
-  ];
+  const [, version, traceId = "", spanId = "", flagsText = "", more] = parts;
   const flags = Number.parseInt(flagsText, 16);
   if (version === "ff" || /^0+$/.test(traceId) || /^0+$/.test(spanId)) return null;
   if (version === "00" && (more !== undefined || flags > KNOWN_FLAGS)) return null;

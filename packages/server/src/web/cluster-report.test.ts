@@ -9,7 +9,7 @@ import { selfReportOf } from "../../../member/src/services/maintenance/health-re
 import { AuthClient } from "../../../member/src/testing/auth-client.ts";
 import { SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
 import type { ReportOutcome } from "../peers/peer-client.ts";
-import { ClusterReports } from "./cluster-report.ts";
+import { clusterReportHandler } from "./cluster-report.ts";
 
 class Console {
   readonly cluster: SimulatedCluster;
@@ -17,12 +17,12 @@ class Console {
   askedCount = 0;
   /** The outcome of report requests to peers, or null for a normal report. */
   outcome: ReportOutcome | null = null;
-  readonly #reports: ClusterReports;
+  readonly #reports: ReturnType<typeof clusterReportHandler>;
 
   constructor(cluster: SimulatedCluster) {
     const { leader, machines, platform } = cluster;
     this.cluster = cluster;
-    this.#reports = new ClusterReports(
+    this.#reports = clusterReportHandler(
       {
         member: leader.member,
         selfReport: () => ({ ...selfReportOf(leader.member), forRoot: "a key" }),
@@ -39,7 +39,7 @@ class Console {
 
   async ask(headers: Record<string, string> = {}): Promise<FakeExchange> {
     const exchange = new FakeExchange("GET", "/ui/cluster.json", { headers });
-    this.#reports.handle(exchange);
+    this.#reports(exchange);
     this.cluster.settle();
     await new Promise((resolve) => setImmediate(resolve));
     return exchange;

@@ -9,9 +9,9 @@
  */
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
 import { type CallOrigin, certificateUserOf, httpStatusOf, type Services } from "@quorate/gateway";
-import { type ClusterReport, reportText } from "@quorate/health";
+import { reportText } from "@quorate/health";
 import type { Clock } from "@quorate/platform";
-import type { HttpExchange } from "@quorate/rpc";
+import type { HttpExchange, HttpHandler } from "@quorate/rpc";
 import { type ClusterReportSources, sharedReports } from "../diagnosis/cluster-report.ts";
 
 const REPORT = { path: "/quorate.Diagnosis/Report", request: ReportRequest, response: ReportResponse } as const;
@@ -21,38 +21,24 @@ const JSON_HEADERS = {
   "x-content-type-options": "nosniff",
 } as const;
 
-export class ClusterReports {
-  readonly #sources: ClusterReportSources;
-  readonly #services: Services;
-  readonly #report: () => Promise<ClusterReport>;
-
-  constructor(sources: ClusterReportSources, services: Services, clock: Clock) {
-    this.#sources = sources;
-    this.#services = services;
-    this.#report = sharedReports(sources, clock);
-  }
-
-  /**
-   * Serves the cluster report. To authorize the request, it first calls this member's Report RPC as the requesting
-   * user. If that call fails, the user receives its error. Otherwise the user sees as much detail about every member as
-   * that call showed about this one.
-   */
-  handle(exchange: HttpExchange): void {
-    const call = this.#services.unary(originOf(exchange), REPORT, {}, (failure, own) => {
+/**
+ * Returns the handler of the cluster report. To authorize a request, it first calls this member's Report RPC as the
+ * requesting user. If that call fails, the user receives its error. Otherwise the user sees as much detail about every
+ * member as that call showed about this one.
+ */
+export function clusterReportHandler(sources: ClusterReportSources, services: Services, clock: Clock): HttpHandler {
+  const sharedReport = sharedReports(sources, clock);
+  return (exchange) => {
+    const call = services.unary(originOf(exchange), REPORT, {}, (failure, own) => {
       if (failure !== null) return exchange.respond(httpStatusOf(failure.code), JSON_HEADERS, JSON.stringify(failure));
-      void this.#make().then((report) => exchange.respond(200, JSON_HEADERS, reportText(report, own!.isWhole)));
+      void sharedReport().then((report) => {
+        // The console does not need the cluster version, but programs that read this URL may rely on it.
+        const versioned = { ...report, clusterVersion: sources.member.state.membership.clusterVersion };
+        exchange.respond(200, JSON_HEADERS, reportText(versioned, own!.isWhole));
+      });
     });
     exchange.owner = { cancelled: () => call.abandon() };
-  }
-
-  /**
-   * Returns the report with the cluster version. The console does not need the version, but programs that read this URL
-   * may rely on it.
-   */
-  async #make(): Promise<ClusterReport & { readonly clusterVersion: string | null }> {
-    const report = await this.#report();
-    return { ...report, clusterVersion: this.#sources.member.state.membership.clusterVersion };
-  }
+  };
 }
 
 /**

@@ -12,7 +12,7 @@ import type { Clock, Timer, Timers } from "@quorate/platform";
 import type { HeaderFields, HttpExchange } from "@quorate/rpc";
 import type { ClusterReportSources } from "../diagnosis/cluster-report.ts";
 import { acceptsGzip } from "../http/responses.ts";
-import { ClusterReports } from "./cluster-report.ts";
+import { clusterReportHandler } from "./cluster-report.ts";
 import type { FrontEnd } from "./http-router.ts";
 
 const REPORT_PATH = "/ui/cluster.json";
@@ -27,10 +27,10 @@ export function consoleFrontEnd(
   { clock, timers }: { readonly clock: Clock; readonly timers: Timers },
 ): FrontEnd {
   const files = new ConsoleFiles(timers);
-  const reports = new ClusterReports(sources, services, clock);
+  const report = clusterReportHandler(sources, services, clock);
   return (exchange, path) => {
     const { method } = exchange.request;
-    if (path === REPORT_PATH && (method === "GET" || method === "HEAD")) reports.handle(exchange);
+    if (path === REPORT_PATH && (method === "GET" || method === "HEAD")) report(exchange);
     else if (path === LOGIN_PATH) login(exchange, path);
     else if (path === USER_PATH && method === "GET") {
       const headers = { ...SAFETY, "content-type": "application/json", "cache-control": "no-store" };

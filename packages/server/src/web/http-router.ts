@@ -11,6 +11,7 @@ import type { Log } from "@quorate/platform";
 import type { HttpExchange, HttpRequest } from "@quorate/rpc";
 import type { Access, BrowserHostCheck, Origins } from "../http/browser-access.ts";
 import type { Endpoints } from "../http/monitoring-endpoints.ts";
+import { PLAIN_TEXT } from "../http/responses.ts";
 
 /** Handles the requests under one path prefix. */
 export type FrontEnd = (exchange: HttpExchange, path: string) => void;
@@ -55,7 +56,7 @@ export class HttpRouter {
     const path = question < 0 ? target : target.slice(0, question);
     const { loadFrontEnds } = this.#deps;
     const name = loadFrontEnds === null ? null : frontEndOf(path, request);
-    if (path.startsWith("/debug/") && this.#isForeignPage(request)) exchange.respond(403, PLAIN, NOT_FOR_PAGES);
+    if (path.startsWith("/debug/") && this.#isForeignPage(request)) exchange.respond(403, PLAIN_TEXT, NOT_FOR_PAGES);
     else if (name === null || loadFrontEnds === null) this.#endpoint(exchange);
     else if (!this.#admits(exchange, name)) return;
     else if (this.#frontEnds !== null) this.#dispatch(this.#frontEnds, name, exchange, path);
@@ -66,7 +67,7 @@ export class HttpRouter {
         (frontEnds) => {
           if (exchange.isOpen) this.#dispatch(frontEnds, name, exchange, path);
         },
-        () => exchange.respond(500, PLAIN, "this part of the server could not be loaded; its log says why\n"),
+        () => exchange.respond(500, PLAIN_TEXT, "this part of the server could not be loaded; its log says why\n"),
       );
     }
   }
@@ -123,12 +124,12 @@ export class HttpRouter {
     const isNamed = name === "json" && !isOwnPage && Boolean(exchange.connection.peerCommonName);
     if (isNamed && this.#deps.isAuthEnabled()) {
       this.#deps.denying?.(exchange);
-      exchange.respond(400, PLAIN, NAME_IGNORED);
+      exchange.respond(400, PLAIN_TEXT, NAME_IGNORED);
       return false;
     }
     const cors = origins.admit(request, name === "keys");
     if (cors === null) {
-      exchange.respond(403, PLAIN, "cross-origin requests are not allowed; --cors lists the allowed origins\n");
+      exchange.respond(403, PLAIN_TEXT, "cross-origin requests are not allowed; --cors lists the allowed origins\n");
       return false;
     }
     exchange.commonHeaders = cors;
@@ -141,7 +142,6 @@ export class HttpRouter {
 const NOT_FOR_PAGES = "web pages may not read the command line or profiles; --cors lists the allowed origins\n";
 const NAME_IGNORED =
   "CommonName of client sending a request against gateway will be ignored and not used as expected\n";
-const PLAIN = { "content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff" } as const;
 
 function frontEndOf(path: string, request: HttpRequest): keyof FrontEnds | null {
   if (path.startsWith("/v3/") || path === "/v3" || path.startsWith("/v3beta/")) return "json";

@@ -1,0 +1,22 @@
+/** Starts the threads that help a member: those of the storage engine, and the one that hashes passwords. */
+import * as nodeModule from "node:module";
+import { dirname } from "node:path";
+import { Worker } from "node:worker_threads";
+import { codeRangeLimit } from "./address-space.ts";
+
+/** `freeBytes` is the free address space; default: it is measured. Throws if Node cannot start the thread. */
+export function startHelperThread(name: string, script: URL, workerData?: unknown, freeBytes?: number): Worker {
+  // Node 20 has no compile cache.
+  const cache = nodeModule.getCompileCacheDir?.();
+  return new Worker(script, {
+    name,
+    workerData,
+    // A thread does not inherit a compile cache that was enabled through the API. The active cache directory is a
+    // version-specific subdirectory of the configured one.
+    env: cache === undefined ? process.env : { NODE_COMPILE_CACHE: dirname(cache), ...process.env },
+    // These threads allocate only short-lived objects, so a small young generation is enough and saves memory.
+    resourceLimits: { maxYoungGenerationSizeMb: 2, ...codeRangeLimit(freeBytes) },
+    // Do not inherit Node's options: a thread exits immediately if --input-type is among them.
+    execArgv: [],
+  });
+}
