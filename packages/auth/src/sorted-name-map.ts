@@ -49,20 +49,12 @@ export class SortedNameMap<Entry> {
 
   /** Returns the current names. The result can be iterated once, and does not reflect later changes. */
   names(): Listing<string> {
-    return new Names(this.#order.size, this.#order.view());
-  }
-}
-
-class Names implements Listing<string> {
-  readonly length: number;
-  readonly #texts: Iterable<string>;
-
-  constructor(length: number, texts: Iterable<string>) {
-    this.length = length;
-    this.#texts = texts;
-  }
-
-  *[Symbol.iterator](): Generator<string, void> {
-    for (const text of this.#texts) yield Buffer.from(text, "latin1").toString();
+    const texts = this.#order.view();
+    return {
+      length: this.#order.size,
+      *[Symbol.iterator]() {
+        for (const text of texts) yield Buffer.from(text, "latin1").toString();
+      },
+    };
   }
 }

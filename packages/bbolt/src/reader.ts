@@ -49,6 +49,7 @@ export class BboltReader {
       if (!isBucket) this.#pages.fail(page.id, keyStart - page.start, "a pair where a bucket is expected");
       if (this.#buckets.size === BUCKETS_MAX) this.#pages.fail(page.id, 0, `more than ${BUCKETS_MAX} buckets`);
       this.#buckets.set(hex(page.bytes, keyStart, keyEnd), readBucketLocation(this.#pages, page, keyEnd, valueEnd));
+      return true;
     });
   }
 
@@ -78,12 +79,10 @@ export class BboltReader {
   visit(bucket: Uint8Array, visitor: BboltVisitor): void {
     const location = this.#buckets.get(hex(bucket, 0, bucket.length));
     if (location === undefined) return;
-    new TreeReader(this.#pages, new PageSet(this.#pages.pageCount), {
-      element: (page, isBucket, keyStart, keyEnd, valueEnd) => {
-        if (isBucket) this.#pages.fail(page.id, keyStart - page.start, "a bucket where a pair is expected");
-        return visitor.visit(page.bytes, keyStart, keyEnd, valueEnd);
-      },
-    }).walk(location);
+    this.#walk(location, (page, isBucket, keyStart, keyEnd, valueEnd) => {
+      if (isBucket) this.#pages.fail(page.id, keyStart - page.start, "a bucket where a pair is expected");
+      return visitor.visit(page.bytes, keyStart, keyEnd, valueEnd);
+    });
   }
 
   /**
@@ -94,13 +93,12 @@ export class BboltReader {
     const location = this.#buckets.get(hex(bucket, 0, bucket.length));
     if (location === undefined) return null;
     let found: Uint8Array | null = null;
-    new TreeReader(this.#pages, new PageSet(this.#pages.pageCount), {
-      element: (page, isBucket, keyStart, keyEnd, valueEnd) => {
-        const isFound = !isBucket && Buffer.compare(page.bytes.subarray(keyStart, keyEnd), key) === 0;
-        if (isFound) found = Uint8Array.from(page.bytes.subarray(keyEnd, valueEnd));
-        return !isFound;
-      },
-    }).walk(location, key);
+    const take: ElementVisitor = (page, isBucket, keyStart, keyEnd, valueEnd) => {
+      const isFound = !isBucket && Buffer.compare(page.bytes.subarray(keyStart, keyEnd), key) === 0;
+      if (isFound) found = Uint8Array.from(page.bytes.subarray(keyEnd, valueEnd));
+      return !isFound;
+    };
+    this.#walk(location, take, key);
     return found;
   }
 
@@ -127,24 +125,17 @@ export class BboltReader {
     return { root: this.#pages.meta.root, page: 0, image: null };
   }
 
-  #walk(location: BucketLocation, visit: (...element: Parameters<ElementVisitor["element"]>) => void): void {
-    new TreeReader(this.#pages, new PageSet(this.#pages.pageCount), {
-      element: (...element) => {
-        visit(...element);
-        return true;
-      },
-    }).walk(location);
+  #walk(location: BucketLocation, visit: ElementVisitor, target: Uint8Array | null = null): void {
+    new TreeReader(this.#pages, new PageSet(this.#pages.pageCount), visit).walk(location, target);
   }
 
   #checkTree(location: BucketLocation, visited: PageSet, nesting: number): void {
     if (nesting > NESTING_MAX) this.#pages.fail(location.page, 0, `more than ${NESTING_MAX} buckets inside each other`);
     const isRoot = nesting === 0;
-    new TreeReader(this.#pages, visited, {
-      element: (page, isBucket, _keyStart, keyEnd, valueEnd) => {
-        if (isBucket) this.#checkTree(readBucketLocation(this.#pages, page, keyEnd, valueEnd), visited, nesting + 1);
-        else if (isRoot) this.#pages.fail(page.id, keyEnd - page.start, "a pair where a bucket is expected");
-        return true;
-      },
+    new TreeReader(this.#pages, visited, (page, isBucket, _keyStart, keyEnd, valueEnd) => {
+      if (isBucket) this.#checkTree(readBucketLocation(this.#pages, page, keyEnd, valueEnd), visited, nesting + 1);
+      else if (isRoot) this.#pages.fail(page.id, keyEnd - page.start, "a pair where a bucket is expected");
+      return true;
     }).walk(location);
   }
 
@@ -184,14 +175,11 @@ function hex(bytes: Uint8Array, start: number, end: number): string {
  */
 const DEPTH_MAX = 32;
 
-/** Receives the elements of a tree. */
-interface ElementVisitor {
-  /**
-   * Called for each element of a leaf page. The key is `page.bytes[keyStart, keyEnd)`, and the value is
-   * `page.bytes[keyEnd, valueEnd)`. The bytes are valid only until this method returns. Returns false to end the walk.
-   */
-  element(page: Page, isBucket: boolean, keyStart: number, keyEnd: number, valueEnd: number): boolean;
-}
+/**
+ * Called for each element of a leaf page. The key is `page.bytes[keyStart, keyEnd)`, and the value is
+ * `page.bytes[keyEnd, valueEnd)`. The bytes are valid only until it returns. Returns false to end the walk.
+ */
+type ElementVisitor = (page: Page, isBucket: boolean, keyStart: number, keyEnd: number, valueEnd: number) => boolean;
 
 /**
  * The location of a bucket's key-value pairs: either the B+tree whose root page is `root` or, for an inline bucket, the
@@ -339,7 +327,7 @@ class TreeReader {
       previous.lowStart = start;
       previous.lowEnd = keyEnd;
       dataAt = valueEnd;
-      if (!this.#visitor.element(page, flags === BUCKET_FLAG, start, keyEnd, valueEnd)) return false;
+      if (!this.#visitor(page, flags === BUCKET_FLAG, start, keyEnd, valueEnd)) return false;
     }
     return true;
   }

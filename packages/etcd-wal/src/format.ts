@@ -64,6 +64,21 @@ export function snapFileName({ term, index }: { readonly term: number; readonly 
   return `${hex16(term)}-${hex16(index)}.snap`;
 }
 
+/** Reads a whole file. Throws {@link EtcdLogDamagedError}, which calls it a `noun`, if it exceeds `bytesMax`. */
+export function readFile(disk: Disk, path: string, noun: string, bytesMax: number): Buffer {
+  const file = disk.open(path, "read");
+  try {
+    const sizeBytes = file.sizeBytes();
+    if (sizeBytes > bytesMax) {
+      throw new EtcdLogDamagedError(path, 0, `${sizeBytes} bytes, a ${noun} has at most ${bytesMax}`);
+    }
+    const bytes = Buffer.allocUnsafeSlow(sizeBytes);
+    return bytes.subarray(0, file.read(bytes, sizeBytes, 0));
+  } finally {
+    file.close();
+  }
+}
+
 export function join(directory: string, name: string): string {
   return posix.join(directory, name);
 }

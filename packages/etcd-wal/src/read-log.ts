@@ -8,15 +8,17 @@
  *
  * etcd itself ends the WAL at any bad record that touches zeroes, even if valid records follow.
  */
+
 import { crc32c } from "@quorate/crc32c";
 import type { Disk } from "@quorate/platform";
-import { InexactInteger, MalformedMessage, Reader } from "@quorate/protobuf";
+import { Reader } from "@quorate/protobuf";
 import { EMPTY_HARD_STATE, type Entry, type HardState, type Index, type Term } from "@quorate/raft";
 import {
   EtcdLogDamagedError,
   EtcdLogMissingError,
   join,
   RecordType,
+  readFile,
   SECTOR_BYTES,
   SEGMENT_BYTES_MAX,
   segmentsOf,
@@ -27,6 +29,7 @@ import {
   decodeHardStateRecord,
   decodeIdentityRecord,
   decodeMarkRecord,
+  isMalformed,
   type LogIdentity,
   MalformedRecord,
   type SnapshotMark,
@@ -63,7 +66,7 @@ export function readEtcdLog(options: { readonly disk: Disk; readonly directory: 
       throw new EtcdLogDamagedError(file, 0, `the segment before it, ${sequence - 1}, is missing`);
     }
     const isLast = i === segments.length - 1;
-    const segment = new Segment(file, readFile(disk, file), isLast);
+    const segment = new Segment(file, readFile(disk, file, "segment", SEGMENT_BYTES_MAX), isLast);
     chain = segment.visit(chain, i === 0, builder);
     torn = segment.torn;
     endOffset = segment.endOffset;
@@ -73,21 +76,6 @@ export function readEtcdLog(options: { readonly disk: Disk; readonly directory: 
   } catch (error) {
     if (!(error instanceof MalformedRecord)) throw error;
     throw new EtcdLogDamagedError(file, endOffset, error.message);
-  }
-}
-
-function readFile(disk: Disk, path: string): Buffer {
-  const file = disk.open(path, "read");
-  try {
-    const sizeBytes = file.sizeBytes();
-    if (sizeBytes > SEGMENT_BYTES_MAX) {
-      throw new EtcdLogDamagedError(path, 0, `${sizeBytes} bytes, a segment has at most ${SEGMENT_BYTES_MAX}`);
-    }
-    const bytes = Buffer.allocUnsafeSlow(sizeBytes);
-    const readBytes = file.read(bytes, sizeBytes, 0);
-    return bytes.subarray(0, readBytes);
-  } finally {
-    file.close();
   }
 }
 
@@ -302,10 +290,6 @@ class RecordView {
     }
     return this.type === 0 ? "a record without a type" : null;
   }
-}
-
-function isMalformed(error: unknown): error is Error {
-  return error instanceof MalformedMessage || error instanceof InexactInteger;
 }
 
 function isZero(bytes: Buffer, start: number, end: number): boolean {

@@ -141,9 +141,12 @@ function decoded<T>(noun: string, decode: () => T): T {
   try {
     return decode();
   } catch (error) {
-    const isMalformed =
-      error instanceof MalformedMessage || error instanceof MalformedRaft || error instanceof InexactInteger;
-    if (isMalformed) throw new MalformedRecord(`no ${noun}: ${error.message}`);
+    if (isMalformed(error)) throw new MalformedRecord(`no ${noun}: ${error.message}`);
     throw error;
   }
+}
+
+/** True for the errors with which the protobuf and Raft decoders reject their input. */
+export function isMalformed(error: unknown): error is Error {
+  return error instanceof MalformedMessage || error instanceof MalformedRaft || error instanceof InexactInteger;
 }

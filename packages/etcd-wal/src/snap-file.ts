@@ -8,9 +8,10 @@
 
 import { crc32c } from "@quorate/crc32c";
 import { type Disk, NO_BYTES } from "@quorate/platform";
-import { InexactInteger, MalformedMessage, Reader, Writer } from "@quorate/protobuf";
-import { decodeSnapshot, encodeSnapshot, MalformedMessage as MalformedRaft, type Snapshot } from "@quorate/raft";
-import { EtcdLogDamagedError, join, snapFileName } from "./format.ts";
+import { Reader, Writer } from "@quorate/protobuf";
+import { decodeSnapshot, encodeSnapshot, type Snapshot } from "@quorate/raft";
+import { EtcdLogDamagedError, join, readFile, snapFileName } from "./format.ts";
+import { isMalformed } from "./records.ts";
 
 /**
  * The size limit for reading a snapshot file. Member names and addresses need far less, but a corrupt file may be
@@ -40,7 +41,7 @@ export function writeSnapFile(disk: Disk, directory: string, snapshot: Snapshot)
  * @throws EtcdLogDamagedError, or any disk error (ENOENT if the file does not exist).
  */
 export function readSnapFile(disk: Disk, path: string): Snapshot {
-  const bytes = readFile(disk, path);
+  const bytes = readFile(disk, path, "snapshot file", SNAP_FILE_BYTES_MAX);
   let crc = 0;
   let data: Uint8Array = NO_BYTES;
   try {
@@ -57,23 +58,7 @@ export function readSnapFile(disk: Disk, path: string): Snapshot {
     if (actual !== crc) throw new EtcdLogDamagedError(path, 0, `checksum ${actual} instead of ${crc}`);
     return decodeSnapshot(data);
   } catch (error) {
-    const isMalformed =
-      error instanceof MalformedMessage || error instanceof MalformedRaft || error instanceof InexactInteger;
-    if (!isMalformed) throw error;
+    if (!isMalformed(error)) throw error;
     throw new EtcdLogDamagedError(path, 0, `no snapshot: ${error.message}`);
-  }
-}
-
-function readFile(disk: Disk, path: string): Buffer {
-  const file = disk.open(path, "read");
-  try {
-    const sizeBytes = file.sizeBytes();
-    if (sizeBytes > SNAP_FILE_BYTES_MAX) {
-      throw new EtcdLogDamagedError(path, 0, `${sizeBytes} bytes, a snapshot file has at most ${SNAP_FILE_BYTES_MAX}`);
-    }
-    const bytes = Buffer.allocUnsafeSlow(sizeBytes);
-    return bytes.subarray(0, file.read(bytes, sizeBytes, 0));
-  } finally {
-    file.close();
   }
 }

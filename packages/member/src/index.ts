@@ -64,14 +64,8 @@ export {
 export { Reconfiguration } from "./services/cluster/cluster.ts";
 export { advanceMembershipChange, type MembershipChangeOutcome } from "./services/cluster/membership-change.ts";
 export { peerRequestsOf } from "./services/cluster/peer-request-handlers.ts";
-export type { WitnessChange, WitnessOperations } from "./services/cluster/witness.ts";
+
 export { LocalMethods } from "./services/locks/in-process-calls.ts";
-export type { BackupListing } from "./services/maintenance/backup-list.ts";
-export type {
-  CertificateListing,
-  CertificateOperations,
-  RevocationOutcome,
-} from "./services/maintenance/certificates.ts";
 export { type ProcessReport, selfReportOf, witnessReportOf } from "./services/maintenance/health-report.ts";
 export {
   type MemberStatus,
@@ -79,6 +73,14 @@ export {
   versionBody,
 } from "./services/maintenance/member-status.ts";
 export { allMethods, gatewayMethods, localAuthMethods } from "./services/methods.ts";
+export type {
+  BackupListing,
+  CertificateListing,
+  CertificateOperations,
+  RevocationOutcome,
+  WitnessChange,
+  WitnessOperations,
+} from "./services/process-methods.ts";
 export {
   type Bootstrap,
   BootstrapError,

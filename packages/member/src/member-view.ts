@@ -1,7 +1,6 @@
 /**
  * The interface of a member that services, metrics and the peer port may use: the components that serve requests, each
- * narrowed to the methods that they may call. {@link Member} is the only implementation. A service declares what it
- * needs, as in `Pick<MemberView, "state" | "consensus">`, so that its tests need provide no more.
+ * narrowed to the methods that they may call. {@link Member} is the only implementation.
  */
 
 import type { HeaderEncoder } from "@quorate/api";

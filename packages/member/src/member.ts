@@ -245,17 +245,7 @@ export class Member implements MemberView {
         return isMore;
       }),
     );
-    this.clientSnapshots = own(
-      new ClientSnapshots(
-        databases,
-        {
-          state: () => state.state,
-          appliedIndex: () => consensus.appliedIndex,
-          whenFlushed: (done) => state.whenFlushed(done),
-        },
-        options,
-      ),
-    );
+    this.clientSnapshots = own(new ClientSnapshots({ databases, state, consensus }, options));
 
     // Replication: peers get entries, or a snapshot if the Raft log does not reach back far enough.
     this.outgoingSnapshots = own(
@@ -366,11 +356,12 @@ export class Member implements MemberView {
     this.#intervals.every(SWEEP_MS, () => this.#sweep());
     this.#intervals.every(REPLAY_MS, () => this.watchReplay.begin());
     this.#intervals.every(VERSION_CHECK_MS, () => {
-      this.#leaderTasks.checkVersions();
+      this.#leaderTasks.versions.check();
       this.#leaderTasks.disarmRemoved();
       this.state.followClusterVersion();
     });
-    if (downgradeCheckMs > 0) this.#intervals.every(downgradeCheckMs, () => this.#leaderTasks.checkDowngrade());
+    if (downgradeCheckMs > 0)
+      this.#intervals.every(downgradeCheckMs, () => this.#leaderTasks.versions.checkDowngrade());
     this.#intervals.every(TOKEN_EXPIRY_MS, () => tokens.expire());
     // First apply the entries that the WAL records as committed. For a new member, those are the initial configuration.
     this.consensus.begin();
@@ -468,15 +459,7 @@ export class Member implements MemberView {
       const { retentionMs } = autoCompaction;
       return new RetentionCompactor({ state, consensus, proposals, longReads, space }, { ...options, retentionMs });
     }
-    return new AutoCompactor(
-      autoCompaction,
-      {
-        revision: () => state.store.revision,
-        isLeader: () => consensus.isLeader,
-        propose: (op, bytes, handler) => proposals.proposeOwn(op, bytes, handler, consensus.term),
-      },
-      options,
-    );
+    return new AutoCompactor(autoCompaction, { state, consensus, proposals }, options);
   }
 
   #peerCallbacks(): PeerManagerCallbacks {

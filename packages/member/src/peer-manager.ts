@@ -42,18 +42,7 @@ import type { StateMachine } from "./state-machine/state-machine.ts";
 interface PeerManagerDeps {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "membership" | "whenFlushed">;
-  readonly consensus: Pick<
-    Consensus,
-    | "role"
-    | "divergenceIn"
-    | "lastEntry"
-    | "sendHeartbeats"
-    | "progress"
-    | "step"
-    | "reportUnreachable"
-    | "reportSnapshot"
-    | "trustLogOf"
-  >;
+  readonly consensus: Consensus;
   readonly outgoing: Pick<OutgoingSnapshots, "open" | "heldIndex">;
   readonly installation: Pick<SnapshotInstallation, "receive">;
   /** Creates the network that connects this member with its peers. */

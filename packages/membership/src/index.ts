@@ -8,10 +8,7 @@ export {
   encodeChange,
   type MemberConnectivity,
   type MembershipChange,
-  type PromotionCandidate,
-  type ReconfigRefusal,
   subjectOf,
-  type WireChange,
 } from "./change.ts";
 export {
   clusterVersionText,
@@ -20,7 +17,6 @@ export {
   isBefore,
   isDowngradeDone,
   isDowngradeOf,
-  MalformedDowngrade,
   mayJoin,
   parseDowngradeTarget,
   parseVersion,
@@ -32,12 +28,11 @@ export {
   decodeMember,
   decodeMembers,
   encodeMember,
-  encodePromotion,
   MalformedMember,
   type Member,
   type MemberList,
 } from "./member-json.ts";
-export { type ChangeRefusal, Membership, type MembershipTables } from "./membership.ts";
+export { Membership } from "./membership.ts";
 export {
   correctingRows,
   MembershipConflict,
@@ -58,6 +53,6 @@ export {
   type ServiceUrl,
   urlListProblem,
 } from "./urls.ts";
-export { decodeV2Store, encodeV2Store, type MembershipView } from "./v2-store.ts";
+export { decodeV2Store, encodeV2Store } from "./v2-store.ts";
 export { COMMIT, VERSIONS } from "./versions.ts";
 export { decodeWitness, mentionsWitness, type Witness } from "./witness.ts";

@@ -6,7 +6,7 @@ import type { Clock, Random, Timer, Timers } from "./io-interfaces.ts";
 
 interface SetTimer extends Timer {
   readonly atMs: number;
-  readonly number: number;
+
   readonly fire: () => void;
 }
 
@@ -20,7 +20,6 @@ export class ManualPlatform implements Clock, Timers {
   readonly #epochMs = 1_700_000_000_000;
   readonly #timers = new Set<SetTimer>();
   #turns: (() => void)[] = [];
-  #count = 0;
 
   monotonicMs(): number {
     return this.nowMs;
@@ -33,7 +32,7 @@ export class ManualPlatform implements Clock, Timers {
   after(delayMs: number, fire: () => void): Timer {
     const timer: SetTimer = {
       atMs: this.nowMs + delayMs,
-      number: this.#count++,
+
       fire,
       cancel: () => {
         this.#timers.delete(timer);
@@ -86,8 +85,7 @@ export class ManualPlatform implements Clock, Timers {
     let next: SetTimer | null = null;
     for (const timer of this.#timers) {
       if (timer.atMs > untilMs) continue;
-      if (next === null || timer.atMs < next.atMs || (timer.atMs === next.atMs && timer.number < next.number))
-        next = timer;
+      if (next === null || timer.atMs < next.atMs) next = timer;
     }
     if (next === null) {
       this.nowMs = untilMs;

@@ -18,7 +18,7 @@ const RESTORES: readonly KnownBug[] = [
     edits: [
       {
         file: CLIENT_SNAPSHOTS,
-        find: "this.#callbacks.whenFlushed(() => {",
+        find: "this.#deps.state.whenFlushed(() => {",
         put: "this.#options.timers.nextTurn(() => {",
       },
     ],

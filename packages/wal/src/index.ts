@@ -3,17 +3,8 @@
  * restart. It knows only these Raft types and a few rules, such as that committed entries are never overwritten. Start
  * at `wal.ts`; `format.ts` documents the on-disk format.
  */
-export {
-  WalCorruptError,
-  WalExistsError,
-  WalIoError,
-  WalMissingError,
-  WalNoSpaceError,
-  WalSnapshotMissingError,
-  WalTooLargeError,
-  WalVersionError,
-} from "./errors.ts";
+export { WalNoSpaceError, WalSnapshotMissingError, WalVersionError } from "./errors.ts";
 export { ENTRY_BYTES_MAX, walIdentityOf } from "./format.ts";
 export type { SnapshotMark } from "./records.ts";
 export type { Replay } from "./replay.ts";
-export { type CreateOptions, type OpenOptions, type SaveDone, Wal } from "./wal.ts";
+export { type OpenOptions, Wal } from "./wal.ts";

@@ -8,7 +8,9 @@
  *
  * Every dropped line is counted, and a line in the log itself records the gap. The server writes the queue to a file.
  */
+
 import type { Clock, Timers } from "@quorate/platform";
+import { isoTimeText } from "@quorate/platform/formats";
 import type { AuditKind } from "./audited-methods.ts";
 import { type AuditFields, fieldsText, LINE_BYTES_MAX, quoted, textField } from "./json-fields.ts";
 import { KeySlots } from "./key-slots.ts";
@@ -182,7 +184,7 @@ export class AuditTrail {
     if (this.#gap !== null) {
       const { fromMs, lines, changes } = this.#gap;
       this.#gap = null;
-      this.note("AuditLog/Gap", { lines, changes, from: isoTime(fromMs), until: isoTime(this.lastDroppedMs) });
+      this.note("AuditLog/Gap", { lines, changes, from: isoTimeText(fromMs), until: isoTimeText(this.lastDroppedMs) });
     }
     const nowMs = this.#clock.monotonicMs();
     if (!this.#limiter.isLimiting || (!isFinal && nowMs - this.#summarizedMs < SUMMARY_MS)) return;
@@ -233,7 +235,7 @@ export class AuditTrail {
   }
 
   #startOf(timeMs: number): string {
-    return `{"time":"${isoTime(timeMs)}"${this.#memberText}`;
+    return `{"time":"${isoTimeText(timeMs)}"${this.#memberText}`;
   }
 }
 
@@ -264,9 +266,4 @@ function canBeFlooded({ outcome, via, kind, isStranger }: AuditEvent): boolean {
 
 function hostOf({ address }: Remote): string {
   return address.replace(/:\d+$/, "");
-}
-
-function isoTime(wallMs: number): string {
-  // biome-ignore lint/style/noRestrictedGlobals: this formats a given time, and reads no clock.
-  return new Date(wallMs).toISOString();
 }

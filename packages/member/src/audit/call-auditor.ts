@@ -26,12 +26,10 @@ export interface CallCarrier {
 const PUT = AUDITED_METHODS.get("/etcdserverpb.KV/Put")!.row.path;
 const RANGE = AUDITED_METHODS.get("/etcdserverpb.KV/Range")!.row.path;
 
-type AuditedMember = Pick<MemberView, "flush" | "options" | "state">;
-
 export class CallAuditor implements RpcHooks {
   readonly state: AuditedState;
   readonly #trail: AuditTrail;
-  readonly #member: AuditedMember;
+  readonly #member: MemberView;
   readonly #next: RpcHooks;
   readonly #authenticator: Authenticator;
   readonly #connectionOf: (peer: ServerPeer) => AuditedConnection;
@@ -48,7 +46,7 @@ export class CallAuditor implements RpcHooks {
   /** Every event is also passed to the hooks `next`. `connectionOf` returns one object for each connection. */
   constructor(
     trail: AuditTrail,
-    member: AuditedMember,
+    member: MemberView,
     connectionOf: (peer: ServerPeer) => AuditedConnection,
     next: RpcHooks,
   ) {

@@ -1,6 +1,7 @@
 /**
  * Checks that all members hold the same keys: once before a member serves, and in two periodic checks on the leader.
  */
+
 import { AlarmAction, AlarmType, RaftOp } from "@quorate/api";
 import { AlarmRequest } from "@quorate/api/messages";
 import { idText } from "@quorate/membership";
@@ -8,6 +9,7 @@ import type { KvHash } from "@quorate/mvcc";
 import { Intervals, type Log } from "@quorate/platform";
 import type { MemberView } from "../member-view.ts";
 import type { HashKv } from "../peers/peer-requests.ts";
+import { IGNORED } from "../proposals/pending-proposals.ts";
 import {
   compactHashVerdict,
   differsFromPeers,
@@ -203,8 +205,8 @@ export class CorruptionMonitor {
       if (raised.some((each) => each.memberId === memberID)) continue;
       const bytes = AlarmRequest.encode({ action: AlarmAction.ACTIVATE, memberID, alarm: AlarmType.CORRUPT });
       // If the alarm proposal is lost, the next check finds the same hash mismatch and proposes the alarm again.
-      const handler = { applied: () => {}, failed: () => {} };
-      this.#member.proposals.propose(RaftOp.Alarm, bytes, 0, bytes.length, handler, null, null);
+
+      this.#member.proposals.propose(RaftOp.Alarm, bytes, 0, bytes.length, IGNORED, null, null);
     }
   }
 }

@@ -15,6 +15,7 @@
  * The order and the error messages are etcd's. On a leader, the first three cost one comparison and one counter
  * increment.
  */
+
 import { METHODS_BY_PATH, RangeView } from "@quorate/api";
 import { NO_BYTES } from "@quorate/platform";
 import { MalformedMessage } from "@quorate/protobuf";
@@ -22,10 +23,11 @@ import { NO_NODE } from "@quorate/raft";
 import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
 import type { Counter } from "../counters/instruments.ts";
 import type { MemberView } from "../member-view.ts";
-import { failWith } from "../responses/respond.ts";
+import { abortWith, failWith } from "../responses/respond.ts";
 import { AuthInterceptor, REJECTED_STREAM } from "./auth-interceptor.ts";
 import { BoundedReads } from "./bounded-staleness.ts";
 import { PromotionWaits } from "./promotion-waits.ts";
+import type { Handler } from "./unary-method.ts";
 import { scheduled } from "./unary-method.ts";
 
 const STATUS = "/etcdserverpb.Maintenance/Status";
@@ -56,22 +58,9 @@ export interface AdmissionOptions {
   readonly ignoresBounds?: boolean;
 }
 
-type InterceptedMember = Pick<
-  MemberView,
-  | "consensus"
-  | "flush"
-  | "isLearner"
-  | "isObserver"
-  | "leaderWaits"
-  | "options"
-  | "requestScheduler"
-  | "staleness"
-  | "state"
->;
-
 /** Wraps the interceptors around all methods. */
 export function withInterceptors(
-  member: InterceptedMember,
+  member: MemberView,
   options: AdmissionOptions,
   methods: readonly [string, Method][],
 ): [string, Method][] {
@@ -84,17 +73,15 @@ export function withInterceptors(
   });
 }
 
-type AdmissionMember = Pick<MemberView, "consensus" | "flush" | "isLearner" | "isObserver" | "leaderWaits" | "options">;
-
 class Admission {
-  readonly #member: Pick<MemberView, "consensus" | "isLearner" | "isObserver" | "leaderWaits">;
+  readonly #member: MemberView;
   readonly #monitor: LeaderMonitor;
   readonly #promotionWaits: PromotionWaits;
   readonly #clients: ClientVersions;
   readonly #range = new RangeView();
   readonly #isForLearners: boolean;
 
-  constructor(member: AdmissionMember, { clientRequests, isForLearners = false }: AdmissionOptions) {
+  constructor(member: MemberView, { clientRequests, isForLearners = false }: AdmissionOptions) {
     this.#member = member;
     this.#isForLearners = isForLearners;
     this.#clients = new ClientVersions(clientRequests);
@@ -169,12 +156,7 @@ class Admission {
 /** Where calls wait: for a leader, or for this learner's promotion. */
 type Waits = Pick<PromotionWaits, "hold">;
 
-function handleLater(
-  waits: Waits,
-  call: ServerCall,
-  request: Uint8Array,
-  handle: (call: ServerCall, buffer: Buffer, start: number, end: number) => void,
-): void {
+function handleLater(waits: Waits, call: ServerCall, request: Uint8Array, handle: Handler["handle"]): void {
   waits.hold(call, request, (copy) => handle(call, copy, 0, copy.length));
 }
 
@@ -284,12 +266,12 @@ const CHECKS_WITHOUT_LEADER = 3;
  * The timer runs only while such streams exist.
  */
 class LeaderMonitor {
-  readonly #member: Pick<MemberView, "consensus" | "flush" | "options">;
+  readonly #member: MemberView;
   readonly #calls = new Set<ServerCall>();
   #isChecking = false;
   #checksWithoutLeader = 0;
 
-  constructor(member: Pick<MemberView, "consensus" | "flush" | "options">) {
+  constructor(member: MemberView) {
     this.#member = member;
   }
 
@@ -319,10 +301,7 @@ class LeaderMonitor {
   #endAll(): void {
     const calls = [...this.#calls];
     this.#calls.clear();
-    for (const call of calls) {
-      failWith(call, "NoLeader");
-      call.owner?.cancelled(call, "cancelled");
-    }
+    for (const call of calls) abortWith(call, "NoLeader");
     this.#member.flush();
   }
 }

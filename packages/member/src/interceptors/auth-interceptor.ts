@@ -13,22 +13,24 @@
  * The token is checked on every request, so it stops working as soon as it expires or is revoked. While auth is off,
  * all this costs one comparison.
  */
+
 import { AlarmAction, type ErrorKind, METHODS_BY_PATH, type PermissionClass } from "@quorate/api";
 import { AlarmRequest } from "@quorate/api/messages";
 import { assert } from "@quorate/platform";
 import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
-import { failThrown, failWith } from "../responses/respond.ts";
+import { abortWith, failThrown, failWith } from "../responses/respond.ts";
 import { Authenticator } from "./authenticator.ts";
 import { callerOf, hasInvalidToken } from "./caller-identity.ts";
 import { type BufferedCall, RequestBuffer } from "./request-buffer.ts";
+import type { Handler } from "./unary-method.ts";
 
 export class AuthInterceptor {
-  readonly #member: Pick<MemberView, "flush" | "options" | "state">;
+  readonly #member: MemberView;
   readonly #authenticator: Authenticator;
   readonly #buffer = new RequestBuffer();
 
-  constructor(member: Pick<MemberView, "flush" | "options" | "state">) {
+  constructor(member: MemberView) {
     this.#member = member;
     this.#authenticator = new Authenticator(member);
   }
@@ -45,55 +47,40 @@ export class AuthInterceptor {
         open: (call) => new AuthenticatedStream(this.#authenticator, this.#buffer, method.open(call)),
       };
     }
+    const admit: typeof method.handle = (call, buffer, start, end) => {
+      let rejection: ErrorKind | null;
+      try {
+        rejection = this.#refusal(permission, call, buffer, start, end);
+      } catch (error) {
+        failThrown(call, error);
+        return;
+      }
+      if (rejection === null) method.handle(call, buffer, start, end);
+      else failWith(call, rejection);
+    };
     return {
       kind: method.kind,
       handle: (call, buffer, start, end) => {
         if (!this.#member.state.auth.isEnabled) method.handle(call, buffer, start, end);
-        else if (this.#authenticator.identify(call)) this.#admit(permission, method, call, buffer, start, end);
-        else this.#admitLater(permission, method, call, buffer, start, end);
+        else if (this.#authenticator.identify(call)) admit(call, buffer, start, end);
+        else this.#admitLater(admit, call, buffer.subarray(start, end));
       },
     };
   }
 
   /** Buffers a copy of the request until the caller's token is resolved. */
-  #admitLater(
-    permission: PermissionClass,
-    method: Exclude<Method, { readonly kind: "stream" }>,
-    call: ServerCall,
-    buffer: Uint8Array,
-    start: number,
-    end: number,
-  ): void {
+  #admitLater(admit: Handler["handle"], call: ServerCall, request: Uint8Array): void {
     const buffered = this.#buffer.open(call);
-    if (!buffered.add(buffer, start, end)) {
+    if (!buffered.add(request, 0, request.length)) {
       buffered.take();
       failWith(call, "TooManyRequests");
       return;
     }
     this.#authenticator.resolve(call, (isIdentified) => {
       const [copy] = buffered.take();
-      if (isIdentified) this.#admit(permission, method, call, copy!, 0, copy!.length);
+      if (isIdentified) admit(call, copy!, 0, copy!.length);
       else failWith(call, "TooManyRequests");
     });
-  }
-
-  #admit(
-    permission: PermissionClass,
-    method: Exclude<Method, { readonly kind: "stream" }>,
-    call: ServerCall,
-    buffer: Uint8Array,
-    start: number,
-    end: number,
-  ): void {
-    let rejection: ErrorKind | null;
-    try {
-      rejection = this.#refusal(permission, call, buffer, start, end);
-    } catch (error) {
-      failThrown(call, error);
-      return;
-    }
-    if (rejection === null) method.handle(call, buffer, start, end);
-    else failWith(call, rejection);
   }
 
   /** Returns the auth error for the call, or null if the caller may call the method. */
@@ -172,7 +159,7 @@ class AuthenticatedStream implements StreamHandler {
     }
     const isFirst = this.#waiting === null;
     this.#waiting ??= this.#buffer.open(call);
-    if (!this.#waiting.add(buffer, start, end)) return rejectTooMany(call);
+    if (!this.#waiting.add(buffer, start, end)) return abortWith(call, "TooManyRequests");
     if (!isFirst) return;
     call.pauseMessages();
     this.#authenticator.resolve(call, (isIdentified) => this.#resume(call, isIdentified));
@@ -185,20 +172,10 @@ class AuthenticatedStream implements StreamHandler {
   #resume(call: ServerCall, isIdentified: boolean): void {
     const messages = this.#waiting!.take();
     this.#waiting = null;
-    if (!isIdentified) return rejectTooMany(call);
+    if (!isIdentified) return abortWith(call, "TooManyRequests");
     for (const message of messages) if (call.isOpen) this.#inner.message(call, message, 0, message.length);
     this.#isResuming = true;
     call.resumeMessages();
     this.#isResuming = false;
   }
-}
-
-/**
- * Fails the stream with "too many requests". The service that handles the stream is notified as if the client had
- * cancelled.
- */
-export function rejectTooMany(call: ServerCall): void {
-  if (!call.isOpen) return;
-  failWith(call, "TooManyRequests");
-  call.owner?.cancelled(call, "cancelled");
 }

@@ -24,9 +24,9 @@ const BEARER = "Bearer ";
 const FROM_GATEWAY = "grpcgateway-accept";
 
 export class Authenticator {
-  readonly #member: Pick<MemberView, "flush" | "options" | "state">;
+  readonly #member: MemberView;
 
-  constructor(member: Pick<MemberView, "flush" | "options" | "state">) {
+  constructor(member: MemberView) {
     this.#member = member;
   }
 
@@ -109,7 +109,7 @@ export function requiresPermissions(call: ServerCall): boolean {
  * its caller.
  */
 export class StreamCaller {
-  readonly #member: Pick<MemberView, "flush" | "options" | "state">;
+  readonly #member: MemberView;
   readonly #call: ServerCall;
   /**
    * The caller's identity; null until the caller is identified. It omits the auth revision that a signed token carries,
@@ -120,7 +120,7 @@ export class StreamCaller {
   #passwordHash: Uint8Array | null = null;
 
   /** Must be called right after the caller was authenticated and authorized. */
-  constructor(member: Pick<MemberView, "flush" | "options" | "state">, call: ServerCall) {
+  constructor(member: MemberView, call: ServerCall) {
     this.#member = member;
     this.#call = call;
     this.#remember();

@@ -10,6 +10,7 @@
  * Tokens and permissions can change during the wait, so both are checked again. Writes pass unchanged, because a client
  * may send the same metadata with all its calls.
  */
+
 import {
   AGE,
   ageText,
@@ -32,13 +33,11 @@ import { checkTxn, isReadOnlyTxn, isSerializableTxn } from "@quorate/mvcc";
 import { MalformedMessage, TooManyValues } from "@quorate/protobuf";
 import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
-import { failWith } from "../responses/respond.ts";
+import { abortWith, failWith } from "../responses/respond.ts";
 import { checkRead, checkReadTxn, checkWatch } from "../state-machine/key-permissions.ts";
-import { type AuthInterceptor, REJECTED_STREAM, rejectTooMany } from "./auth-interceptor.ts";
+import { type AuthInterceptor, REJECTED_STREAM } from "./auth-interceptor.ts";
 import { type BufferedCall, RequestBuffer } from "./request-buffer.ts";
-
-type ServedMember = Pick<MemberView, "staleness" | "options" | "state">;
-type Handler = Exclude<Method, { readonly kind: "stream" }>;
+import type { Handler } from "./unary-method.ts";
 
 /** The properties of a read request that matter for checking the client's limit on data staleness. */
 interface Read {
@@ -52,14 +51,14 @@ type Inspect = (call: ServerCall, buffer: Uint8Array, start: number, end: number
 const ANY_AGE = Number.POSITIVE_INFINITY;
 
 export class BoundedReads {
-  readonly #member: ServedMember;
+  readonly #member: MemberView;
   readonly #authInterceptor: AuthInterceptor;
   readonly #buffer = new RequestBuffer();
   readonly #range = new RangeView();
   /** Caches the last parsed maximum age, because clients send the same value repeatedly. */
   #lastAge: { readonly text: string; readonly ms: number | string } = { text: "0", ms: 0 };
 
-  constructor(member: ServedMember, authInterceptor: AuthInterceptor) {
+  constructor(member: MemberView, authInterceptor: AuthInterceptor) {
     this.#member = member;
     this.#authInterceptor = authInterceptor;
   }
@@ -189,7 +188,7 @@ const STREAM_WAITING_BYTES_MAX = 64 * 1024;
  * until the data is fresh enough, and later messages queue behind that request.
  */
 class BoundedWatch implements StreamHandler {
-  readonly #member: ServedMember;
+  readonly #member: MemberView;
   readonly #buffer: RequestBuffer;
   readonly #bound: Bound;
   readonly #inspect: Inspect;
@@ -197,13 +196,7 @@ class BoundedWatch implements StreamHandler {
   #waiting: BufferedCall | null = null;
   #isPaused = false;
 
-  constructor(
-    member: ServedMember,
-    requestBuffer: RequestBuffer,
-    bound: Bound,
-    inspect: Inspect,
-    inner: StreamHandler,
-  ) {
+  constructor(member: MemberView, requestBuffer: RequestBuffer, bound: Bound, inspect: Inspect, inner: StreamHandler) {
     this.#member = member;
     this.#buffer = requestBuffer;
     this.#bound = bound;
@@ -225,10 +218,7 @@ class BoundedWatch implements StreamHandler {
       this.#begin(call, ageMs);
       return this.#inner.message(call, buffer, start, end);
     }
-    const waiting = this.#buffer.open(call);
-    this.#waiting = waiting;
-    this.#hold(waiting, call, buffer, start, end);
-    this.#wait(waiting, call);
+    this.#wait(call, [buffer.subarray(start, end)]);
   }
 
   /** A half-close has no effect on a watch, so it need not be queued after the buffered messages. */
@@ -237,17 +227,20 @@ class BoundedWatch implements StreamHandler {
   }
 
   #hold(waiting: BufferedCall, call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
-    if (call.isOpen && !waiting.add(buffer, start, end)) rejectTooMany(call);
+    if (call.isOpen && !waiting.add(buffer, start, end)) abortWith(call, "TooManyRequests");
     if (this.#isPaused || waiting.sizeBytes < STREAM_WAITING_BYTES_MAX) return;
     this.#isPaused = true;
     call.pauseMessages();
   }
 
   /**
-   * Waits until the member's data is fresh enough for the watch requests buffered so far. Requests that arrive
+   * Buffers these watch requests until the member's data is fresh enough for them. Requests that arrive
    * meanwhile need newer data, and wait separately.
    */
-  #wait(waiting: BufferedCall, call: ServerCall): void {
+  #wait(call: ServerCall, requests: readonly Uint8Array[]): void {
+    const waiting = this.#buffer.open(call);
+    this.#waiting = waiting;
+    for (const request of requests) this.#hold(waiting, call, request, 0, request.length);
     const count = waiting.messageCount;
     if (call.isOpen) this.#member.staleness.wait(call, this.#bound, (ageMs) => this.#resume(call, count, ageMs));
   }
@@ -266,12 +259,7 @@ class BoundedWatch implements StreamHandler {
     for (const message of messages) if (call.isOpen) this.#inner.message(call, message, 0, message.length);
     const wasPaused = this.#isPaused;
     this.#isPaused = false;
-    if (later.length > 0) {
-      const waiting = this.#buffer.open(call);
-      this.#waiting = waiting;
-      for (const message of later) this.#hold(waiting, call, message, 0, message.length);
-      this.#wait(waiting, call);
-    }
+    if (later.length > 0) this.#wait(call, later);
     if (wasPaused) call.resumeMessages();
   }
 }

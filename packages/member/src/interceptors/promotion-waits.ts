@@ -12,15 +12,13 @@ import type { ServerCall } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
 import { RequestBuffer } from "./request-buffer.ts";
 
-type Learner = Pick<MemberView, "consensus" | "flush" | "isLearner" | "options">;
-
 export class PromotionWaits {
-  readonly #member: Learner;
+  readonly #member: MemberView;
   readonly #buffer = new RequestBuffer("NotSupportedForLearner");
   /** When each outstanding read becomes overdue, in monotonic time, oldest first. */
   readonly #dueMs: number[] = [];
 
-  constructor(member: Learner) {
+  constructor(member: MemberView) {
     this.#member = member;
   }
 

@@ -15,6 +15,7 @@
  * client reads does not matter. Waits are counted in ticks, so a member whose process was paused has time for a round
  * before it rejects calls.
  */
+
 import { ageText, BEHIND, type Bound, StatusCode } from "@quorate/api";
 import { formatDuration } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
@@ -22,7 +23,7 @@ import type { Consensus } from "../consensus/consensus.ts";
 import { ReadNotifier, type ReadWaiter, type RoundStart } from "../consensus/read-index-batcher.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";
-import { failWith } from "../responses/respond.ts";
+import { abortWith } from "../responses/respond.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 
 export interface StalenessTrackerDeps {
@@ -134,7 +135,7 @@ export class StalenessTracker {
    */
   wait(call: ServerCall, bound: Bound, resume: (ageMs: number) => void): void {
     const { consensus, counters } = this.#deps;
-    if (this.#isStopped) return end(call, "Stopped");
+    if (this.#isStopped) return abortWith(call, "Stopped");
     if (this.#unansweredTicks > this.#options.electionTicks) return this.#reject(call, bound);
     counters.boundWaits++;
     const sinceMs = this.#options.clock.monotonicMs();
@@ -187,7 +188,7 @@ export class StalenessTracker {
   stop(): void {
     this.#isStopped = true;
     this.#streams.clear();
-    for (const { call } of this.#waits.splice(0)) end(call, "Stopped");
+    for (const { call } of this.#waits.splice(0)) abortWith(call, "Stopped");
     this.#readyWaiters.stop();
   }
 
@@ -224,8 +225,8 @@ export class StalenessTracker {
       const isCurrent = consensus.mayReadNow || consensus.readRounds.confirmed.number > wait.lastRound;
       const ageThenMs = isCurrent ? 0 : Math.max(0, ageMs - (nowMs - wait.sinceMs));
       if (state.store.revision >= bound.minRevision && (isCurrent || this.#isWithin(ageThenMs, bound.maxAgeMs))) {
-        ready.push({ readReady: () => wait.resume(ageThenMs), readFailed: () => end(call, "Stopped") });
-      } else if (isCurrent) end(call, "FutureRevision");
+        ready.push({ readReady: () => wait.resume(ageThenMs), readFailed: () => abortWith(call, "Stopped") });
+      } else if (isCurrent) abortWith(call, "FutureRevision");
       else if (this.#ticks - wait.sinceTick > this.#options.electionTicks) this.#reject(call, bound);
       else {
         this.#waits.push(wait);
@@ -282,13 +283,6 @@ export class StalenessTracker {
 function tooStaleText(ageMs: number, maxAgeMs: number): string {
   const age = ageMs === Number.POSITIVE_INFINITY ? "of any age" : `${ageText(ageMs)} old`;
   return `its data may be ${age}, and at most ${formatDuration(maxAgeMs)} is allowed`;
-}
-
-/** Fails a call. The service that handles the call is notified as if the client had cancelled. */
-function end(call: ServerCall, error: "FutureRevision" | "Stopped"): void {
-  if (!call.isOpen) return;
-  failWith(call, error);
-  call.owner?.cancelled(call, "cancelled");
 }
 
 function failLagging(call: ServerCall, why: string): void {

@@ -3,12 +3,16 @@
  * status. A method then responds immediately ({@link respond}), after a ReadIndex round ({@link afterRead}), or after
  * its entry is applied ({@link proposeFor}).
  */
+
 import type { ErrorKind, RaftOp } from "@quorate/api";
 import type { Init, MessageType } from "@quorate/api/messages";
 import type { Method, ServerCall } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
-import { failThrown, failWith, respondWith, responseWriter } from "../responses/respond.ts";
+import { failStreamThrown, failThrown, failWith, respondWith, responseWriter } from "../responses/respond.ts";
 import type { ApplyResult } from "../state-machine/apply-result.ts";
+
+/** A method that takes one request. */
+export type Handler = Exclude<Method, { readonly kind: "stream" }>;
 
 /** Creates a unary method. `handle` gets the decoded request and may throw API errors. */
 export function unary<Request extends object>(
@@ -16,19 +20,31 @@ export function unary<Request extends object>(
   type: MessageType<Request>,
   handle: (call: ServerCall, request: Request) => void,
 ): [string, Method] {
-  return [
-    path,
-    {
-      kind: "unary",
-      handle(call, buffer, start, end) {
-        try {
-          handle(call, type.decodeRequest(buffer, start, end));
-        } catch (error) {
-          failThrown(call, error);
-        }
-      },
-    },
-  ];
+  return [path, { kind: "unary", handle: decoding(type, handle, failThrown) }];
+}
+
+/** Like {@link unary}, for a method that responds with a stream. */
+export function serverStream<Request extends object>(
+  path: string,
+  type: MessageType<Request>,
+  handle: (call: ServerCall, request: Request) => void,
+): [string, Method] {
+  return [path, { kind: "serverStream", handle: decoding(type, handle, failStreamThrown) }];
+}
+
+/** Returns a method's handler that decodes the request for `handle`, and passes any exception to `fail`. */
+export function decoding<Request extends object>(
+  type: MessageType<Request>,
+  handle: (call: ServerCall, request: Request) => void,
+  fail: typeof failThrown,
+): Handler["handle"] {
+  return (call, buffer, start, end) => {
+    try {
+      handle(call, type.decodeRequest(buffer, start, end));
+    } catch (error) {
+      fail(call, error);
+    }
+  };
 }
 
 /** Completes the call with a response, unless the call has already ended. */
@@ -45,7 +61,7 @@ export function respond<Response extends object>(
 
 /** Returns a ResponseHeader. The Cluster service passes revision 0; all other services use the store's revision. */
 export function headerOf(
-  member: Pick<MemberView, "id" | "state">,
+  member: MemberView,
   revision: number = member.state.store.revision,
 ): { clusterId: bigint; memberId: bigint; revision: number; raftTerm: number } {
   return {
@@ -58,7 +74,7 @@ export function headerOf(
 
 /** Proposes a request to Raft. Calls `applied`, which must respond, once the entry is applied without an error. */
 export function proposeFor<Request extends object>(
-  member: Pick<MemberView, "proposals">,
+  member: MemberView,
   call: ServerCall,
   op: RaftOp,
   type: Pick<MessageType<Request>, "encode">,
@@ -87,11 +103,7 @@ export function proposeFor<Request extends object>(
  * Calls `ready` once a linearizable read may be served. If other reads have used up the time of this event-loop turn,
  * `ready` is called in a later turn.
  */
-export function afterRead(
-  member: Pick<MemberView, "consensus" | "requestScheduler">,
-  call: ServerCall,
-  ready: () => void,
-): void {
+export function afterRead(member: MemberView, call: ServerCall, ready: () => void): void {
   const run = (): void => {
     if (!call.isOpen) return;
     try {
@@ -113,7 +125,7 @@ export function afterRead(
  * Wraps a unary method in the request scheduler, which limits the time for expensive reads per event-loop turn. If the
  * turn has no time left, a copy of the request is queued. Streaming methods are returned unchanged.
  */
-export function scheduled(member: Pick<MemberView, "requestScheduler">, method: Method): Method {
+export function scheduled(member: MemberView, method: Method): Method {
   if (method.kind !== "unary") return method;
   return {
     kind: "unary",

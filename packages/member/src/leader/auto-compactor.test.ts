@@ -19,6 +19,7 @@ class Fixture {
   /** The proposed compactions, as "minute: revision". */
   readonly compacted: string[] = [];
   isLeader = true;
+  readonly term = 1;
   /** The result of each proposal; "silence" means that it never completes. */
   outcome: ErrorKind | null | "silence" = null;
   readonly compactor: AutoCompactor;
@@ -26,17 +27,26 @@ class Fixture {
 
   constructor(mode: string, retention: string) {
     const settings = parseAutoCompaction(mode, retention) as EtcdCompaction;
+    const fixture = this;
     this.compactor = new AutoCompactor(
       settings,
       {
-        revision: () => 1 + Math.floor(this.minute),
-        isLeader: () => this.isLeader,
-        propose: (_op, bytes, handler) => {
-          this.compacted.push(`${this.minute}: ${CompactionRequest.decode(bytes).revision}`);
-          if (this.outcome === "silence") return;
-          const outcome = new ApplyResult();
-          outcome.error = this.outcome;
-          handler.applied(null as unknown as PendingProposal, outcome);
+        state: {
+          store: {
+            get revision() {
+              return 1 + Math.floor(fixture.minute);
+            },
+          },
+        },
+        consensus: this,
+        proposals: {
+          proposeOwn: (_op, bytes, handler) => {
+            this.compacted.push(`${this.minute}: ${CompactionRequest.decode(bytes).revision}`);
+            if (this.outcome === "silence") return;
+            const outcome = new ApplyResult();
+            outcome.error = this.outcome;
+            handler.applied(null as unknown as PendingProposal, outcome);
+          },
         },
       },
       { clock: this.platform, timers: this.platform, log: silentLog },

@@ -11,15 +11,17 @@
 
 import { type ErrorKind, RaftOp } from "@quorate/api";
 import { CompactionRequest } from "@quorate/api/messages";
-import type { Timer } from "@quorate/platform";
+import type { Store } from "@quorate/mvcc";
+import { Intervals } from "@quorate/platform";
+import type { Consensus } from "../consensus/consensus.ts";
 import type { EtcdCompaction, MemberOptions } from "../member-options.ts";
-import type { ProposalHandler } from "../proposals/pending-proposals.ts";
+import { whenEnded } from "../proposals/pending-proposals.ts";
+import type { Proposals } from "../proposals/proposals.ts";
 
-export interface AutoCompactorCallbacks {
-  /** Returns the store's current revision. */
-  revision(): number;
-  isLeader(): boolean;
-  propose(op: RaftOp, bytes: Uint8Array, handler: ProposalHandler): void;
+export interface AutoCompactorDeps {
+  readonly state: { readonly store: Pick<Store, "revision"> };
+  readonly consensus: Pick<Consensus, "isLeader" | "term">;
+  readonly proposals: Pick<Proposals, "proposeOwn">;
 }
 
 export type AutoCompactorOptions = Pick<MemberOptions, "clock" | "log" | "timers">;
@@ -30,14 +32,14 @@ const REVISION_MODE_MS = 5 * 60 * 1000;
 
 export class AutoCompactor {
   readonly #settings: EtcdCompaction;
-  readonly #callbacks: AutoCompactorCallbacks;
+  readonly #deps: AutoCompactorDeps;
   readonly #options: AutoCompactorOptions;
   /** The time between two checks of the revision. */
   readonly #checkIntervalMs: number;
   /** The number of revision samples kept in periodic mode. */
   readonly #sampleCount: number;
   readonly #samples: number[] = [];
-  #timer: Timer | null = null;
+  readonly #intervals: Intervals;
   #lastRevision = 0;
   #lastSuccessMs = 0;
   /**
@@ -47,10 +49,11 @@ export class AutoCompactor {
   #hasBegun = false;
   #isCompacting = false;
 
-  constructor(settings: EtcdCompaction, callbacks: AutoCompactorCallbacks, options: AutoCompactorOptions) {
+  constructor(settings: EtcdCompaction, deps: AutoCompactorDeps, options: AutoCompactorOptions) {
     this.#settings = settings;
-    this.#callbacks = callbacks;
+    this.#deps = deps;
     this.#options = options;
+    this.#intervals = new Intervals(options.timers);
     if (settings.mode === "periodic") {
       this.#checkIntervalMs = Math.min(settings.retentionMs, HOUR_MS) / CHECKS_PER_PERIOD;
       this.#sampleCount = Math.floor(settings.retentionMs / this.#checkIntervalMs) + 1;
@@ -63,20 +66,14 @@ export class AutoCompactor {
   start(): void {
     this.#lastSuccessMs = this.#options.clock.monotonicMs();
     this.#sample();
-    this.#scheduleCheck();
+    this.#intervals.every(this.#checkIntervalMs, () => {
+      if (this.#settings.mode === "periodic") this.#checkPeriodic(this.#settings.retentionMs);
+      else this.#checkRevisionCount(this.#settings.retention);
+    });
   }
 
   stop(): void {
-    this.#timer?.cancel();
-    this.#timer = null;
-  }
-
-  #scheduleCheck(): void {
-    this.#timer = this.#options.timers.after(this.#checkIntervalMs, () => {
-      if (this.#settings.mode === "periodic") this.#checkPeriodic(this.#settings.retentionMs);
-      else this.#checkRevisionCount(this.#settings.retention);
-      this.#scheduleCheck();
-    });
+    this.#intervals.stop();
   }
 
   #checkPeriodic(retentionMs: number): void {
@@ -86,7 +83,7 @@ export class AutoCompactor {
     // Allow half an interval of tolerance, so that a timer that fires slightly early does not postpone the compaction
     // to the next check.
     if (
-      this.#callbacks.isLeader() &&
+      this.#deps.consensus.isLeader &&
       waitedMs >= pauseMs - this.#checkIntervalMs / 2 &&
       oldest !== this.#lastRevision
     ) {
@@ -97,14 +94,14 @@ export class AutoCompactor {
   }
 
   #checkRevisionCount(retention: number): void {
-    const revision = this.#callbacks.revision() - retention;
-    if (!this.#callbacks.isLeader() || revision <= 0 || revision === this.#lastRevision) return;
+    const revision = this.#deps.state.store.revision - retention;
+    if (!this.#deps.consensus.isLeader || revision <= 0 || revision === this.#lastRevision) return;
     this.#compact(revision, { "revision-compaction-retention": retention });
   }
 
   #sample(): void {
     if (this.#sampleCount === 0) return;
-    this.#samples.push(this.#callbacks.revision());
+    this.#samples.push(this.#deps.state.store.revision);
     if (this.#samples.length > this.#sampleCount) this.#samples.shift();
   }
 
@@ -131,9 +128,7 @@ export class AutoCompactor {
       const tookMs = clock.monotonicMs() - startedMs;
       log.info(`completed auto ${mode} compaction`, { revision, ...details, "took-ms": tookMs });
     };
-    this.#callbacks.propose(RaftOp.Compaction, CompactionRequest.encode({ revision }), {
-      applied: (_pending, { error }) => ended(error),
-      failed: (_pending, error) => ended(error),
-    });
+    const { proposals, consensus } = this.#deps;
+    proposals.proposeOwn(RaftOp.Compaction, CompactionRequest.encode({ revision }), whenEnded(ended), consensus.term);
   }
 }

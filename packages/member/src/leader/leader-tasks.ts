@@ -2,6 +2,7 @@
  * The leader's background tasks. It revokes expired leases, checkpoints the remaining TTL of the others, decides the
  * cluster version ({@link VersionMonitor}), and clears the alarms of removed members.
  */
+
 import { AlarmAction, AlarmType, RaftOp } from "@quorate/api";
 import {
   AlarmRequest,
@@ -20,7 +21,9 @@ import type { Log } from "@quorate/platform";
 import { Role } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
+import type { MemberOptions } from "../member-options.ts";
 import type { ProposalHandler } from "../proposals/pending-proposals.ts";
+import { IGNORED } from "../proposals/pending-proposals.ts";
 import type { Proposals } from "../proposals/proposals.ts";
 import type { LongReads } from "../responses/long-reads.ts";
 import { persistsCheckpoints } from "../state-machine/applier.ts";
@@ -36,10 +39,7 @@ interface LeaderTasksDeps {
   readonly longReads: Pick<LongReads, "resume">;
 }
 
-interface LeaderTasksOptions extends VersionMonitorOptions {
-  readonly heartbeatMs: number;
-  readonly electionTicks: number;
-}
+type LeaderTasksOptions = VersionMonitorOptions & Pick<MemberOptions, "electionTicks" | "heartbeatMs">;
 
 /**
  * These methods do nothing unless this member is the leader.
@@ -52,14 +52,14 @@ interface LeaderTasksOptions extends VersionMonitorOptions {
  *   client could renew the lease or create a new one with the same ID.
  */
 export class LeaderTasks {
+  readonly versions: VersionMonitor;
   readonly #deps: LeaderTasksDeps;
   readonly #electionMs: number;
-  readonly #versions: VersionMonitor;
 
   constructor(deps: LeaderTasksDeps, options: LeaderTasksOptions) {
     this.#deps = deps;
     this.#electionMs = options.electionTicks * options.heartbeatMs;
-    this.#versions = new VersionMonitor(options, {
+    this.versions = new VersionMonitor(options, {
       propose: (op, bytes, handler) => this.#propose(op, bytes, handler),
       isLeader: () => deps.consensus.role === Role.Leader,
       membership: () => deps.state.membership,
@@ -81,17 +81,12 @@ export class LeaderTasks {
       const step = (): boolean => lessor.startClocks();
       this.#deps.longReads.resume({ caller: null, isWanted: true, heldBytes: 0, step, abandon: () => {} });
     }
-    this.#versions.termBegan();
+    this.versions.termBegan();
   }
 
   /** Call when this member has lost its leadership. */
   deposed(): void {
     this.#deps.state.lessor.demote();
-  }
-
-  /** Fetches all members' versions, and changes the cluster version if they allow or require it. */
-  checkVersions(): void {
-    this.#versions.check();
   }
 
   /**
@@ -106,11 +101,6 @@ export class LeaderTasks {
       const bytes = AlarmRequest.encode({ action: AlarmAction.DEACTIVATE, memberID: memberId, alarm });
       this.#propose(RaftOp.Alarm, bytes, IGNORED);
     }
-  }
-
-  /** Fetches all members' versions, and finishes a downgrade that all of them have completed. */
-  checkDowngrade(): void {
-    this.#versions.checkDowngrade();
   }
 
   /** Revokes expired leases, except those that were renewed while leadership was being confirmed. */
@@ -152,9 +142,6 @@ export class LeaderTasks {
     proposals.proposeOwn(op, bytes, handler, consensus.term);
   }
 }
-
-/** A handler that ignores the result. It is for proposals that a periodic task repeats if they are lost. */
-const IGNORED: ProposalHandler = { applied: () => {}, failed: () => {} };
 
 /**
  * Fetches the server versions of members. Calls back asynchronously with one version per member, in order; null where
@@ -259,6 +246,6 @@ export class VersionMonitor {
     this.#options.log.info("the cluster has been downgraded", { "cluster-version": target });
     const bytes = DowngradeInfoSetRequest.encode({ enabled: false });
     // If the proposal is lost, the next check repeats it.
-    this.#callbacks.propose(RaftOp.DowngradeInfoSet, bytes, { applied: () => {}, failed: () => {} });
+    this.#callbacks.propose(RaftOp.DowngradeInfoSet, bytes, IGNORED);
   }
 }

@@ -132,10 +132,7 @@ export class Leadership {
 interface FastFailoverDeps {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "membership">;
-  readonly consensus: Pick<
-    Consensus,
-    "role" | "leader" | "commitIndex" | "progress" | "electionsSeen" | "forgetLeader" | "campaign"
-  >;
+  readonly consensus: Consensus;
   readonly leadership: Pick<Leadership, "transfer">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
   readonly preferred: { priorityOf(id: NodeId): number };

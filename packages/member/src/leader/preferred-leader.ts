@@ -26,19 +26,11 @@ import type { Leadership } from "./leadership-transfer.ts";
 interface PreferredLeaderDeps {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "alarms" | "corruption" | "membership">;
-  readonly consensus: Pick<
-    Consensus,
-    "appliedIndex" | "commitIndex" | "isLeader" | "raftStatus" | "resume" | "savingSinceMs" | "term"
-  >;
+  readonly consensus: Consensus;
   readonly leadership: Pick<Leadership, "transfer">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
   readonly volumes: Pick<VolumeMonitor, "hasEnoughSpace">;
 }
-
-type PreferredLeaderOptions = Pick<
-  MemberOptions,
-  "clock" | "electionTicks" | "heartbeatMs" | "leaderPriority" | "log" | "timers"
->;
 
 /** The leader's record of a voter that advertises a priority. */
 interface Contender {
@@ -65,7 +57,7 @@ const TRANSFER_TIMEOUTS = 2;
 
 export class PreferredLeader {
   readonly #deps: PreferredLeaderDeps;
-  readonly #options: PreferredLeaderOptions;
+  readonly #options: MemberOptions;
   readonly #priority: number;
   readonly #electionMs: number;
   /** Empty unless this member is the leader. */
@@ -80,7 +72,7 @@ export class PreferredLeader {
   #isTransferring = false;
   #isStopped = false;
 
-  constructor(deps: PreferredLeaderDeps, options: PreferredLeaderOptions) {
+  constructor(deps: PreferredLeaderDeps, options: MemberOptions) {
     this.#deps = deps;
     this.#options = options;
     this.#priority = options.leaderPriority ?? 0;

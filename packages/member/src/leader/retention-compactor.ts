@@ -9,12 +9,14 @@
  * Writes continue meanwhile, because proposals/space-quota.ts lets the history borrow the unused quota. A rejected or
  * lost compaction is retried. A revision that is already compacted counts as a success.
  */
+
 import { type ErrorKind, RaftOp } from "@quorate/api";
 import { CompactionRequest } from "@quorate/api/messages";
 import { CompactionEstimator } from "@quorate/mvcc";
 import { Intervals } from "@quorate/platform";
 import type { MemberOptions } from "../member-options.ts";
 import type { MemberView } from "../member-view.ts";
+import { whenEnded } from "../proposals/pending-proposals.ts";
 import type { Proposals } from "../proposals/proposals.ts";
 import type { SpaceQuota } from "../proposals/space-quota.ts";
 import { runSpaceScan } from "../responses/space-usage-scan.ts";
@@ -124,12 +126,7 @@ export class RetentionCompactor {
     };
     this.#isBusy = true;
     log.info(message, { revision, ...fields });
-    proposals.proposeOwn(
-      RaftOp.Compaction,
-      CompactionRequest.encode({ revision }),
-      { applied: (_pending, { error }) => ended(error), failed: (_pending, error) => ended(error) },
-      consensus.term,
-    );
+    proposals.proposeOwn(RaftOp.Compaction, CompactionRequest.encode({ revision }), whenEnded(ended), consensus.term);
   }
 
   #pause(): void {

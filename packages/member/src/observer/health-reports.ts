@@ -15,9 +15,7 @@ import type { ConnectedObserver } from "./replication-sender.ts";
  */
 const UNREACHED_MAX = 16;
 
-export function observerReportOf(
-  member: Pick<MemberView, "replicationSender" | "isObserver" | "options" | "state" | "upstream">,
-): Pick<SelfReport, "isObserver" | "observers" | "upstream"> {
+export function observerReportOf(member: MemberView): Pick<SelfReport, "isObserver" | "observers" | "upstream"> {
   if (member.upstream !== null) return { isObserver: true, upstream: upstreamReportOf(member.upstream, member) };
   const { observers, disconnected } = member.replicationSender;
   const listed = [
@@ -56,7 +54,7 @@ function seenOf(observer: ConnectedObserver, line: SeenObserver["line"]): SeenOb
 
 function upstreamReportOf(
   { sourceId, entriesBehind, behindMs, isFetching, connections }: NonNullable<MemberView["upstream"]>,
-  { options, state }: Pick<MemberView, "options" | "state">,
+  { options, state }: MemberView,
 ): UpstreamReport {
   return {
     ...(options.identity?.historyId ? { historyId: idText(options.identity.historyId) } : {}),

@@ -63,27 +63,10 @@ import {
 export interface ReplicationSenderDeps extends History {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "backend" | "membership" | "store">;
-  readonly consensus: Pick<
-    Consensus,
-    | "appliedIndex"
-    | "commitIndex"
-    | "expediteCommit"
-    | "isParticipating"
-    | "leaderInRaft"
-    | "leadsInRaft"
-    | "read"
-    | "readQuorum"
-    | "relay"
-    | "term"
-  >;
+  readonly consensus: Consensus;
   readonly space: Pick<SpaceQuota, "admitsRelayed">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
 }
-
-export type ReplicationSenderOptions = Pick<
-  MemberOptions,
-  "electionTicks" | "heartbeatMs" | "identity" | "streamLimits" | "log" | "maxLearners" | "timers"
->;
 
 /**
  * An observer (a read replica) with a replication stream to this member. The observer itself supplies all fields except
@@ -108,7 +91,7 @@ const HELLO_BYTES_MAX = 4096;
 
 export class ReplicationSender {
   readonly #deps: ReplicationSenderDeps;
-  readonly #options: ReplicationSenderOptions;
+  readonly #options: MemberOptions;
   readonly #disconnected = new DisconnectedObservers(OBSERVERS_MAX);
   readonly #limits: ReplicationStreamLimits;
   #sessions: readonly ObserverSession[] = [];
@@ -120,7 +103,7 @@ export class ReplicationSender {
   #ticks = 0;
   #isStopped = false;
 
-  constructor(deps: ReplicationSenderDeps, options: ReplicationSenderOptions) {
+  constructor(deps: ReplicationSenderDeps, options: MemberOptions) {
     this.#deps = deps;
     this.#options = options;
     this.#limits = options.streamLimits ?? STREAM_LIMITS;

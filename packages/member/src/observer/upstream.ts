@@ -70,20 +70,6 @@ export interface UpstreamDeps extends History, DatabaseFetchDeps {
   readonly state: History["state"] & Pick<StateMachine, "confState">;
 }
 
-export type UpstreamOptions = Pick<
-  MemberOptions,
-  | "advertiseClientUrls"
-  | "clock"
-  | "electionTicks"
-  | "heartbeatMs"
-  | "identity"
-  | "streamLimits"
-  | "log"
-  | "maxLearners"
-  | "name"
-  | "timers"
->;
-
 /**
  * The Raft log of this observer (a read replica) has diverged from the cluster's history. The observer must discard its
  * data and replicate from scratch.
@@ -119,7 +105,7 @@ const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 
 export class Upstream implements PeerNetwork {
   readonly #deps: UpstreamDeps;
-  readonly #options: UpstreamOptions;
+  readonly #options: MemberOptions;
   readonly #failed: (error: Error) => void;
   readonly #connectionListener: MemberConnectionListener;
   readonly #fetch: DatabaseFetch;
@@ -164,7 +150,7 @@ export class Upstream implements PeerNetwork {
    * `failed` is called with {@link ObserverDiverged}, {@link ObserverCloned}, or an error naming a setting that differs
    * from the cluster's.
    */
-  constructor(deps: UpstreamDeps, options: UpstreamOptions, failed: (error: Error) => void) {
+  constructor(deps: UpstreamDeps, options: MemberOptions, failed: (error: Error) => void) {
     this.#deps = deps;
     this.#options = options;
     this.#failed = failed;

@@ -78,11 +78,16 @@ export interface Failed {
   readonly message: string;
 }
 
+/** The API error behind each reason for which a leader rejects a promotion. */
+export const PROMOTION_ERRORS = {
+  "not found": "MemberNotFound",
+  "not a learner": "MemberNotLearner",
+  "not in sync": "LearnerNotReady",
+} as const;
+
 export type PromoteOutcome =
   | { readonly kind: "promoted"; readonly members: readonly Member[] }
-  | { readonly kind: "not found" }
-  | { readonly kind: "not a learner" }
-  | { readonly kind: "not in sync" }
+  | { readonly kind: keyof typeof PROMOTION_ERRORS }
   | Failed;
 
 export interface HashKv {
@@ -232,6 +237,8 @@ interface LeaderRequestHandler<Outcome> {
  */
 const RETRY_MS = 50;
 
+type RequestingMember = Pick<MemberView, "consensus" | "flush" | "options" | "requestTimeoutMs" | "state">;
+
 /**
  * Retries a follower's request to the leader until the leader responds. It is used for keep-alives, lease TTLs and
  * learner promotion, because only the leader knows the remaining TTLs and the learners' progress.
@@ -243,17 +250,14 @@ const RETRY_MS = 50;
  * If this member becomes the leader meanwhile, the retries stop and the service responds from its own state.
  */
 export class LeaderRequest<Outcome> {
-  readonly #member: Pick<MemberView, "consensus" | "flush" | "options" | "requestTimeoutMs" | "state">;
+  readonly #member: RequestingMember;
   readonly #handler: LeaderRequestHandler<Outcome>;
   readonly #limit: Timer;
   #retry: Timer | null = null;
   #attemptCount = 0;
   #isOver = false;
 
-  constructor(
-    member: Pick<MemberView, "consensus" | "flush" | "options" | "requestTimeoutMs" | "state">,
-    handler: LeaderRequestHandler<Outcome>,
-  ) {
+  constructor(member: RequestingMember, handler: LeaderRequestHandler<Outcome>) {
     this.#member = member;
     this.#handler = handler;
     this.#limit = member.options.timers.after(member.requestTimeoutMs, () => {

@@ -2,6 +2,7 @@
  * Validates the proposals that followers forward to the leader, before they enter the Raft log. A committed entry that
  * cannot be decoded would crash every member, again at every restart, so it must be rejected here.
  */
+
 import { DEPTH_IN_ENTRY, DeleteRangeView, decodeTxnRequest, PutView, RaftOp, RaftRequestView } from "@quorate/api";
 import {
   AlarmRequest,
@@ -18,7 +19,7 @@ import { type OpVisitor, walkOps } from "@quorate/mvcc";
 import { MalformedMessage as MalformedWire } from "@quorate/protobuf";
 import { decodeConfChange, EntryType, MalformedMessage, type Message, MessageType } from "@quorate/raft";
 import { ENTRY_BYTES } from "../consensus/peer-network.ts";
-import { decodeAuthOperation } from "../state-machine/auth-applier.ts";
+import { AUTH_REQUEST_TYPES } from "../state-machine/auth-applier.ts";
 
 const request = new RaftRequestView();
 const put = new PutView();
@@ -65,15 +66,18 @@ function checkOperation(data: Uint8Array): void {
 }
 
 /** The request types of operations whose only validation is that they decode successfully. */
-const REQUEST_TYPES = new Map<RaftOp, { decode(buffer: Uint8Array, start: number, end: number): object }>([
-  [RaftOp.Compaction, CompactionRequest],
-  [RaftOp.LeaseGrant, LeaseGrantRequest],
-  [RaftOp.LeaseRevoke, LeaseRevokeRequest],
-  [RaftOp.LeaseCheckpoint, LeaseCheckpointRequest],
-  [RaftOp.Alarm, AlarmRequest],
-  [RaftOp.ClusterVersionSet, ClusterVersionSetRequest],
-  [RaftOp.ClusterMemberAttrSet, ClusterMemberAttrSetRequest],
-]);
+const REQUEST_TYPES: Readonly<
+  Partial<Record<RaftOp, { decode(buffer: Uint8Array, start: number, end: number): object }>>
+> = {
+  ...AUTH_REQUEST_TYPES,
+  [RaftOp.Compaction]: CompactionRequest,
+  [RaftOp.LeaseGrant]: LeaseGrantRequest,
+  [RaftOp.LeaseRevoke]: LeaseRevokeRequest,
+  [RaftOp.LeaseCheckpoint]: LeaseCheckpointRequest,
+  [RaftOp.Alarm]: AlarmRequest,
+  [RaftOp.ClusterVersionSet]: ClusterVersionSetRequest,
+  [RaftOp.ClusterMemberAttrSet]: ClusterMemberAttrSetRequest,
+};
 
 /** Decodes an operation as the applier will, only to see whether that throws. */
 function decodeOperation(op: RaftOp, buffer: Uint8Array, start: number, end: number): void {
@@ -99,11 +103,9 @@ function decodeOperation(op: RaftOp, buffer: Uint8Array, start: number, end: num
     case RaftOp.DowngradeVersionTest:
       return;
     default: {
-      const type = REQUEST_TYPES.get(op);
-      if (type !== undefined) type.decode(buffer, start, end);
-      else if (!decodeAuthOperation(op, buffer, start, end)) {
-        throw new MalformedMessage(`operation ${op}, which this version does not know`);
-      }
+      const type = REQUEST_TYPES[op];
+      if (type === undefined) throw new MalformedMessage(`operation ${op}, which this version does not know`);
+      type.decode(buffer, start, end);
     }
   }
 }

@@ -16,6 +16,14 @@ export interface ProposalHandler {
   failed(pending: PendingProposal, error: ErrorKind): void;
 }
 
+/** Returns a handler that calls `ended` with the entry's error or the proposal's, or with null on success. */
+export function whenEnded(ended: (error: ErrorKind | null) => void): ProposalHandler {
+  return { applied: (_pending, { error }) => ended(error), failed: (_pending, error) => ended(error) };
+}
+
+/** A handler that ignores the result. It is for proposals that a periodic task repeats if they are lost. */
+export const IGNORED: ProposalHandler = { applied: () => {}, failed: () => {} };
+
 export class PendingProposal implements Proposal {
   readonly idLow: number;
   readonly handler: ProposalHandler;
@@ -97,11 +105,9 @@ export class PendingProposals {
   /** Fails every proposal started before `beforeMs`, with the error from `reasonOf`. Returns their number. */
   expire(beforeMs: number, reasonOf: (pending: PendingProposal) => ErrorKind): number {
     let expired = 0;
-    for (let id = this.#oldest; id <= this.#newest && this.#count > 0; id++) {
-      const pending = this.#slots[slotOf(id, this.#slots)];
-      if (pending === null || pending === undefined || pending.idLow !== id) continue;
+    for (const pending of this.all()) {
       if (pending.startedMs >= beforeMs) break;
-      this.take(id);
+      this.take(pending.idLow);
       expired++;
       pending.isAbandoned = true;
       pending.handler.failed(pending, reasonOf(pending));
@@ -111,7 +117,7 @@ export class PendingProposals {
 
   /** Yields all pending proposals, oldest first. */
   *all(): Generator<PendingProposal, void> {
-    for (let id = this.#oldest; id <= this.#newest; id++) {
+    for (let id = this.#oldest; id <= this.#newest && this.#count > 0; id++) {
       const pending = this.#slots[slotOf(id, this.#slots)];
       if (pending?.idLow === id) yield pending;
     }
@@ -122,13 +128,7 @@ export class PendingProposals {
    * they are known to be lost.
    */
   proposedBefore(term: number): PendingProposal[] {
-    const found: PendingProposal[] = [];
-    for (let id = this.#oldest; id <= this.#newest && found.length < this.#count; id++) {
-      const pending = this.#slots[slotOf(id, this.#slots)];
-      if (pending === null || pending === undefined || pending.idLow !== id) continue;
-      if (pending.proposedTerm > 0 && pending.proposedTerm < term) found.push(pending);
-    }
-    return found;
+    return [...this.all()].filter(({ proposedTerm }) => proposedTerm > 0 && proposedTerm < term);
   }
 
   failAll(error: ErrorKind): void {

@@ -88,9 +88,6 @@ export class ChunkedWriter extends Writer {
   }
 }
 
-/** The parts of a member that sending a chunked response needs. */
-type ServedMember = Pick<MemberView, "longReads" | "options" | "state">;
-
 /** Responses larger than this are sent in chunks. */
 export const UNCHUNKED_BYTES_MAX: number = 256 * 1024;
 /**
@@ -113,7 +110,7 @@ export function copyingCost(count: number, sizeBytes: number): number {
 }
 
 /** Sends the response in `writer` in chunks. All records of the response must currently be readable at `revision`. */
-export function respondChunked(member: ServedMember, call: ServerCall, writer: ChunkedWriter, revision: number): void {
+export function respondChunked(member: MemberView, call: ServerCall, writer: ChunkedWriter, revision: number): void {
   const { totalBytes } = writer;
   if (totalBytes > MESSAGE_SIZE_MAX) failTooLarge(call, totalBytes);
   else if (writer.lists.length === 0) respondWith(call, writer);
@@ -128,7 +125,7 @@ export function respondChunked(member: ServedMember, call: ServerCall, writer: C
 class ChunkedBody implements BodySource {
   /** The memory that the record lists and the chunk use, in bytes. */
   readonly heldBytes: number;
-  readonly #member: ServedMember;
+  readonly #member: MemberView;
   readonly #call: ServerCall;
   readonly #written: ChunkedWriter;
   readonly #pin: ReadPin;
@@ -146,9 +143,9 @@ class ChunkedBody implements BodySource {
   #batch: ScatteredRecords | null = null;
   /** How many more records may be copied in this event-loop turn; see {@link copyingCost}. */
   #recordsLeft = TURN_RECORDS;
-  isReleased = false;
+  #isReleased = false;
 
-  constructor(member: ServedMember, call: ServerCall, written: ChunkedWriter, revision: number) {
+  constructor(member: MemberView, call: ServerCall, written: ChunkedWriter, revision: number) {
     this.#member = member;
     this.#call = call;
     this.#written = written;
@@ -160,10 +157,6 @@ class ChunkedBody implements BodySource {
     // If the client stalls, reset the stream. The response's length was already sent, so an error status cannot replace
     // the rest of the message.
     this.#pin = new ReadPin(member, revision, () => call.cutOff());
-  }
-
-  get caller(): ServerCall {
-    return this.#call;
   }
 
   /**
@@ -190,7 +183,7 @@ class ChunkedBody implements BodySource {
         return null;
       }
       if (chunk.position === 0) {
-        this.#member.longReads.resume(new NextRecords(this));
+        this.#member.longReads.resume(this.#nextRecords());
         return null;
       }
     }
@@ -201,7 +194,7 @@ class ChunkedBody implements BodySource {
 
   /** Called when the whole response was read, the client disconnected, or the response was aborted. */
   released(): void {
-    this.isReleased = true;
+    this.#isReleased = true;
     this.#batch = null;
     this.#member.longReads.releaseBatch(this);
     // Add the copying time to the client's traffic accounting separately. The call is accounted as ended when its
@@ -211,14 +204,25 @@ class ChunkedBody implements BodySource {
     this.#pin.release();
   }
 
-  /** Resumes copying records. Called when the scheduler gives this response time in a later event-loop turn. */
-  resume(): void {
-    this.#recordsLeft = TURN_RECORDS;
-    this.#call.resume();
-  }
-
-  cutOff(): void {
-    this.#call.cutOff();
+  /** Returns the task that resumes copying when the scheduler gives this response time in a later event-loop turn. */
+  #nextRecords(): LongRead {
+    const body = this;
+    return {
+      caller: this.#call,
+      // The connection already accounts for the response's memory.
+      heldBytes: 0,
+      get isWanted() {
+        return !body.#isReleased;
+      },
+      step: () => {
+        this.#recordsLeft = TURN_RECORDS;
+        this.#call.resume();
+        return false;
+      },
+      abandon: (reason) => {
+        if (reason !== "gone") this.#call.cutOff();
+      },
+    };
   }
 
   /**
@@ -279,37 +283,6 @@ class ChunkedBody implements BodySource {
 }
 
 /**
- * A task in the scheduler for long reads that only resumes a large response. The response queues it after copying as
- * many records as one event-loop turn allows.
- */
-class NextRecords implements LongRead {
-  /** Zero, because the connection already accounts for the response's memory. */
-  readonly heldBytes = 0;
-  readonly #body: ChunkedBody;
-
-  constructor(body: ChunkedBody) {
-    this.#body = body;
-  }
-
-  get caller(): ServerCall {
-    return this.#body.caller;
-  }
-
-  get isWanted(): boolean {
-    return !this.#body.isReleased;
-  }
-
-  step(): boolean {
-    this.#body.resume();
-    return false;
-  }
-
-  abandon(reason: "gone" | "tooMuch" | "stopped"): void {
-    if (reason !== "gone") this.#body.cutOff();
-  }
-}
-
-/**
  * The interval between checks for a stalled client. A response is aborted if it was blocking a compaction at the last
  * check and its client has read nothing since.
  */
@@ -322,7 +295,7 @@ const CHECK_INTERVAL_MS = 30_000;
  * stalls.
  */
 export class ReadPin {
-  readonly #member: Pick<MemberView, "options" | "state">;
+  readonly #member: MemberView;
   /** The store whose revision is protected from compaction. A snapshot from the leader may replace that store. */
   readonly #store: Store;
   readonly #revision: number;
@@ -335,7 +308,7 @@ export class ReadPin {
    * `giveUp` is called if the client stalls while a compaction is waiting. It must abort the call, and call
    * {@link release}.
    */
-  constructor(member: Pick<MemberView, "options" | "state">, revision: number, giveUp: () => void) {
+  constructor(member: MemberView, revision: number, giveUp: () => void) {
     this.#member = member;
     this.#store = member.state.store;
     this.#revision = revision;

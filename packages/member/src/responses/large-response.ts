@@ -18,9 +18,6 @@ import { ChunkedWriter, copyingCost, respondChunked, TURN_RECORDS, UNCHUNKED_BYT
 import { type LongRead, SLICE_KEYS } from "./long-reads.ts";
 import { failThrown, failTooLarge, failWith, respondWith, responseWriter } from "./respond.ts";
 
-/** The parts of a member that this file uses. */
-type ServedMember = Pick<MemberView, "longReads" | "options" | "state">;
-
 /** A read (a RangeScan or a ReadTxn) that is too large for one event-loop turn, and continues in steps. */
 interface Scan {
   readonly readRevision: number;
@@ -33,7 +30,7 @@ interface Scan {
  * Continues `scan` in later event-loop turns, then calls `found`, which must respond. The caller must already be
  * authorized.
  */
-export function scanLater(member: ServedMember, call: ServerCall, scan: Scan, found: () => void): void {
+export function scanLater(member: MemberView, call: ServerCall, scan: Scan, found: () => void): void {
   member.longReads.add(new ScanStep(member, call, scan, found));
 }
 
@@ -43,7 +40,7 @@ export function scanLater(member: ServedMember, call: ServerCall, scan: Scan, fo
  * several turns. `write` encodes the complete response into an empty writer.
  */
 export function respondRecords(
-  member: ServedMember,
+  member: MemberView,
   call: ServerCall,
   lists: readonly RecordList[],
   revision: number,
@@ -66,7 +63,7 @@ interface PendingResponse {
  * Sends a response of known size: an error if it exceeds the message size limit, in chunks if it is large, and
  * otherwise in one piece.
  */
-function respondMeasured(member: ServedMember, call: ServerCall, response: PendingResponse): void {
+function respondMeasured(member: MemberView, call: ServerCall, response: PendingResponse): void {
   const { lists, write } = response;
   let count = 0;
   let sizeBytes = 0;
@@ -86,7 +83,7 @@ function respondMeasured(member: ServedMember, call: ServerCall, response: Pendi
   }
 }
 
-function respondInChunks(member: ServedMember, call: ServerCall, { revision, write }: PendingResponse): void {
+function respondInChunks(member: MemberView, call: ServerCall, { revision, write }: PendingResponse): void {
   const writer = new ChunkedWriter();
   write(writer);
   respondChunked(member, call, writer, revision);
@@ -99,12 +96,12 @@ function respondInChunks(member: ServedMember, call: ServerCall, { revision, wri
  */
 abstract class ResponseStep implements LongRead {
   abstract readonly heldBytes: number;
-  protected readonly member: ServedMember;
+  protected readonly member: MemberView;
   protected readonly call: ServerCall;
   readonly #store: Store;
   readonly #revision: number | null;
 
-  constructor(member: ServedMember, call: ServerCall, revision: number | null) {
+  constructor(member: MemberView, call: ServerCall, revision: number | null) {
     this.member = member;
     this.call = call;
     this.#store = member.state.store;
@@ -164,7 +161,7 @@ class ScanStep extends ResponseStep {
    */
   readonly #authRevision: number | null;
 
-  constructor(member: ServedMember, call: ServerCall, scan: Scan, found: () => void) {
+  constructor(member: MemberView, call: ServerCall, scan: Scan, found: () => void) {
     super(member, call, scan.readRevision);
     this.#scan = scan;
     this.#found = found;
@@ -192,7 +189,7 @@ class MeasureStep extends ResponseStep {
   /** The total size of the records in the lists before `#nextList`. */
   #sizeBytes = 0;
 
-  constructor(member: ServedMember, call: ServerCall, response: PendingResponse) {
+  constructor(member: MemberView, call: ServerCall, response: PendingResponse) {
     super(member, call, response.revision);
     this.#response = response;
     this.heldBytes = response.lists.reduce((sum, records) => sum + records.heldBytes, 0);
@@ -230,7 +227,7 @@ class VerifyStep extends ResponseStep {
   #nextList = 0;
   #nextRecord = 0;
 
-  constructor(member: ServedMember, call: ServerCall, response: PendingResponse) {
+  constructor(member: MemberView, call: ServerCall, response: PendingResponse) {
     super(member, call, response.revision);
     this.#response = response;
     this.heldBytes = response.lists.reduce((sum, records) => sum + records.heldBytes, 0);
@@ -267,7 +264,7 @@ export const LIST_ITEMS_PER_SLICE = 4096;
  * changes.
  */
 export function respondList<Item>(
-  member: ServedMember,
+  member: MemberView,
   call: ServerCall,
   head: Uint8Array,
   items: Iterable<Item>,
@@ -288,7 +285,7 @@ class LongList<Item> extends ResponseStep implements BodySource {
   #read = 0;
 
   constructor(
-    member: ServedMember,
+    member: MemberView,
     call: ServerCall,
     head: Uint8Array,
     items: Iterable<Item>,

@@ -33,6 +33,13 @@ export function failWith(call: ServerCall, kind: ErrorKind): void {
   call.fail(code, message);
 }
 
+/** Like {@link failWith}, from outside the call's service, which is notified as if the client had cancelled. */
+export function abortWith(call: ServerCall, kind: ErrorKind): void {
+  if (!call.isOpen) return;
+  failWith(call, kind);
+  call.owner?.cancelled(call, "cancelled");
+}
+
 /** Fails a call whose response exceeds the maximum message size, with grpc-go's message. etcd has the same limit. */
 export function failTooLarge(call: ServerCall, sizeBytes: number): void {
   const text = `grpc: trying to send message larger than max (${sizeBytes} vs. ${MESSAGE_SIZE_MAX})`;

@@ -2,6 +2,7 @@
  * Assembles all gRPC methods of a member, by path. Any other path gets the status Unimplemented, from which clients
  * learn that the server is too old for a method.
  */
+
 import { KEY_VERSIONS } from "@quorate/api";
 import type { Method } from "@quorate/rpc";
 import type { Counter } from "../counters/instruments.ts";
@@ -10,7 +11,6 @@ import type { MemberView } from "../member-view.ts";
 import type { LeaderLink } from "../peers/peer-requests.ts";
 import { authMethods } from "./auth/auth.ts";
 import { clusterMethods } from "./cluster/cluster.ts";
-import { type WitnessOperations, witnessMethods } from "./cluster/witness.ts";
 import { historyMethods } from "./history/history.ts";
 import { KvWrites, kvMethods } from "./kv/kv.ts";
 import { KvReads, keyVersions } from "./kv/kv-reads.ts";
@@ -18,29 +18,16 @@ import { leaseMethods } from "./lease/lease.ts";
 import { electionMethods } from "./locks/election.ts";
 import { LocalMethods } from "./locks/in-process-calls.ts";
 import { lockMethods } from "./locks/lock.ts";
-import { backupListMethod, type ListBackups } from "./maintenance/backup-list.ts";
-import { type CertificateOperations, certificateMethods } from "./maintenance/certificates.ts";
-import { type DismissUnmerged, dismissUnmergedMethod } from "./maintenance/dismiss-unmerged-writes.ts";
 import { Health, healthMethods } from "./maintenance/grpc-health.ts";
 import { type CollectClusterReport, type ProcessReport, reportMethod } from "./maintenance/health-report.ts";
 import { maintenanceMethods } from "./maintenance/maintenance.ts";
+import { type ProcessOperations, processMethods } from "./process-methods.ts";
 import { spaceMethods } from "./space/space.ts";
 import { trafficMethods } from "./traffic/top-clients.ts";
 import { watchMethods } from "./watch/watch.ts";
 
 /** What the services need besides the member. */
-export interface ServiceOptions extends AdmissionOptions {
-  /** Lists the backups at the backup destination. Absent if the member makes no backups. */
-  readonly listBackups?: ListBackups | undefined;
-  /** Lists and revokes credentials. Absent unless the cluster has the built-in CA. */
-  readonly certificates?: CertificateOperations | undefined;
-  /** Changes the witness. Absent on an observer. */
-  readonly witness?: WitnessOperations | undefined;
-  /**
-   * Stops the health warning about writes that an earlier cluster accepted and that this cluster lacks. Absent if the
-   * member does not track such writes.
-   */
-  readonly dismissUnmerged?: DismissUnmerged;
+export interface ServiceOptions extends AdmissionOptions, ProcessOperations {
   readonly leaderLink: LeaderLink;
   /** Supplies the process-level fields of the member's health report. By default there are none. */
   readonly ofProcess?: () => ProcessReport;
@@ -60,13 +47,11 @@ export function allMethods(member: MemberView, options: ServiceOptions): [string
     ...leaseMethods(member, options.leaderLink),
     ...clusterMethods(member, options.leaderLink),
     ...maintenanceMethods(member, health),
-    backupListMethod(member, options.listBackups),
-    ...certificateMethods(member, options.certificates),
-    ...witnessMethods(member, options.witness),
+    ...processMethods(member, options),
     ...authMethods(member),
     ...healthMethods(health),
     reportMethod(member, options.ofProcess, options.collectClusterReport),
-    dismissUnmergedMethod(member, options.dismissUnmerged),
+
     ...historyMethods(member),
     ...spaceMethods(member),
     ...trafficMethods(member),

@@ -15,9 +15,10 @@
 import { RequestRejection } from "@quorate/api";
 import type { SnapshotInfo, SnapshotTask } from "@quorate/mvcc";
 import { assert, type Clock, throwIfBroken } from "@quorate/platform";
+import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberOptions } from "../member-options.ts";
-import type { AppliedState } from "../state-machine/applied-state.ts";
 import type { Databases, OutgoingFile } from "../state-machine/databases.ts";
+import type { StateMachine } from "../state-machine/state-machine.ts";
 
 /**
  * The most snapshot files at a time. Each uses one of the file descriptors that the server reserves outside its
@@ -48,11 +49,10 @@ export class SnapshotGivenUp extends Error {
   }
 }
 
-export interface ClientSnapshotsCallbacks {
-  state(): AppliedState;
-  appliedIndex(): number;
-  /** Calls back when everything applied so far is durable in storage. */
-  whenFlushed(done: () => void): void;
+export interface ClientSnapshotsDeps {
+  readonly databases: Databases;
+  readonly state: Pick<StateMachine, "backend" | "whenFlushed">;
+  readonly consensus: Pick<Consensus, "appliedIndex">;
 }
 
 /**
@@ -84,8 +84,7 @@ export interface ClientSnapshot {
 export type ClientSnapshotsOptions = Pick<MemberOptions, "clock" | "timers">;
 
 export class ClientSnapshots {
-  readonly #databases: Databases;
-  readonly #callbacks: ClientSnapshotsCallbacks;
+  readonly #deps: ClientSnapshotsDeps;
   readonly #options: ClientSnapshotsOptions;
   readonly #files = new Set<SnapshotFile>();
   /** The file being written, and the file to write next. */
@@ -93,9 +92,8 @@ export class ClientSnapshots {
   #waiting: SnapshotFile | null = null;
   #isStopped = false;
 
-  constructor(databases: Databases, callbacks: ClientSnapshotsCallbacks, options: ClientSnapshotsOptions) {
-    this.#databases = databases;
-    this.#callbacks = callbacks;
+  constructor(deps: ClientSnapshotsDeps, options: ClientSnapshotsOptions) {
+    this.#deps = deps;
     this.#options = options;
   }
 
@@ -127,7 +125,7 @@ export class ClientSnapshots {
 
   /** Returns an existing or queued file that includes everything applied so far, or null. */
   #shared(): SnapshotFile | null {
-    const appliedIndex = this.#callbacks.appliedIndex();
+    const appliedIndex = this.#deps.consensus.appliedIndex;
     for (const snapshot of this.#files) {
       const hasAll = snapshot === this.#waiting || snapshot.appliedIndex === appliedIndex;
       if (hasAll && snapshot.downloads.size > 0) return snapshot;
@@ -150,7 +148,7 @@ export class ClientSnapshots {
     if (count < CLIENT_SNAPSHOT_FILES_USUAL) return true;
     let heldBytes = 0;
     for (const { cut } of this.#files) heldBytes += cut?.sizeBytes ?? 0;
-    return count < CLIENT_SNAPSHOT_FILES_MAX && this.#databases.freeBytes() >= 2 * heldBytes;
+    return count < CLIENT_SNAPSHOT_FILES_MAX && this.#deps.databases.freeBytes() >= 2 * heldBytes;
   }
 
   /** Evicts the file that has been idle longest. Returns false if no file is idle. */
@@ -168,15 +166,14 @@ export class ClientSnapshots {
 
   #make(snapshot: SnapshotFile): void {
     this.#making = snapshot;
-    snapshot.appliedIndex = this.#callbacks.appliedIndex();
-    this.#callbacks.whenFlushed(() => {
+    snapshot.appliedIndex = this.#deps.consensus.appliedIndex;
+    this.#deps.state.whenFlushed(() => {
       if (this.#isStopped || snapshot.downloads.size === 0) return this.#written(snapshot, null, stopped(), null);
-      const path = this.#databases.outgoingPath();
-      snapshot.writing = this.#callbacks
-        .state()
-        .backend.storage.writeSnapshot(path, (error, cut) => this.#written(snapshot, path, error, cut), {
-          lifetime: "process",
-        });
+      const path = this.#deps.databases.outgoingPath();
+      const { storage } = this.#deps.state.backend;
+      const written = (error: Error | null, cut: SnapshotInfo | null): void =>
+        this.#written(snapshot, path, error, cut);
+      snapshot.writing = storage.writeSnapshot(path, written, { lifetime: "process" });
     });
   }
 
@@ -185,7 +182,7 @@ export class ClientSnapshots {
     this.#making = null;
     let failure = error;
     try {
-      if (cut !== null && snapshot.downloads.size > 0) snapshot.file = this.#databases.openOutgoing(path!);
+      if (cut !== null && snapshot.downloads.size > 0) snapshot.file = this.#deps.databases.openOutgoing(path!);
     } catch (cause) {
       throwIfBroken(cause);
       failure = cause as Error;
@@ -194,7 +191,7 @@ export class ClientSnapshots {
       snapshot.cut = cut;
       for (const download of snapshot.downloads) download.made();
     } else {
-      if (path !== null) this.#databases.removeFile(path);
+      if (path !== null) this.#deps.databases.removeFile(path);
       const isFull = (failure as { code?: string } | null)?.code === "ENOSPC";
       if (isFull && snapshot.downloads.size > 0 && this.#evictIdle()) return this.#make(snapshot);
       this.#end(snapshot, failure ?? stopped());

@@ -61,10 +61,7 @@ export class UselessSnapshot extends Error {
 
 export interface SnapshotInstallationDeps {
   readonly databases: Databases;
-  readonly consensus: Pick<
-    Consensus,
-    "appliedIndex" | "commitIndex" | "divergenceIn" | "isInstalling" | "step" | "term"
-  >;
+  readonly consensus: Consensus;
   readonly walWriter: Pick<WalWriter, "replace">;
   readonly state: Pick<StateMachine, "abandon" | "backend" | "membership" | "replace" | "store">;
   readonly counters: MemberCounters;

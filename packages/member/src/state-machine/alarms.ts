@@ -9,8 +9,9 @@
  *
  * While any member has a NOSPACE alarm, puts and lease grants are rejected. A CORRUPT alarm rejects every write.
  */
+
 import { AlarmAction, AlarmType } from "@quorate/api";
-import { AlarmRequest, type Init } from "@quorate/api/messages";
+import { AlarmMember as AlarmKey, AlarmRequest, type Init } from "@quorate/api/messages";
 import { NO_BYTES } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
 
@@ -27,8 +28,6 @@ export interface AlarmTable {
   put(key: Uint8Array, value: Uint8Array | null): void;
 }
 
-const MEMBER_ID = 0x08;
-const ALARM = 0x10;
 /** The protobuf tag of the extra AlarmRequest field that records who raised an alarm: field 1000, a varint. */
 const ORIGIN = 1000 << 3;
 const BY_MEMBER = 1;
@@ -147,29 +146,11 @@ function same(a: AlarmMember, b: AlarmMember): boolean {
  * Encodes an alarm as a table key. A table key must not be empty. The result is never empty, because only zero fields
  * are omitted, and no alarm has the type NONE (0).
  */
-function encode(alarm: AlarmMember): Uint8Array {
-  const writer = new Writer(16);
-  if (alarm.memberId !== 0n) {
-    writer.byte(MEMBER_ID);
-    writer.varintBig(alarm.memberId);
-  }
-  if (alarm.alarm !== 0) {
-    writer.byte(ALARM);
-    writer.varint(alarm.alarm);
-  }
-  return writer.copy();
+function encode({ memberId, alarm }: AlarmMember): Uint8Array {
+  return AlarmKey.encode({ memberID: memberId, alarm });
 }
 
-function decode(bytes: Uint8Array): AlarmMember {
-  const reader = new Reader();
-  reader.reset(bytes, 0, bytes.length);
-  let memberId = 0n;
-  let alarm = 0;
-  while (reader.position < reader.end) {
-    const tag = reader.tag();
-    if (tag === MEMBER_ID) memberId = reader.uint64Big();
-    else if (tag === ALARM) alarm = reader.int32();
-    else reader.skip(tag);
-  }
-  return { memberId, alarm };
+function decode(key: Uint8Array): AlarmMember {
+  const { memberID, alarm } = AlarmKey.decode(key);
+  return { memberId: memberID, alarm };
 }

@@ -93,13 +93,7 @@ export class AppliedState {
     this.lessor.load((visit) => storage.scan("lease", visit));
     this.confState = confStateIn(storage) ?? EMPTY_CONF_STATE;
     this.confIndex = backend.appliedIndex;
-    this.opening = Store.startOpening({
-      backend,
-      leases: this.lessor,
-      log,
-      ...(checkpoint === undefined ? {} : { checkpoint }),
-      ...(restore === undefined ? {} : { restore }),
-    });
+    this.opening = Store.startOpening({ backend, leases: this.lessor, log, checkpoint, restore });
   }
 
   get store(): Store {

@@ -8,6 +8,7 @@
  *                                                          ├─▶ credentialsDropped  tokens are invalidated
  *                                                          └─▶ permissionsChanged  open streams are re-authorized
  */
+
 import { type ErrorKind, RaftOp, type RaftRequestView } from "@quorate/api";
 import {
   AuthDisableRequest,
@@ -30,7 +31,7 @@ import {
   type MessageType,
 } from "@quorate/api/messages";
 import type { AuthStore, Identity, Login } from "@quorate/auth";
-import { NO_BYTES, type SlicedWork, type WorkBudget } from "@quorate/platform";
+import { compareBytes, NO_BYTES, type SlicedWork, type WorkBudget } from "@quorate/platform";
 import type { ApplyResult } from "./apply-result.ts";
 
 export interface AuthApplierCallbacks {
@@ -81,7 +82,7 @@ export class AuthApplier {
     const { op } = request;
     if (!isAuthOp(op) || op === RaftOp.AuthRoleDelete) return false;
     const { isEnabled, revision } = this.#auth;
-    if (needsAdministrator(op)) outcome.error = this.#auth.authorizeAdmin(this.callerOf(request));
+    if (!UNRESTRICTED_OPS.includes(op)) outcome.error = this.#auth.authorizeAdmin(this.callerOf(request));
     if (outcome.error === null) outcome.error = this.#operate(op, request, index, outcome);
     // Compare the enabled flag as well as the auth revision, because enabling authentication does not change the auth
     // revision.
@@ -206,40 +207,25 @@ class EntryCaller implements Identity {
   read(request: RaftRequestView): void {
     const { buffer, usernameStart, usernameEnd, authRevision } = request;
     this.revision = authRevision;
-    if (isSame(this.#nameBytes, buffer, usernameStart, usernameEnd)) return;
+    if (compareBytes(this.#nameBytes, 0, this.#nameBytes.length, buffer, usernameStart, usernameEnd) === 0) return;
     this.#nameBytes = Uint8Array.prototype.slice.call(buffer, usernameStart, usernameEnd);
     this.user = request.username();
   }
 }
 
-function isSame(bytes: Uint8Array, buffer: Uint8Array, start: number, end: number): boolean {
-  if (bytes.length !== end - start) return false;
-  for (let i = 0; i < bytes.length; i++) if (bytes[i] !== buffer[start + i]) return false;
-  return true;
-}
+/** The operations that need no administrator. UserGet and RoleGet have checks of their own. */
+const UNRESTRICTED_OPS: readonly RaftOp[] = [
+  RaftOp.Authenticate,
+  RaftOp.AuthStatus,
+  RaftOp.AuthUserGet,
+  RaftOp.AuthRoleGet,
+];
 
-const ADMINISTRATORS_OPS = [
-  RaftOp.AuthEnable,
-  RaftOp.AuthDisable,
-  RaftOp.AuthUserAdd,
-  RaftOp.AuthUserDelete,
-  RaftOp.AuthUserChangePassword,
-  RaftOp.AuthUserGrantRole,
-  RaftOp.AuthUserRevokeRole,
-  RaftOp.AuthUserList,
-  RaftOp.AuthRoleList,
-  RaftOp.AuthRoleAdd,
-  RaftOp.AuthRoleDelete,
-  RaftOp.AuthRoleGrantPermission,
-  RaftOp.AuthRoleRevokePermission,
-] as const;
-const OTHER_OPS = [RaftOp.Authenticate, RaftOp.AuthStatus, RaftOp.AuthUserGet, RaftOp.AuthRoleGet] as const;
+export type AuthOp = (typeof RaftOp)[Extract<keyof typeof RaftOp, `Auth${string}`>];
 
-type AuthOp = (typeof ADMINISTRATORS_OPS)[number] | (typeof OTHER_OPS)[number];
+/** The type of each operation's request in the Raft log. */
 
-const FOR_ADMINISTRATORS: ReadonlySet<RaftOp> = new Set(ADMINISTRATORS_OPS);
-
-const REQUEST_TYPES: Readonly<Record<AuthOp, MessageType<object>>> = {
+export const AUTH_REQUEST_TYPES: Readonly<Record<AuthOp, MessageType<object>>> = {
   [RaftOp.AuthEnable]: AuthEnableRequest,
   [RaftOp.AuthDisable]: AuthDisableRequest,
   [RaftOp.AuthStatus]: AuthStatusRequest,
@@ -259,22 +245,8 @@ const REQUEST_TYPES: Readonly<Record<AuthOp, MessageType<object>>> = {
   [RaftOp.AuthRoleRevokePermission]: AuthRoleRevokePermissionRequest,
 };
 
-/**
- * Checks that an Auth operation can be decoded as {@link AuthApplier.apply} would decode it. Returns false if the
- * operation belongs to another service. Throws MalformedMessage.
- */
-export function decodeAuthOperation(op: RaftOp, buffer: Uint8Array, start: number, end: number): boolean {
-  if (!isAuthOp(op)) return false;
-  REQUEST_TYPES[op].decode(buffer, start, end);
-  return true;
-}
-
 function isAuthOp(op: RaftOp): op is AuthOp {
-  return Object.hasOwn(REQUEST_TYPES, op);
-}
-
-function needsAdministrator(op: AuthOp): boolean {
-  return FOR_ADMINISTRATORS.has(op);
+  return Object.hasOwn(AUTH_REQUEST_TYPES, op);
 }
 
 /**

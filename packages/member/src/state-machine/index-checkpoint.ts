@@ -5,7 +5,7 @@
  *
  *   index.tmp ── written in slices ──▶ complete ── database flushed past it ──▶ index
  */
-import type { CheckpointReader, Store } from "@quorate/mvcc";
+import type { CheckpointReader, CheckpointTask, Store } from "@quorate/mvcc";
 import { type Disk, type DiskFile, type Log, NO_BYTES, type Timers, throwIfBroken } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
 import { IndexCheckpointFile } from "./index-checkpoint-file.ts";
@@ -90,8 +90,6 @@ export class IndexCheckpoint {
     return new IndexCheckpointWriter(this.#options, this.#file, store, callbacks);
   }
 }
-
-type CheckpointTask = NonNullable<ReturnType<Store["startCheckpoint"]>>;
 
 export class IndexCheckpointWriter {
   readonly #options: IndexCheckpointOptions;

@@ -22,9 +22,9 @@ import { AlarmType } from "@quorate/api";
 import type { AuthStore } from "@quorate/auth";
 import type { Lessor } from "@quorate/lease";
 import type { Membership } from "@quorate/membership";
-import { type Backend, type StorageCorruptError, type StorageFullError, type Store, WatchHub } from "@quorate/mvcc";
+import { type Backend, type StorageCorruptError, type Store, WatchHub } from "@quorate/mvcc";
 import { WorkBudget } from "@quorate/platform";
-import type { ConfState, Entry, HardState, SnapshotMetadata } from "@quorate/raft";
+import type { ConfState, Entry, SnapshotMetadata } from "@quorate/raft";
 import { index } from "@quorate/raft";
 import type { Wal } from "@quorate/wal";
 import type { RaftLogStorage } from "../consensus/raft-log-storage.ts";
@@ -39,6 +39,7 @@ import { CorruptionRecheck } from "./corruption-recheck.ts";
 import { CorruptionTracker } from "./corruption-tracker.ts";
 import type { Databases } from "./databases.ts";
 import type { IndexCheckpoint } from "./index-checkpoint.ts";
+import type { StorageCallbacks } from "./write-behind.ts";
 import { WriteBehind, type WriteBehindOptions } from "./write-behind.ts";
 
 export interface StateMachineDeps {
@@ -57,31 +58,9 @@ export type StateMachineOptions = Pick<
   WriteBehindOptions;
 
 /** Extends the applier's callbacks with those that storage and the WAL need. */
-export interface StateMachineCallbacks extends ApplierCallbacks {
-  /** Returns the Raft hard state to write with a snapshot marker, the WAL record of how far the database is durable. */
-  hardStateForMarker(): HardState;
-  /**
-   * Returns the Raft index after which followers still need entries, so that those entries stay in memory. Infinity if
-   * no follower needs any.
-   */
-  neededIndex(): number;
-  /**
-   * True if this member is the leader and some follower has not responded recently. More entries then stay in memory.
-   */
-  isFollowerInactive(): boolean;
+export interface StateMachineCallbacks extends ApplierCallbacks, StorageCallbacks {
   /** Called after a flush has completed and its waiters were called. */
   flushed(): void;
-  /**
-   * Returns how many bytes of entries may be written to the WAL in one batch. Infinite unless a volume is low on disk
-   * space.
-   */
-  windowBytes(): number;
-  /** False while the volume is too full to save a copy of the key index, which only speeds up startup. */
-  hasSpaceForCaches(): boolean;
-  /** Called when a flush failed because the volume is full. Returns true if space was freed. */
-  flushRejected(error: StorageFullError): boolean;
-  /** Called when a write to storage or the WAL has failed. The process must exit. */
-  failed(error: Error): void;
   /** Called when corruption is found in the database. See {@link CorruptionTracker}. */
   corruptionFound(error: StorageCorruptError): void;
   /** Called when a snapshot has replaced a corrupt database, or a compaction has dropped all corrupt records. */
@@ -424,13 +403,9 @@ export class StateMachine {
       released: () => this.#compaction.run(),
     });
     return new WriteBehind({ backend, wal, logStorage, indexCheckpoint, walWriter }, this.#options, {
+      ...this.#callbacks,
       confState: () => this.#state.confState,
-      hardStateForMarker: () => this.#callbacks.hardStateForMarker(),
-      neededIndex: () => this.#callbacks.neededIndex(),
-      isFollowerInactive: () => this.#callbacks.isFollowerInactive(),
-      windowBytes: () => this.#callbacks.windowBytes(),
-      hasSpaceForCaches: () => this.#callbacks.hasSpaceForCaches(),
-      rejected: (error) => this.#callbacks.flushRejected(error),
+
       flushed: (tookMs, metadata) => {
         logStorage.flushed(metadata);
         counters.flushSeconds.observe(tookMs / 1000);
@@ -441,7 +416,6 @@ export class StateMachine {
         counters.snapshotMarkerEncodeSeconds.observe(encodeMs / 1000);
         counters.snapshotMarkerSeconds.observe(tookMs / 1000);
       },
-      failed: (error) => this.#callbacks.failed(error),
     });
   }
 

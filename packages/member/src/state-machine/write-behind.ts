@@ -47,9 +47,8 @@ export interface WriteBehindDeps {
   readonly indexCheckpoint: IndexCheckpointWriter;
 }
 
-export interface WriteBehindCallbacks {
-  /** Returns the Raft configuration at the applied index. */
-  confState(): ConfState;
+/** What storage and the WAL need from the rest of the member. */
+export interface StorageCallbacks {
   /** Returns the Raft hard state to write with a snapshot marker, the WAL record of how far the database is durable. */
   hardStateForMarker(): HardState;
   /** Returns the Raft index after which followers still need entries; Infinity if no follower needs any. */
@@ -61,12 +60,20 @@ export interface WriteBehindCallbacks {
    * low, so entries are flushed and WAL segments deleted as early as possible.
    */
   windowBytes(): number;
+  /** False while the volume is too full to save a copy of the key index, which only speeds up startup. */
   hasSpaceForCaches(): boolean;
   /**
    * Called when a flush failed because the volume is full. Returns true if space was freed, so that the flush should be
    * retried immediately.
    */
-  rejected(error: StorageFullError): boolean;
+  flushRejected(error: StorageFullError): boolean;
+  /** Called when a write to storage or the WAL has failed. The process must exit. */
+  failed(error: Error): void;
+}
+
+export interface WriteBehindCallbacks extends StorageCallbacks {
+  /** Returns the Raft configuration at the applied index. */
+  confState(): ConfState;
   /** Called when a flush has completed. `marker` holds the Raft index up to which storage is durable. */
   flushed(tookMs: number, marker: SnapshotMetadata): void;
   /**
@@ -74,7 +81,6 @@ export interface WriteBehindCallbacks {
    * time to encode it, `tookMs` the time until it was durable.
    */
   markerWritten(encodeMs: number, tookMs: number): void;
-  failed(error: Error): void;
 }
 
 /** A flush starts immediately when this much state is unflushed, or half the limit if that is less. */
@@ -312,7 +318,7 @@ export class WriteBehind {
     this.#flushingBytes = 0;
     this.#waiters.unshift(...this.#flushing.splice(0));
     if (this.#isClosing) return this.#resumeClosing?.();
-    if (this.#callbacks.rejected(error)) this.#flush();
+    if (this.#callbacks.flushRejected(error)) this.#flush();
     else this.#flushLater();
     if (this.#mayReleaseEarly()) this.#truncateLog();
   }

@@ -15,9 +15,11 @@
  *   them. Reads and applies continue until the member exits. A full disk is the exception: that batch is requeued and
  *   becomes part of the next one.
  */
+
 import { assert, copyBytes } from "@quorate/platform";
 import { CompactedRevisionList } from "./compacted-revision-list.ts";
 import { RecordBuffer } from "./record-buffer.ts";
+import { readBigEndian64, writeBigEndian64 } from "./revision-key.ts";
 import { RevisionMetadataTable } from "./revision-metadata.ts";
 import {
   type RecordHead,
@@ -429,8 +431,7 @@ export class Backend {
     const value = this.storage.get("meta", key);
     if (value === undefined) return 0;
     assert(value.length === 8, "a stored index or term has 8 bytes");
-    const view = new DataView(value.buffer, value.byteOffset, 8);
-    const number = view.getUint32(0) * 0x1_0000_0000 + view.getUint32(4);
+    const number = readBigEndian64(value, 0);
     assert(Number.isSafeInteger(number), "a stored index or term is below 2^53");
     return number;
   }
@@ -500,9 +501,7 @@ class MergingVisitor implements RecordVisitor {
 
 function bigEndian64(value: number): Uint8Array {
   const bytes = new Uint8Array(8);
-  const view = new DataView(bytes.buffer);
-  view.setUint32(0, Math.floor(value / 0x1_0000_0000));
-  view.setUint32(4, value >>> 0);
+  writeBigEndian64(bytes, 0, value);
   return bytes;
 }
 

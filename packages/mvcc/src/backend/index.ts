@@ -1,13 +1,13 @@
 /** The write-behind backend for records and metadata tables. Start with backend.ts. */
-export { Backend, type BackendOptions } from "./backend.ts";
+export { Backend } from "./backend.ts";
 export { BboltStorage } from "./bbolt-storage.ts";
 export { rowKeyOfName } from "./long-auth-name-key.ts";
-export { MemoryImage, MemoryStorage, type MemoryStorageOptions } from "./memory-storage.ts";
+export { MemoryImage, MemoryStorage } from "./memory-storage.ts";
 export { type Revision, readRevisionKey } from "./revision-key.ts";
 export type { RevisionMetadataTable } from "./revision-metadata.ts";
 export type { RevisionMetadata, RevisionRequestKind } from "./revision-metadata-row.ts";
 export { readDatabase, type SnapshotTarget } from "./snapshot-file.ts";
-export { SnapshotKeyError, type SnapshotStatus, statusOfSnapshot } from "./snapshot-status.ts";
+export { type SnapshotStatus, statusOfSnapshot } from "./snapshot-status.ts";
 export { metadataLookup, readTrailerSection, writeTrailerSection } from "./snapshot-trailer.ts";
 export {
   DefragmentError,
@@ -34,5 +34,4 @@ export {
   TABLES,
   type Table,
   type TableChange,
-  TableKeySizeError,
 } from "./storage.ts";

@@ -45,7 +45,8 @@ export function readRevisionKey(from: Uint8Array, at: number, end: number, into:
 const UNDERSCORE = 0x5f;
 const LETTER_T = 0x74;
 
-function writeBigEndian64(to: Uint8Array, at: number, value: number): void {
+/** Writes a number below 2^53 as 8 bytes, big-endian. */
+export function writeBigEndian64(to: Uint8Array, at: number, value: number): void {
   const high = Math.floor(value / 0x1_0000_0000);
   const low = value >>> 0;
   to[at] = high >>> 24;
@@ -58,7 +59,8 @@ function writeBigEndian64(to: Uint8Array, at: number, value: number): void {
   to[at + 7] = low;
 }
 
-function readBigEndian64(from: Uint8Array, at: number): number {
+/** Reads 8 bytes, big-endian. The result is inexact from 2^53 on. */
+export function readBigEndian64(from: Uint8Array, at: number): number {
   const high = (from[at]! << 24) | (from[at + 1]! << 16) | (from[at + 2]! << 8) | from[at + 3]!;
   const low = (from[at + 4]! << 24) | (from[at + 5]! << 16) | (from[at + 6]! << 8) | from[at + 7]!;
   return (high >>> 0) * 0x1_0000_0000 + (low >>> 0);

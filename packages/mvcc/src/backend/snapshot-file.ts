@@ -27,7 +27,14 @@ import { MalformedMessage } from "@quorate/protobuf";
 import { RecordCorruptError, RecordView } from "../store/key-value.ts";
 import { isHashedNameKey, isUserOrRoleTable, nameInRecord, rowKeyOfName } from "./long-auth-name-key.ts";
 import { SUB_MAX } from "./record-frame.ts";
-import { isRevisionKey, REVISION_KEY_BYTES, type Revision, readRevisionKey, writeRevisionKey } from "./revision-key.ts";
+import {
+  isRevisionKey,
+  REVISION_KEY_BYTES,
+  type Revision,
+  readBigEndian64,
+  readRevisionKey,
+  writeRevisionKey,
+} from "./revision-key.ts";
 import { readTrailerSection, visitMetadataRows } from "./snapshot-trailer.ts";
 import {
   type RecordVisitor,
@@ -389,7 +396,6 @@ class DatabaseReader {
 /** Decodes an 8-byte big-endian integer. Returns null if the length is wrong or the value exceeds 2^53 - 1. */
 function numberOf(bytes: Uint8Array): number | null {
   if (bytes.length !== 8) return null;
-  const view = new DataView(bytes.buffer, bytes.byteOffset, 8);
-  const number = view.getUint32(0) * 0x1_0000_0000 + view.getUint32(4);
+  const number = readBigEndian64(bytes, 0);
   return Number.isSafeInteger(number) ? number : null;
 }

@@ -61,7 +61,8 @@ class KeyCount {
       const hex = Buffer.from(bytes.subarray(keyStart, Math.min(keyEnd, keyStart + 64))).toString("hex");
       throw new SnapshotKeyError(hex);
     }
-    const { main, sub, isTombstone } = this.#read(bytes, keyStart, keyEnd);
+    readRevisionKey(bytes, keyStart, keyEnd, this.#at);
+    const { main, sub, isTombstone } = this.#at;
     this.revision = main;
     // A snapshot restore writes an empty record to bump the revision. etcd counts that record as a key with an empty
     // name.
@@ -73,11 +74,6 @@ class KeyCount {
     }
     if (isTombstone) this.keys.delete(key);
     else this.keys.add(key);
-  }
-
-  #read(bytes: Uint8Array, start: number, end: number): Revision {
-    readRevisionKey(bytes, start, end, this.#at);
-    return this.#at;
   }
 }
 

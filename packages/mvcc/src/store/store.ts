@@ -75,12 +75,12 @@ export interface StoreOptions {
    * Reads a checkpoint: a saved copy of the key index. Default: none, and the index is rebuilt from all records. A
    * checkpoint that does not match the records is logged and ignored.
    */
-  checkpoint?: CheckpointReader;
+  checkpoint?: CheckpointReader | undefined;
   /**
    * A rebuild of the key index that has begun on a copy of the storage's records. The store takes it over and continues
    * it, and ignores `checkpoint`. Default: none.
    */
-  restore?: IndexRestore;
+  restore?: IndexRestore | undefined;
   /** The number of records indexed per scan. Default 10000. */
   restoreChunkRecords?: number;
 }

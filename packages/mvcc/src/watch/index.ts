@@ -10,19 +10,6 @@ export {
   writeEventsHead,
 } from "./response.ts";
 export type { SharedEvents } from "./shared-events.ts";
-export type { CommittedChanges, WatchSource } from "./store-interface.ts";
-export {
-  DuplicateWatchIdError,
-  EmptyWatcherRangeError,
-  TooManyWatchersError,
-  WatchHub,
-  type WatchHubOptions,
-} from "./watch-hub.ts";
-export {
-  type Watcher,
-  type WatcherOptions,
-  type WatcherState,
-  WatchFilter,
-  type WatchSink,
-  type WatchStream,
-} from "./watcher.ts";
+export type { WatchSource } from "./store-interface.ts";
+export { DuplicateWatchIdError, EmptyWatcherRangeError, TooManyWatchersError, WatchHub } from "./watch-hub.ts";
+export { type Watcher, WatchFilter, type WatchSink, type WatchStream } from "./watcher.ts";

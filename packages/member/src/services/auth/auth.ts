@@ -10,41 +10,29 @@
  * plaintext password exists only in its request and in the worker thread that hashes it. The WAL gets only hashes, and
  * for a login only the user's name.
  */
+
 import { type ErrorKind, RaftOp } from "@quorate/api";
 import {
-  AuthDisableRequest,
   AuthDisableResponse,
-  AuthEnableRequest,
   AuthEnableResponse,
   AuthenticateRequest,
   AuthenticateResponse,
   AuthRoleAddRequest,
   AuthRoleAddResponse,
-  AuthRoleDeleteRequest,
   AuthRoleDeleteResponse,
-  AuthRoleGetRequest,
   AuthRoleGetResponse,
-  AuthRoleGrantPermissionRequest,
   AuthRoleGrantPermissionResponse,
-  AuthRoleListRequest,
   AuthRoleListResponse,
-  AuthRoleRevokePermissionRequest,
   AuthRoleRevokePermissionResponse,
-  AuthStatusRequest,
   AuthStatusResponse,
   AuthUserAddRequest,
   AuthUserAddResponse,
   AuthUserChangePasswordRequest,
   AuthUserChangePasswordResponse,
-  AuthUserDeleteRequest,
   AuthUserDeleteResponse,
-  AuthUserGetRequest,
   AuthUserGetResponse,
-  AuthUserGrantRoleRequest,
   AuthUserGrantRoleResponse,
-  AuthUserListRequest,
   AuthUserListResponse,
-  AuthUserRevokeRoleRequest,
   AuthUserRevokeRoleResponse,
   type Init,
   InternalAuthenticateRequest,
@@ -57,21 +45,24 @@ import type { MemberView } from "../../member-view.ts";
 import { LIST_ITEMS_PER_SLICE, respondList } from "../../responses/large-response.ts";
 import { failWith } from "../../responses/respond.ts";
 import type { ApplyResult } from "../../state-machine/apply-result.ts";
+import { AUTH_REQUEST_TYPES, type AuthOp } from "../../state-machine/auth-applier.ts";
 import { decoyHash, isEmptyForBcrypt, truncated, truncatedForBcrypt } from "./passwords.ts";
 
-type AuthServiceMember = Pick<
-  MemberView,
-  "consensus" | "flush" | "id" | "longReads" | "options" | "proposals" | "requestScheduler" | "state"
->;
-
-export function authMethods(member: AuthServiceMember): [string, Method][] {
+export function authMethods(member: MemberView): [string, Method][] {
+  /** Creates a method that proposes its request unchanged. `applied` responds. */
+  const proposing = (method: string, op: AuthOp, applied: (call: ServerCall, outcome: ApplyResult) => void) =>
+    unary(pathOf(method), AUTH_REQUEST_TYPES[op], (call, request) => {
+      proposeFor(member, call, op, AUTH_REQUEST_TYPES[op], request, (outcome) => applied(call, outcome));
+    });
+  /** Creates a method whose response is only a header. */
+  const change = (method: string, op: AuthOp, type: HeaderOnly) =>
+    unary(pathOf(method), AUTH_REQUEST_TYPES[op], (call, request) => operate(member, call, op, request, type));
   return [
-    operation(member, "AuthEnable", RaftOp.AuthEnable, AuthEnableRequest, AuthEnableResponse),
-    operation(member, "AuthDisable", RaftOp.AuthDisable, AuthDisableRequest, AuthDisableResponse),
-    operation(member, "AuthStatus", RaftOp.AuthStatus, AuthStatusRequest, AuthStatusResponse, (outcome) => ({
-      enabled: outcome.isAuthEnabled,
-      authRevision: outcome.authRevision,
-    })),
+    change("AuthEnable", RaftOp.AuthEnable, AuthEnableResponse),
+    change("AuthDisable", RaftOp.AuthDisable, AuthDisableResponse),
+    proposing("AuthStatus", RaftOp.AuthStatus, (call, { isAuthEnabled: enabled, authRevision }) =>
+      respond(call, AuthStatusResponse, { header: headerOf(member), enabled, authRevision }),
+    ),
     unary(pathOf("Authenticate"), AuthenticateRequest, (call, request) =>
       new LoginAttempt(member, call, request).begin(),
     ),
@@ -79,114 +70,68 @@ export function authMethods(member: AuthServiceMember): [string, Method][] {
     unary(pathOf("UserChangePassword"), AuthUserChangePasswordRequest, (call, request) => {
       changePassword(member, call, request);
     }),
-    operation(member, "UserDelete", RaftOp.AuthUserDelete, AuthUserDeleteRequest, AuthUserDeleteResponse),
-    listing(member, "UserGet", RaftOp.AuthUserGet, AuthUserGetRequest, AuthUserGetResponse, "roles", namesOf),
-    listing(member, "UserList", RaftOp.AuthUserList, AuthUserListRequest, AuthUserListResponse, "users", namesOf),
-    operation(member, "UserGrantRole", RaftOp.AuthUserGrantRole, AuthUserGrantRoleRequest, AuthUserGrantRoleResponse),
-    operation(
-      member,
-      "UserRevokeRole",
-      RaftOp.AuthUserRevokeRole,
-      AuthUserRevokeRoleRequest,
-      AuthUserRevokeRoleResponse,
+    change("UserDelete", RaftOp.AuthUserDelete, AuthUserDeleteResponse),
+    proposing("UserGet", RaftOp.AuthUserGet, (call, { names }) =>
+      list(member, call, AuthUserGetResponse, "roles", names),
     ),
+    proposing("UserList", RaftOp.AuthUserList, (call, { names }) =>
+      list(member, call, AuthUserListResponse, "users", names),
+    ),
+    change("UserGrantRole", RaftOp.AuthUserGrantRole, AuthUserGrantRoleResponse),
+    change("UserRevokeRole", RaftOp.AuthUserRevokeRole, AuthUserRevokeRoleResponse),
     unary(pathOf("RoleAdd"), AuthRoleAddRequest, (call, request) => {
       if (isNameTooLong(request.name)) failWith(call, "RequestTooLarge");
-      else operate(member, call, RaftOp.AuthRoleAdd, AuthRoleAddRequest, request, AuthRoleAddResponse, NO_FIELDS);
+      else operate(member, call, RaftOp.AuthRoleAdd, request, AuthRoleAddResponse);
     }),
-    operation(member, "RoleDelete", RaftOp.AuthRoleDelete, AuthRoleDeleteRequest, AuthRoleDeleteResponse),
-    listing(member, "RoleGet", RaftOp.AuthRoleGet, AuthRoleGetRequest, AuthRoleGetResponse, "perm", permissionsOf),
-    listing(member, "RoleList", RaftOp.AuthRoleList, AuthRoleListRequest, AuthRoleListResponse, "roles", namesOf),
-    operation(
-      member,
-      "RoleGrantPermission",
-      RaftOp.AuthRoleGrantPermission,
-      AuthRoleGrantPermissionRequest,
-      AuthRoleGrantPermissionResponse,
+    change("RoleDelete", RaftOp.AuthRoleDelete, AuthRoleDeleteResponse),
+    proposing("RoleGet", RaftOp.AuthRoleGet, (call, { permissions }) =>
+      list(member, call, AuthRoleGetResponse, "perm", permissions),
     ),
-    operation(
-      member,
-      "RoleRevokePermission",
-      RaftOp.AuthRoleRevokePermission,
-      AuthRoleRevokePermissionRequest,
-      AuthRoleRevokePermissionResponse,
+    proposing("RoleList", RaftOp.AuthRoleList, (call, { names }) =>
+      list(member, call, AuthRoleListResponse, "roles", names),
     ),
+    change("RoleGrantPermission", RaftOp.AuthRoleGrantPermission, AuthRoleGrantPermissionResponse),
+    change("RoleRevokePermission", RaftOp.AuthRoleRevokePermission, AuthRoleRevokePermissionResponse),
   ];
 }
 
-type WithHeader = { readonly header: unknown };
-/** Builds the fields of a response, other than its header, from the outcome of the applied entry. */
-type ResponseFields<Response> = (outcome: ApplyResult) => Omit<Init<Response>, "header">;
-
-const NO_FIELDS = (): object => ({});
-const namesOf = ({ names }: ApplyResult): Listing<unknown> => names;
-const permissionsOf = ({ permissions }: ApplyResult): Listing<unknown> => permissions;
+/** The type of a response that has only a header. */
+type HeaderOnly = typeof AuthEnableResponse;
 
 function pathOf(method: string): string {
   return `/etcdserverpb.Auth/${method}`;
 }
 
-/** Creates a method that proposes its request unchanged. */
-function operation<Request extends object, Response extends WithHeader>(
-  member: Pick<MemberView, "id" | "proposals" | "state">,
-  method: string,
-  op: RaftOp,
-  type: MessageType<Request>,
-  responseType: MessageType<Response>,
-  fieldsOf: ResponseFields<Response> = NO_FIELDS as ResponseFields<Response>,
-): [string, Method] {
-  return unary(pathOf(method), type, (call, request) => {
-    operate(member, call, op, type, request as Init<Request>, responseType, fieldsOf);
-  });
-}
-
-/**
- * Creates a method that responds with a list in the given field. A long list is encoded in time slices, over many
- * event-loop turns.
- */
-function listing<Request extends object, Response extends WithHeader>(
-  member: AuthServiceMember,
-  method: string,
-  op: RaftOp,
-  type: MessageType<Request>,
-  responseType: MessageType<Response>,
-  field: Exclude<keyof Response, "header">,
-  listOf: (outcome: ApplyResult) => Listing<unknown>,
-): [string, Method] {
-  const withList = (items: readonly unknown[]): Init<Response> => ({ [field]: items }) as unknown as Init<Response>;
-  return unary(pathOf(method), type, (call, request) => {
-    proposeFor(member, call, op, type, request as Init<Request>, (outcome) => {
-      const list = listOf(outcome);
-      const head = { header: headerOf(member) } as unknown as Init<Response>;
-      if (list.length <= LIST_ITEMS_PER_SLICE) return respond(call, responseType, { ...head, ...withList([...list]) });
-      respondList(member, call, responseType.encode(head), list, (writer, item) => {
-        responseType.write(writer, withList([item]));
-        return null;
-      });
-    });
-  });
-}
-
-function operate<Request extends object, Response extends WithHeader>(
-  member: Pick<MemberView, "id" | "proposals" | "state">,
+/** Responds with a list in the given field. A long list is encoded in time slices, over many event-loop turns. */
+function list<Response extends { readonly header: unknown }>(
+  member: MemberView,
   call: ServerCall,
-  op: RaftOp,
-  type: MessageType<Request>,
-  request: Init<Request>,
-  responseType: MessageType<Response>,
-  fieldsOf: ResponseFields<Response>,
+  type: MessageType<Response>,
+  field: Exclude<keyof Response, "header">,
+  items: Listing<unknown>,
 ): void {
-  proposeFor(member, call, op, type, request, (outcome) => {
-    respond(call, responseType, { ...fieldsOf(outcome), header: headerOf(member) } as unknown as Init<Response>);
+  const withList = (some: readonly unknown[]): Init<Response> => ({ [field]: some }) as unknown as Init<Response>;
+  const head = { header: headerOf(member) } as unknown as Init<Response>;
+  if (items.length <= LIST_ITEMS_PER_SLICE) return respond(call, type, { ...head, ...withList([...items]) });
+  respondList(member, call, type.encode(head), items, (writer, item) => {
+    type.write(writer, withList([item]));
+    return null;
   });
+}
+
+/** Proposes an operation whose response is only a header. */
+function operate(member: MemberView, call: ServerCall, op: AuthOp, request: object, type: HeaderOnly): void {
+  proposeFor(member, call, op, AUTH_REQUEST_TYPES[op], request, () =>
+    respond(call, type, { header: headerOf(member) }),
+  );
 }
 
 /** Proposes a new user. With `noPassword` a password in the request is ignored. */
-function addUser(member: AuthServiceMember, call: ServerCall, { name, password, options }: AuthUserAddRequest): void {
+function addUser(member: MemberView, call: ServerCall, { name, password, options }: AuthUserAddRequest): void {
   if (isNameTooLong(name)) return failWith(call, "RequestTooLarge");
   const add = (hashedPassword: string): void => {
-    const request = { name, options, hashedPassword };
-    operate(member, call, RaftOp.AuthUserAdd, AuthUserAddRequest, request, AuthUserAddResponse, NO_FIELDS);
+    const request: Init<AuthUserAddRequest> = { name, options, hashedPassword };
+    operate(member, call, RaftOp.AuthUserAdd, request, AuthUserAddResponse);
   };
   // An empty password is stored without a hash, which disables login. With a hash of the empty password, anyone could
   // log in.
@@ -199,32 +144,20 @@ function addUser(member: AuthServiceMember, call: ServerCall, { name, password, 
  * log in.
  */
 function changePassword(
-  member: AuthServiceMember,
+  member: MemberView,
   call: ServerCall,
   { name, password, hashedPassword }: AuthUserChangePasswordRequest,
 ): void {
   const change = (newHash: string): void => {
-    operate(
-      member,
-      call,
-      RaftOp.AuthUserChangePassword,
-      AuthUserChangePasswordRequest,
-      { name, hashedPassword: newHash },
-      AuthUserChangePasswordResponse,
-      NO_FIELDS,
-    );
+    const request: Init<AuthUserChangePasswordRequest> = { name, hashedPassword: newHash };
+    operate(member, call, RaftOp.AuthUserChangePassword, request, AuthUserChangePasswordResponse);
   };
   if (password === "") change(hashedPassword);
   else hash(member, call, password, change);
 }
 
 /** Hashes a password. `done` gets the hash in the form used in the Raft log: the bcrypt string, encoded as base64. */
-function hash(
-  member: Pick<MemberView, "flush" | "options">,
-  call: ServerCall,
-  password: string,
-  done: (hashedPassword: string) => void,
-): void {
+function hash(member: MemberView, call: ServerCall, password: string, done: (hashedPassword: string) => void): void {
   member.options.passwords.hash(password, call, (result) => {
     if (!call.isOpen) return;
     if (typeof result === "string") failWith(call, result);
@@ -244,17 +177,12 @@ function isNameTooLong(name: string): boolean {
 /** A user name is truncated to this many characters in log output. */
 const LOGGED_NAME_MAX = 128;
 
-type LoginAttemptMember = Pick<
-  MemberView,
-  "consensus" | "flush" | "id" | "options" | "proposals" | "requestScheduler" | "state"
->;
-
 /**
  * The state of one Authenticate request. Only a truncated copy of a huge name or password is kept, because the request
  * may be queued for a long time.
  */
 class LoginAttempt {
-  readonly #member: LoginAttemptMember;
+  readonly #member: MemberView;
   readonly #call: ServerCall;
   /**
    * The user name, truncated to one character more than the limit, so that a name that is too long is still detected.
@@ -262,7 +190,7 @@ class LoginAttempt {
   readonly #user: string;
   readonly #password: string;
 
-  constructor(member: LoginAttemptMember, call: ServerCall, { name, password }: AuthenticateRequest) {
+  constructor(member: MemberView, call: ServerCall, { name, password }: AuthenticateRequest) {
     this.#member = member;
     this.#call = call;
     this.#user = truncated(name, NAME_BYTES_MAX + 1);

@@ -4,6 +4,7 @@
  */
 
 import { ERRORS, type ErrorKind } from "@quorate/api";
+import type { Init, MessageType } from "@quorate/api/messages";
 import {
   MemberAddRequest,
   MemberAddResponse,
@@ -32,25 +33,11 @@ import type { Method, ServerCall } from "@quorate/rpc";
 import { presentedToken } from "../../interceptors/authenticator.ts";
 import { afterRead, headerOf, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
-import { type LeaderLink, LeaderRequest, type PromoteOutcome } from "../../peers/peer-requests.ts";
+import { type LeaderLink, LeaderRequest, PROMOTION_ERRORS, type PromoteOutcome } from "../../peers/peer-requests.ts";
+import { whenEnded } from "../../proposals/pending-proposals.ts";
 import { failWith } from "../../responses/respond.ts";
 
-type ClusterServiceMember = Pick<
-  MemberView,
-  | "appliedIndexWaiters"
-  | "consensus"
-  | "counters"
-  | "flush"
-  | "id"
-  | "network"
-  | "options"
-  | "proposals"
-  | "requestScheduler"
-  | "requestTimeoutMs"
-  | "state"
->;
-
-export function clusterMethods(member: ClusterServiceMember, leaderLink: LeaderLink): [string, Method][] {
+export function clusterMethods(member: MemberView, leaderLink: LeaderLink): [string, Method][] {
   const reconfiguration = new Reconfiguration(member);
   return [
     unary("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, (call, { peerURLs, isLearner }) => {
@@ -58,35 +45,23 @@ export function clusterMethods(member: ClusterServiceMember, leaderLink: LeaderL
       if (peerUrls === null) return failWith(call, "MemberBadUrls");
       const id = addedMemberIdOf(peerUrls, member.options.clock.wallMs() / 1000);
       const added = { id, peerUrls, isLearner, name: "", clientUrls: [] };
-      const respondAdded = changed(call, (members) =>
-        respond(call, MemberAddResponse, {
-          header: headerOf(member, 0),
-          member: messageOf(added),
-          members: members.map(messageOf),
-        }),
-      );
-      reconfiguration.add(added, call, respondAdded);
+      reconfiguration.add(added, call, responder(member, call, MemberAddResponse, { member: messageOf(added) }));
     }),
     unary("/etcdserverpb.Cluster/MemberRemove", MemberRemoveRequest, (call, { ID }) => {
-      const respondRemoved = changed(call, (members) =>
-        respond(call, MemberRemoveResponse, { header: headerOf(member, 0), members: members.map(messageOf) }),
-      );
-      reconfiguration.remove(ID, call, respondRemoved);
+      reconfiguration.remove(ID, call, responder(member, call, MemberRemoveResponse));
     }),
     unary("/etcdserverpb.Cluster/MemberUpdate", MemberUpdateRequest, (call, { ID, peerURLs }) => {
       // Reject malformed peer URLs. etcd accepts them here, and each etcd member then crashes when it dials such a URL.
       if (peerUrlsOf(peerURLs) === null) return failWith(call, "MemberBadUrls");
-      const respondUpdated = changed(call, (members) =>
-        respond(call, MemberUpdateResponse, { header: headerOf(member, 0), members: members.map(messageOf) }),
-      );
-      reconfiguration.updatePeerUrls(ID, peerURLs, call, respondUpdated);
+      reconfiguration.updatePeerUrls(ID, peerURLs, call, responder(member, call, MemberUpdateResponse));
     }),
     unary("/etcdserverpb.Cluster/MemberPromote", MemberPromoteRequest, (call, { ID }) => {
       promote(member, reconfiguration, leaderLink, call, ID);
     }),
     unary("/etcdserverpb.Cluster/MemberList", MemberListRequest, (call, { linearizable }) => {
-      if (linearizable) afterRead(member, call, () => listMembers(member, call));
-      else listMembers(member, call);
+      const list = (): void => responder(member, call, MemberListResponse)(member.state.membership.members(), null);
+      if (linearizable) afterRead(member, call, list);
+      else list();
     }),
   ];
 }
@@ -96,15 +71,13 @@ export function clusterMethods(member: ClusterServiceMember, leaderLink: LeaderL
  * it.
  */
 function promote(
-  member: ClusterServiceMember,
+  member: MemberView,
   reconfiguration: Reconfiguration,
   link: LeaderLink,
   call: ServerCall,
   id: bigint,
 ): void {
-  const respondPromoted = changed(call, (members) =>
-    respond(call, MemberPromoteResponse, { header: headerOf(member, 0), members: members.map(messageOf) }),
-  );
+  const respondPromoted = responder(member, call, MemberPromoteResponse);
   const inquire = (): void =>
     new LeaderRequest<PromoteOutcome>(member, {
       get isWaiting() {
@@ -113,20 +86,8 @@ function promote(
       ask: (peerUrls, done) => link.promote(peerUrls, id, presentedToken(call), done),
       isAnswer: ({ kind }) => kind !== "failed",
       answered: (outcome) => {
-        switch (outcome.kind) {
-          case "promoted":
-            return respondPromoted(outcome.members, null);
-          case "not found":
-            return respondPromoted([], "MemberNotFound");
-          case "not a learner":
-            return respondPromoted([], "MemberNotLearner");
-          case "not in sync":
-            return respondPromoted([], "LearnerNotReady");
-          case "failed":
-            return;
-          default:
-            return outcome satisfies never;
-        }
+        if (outcome.kind === "promoted") respondPromoted(outcome.members, null);
+        else if (outcome.kind !== "failed") respondPromoted([], PROMOTION_ERRORS[outcome.kind]);
       },
       leads: attempt,
       gaveUp: (reason) => failWith(call, reason),
@@ -139,28 +100,31 @@ function promote(
   attempt();
 }
 
-function listMembers(member: Pick<MemberView, "id" | "state">, call: ServerCall): void {
-  respond(call, MemberListResponse, {
-    header: headerOf(member, 0),
-    members: member.state.membership.members().map(messageOf),
-  });
-}
-
-/** Returns a callback that responds to `call` with the outcome of a membership change. */
-function changed(call: ServerCall, respondWithMembers: (members: readonly ClusterMember[]) => void): ChangeDone {
+/** Returns a callback that responds to `call` with the members and any further `fields`, or fails it. */
+function responder<Response extends MemberListResponse>(
+  member: MemberView,
+  call: ServerCall,
+  type: MessageType<Response>,
+  fields?: Init<Response>,
+): ChangeDone {
   return (members, error) => {
-    if (error === null) respondWithMembers(members);
-    else failWith(call, error);
+    if (error !== null) failWith(call, error);
+    else
+      respond(call, type, {
+        ...fields,
+        header: headerOf(member, 0),
+        members: members.map(messageOf),
+      } as Init<Response>);
   };
 }
 
-function messageOf({ id, name, peerUrls, clientUrls, isLearner }: ClusterMember): {
-  ID: bigint;
-  name: string;
-  peerURLs: readonly string[];
-  clientURLs: readonly string[];
-  isLearner: boolean;
-} {
+function messageOf({
+  id,
+  name,
+  peerUrls,
+  clientUrls,
+  isLearner,
+}: ClusterMember): MemberListResponse["members"][number] {
   return { ID: id, name, peerURLs: peerUrls, clientURLs: clientUrls, isLearner };
 }
 
@@ -173,12 +137,6 @@ function peerUrlsOf(given: readonly string[]): string[] | null {
     return null;
   }
 }
-
-/** The parts of a member that the code below uses. */
-type ServedMember = Pick<
-  MemberView,
-  "appliedIndexWaiters" | "consensus" | "counters" | "id" | "network" | "options" | "proposals" | "state"
->;
 
 /** Called once, with the members after the change (sorted by ID) or with the error that prevented it. */
 type ChangeDone = (members: readonly ClusterMember[], error: ErrorKind | null) => void;
@@ -200,11 +158,11 @@ type PromoteDone = (members: readonly ClusterMember[], error: ErrorKind | "NotLe
  * A change waits as long as its caller does. It can still take effect long after the caller got a timeout.
  */
 export class Reconfiguration {
-  readonly #member: ServedMember;
+  readonly #member: MemberView;
   /** The flag --strict-reconfig-check: reject changes that could cause quorum loss. */
   readonly #isStrict: boolean;
 
-  constructor(member: ServedMember) {
+  constructor(member: MemberView) {
     this.#member = member;
     this.#isStrict = member.options.strictReconfigCheck;
   }
@@ -239,9 +197,7 @@ export class Reconfiguration {
     member.appliedIndexWaiters.whenApplied((error) => {
       if (error !== null) return done([], error);
       if (!member.consensus.isLeader) return done([], "NotLeader");
-      const notReady = this.#notReady(id);
-      if (notReady !== null) return this.#reject("rejecting member promote request", id, notReady, done);
-      const rejection = this.#isStrict ? checkPromote(this.#conditions()) : null;
+      const rejection = this.#notReady(id) ?? (this.#isStrict ? checkPromote(this.#conditions()) : null);
       if (rejection === null) this.#propose({ kind: "promote", id }, call, done);
       else this.#reject("rejecting member promote request", id, rejection, done);
     });
@@ -304,11 +260,7 @@ export class Reconfiguration {
 
   #propose(change: MembershipChange, call: ServerCall | null, done: ChangeDone): void {
     const member = this.#member;
-    const handler = {
-      applied: (_pending: unknown, { error }: { readonly error: ErrorKind | null }) =>
-        done(error === null ? member.state.membership.members() : [], error),
-      failed: (_pending: unknown, error: ErrorKind) => done([], error),
-    };
+    const handler = whenEnded((error) => done(error === null ? member.state.membership.members() : [], error));
     member.proposals.proposeChange(change, handler, call);
   }
 

@@ -24,27 +24,12 @@ export type MembershipChangeOutcome =
   /** The membership change cannot proceed yet. `why` is a human-readable explanation. */
   | { readonly kind: "not yet"; readonly why: string };
 
-type LeaderMember = Pick<
-  MemberView,
-  | "appliedIndexWaiters"
-  | "consensus"
-  | "counters"
-  | "flush"
-  | "id"
-  | "leadership"
-  | "network"
-  | "options"
-  | "proposals"
-  | "requestTimeoutMs"
-  | "state"
->;
-
 /**
  * Performs all steps of the membership change that are possible right now, then calls `done` once. This function does
  * not add learners. The caller adds them, because the caller knows their IDs.
  */
 export function advanceMembershipChange(
-  member: LeaderMember,
+  member: MemberView,
   change: Change,
   done: (outcome: MembershipChangeOutcome) => void,
 ): void {
@@ -84,14 +69,10 @@ export function advanceMembershipChange(
  * The leader does not know who holds the built-in CA's key. A voter that it removes keeps that key unless another voter
  * holds it (lifecycle/src/pki/key-handover.ts). Nor does it know whether the other members can reach the witness.
  */
-function membersSeenByLeader({
-  id: ownId,
-  state,
-  consensus,
-  network,
-}: Pick<MemberView, "consensus" | "id" | "network" | "state">): MemberState[] {
+function membersSeenByLeader(member: MemberView): MemberState[] {
+  const { id: ownId, state, consensus, network } = member;
   const { progress, commitIndex } = consensus;
-  const ownView = witnessReportOf({ consensus, state }) ?? undefined;
+  const ownView = witnessReportOf(member) ?? undefined;
   return state.membership.members().map(({ id, name, peerUrls, clientUrls, isLearner }) => {
     const isLeader = id === ownId;
     const isReachable = isLeader || network.activeSinceMs(id) !== null;

@@ -21,42 +21,18 @@ import type {
   PromoteOutcome,
   TimeToLiveOutcome,
 } from "../../peers/peer-requests.ts";
+import { PROMOTION_ERRORS } from "../../peers/peer-requests.ts";
 import { LeaseRenewal } from "../lease/keep-alive.ts";
 import { leaseTimeOf } from "../lease/lease.ts";
 import { type ProcessReport, selfReportOf } from "../maintenance/health-report.ts";
 import { versionBody, versionsOf } from "../maintenance/member-status.ts";
 import { Reconfiguration } from "./cluster.ts";
 
-/** The parts of a member that serve requests from peers. */
-type PeerRequestsMember = Pick<
-  MemberView,
-  | "appliedIndexWaiters"
-  | "consensus"
-  | "counters"
-  | "flush"
-  | "id"
-  | "isLearner"
-  | "isObserver"
-  | "isStopping"
-  | "largestPrefixes"
-  | "leaderLease"
-  | "longReads"
-  | "network"
-  | "options"
-  | "outgoingSnapshots"
-  | "proposals"
-  | "replicationSender"
-  | "spaceQuota"
-  | "state"
-  | "upstream"
-  | "volumes"
->;
-
 /**
  * Creates the handlers. `ofProcess` supplies the process-level fields of this member's health report; by default there
  * are none.
  */
-export function peerRequestsOf(member: PeerRequestsMember, ofProcess: () => ProcessReport = () => ({})): PeerRequests {
+export function peerRequestsOf(member: MemberView, ofProcess: () => ProcessReport = () => ({})): PeerRequests {
   const reconfiguration = new Reconfiguration(member);
   return {
     versionBody: () => versionBody(versionsOf(member)),
@@ -74,9 +50,7 @@ export function peerRequestsOf(member: PeerRequestsMember, ofProcess: () => Proc
     leaseTimeToLive: (id, withKeys, done) => respondTimeToLive(member, id, withKeys, done),
     downgradeEnabled: (done) => respondDowngrade(member, done),
     database: (request, done) => respondDatabase(member, request, done),
-    get replicationSender() {
-      return member.replicationSender;
-    },
+    replicationSender: member.replicationSender,
   };
 }
 
@@ -85,7 +59,7 @@ export function peerRequestsOf(member: PeerRequestsMember, ofProcess: () => Proc
  * client's token for this check. Without the token, no promotion through a follower could succeed while auth is on.
  */
 function authorizePromotion(
-  member: Pick<MemberView, "flush" | "options" | "state">,
+  member: MemberView,
   token: string | null,
   done: (rejection: ErrorKind | null) => void,
 ): void {
@@ -98,23 +72,12 @@ function authorizePromotion(
 }
 
 function rejectedPromotion(error: keyof typeof ERRORS): PromoteOutcome {
-  switch (error) {
-    case "MemberNotFound":
-      return { kind: "not found" };
-    case "MemberNotLearner":
-      return { kind: "not a learner" };
-    case "LearnerNotReady":
-      return { kind: "not in sync" };
-    default:
-      return failed(error);
-  }
+  const kinds = Object.keys(PROMOTION_ERRORS) as (keyof typeof PROMOTION_ERRORS)[];
+  const kind = kinds.find((each) => PROMOTION_ERRORS[each] === error);
+  return kind === undefined ? failed(error) : { kind };
 }
 
-function respondHashKv(
-  member: Pick<MemberView, "counters" | "longReads" | "options" | "state">,
-  revision: number,
-  done: (outcome: HashKvOutcome) => void,
-): void {
+function respondHashKv(member: MemberView, revision: number, done: (outcome: HashKvOutcome) => void): void {
   try {
     const isWanted = (): boolean => true;
     hashKv(member, revision, isWanted, (hashed) => {
@@ -127,17 +90,12 @@ function respondHashKv(
   }
 }
 
-type KeepAliveMember = Pick<
-  MemberView,
-  "appliedIndexWaiters" | "consensus" | "counters" | "isStopping" | "leaderLease" | "proposals" | "state"
->;
-
 /**
  * Renews a lease for a keep-alive forwarded by a follower. The renewal first waits until all committed entries are
  * applied, because one of them may revoke the lease and the follower has checked nothing. As an exception, it does not
  * wait for a very slow entry, which could take longer than the lease's TTL.
  */
-function respondKeepAlive(member: KeepAliveMember, id: bigint, done: (outcome: KeepAliveOutcome) => void): void {
+function respondKeepAlive(member: MemberView, id: bigint, done: (outcome: KeepAliveOutcome) => void): void {
   const renewal = new LeaseRenewal(member, id, true, {
     // No permission check is needed: the member that forwarded the request has already checked the client's permission.
     refusal: () => null,
@@ -149,7 +107,7 @@ function respondKeepAlive(member: KeepAliveMember, id: bigint, done: (outcome: K
 }
 
 function respondTimeToLive(
-  member: Pick<MemberView, "appliedIndexWaiters" | "leaderLease" | "state">,
+  member: MemberView,
   id: bigint,
   withKeys: boolean,
   done: (outcome: TimeToLiveOutcome) => void,
@@ -169,23 +127,14 @@ function respondTimeToLive(
  * Reports whether a downgrade is in progress. A server of the next lower version asks for this before it joins the
  * cluster.
  */
-function respondDowngrade(
-  member: Pick<MemberView, "consensus" | "state">,
-  done: (outcome: DowngradeOutcome) => void,
-): void {
+function respondDowngrade(member: MemberView, done: (outcome: DowngradeOutcome) => void): void {
   member.consensus.read({
     readReady: () => done({ kind: "answered", isEnabled: member.state.membership.downgradeTarget !== null }),
     readFailed: (reason) => done(failed(reason)),
   });
 }
 
-type DonorMember = Pick<MemberView, "consensus" | "id" | "isStopping" | "outgoingSnapshots" | "state">;
-
-function respondDatabase(
-  member: DonorMember,
-  request: DatabaseRequest,
-  done: (outcome: DatabaseOutcome) => void,
-): void {
+function respondDatabase(member: MemberView, request: DatabaseRequest, done: (outcome: DatabaseOutcome) => void): void {
   const { memberId, leastIndex, form } = request;
   const { corruption: damage, membership } = member.state;
   if (damage.text !== null) return done({ kind: "failed", message: damage.text });

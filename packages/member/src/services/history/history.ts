@@ -20,9 +20,7 @@ import type { MemberView } from "../../member-view.ts";
 import { failWith } from "../../responses/respond.ts";
 import { checkWatch } from "../../state-machine/key-permissions.ts";
 
-type Deps = Pick<MemberView, "consensus" | "id" | "requestScheduler" | "state">;
-
-export function historyMethods(member: Deps): [string, Method][] {
+export function historyMethods(member: MemberView): [string, Method][] {
   const [path, stamps] = unary("/quorate.History/Stamps", StampsRequest, (call, { revisions }) => {
     if (revisions.length > STAMPS_MAX) {
       call.fail(StatusCode.InvalidArgument, `${revisions.length} revisions in one request; the limit is ${STAMPS_MAX}`);
@@ -56,7 +54,7 @@ export function historyMethods(member: Deps): [string, Method][] {
  * Lists the versions of a key. The caller needs the same permission as for a watch, which would reveal the same
  * information.
  */
-function respondVersions(member: Deps, call: ServerCall, { key, revision, limit }: VersionsRequest): void {
+function respondVersions(member: MemberView, call: ServerCall, { key, revision, limit }: VersionsRequest): void {
   const { auth, store } = member.state;
   const rejection = checkWatch(auth, call, key, NO_BYTES);
   if (rejection !== null) {
@@ -71,7 +69,7 @@ function respondVersions(member: Deps, call: ServerCall, { key, revision, limit 
  * Responds with the time and author of each of these revisions. Every user may see the timestamps; only root sees the
  * names and addresses of other users.
  */
-function respondStamps(member: Deps, call: ServerCall, revisions: readonly number[]): void {
+function respondStamps(member: MemberView, call: ServerCall, revisions: readonly number[]): void {
   const { auth, backend } = member.state;
   const caller = callerOf(call);
   const seesAll = !auth.isEnabled || auth.authorizeAdmin(caller) === null;

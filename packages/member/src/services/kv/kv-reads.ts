@@ -41,21 +41,6 @@ import { streamRange } from "./range-stream.ts";
 /** A request up to this size takes no more memory than its call, so the limit on open calls bounds it. */
 const SMALL_READ_BYTES = 1024;
 
-/** The parts of a member that this file uses. */
-type ServedMember = Pick<
-  MemberView,
-  | "limits"
-  | "consensus"
-  | "counters"
-  | "flush"
-  | "responseHeader"
-  | "longReads"
-  | "options"
-  | "requestScheduler"
-  | "permissionRecheck"
-  | "state"
->;
-
 /**
  * A single-key read of a value this large counts against the time that reads may use per event-loop turn, because
  * copying the value takes longer than the lookup.
@@ -63,14 +48,14 @@ type ServedMember = Pick<
 const LARGE_RECORD_BYTES = 16 * 1024;
 
 export class KvReads {
-  readonly #member: ServedMember;
+  readonly #member: MemberView;
   readonly #authenticator: Authenticator;
   readonly #rangeView = new RangeView();
   readonly #span = new RecordSpan();
   /** The total size of the requests above {@link SMALL_READ_BYTES} that wait for a ReadIndex round. */
   #confirmingBytes = 0;
 
-  constructor(member: ServedMember) {
+  constructor(member: MemberView) {
     this.#member = member;
     this.#authenticator = new Authenticator(member);
   }
@@ -337,14 +322,14 @@ type ReadHandler = (call: ServerCall, request: Uint8Array) => boolean;
  */
 class WaitingRead implements ReadWaiter, WaitingRequest, CallOwner {
   readonly call: ServerCall;
-  readonly #member: Pick<MemberView, "requestScheduler">;
+  readonly #member: MemberView;
   readonly #authenticator: Authenticator;
   readonly #respond: ReadHandler;
   #request: Buffer;
 
   /** `request` is retained, so the caller must pass a copy. */
   constructor(
-    member: Pick<MemberView, "requestScheduler">,
+    member: MemberView,
     authenticator: Authenticator,
     call: ServerCall,
     request: Buffer,
@@ -403,7 +388,7 @@ class WaitingRead implements ReadWaiter, WaitingRequest, CallOwner {
  * counts versions. Each version is a KeyValue with only the revisions and the version set; version 0 marks a deletion.
  * It is a serializable read of this member's state, and is not exposed to clients.
  */
-export function keyVersions(member: ServedMember): Method {
+export function keyVersions(member: MemberView): Method {
   const authenticator = new Authenticator(member);
   const view = new RangeView();
   const answer = (call: ServerCall, request: Uint8Array): boolean => {

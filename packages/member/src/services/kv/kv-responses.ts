@@ -20,18 +20,11 @@ import { TURN_RECORDS, UNCHUNKED_BYTES_MAX, writeRecords } from "../../responses
 import { respondRecords } from "../../responses/large-response.ts";
 import { respondWith, responseWriter } from "../../responses/respond.ts";
 
-/** The parts of a member that this file uses. */
-type ServedMember = Pick<MemberView, "responseHeader" | "longReads" | "options" | "state">;
-
 /** The protobuf tag of `RangeResponse.kvs`. */
 export const KVS = 0x12;
 
 /** Responds with the result of a range: immediately if it is small, otherwise in time slices. */
-export function respondRange(
-  member: Pick<MemberView, "responseHeader" | "longReads" | "options" | "state">,
-  call: ServerCall,
-  result: RangeResult,
-): void {
+export function respondRange(member: MemberView, call: ServerCall, result: RangeResult): void {
   const { records, readRevision } = result;
   member.options.traffic?.charge(call, "scannedKeys", result.count);
   auditOf(call)?.executed(result.revision);
@@ -44,11 +37,7 @@ export function respondRange(
   }
 }
 
-function writeRangeResponse(
-  writer: Writer,
-  member: Pick<MemberView, "responseHeader" | "state">,
-  result: RangeResult,
-): void {
+function writeRangeResponse(writer: Writer, member: MemberView, result: RangeResult): void {
   member.responseHeader.write(writer, result.revision, member.state.appliedTerm);
   writeRange(writer, result);
 }
@@ -67,7 +56,7 @@ const DELETE_PREV_KVS = 0x1a;
  * Responds to a transaction, in chunks if the response is large. All its records must be readable at `revision` or
  * later.
  */
-export function respondTxn(member: ServedMember, call: ServerCall, result: TxnResult, revision: number): void {
+export function respondTxn(member: MemberView, call: ServerCall, result: TxnResult, revision: number): void {
   chargeTxn(member, call, result);
   auditOf(call)?.txnExecuted(result);
   respondRecords(member, call, recordsOf(result), revision, (writer) => {
@@ -78,13 +67,13 @@ export function respondTxn(member: ServedMember, call: ServerCall, result: TxnRe
 }
 
 /** Responds to a transaction that was applied in this event-loop turn. */
-export function respondAppliedTxn(member: ServedMember, call: ServerCall, result: TxnResult): void {
+export function respondAppliedTxn(member: MemberView, call: ServerCall, result: TxnResult): void {
   respondTxn(member, call, result, readableNow(member, oldestRevisionOf(result)));
 }
 
 /** Responds to a DeleteRange that was applied at `revision` in this event-loop turn. */
 export function respondDeleted(
-  member: ServedMember,
+  member: MemberView,
   call: ServerCall,
   revision: number,
   result: DeleteRangeResult,
@@ -104,12 +93,12 @@ export function respondDeleted(
  * Returns `revision`, or the compact revision if that is higher. The records for the response to the entry that was
  * just applied can still be read at the returned revision.
  */
-function readableNow(member: ServedMember, revision: number): number {
+function readableNow(member: MemberView, revision: number): number {
   return Math.max(revision, member.state.store.compactRevision);
 }
 
 /** Adds the keys that a transaction changed and scanned to the client's traffic accounting. */
-function chargeTxn({ options: { traffic } }: ServedMember, call: ServerCall, { responses }: TxnResult): void {
+function chargeTxn({ options: { traffic } }: MemberView, call: ServerCall, { responses }: TxnResult): void {
   if (traffic === undefined) return;
   let changes = 0;
   let scannedKeys = 0;

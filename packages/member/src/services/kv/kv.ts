@@ -28,7 +28,7 @@ import {
   writePutPrevKv,
   writePutResponse,
 } from "@quorate/api";
-import { CompactionRequest } from "@quorate/api/messages";
+import { CompactionRequest, CompactionResponse } from "@quorate/api/messages";
 import { Access } from "@quorate/auth";
 import { checkTxn, isReadOnlyTxn, txnCost } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
@@ -36,6 +36,7 @@ import { TooManyValues } from "@quorate/protobuf";
 import type { Method, ServerCall } from "@quorate/rpc";
 import { auditOf } from "../../audit/request-audit.ts";
 import { callerOf } from "../../interceptors/caller-identity.ts";
+import { headerOf, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import type { PendingProposal, ProposalHandler } from "../../proposals/pending-proposals.ts";
 import { failThrown, failWith, respondWith, responseWriter } from "../../responses/respond.ts";
@@ -43,23 +44,7 @@ import type { ApplyResult } from "../../state-machine/apply-result.ts";
 import { KvReads } from "./kv-reads.ts";
 import { respondAppliedTxn, respondDeleted } from "./kv-responses.ts";
 
-type KvServiceMember = Pick<
-  MemberView,
-  | "limits"
-  | "consensus"
-  | "counters"
-  | "flush"
-  | "longReads"
-  | "options"
-  | "permissionRecheck"
-  | "proposals"
-  | "requestScheduler"
-  | "responseHeader"
-  | "spaceQuota"
-  | "state"
->;
-
-export function kvMethods(member: KvServiceMember): [string, Method][] {
+export function kvMethods(member: MemberView): [string, Method][] {
   const reads = new KvReads(member);
   const writes = new KvWrites(member, reads);
   return [
@@ -83,15 +68,9 @@ export function kvMethods(member: KvServiceMember): [string, Method][] {
       "/etcdserverpb.KV/Txn",
       { kind: "unary", handle: (call, buffer, start, end) => writes.txn(call, buffer, start, end) },
     ],
-    [
-      "/etcdserverpb.KV/Compact",
-      { kind: "unary", handle: (call, buffer, start, end) => writes.compact(call, buffer, start, end) },
-    ],
+    unary("/etcdserverpb.KV/Compact", CompactionRequest, (call, request) => writes.compact(call, request)),
   ];
 }
-
-/** The parts of a member that the code below uses. */
-type ServedMember = Pick<MemberView, "responseHeader" | "longReads" | "options" | "proposals" | "spaceQuota" | "state">;
 
 /** etcd's estimate of what a put adds to the database besides its key and value. */
 const PUT_OVERHEAD_BYTES = 256;
@@ -105,8 +84,14 @@ function firstKeysOf(txn: TxnRequest): { readonly key: Uint8Array; readonly rang
   return op === undefined || op.kind === "txn" || op.kind === "none" ? txn.compare[0] : op.request;
 }
 
+/** Fails the call if its entry was applied with an error. Returns true if the call still awaits its response. */
+function mayRespond(call: ServerCall, error: ErrorKind | null): boolean {
+  if (error !== null) failWith(call, error);
+  return error === null && call.isOpen;
+}
+
 export class KvWrites {
-  readonly #member: ServedMember;
+  readonly #member: MemberView;
   readonly #reads: Pick<KvReads, "txn">;
   readonly #putView = new PutView();
   readonly #deleteView = new DeleteRangeView();
@@ -117,7 +102,7 @@ export class KvWrites {
   readonly #compactHandler: ProposalHandler;
 
   /** `reads` serves the read-only transactions. */
-  constructor(member: ServedMember, reads: Pick<KvReads, "txn">) {
+  constructor(member: MemberView, reads: Pick<KvReads, "txn">) {
     this.#member = member;
     this.#reads = reads;
     const failed = (pending: PendingProposal, error: ErrorKind): void => failWith(pending.call!, error);
@@ -215,30 +200,14 @@ export class KvWrites {
     }
   }
 
-  compact(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
-    try {
-      const request = CompactionRequest.decodeRequest(buffer, start, end);
-      const bytes = CompactionRequest.encode(request);
-      this.#member.proposals.propose(
-        RaftOp.Compaction,
-        bytes,
-        0,
-        bytes.length,
-        this.#compactHandler,
-        call,
-        request.physical,
-      );
-    } catch (error) {
-      failThrown(call, error);
-    }
+  compact(call: ServerCall, request: CompactionRequest): void {
+    const bytes = CompactionRequest.encode(request);
+    const { proposals } = this.#member;
+    proposals.propose(RaftOp.Compaction, bytes, 0, bytes.length, this.#compactHandler, call, request.physical);
   }
 
   #putApplied(call: ServerCall, outcome: ApplyResult): void {
-    if (!call.isOpen) return;
-    if (outcome.error !== null) {
-      failWith(call, outcome.error);
-      return;
-    }
+    if (!mayRespond(call, outcome.error)) return;
     auditOf(call)?.executed(outcome.revision);
     const writer = responseWriter;
     writer.reset();
@@ -262,11 +231,7 @@ export class KvWrites {
    */
   #reportingPutApplied(pending: PendingProposal, outcome: ApplyResult): void {
     const call = pending.call!;
-    if (!call.isOpen) return;
-    if (outcome.error !== null) {
-      failWith(call, outcome.error);
-      return;
-    }
+    if (!mayRespond(call, outcome.error)) return;
     auditOf(call)?.executed(outcome.revision);
     const { auth, store, appliedTerm } = this.#member.state;
     const key = pending.detail as Buffer;
@@ -281,11 +246,7 @@ export class KvWrites {
   }
 
   #deleteApplied(call: ServerCall, outcome: ApplyResult): void {
-    if (!call.isOpen) return;
-    if (outcome.error !== null) {
-      failWith(call, outcome.error);
-      return;
-    }
+    if (!mayRespond(call, outcome.error)) return;
     call.isCarriedOut = true;
     try {
       respondDeleted(this.#member, call, outcome.revision, outcome.deleteRange!);
@@ -295,11 +256,7 @@ export class KvWrites {
   }
 
   #txnApplied(call: ServerCall, outcome: ApplyResult): void {
-    if (!call.isOpen) return;
-    if (outcome.error !== null) {
-      failWith(call, outcome.error);
-      return;
-    }
+    if (!mayRespond(call, outcome.error)) return;
     call.isCarriedOut = true;
     try {
       respondAppliedTxn(this.#member, call, outcome.txn!);
@@ -312,18 +269,7 @@ export class KvWrites {
   #compactApplied(pending: PendingProposal, outcome: ApplyResult): void {
     const call = pending.call!;
     const answer = (error: ErrorKind | null): void => {
-      if (!call.isOpen) return;
-      if (error !== null) {
-        failWith(call, error);
-        return;
-      }
-      responseWriter.reset();
-      this.#member.responseHeader.write(
-        responseWriter,
-        this.#member.state.store.revision,
-        this.#member.state.appliedTerm,
-      );
-      respondWith(call, responseWriter);
+      if (mayRespond(call, error)) respond(call, CompactionResponse, { header: headerOf(this.#member) });
     };
     // `outcome` is reused, and holds another entry's result by the time the compaction finishes.
     const { error } = outcome;

@@ -29,12 +29,6 @@ import { type LongRead, SLICE_KEYS } from "../../responses/long-reads.ts";
 import { failStreamThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
 import { KVS } from "./kv-responses.ts";
 
-/** The parts of a member that this file uses. */
-type ServedMember = Pick<
-  MemberView,
-  "flush" | "responseHeader" | "longReads" | "options" | "permissionRecheck" | "state"
->;
-
 /** The protobuf tag of the field `range_response`. */
 const RANGE_RESPONSE = 0x0a;
 /** A chunk is built within one event-loop turn, so its size is capped even if the request size limit is higher. */
@@ -44,14 +38,14 @@ const CHUNK_BYTES_MAX = 2 * 1024 * 1024;
  * Starts the stream. Throws CompactedError or FutureRevisionError before anything is sent. `request` only needs to be
  * valid during this call.
  */
-export function streamRange(member: ServedMember, call: ServerCall, request: RangeRequest): void {
+export function streamRange(member: MemberView, call: ServerCall, request: RangeRequest): void {
   const stream = new RangeStream(member, call, request);
   call.owner = stream;
   stream.pump();
 }
 
 class RangeStream implements CallOwner, LongRead, RecheckedStream {
-  readonly #member: ServedMember;
+  readonly #member: MemberView;
   readonly #call: ServerCall;
   #request: RangeRequest;
   /** True if the range must be read in a single scan instead of in consecutive parts; see {@link isUnsplittable}. */
@@ -87,7 +81,7 @@ class RangeStream implements CallOwner, LongRead, RecheckedStream {
   /** The store's revision when the stream began. The response header shows it, whichever revision was requested. */
   readonly #revision: number;
 
-  constructor(member: ServedMember, call: ServerCall, request: RangeRequest) {
+  constructor(member: MemberView, call: ServerCall, request: RangeRequest) {
     this.#member = member;
     this.#call = call;
     this.#revision = member.state.store.revision;

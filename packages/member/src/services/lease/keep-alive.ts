@@ -30,21 +30,6 @@ import { checkLease } from "../../state-machine/key-permissions.ts";
 /** The stream is paused while this many renewals are queued: enough to fill the next two requests to the leader. */
 const WAITING_RENEWALS_MAX: number = 2 * RENEWALS_PER_REQUEST_MAX;
 
-type KeepAliveStreamMember = Pick<
-  MemberView,
-  | "appliedIndexWaiters"
-  | "consensus"
-  | "counters"
-  | "flush"
-  | "isStopping"
-  | "leaderLease"
-  | "options"
-  | "proposals"
-  | "requestTimeoutMs"
-  | "responseHeader"
-  | "state"
->;
-
 /**
  * One LeaseKeepAlive stream. It handles requests strictly in order. While one request waits (for the leader, or for an
  * expired lease to be revoked), later requests are queued, and the next request to the leader includes them as a batch.
@@ -54,7 +39,7 @@ type KeepAliveStreamMember = Pick<
  * Hot path: bench/lease.ts.
  */
 export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListener {
-  readonly #member: KeepAliveStreamMember;
+  readonly #member: MemberView;
   readonly #leaderLink: LeaderLink;
   readonly #call: ServerCall;
   readonly #view = new LeaseKeepAliveView();
@@ -72,7 +57,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalListene
   #isDraining = false;
   #isHalfClosed = false;
 
-  constructor(member: KeepAliveStreamMember, leaderLink: LeaderLink, call: ServerCall) {
+  constructor(member: MemberView, leaderLink: LeaderLink, call: ServerCall) {
     this.#member = member;
     this.#leaderLink = leaderLink;
     this.#call = call;
@@ -278,18 +263,12 @@ export class WaitingRenewals {
   }
 }
 
-/** The parts of a member that {@link renewNow} and {@link LeaseRenewal} use. */
-type ServedMember = Pick<
-  MemberView,
-  "appliedIndexWaiters" | "leaderLease" | "consensus" | "counters" | "isStopping" | "proposals" | "state"
->;
-
 /**
  * Renews a lease if that is possible without waiting. Returns the lease's TTL in seconds, 0 for an unknown lease, or
  * null if the caller must start an asynchronous {@link LeaseRenewal}. With `waitsForApplied`, even a known lease is
  * renewed only after all committed entries are applied.
  */
-function renewNow(member: ServedMember, id: bigint, waitsForApplied: boolean): number | null {
+function renewNow(member: MemberView, id: bigint, waitsForApplied: boolean): number | null {
   if (!member.leaderLease.mayRenew()) return null;
   const isApplied = member.consensus.appliedIndex >= member.consensus.commitIndex;
   if (waitsForApplied && !isApplied) return null;
@@ -331,7 +310,7 @@ interface RenewalListener {
  * Almost all renewals complete synchronously: {@link renewNow} is the hot path (bench/lease.ts) and allocates nothing.
  */
 export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
-  readonly #member: ServedMember;
+  readonly #member: MemberView;
   readonly #id: bigint;
   /**
    * If true, even the renewal of a known lease waits until all committed entries are applied. It never waits for an
@@ -351,7 +330,7 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
   #cleared: (() => void) | null = null;
   #isOver = false;
 
-  constructor(member: ServedMember, id: bigint, waitsForApplied: boolean, owner: RenewalListener) {
+  constructor(member: MemberView, id: bigint, waitsForApplied: boolean, owner: RenewalListener) {
     this.#member = member;
     this.#id = id;
     this.#waitsForApplied = waitsForApplied;

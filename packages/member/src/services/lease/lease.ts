@@ -28,27 +28,7 @@ import { KeepAliveStream } from "./keep-alive.ts";
 /** etcd's estimate of what a lease adds to the database. */
 const LEASE_OVERHEAD_BYTES = 64;
 
-type LeaseServiceMember = Pick<
-  MemberView,
-  | "appliedIndexWaiters"
-  | "consensus"
-  | "counters"
-  | "flush"
-  | "id"
-  | "ids"
-  | "isStopping"
-  | "leaderLease"
-  | "longReads"
-  | "options"
-  | "proposals"
-  | "requestScheduler"
-  | "requestTimeoutMs"
-  | "responseHeader"
-  | "spaceQuota"
-  | "state"
->;
-
-export function leaseMethods(member: LeaseServiceMember, leaderLink: LeaderLink): [string, Method][] {
+export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [string, Method][] {
   return [
     unary("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, (call, request) => {
       if (!member.spaceQuota.admitsWrite(call, LEASE_OVERHEAD_BYTES)) return;
@@ -93,7 +73,7 @@ export function leaseMethods(member: LeaseServiceMember, leaderLink: LeaderLink)
  * Responds with a very long list of leases, encoded over several event-loop turns. The list is unsorted, because
  * sorting by expiry would block the event loop.
  */
-function listLeases(member: Pick<MemberView, "id" | "longReads" | "options" | "state">, call: ServerCall): void {
+function listLeases(member: MemberView, call: ServerCall): void {
   const head = LeaseLeasesResponse.encode({ header: headerOf(member) });
   respondList(member, call, head, member.state.lessor.ids(), (writer, ID) => {
     const rejection = checkLease(member.state, callerOf(call), ID, Access.Read);
@@ -114,7 +94,7 @@ const LEASE_KEYS = 0x2a;
  *                                                         └─ no ──▶ forward to the leader ┘
  */
 function respondTimeToLive(
-  member: LeaseServiceMember,
+  member: MemberView,
   link: LeaderLink,
   call: ServerCall,
   ID: bigint,
@@ -174,13 +154,7 @@ function respondTimeToLive(
 }
 
 /** Responds with a very long key list, encoded in time slices. */
-function listKeys(
-  member: Pick<MemberView, "id" | "longReads" | "options" | "state">,
-  call: ServerCall,
-  ID: bigint,
-  TTL: number,
-  grantedTTL: number,
-): void {
+function listKeys(member: MemberView, call: ServerCall, ID: bigint, TTL: number, grantedTTL: number): void {
   const head = LeaseTimeToLiveResponse.encode({ header: headerOf(member), ID, TTL, grantedTTL });
   const isAdmin = member.state.auth.authorizeAdmin(callerOf(call)) === null;
   respondList(member, call, head, member.state.lessor.keyTexts(ID), (writer, text) => {
@@ -201,7 +175,7 @@ interface LeaseTime extends LeaseTimeToLive {
  * Must be called on the leader. Calls `done` once: with the lease, with null if it does not exist, or with an error.
  */
 export function leaseTimeOf(
-  member: Pick<MemberView, "appliedIndexWaiters" | "leaderLease" | "state">,
+  member: MemberView,
   id: bigint,
   done: (time: LeaseTime | null, error: ErrorKind | null) => void,
 ): void {

@@ -5,6 +5,7 @@
  * An elected client may keep acting before it notices that it has lost the election: see the note on fencing in
  * lock.ts.
  */
+
 import { ERRORS, EventType, FilterType } from "@quorate/api";
 import {
   CampaignRequest,
@@ -23,8 +24,8 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import type { CallFailure, CallOwner, Method, ServerCall } from "@quorate/rpc";
-import { respond, unary } from "../../interceptors/unary-method.ts";
-import { failStreamThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
+import { respond, serverStream, unary } from "../../interceptors/unary-method.ts";
+import { failWith, responseWriter, sendWith } from "../../responses/respond.ts";
 import { failOuter, type LocalCall, type LocalMethods } from "./in-process-calls.ts";
 import { firstUnder, isCreatedAt, LockQueueWait, openSession, RANGE, rangeUnder, TXN } from "./lock-queue.ts";
 
@@ -49,20 +50,9 @@ export function electionMethods(methods: LocalMethods): [string, Method][] {
         else respond(call, LeaderResponse, { header: found!.header, kv });
       });
     }),
-    [
-      "/v3electionpb.Election/Observe",
-      {
-        kind: "serverStream",
-        handle(call, buffer, start, end) {
-          try {
-            const { name } = LeaderRequest.decodeRequest(buffer, start, end);
-            new ElectionObserver(methods, call, name).begin();
-          } catch (error) {
-            failStreamThrown(call, error);
-          }
-        },
-      },
-    ],
+    serverStream("/v3electionpb.Election/Observe", LeaderRequest, (call, { name }) =>
+      new ElectionObserver(methods, call, name).begin(),
+    ),
     // Unlike etcd, do not grant a lease when a Resign request has no lease. etcd never uses the lease that it
     // grants.
     unary("/v3electionpb.Election/Resign", ResignRequest, (call, { leader }) => {

@@ -119,8 +119,7 @@ export class LockQueueWait implements CallOwner {
    * allowed to finish first, so that the key can be deleted.
    */
   cancelled(): void {
-    this.#inner?.abandon();
-    this.#inner = null;
+    this.#endInner();
     if (!this.#isEntering) this.#leaveQueue();
   }
 
@@ -210,15 +209,14 @@ export class LockQueueWait implements CallOwner {
   #watched(response: WatchResponse): void {
     const isDeleted = response.events.some(({ type }) => type === EventType.DELETE);
     if (isDeleted || response.compactRevision > 0) {
-      this.#endWatch();
+      this.#endInner();
       this.#checkPosition();
     } else if (response.canceled) {
-      this.#endWatch();
       this.#fail({ code: ERRORS.WatchCanceled.code, message: response.cancelReason });
     }
   }
 
-  #endWatch(): void {
+  #endInner(): void {
     this.#inner?.abandon();
     this.#inner = null;
   }
@@ -231,8 +229,7 @@ export class LockQueueWait implements CallOwner {
   }
 
   #fail(failure: CallFailure): void {
-    this.#inner?.abandon();
-    this.#inner = null;
+    this.#endInner();
     failOuter(this.#call, failure);
     this.#leaveQueue();
   }

@@ -3,12 +3,13 @@
  * SERVING from the start, except while {@link Health.pause} is in effect. A Watch sends the status immediately and on
  * every change. A Watch of an unknown name sends SERVICE_UNKNOWN and stays open, as the protocol requires.
  */
+
 import { ServingStatus } from "@quorate/api";
 import { HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse } from "@quorate/api/messages";
 import type { Log } from "@quorate/platform";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { respond, unary } from "../../interceptors/unary-method.ts";
-import { failStreamThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
+import { respond, serverStream, unary } from "../../interceptors/unary-method.ts";
+import { failWith, responseWriter, sendWith } from "../../responses/respond.ts";
 
 /** The member's gRPC serving status, and the Watch streams to notify when it changes. */
 export class Health {
@@ -49,21 +50,10 @@ export function healthMethods(health: Health): [string, Method][] {
     unary("/grpc.health.v1.Health/List", HealthListRequest, (call) => {
       respond(call, HealthListResponse, { statuses: [{ key: "", value: { status: health.status } }] });
     }),
-    [
-      "/grpc.health.v1.Health/Watch",
-      {
-        kind: "serverStream",
-        handle(call, buffer, start, end) {
-          try {
-            const { service } = HealthCheckRequest.decodeRequest(buffer, start, end);
-            if (service === "") health.watch(call);
-            else sendStatus(call, ServingStatus.SERVICE_UNKNOWN);
-          } catch (error) {
-            failStreamThrown(call, error);
-          }
-        },
-      },
-    ],
+    serverStream("/grpc.health.v1.Health/Watch", HealthCheckRequest, (call, { service }) => {
+      if (service === "") health.watch(call);
+      else sendStatus(call, ServingStatus.SERVICE_UNKNOWN);
+    }),
   ];
 }
 

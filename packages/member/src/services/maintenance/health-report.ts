@@ -26,22 +26,7 @@ export type ProcessReport = Partial<SelfReport>;
 /** Collects the health reports of all members. Calls `done` once, asynchronously. */
 export type CollectClusterReport = (done: (report: ClusterReport) => void) => void;
 
-type SelfReportMember = Pick<
-  MemberView,
-  | "consensus"
-  | "counters"
-  | "id"
-  | "isObserver"
-  | "largestPrefixes"
-  | "options"
-  | "replicationSender"
-  | "spaceQuota"
-  | "state"
-  | "upstream"
-  | "volumes"
->;
-
-export function selfReportOf(member: SelfReportMember, ofProcess: ProcessReport = {}): SelfReport {
+export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}): SelfReport {
   const { id, consensus, counters, options, state } = member;
   const { leader, term, commitIndex, appliedIndex } = consensus;
   const followers = consensus.isLeader ? consensus.progress.filter((each) => each.id !== id) : [];
@@ -98,7 +83,7 @@ function configurationOf({ backend, confIndex, confState, membership }: MemberVi
 }
 
 /** Returns null if the cluster has no witness. */
-export function witnessReportOf({ consensus, state }: Pick<MemberView, "consensus" | "state">): WitnessReport | null {
+export function witnessReportOf({ consensus, state }: MemberView): WitnessReport | null {
   const { witness } = state.membership;
   if (witness === null) return null;
   const named = { id: idText(witness.id), location: witness.location };
@@ -115,29 +100,12 @@ export function witnessReportOf({ consensus, state }: Pick<MemberView, "consensu
   };
 }
 
-type ReportMethodMember = Pick<
-  MemberView,
-  | "consensus"
-  | "counters"
-  | "flush"
-  | "id"
-  | "isObserver"
-  | "largestPrefixes"
-  | "options"
-  | "replicationSender"
-  | "requestScheduler"
-  | "spaceQuota"
-  | "state"
-  | "upstream"
-  | "volumes"
->;
-
 /**
  * Implements Diagnosis/Report. It needs the same permission as Status, and works without a leader. Without
  * `collectClusterReport` it always returns this member's own report.
  */
 export function reportMethod(
-  member: ReportMethodMember,
+  member: MemberView,
   ofProcess: () => ProcessReport = () => ({}),
   collectClusterReport?: CollectClusterReport,
 ): [string, Method] {

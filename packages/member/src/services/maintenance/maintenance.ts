@@ -2,6 +2,7 @@
  * Implements the etcdserverpb.Maintenance service: status, alarms, hashes, defragmentation, leadership transfer and
  * downgrades. Snapshot is in snapshot.ts.
  */
+
 import { AlarmType, DowngradeAction, type ErrorKind, RaftOp } from "@quorate/api";
 import {
   AlarmRequest,
@@ -35,7 +36,7 @@ import { hashKv, hashTables } from "../../corruption/hashes.ts";
 import { afterRead, headerOf, proposeFor, respond, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import type { HashKv } from "../../peers/peer-requests.ts";
-import type { ProposalHandler } from "../../proposals/pending-proposals.ts";
+import { whenEnded } from "../../proposals/pending-proposals.ts";
 import { failWith } from "../../responses/respond.ts";
 import { operatorRequest } from "../../state-machine/alarms.ts";
 import type { Health } from "./grpc-health.ts";
@@ -43,26 +44,7 @@ import { snapshotMethod } from "./snapshot.ts";
 
 const ALARM_NAMES: ReadonlyMap<number, string> = new Map(Object.entries(AlarmType).map(([name, type]) => [type, name]));
 
-type MaintenanceServiceMember = Pick<
-  MemberView,
-  | "clientSnapshots"
-  | "consensus"
-  | "counters"
-  | "flush"
-  | "id"
-  | "isLearner"
-  | "isStopping"
-  | "leadership"
-  | "longReads"
-  | "options"
-  | "proposals"
-  | "requestScheduler"
-  | "requestTimeoutMs"
-  | "state"
-  | "volumes"
->;
-
-export function maintenanceMethods(member: MaintenanceServiceMember, health: Health): [string, Method][] {
+export function maintenanceMethods(member: MemberView, health: Health): [string, Method][] {
   return [
     unary("/etcdserverpb.Maintenance/Status", StatusRequest, (call) => respondStatus(member, call)),
     unary("/etcdserverpb.Maintenance/Hash", HashRequest, (call) =>
@@ -88,7 +70,7 @@ export function maintenanceMethods(member: MaintenanceServiceMember, health: Hea
   ];
 }
 
-function respondStatus(member: MaintenanceServiceMember, call: ServerCall): void {
+function respondStatus(member: MemberView, call: ServerCall): void {
   const { downgradeTarget } = member.state.membership;
   const errors: string[] = member.consensus.leader === NO_NODE ? ["etcdserver: no leader"] : [];
   for (const { memberId, alarm } of member.state.alarms.list(AlarmType.NONE)) {
@@ -114,7 +96,7 @@ function respondStatus(member: MaintenanceServiceMember, call: ServerCall): void
   });
 }
 
-function respondHashKv(member: MaintenanceServiceMember, call: ServerCall, revision: number): void {
+function respondHashKv(member: MemberView, call: ServerCall, revision: number): void {
   const hashedAll = (hashed: HashKv | null): void => {
     if (hashed === null) return failWith(call, "LeaderChanged");
     const { hash, compactRevision, hashRevision } = hashed;
@@ -123,7 +105,7 @@ function respondHashKv(member: MaintenanceServiceMember, call: ServerCall, revis
   hashKv(member, revision, () => call.isOpen, hashedAll, call);
 }
 
-function respondHash(member: MaintenanceServiceMember, call: ServerCall): void {
+function respondHash(member: MemberView, call: ServerCall): void {
   hashTables(member, call, (hash) => {
     if (hash === null) failWith(call, "LeaderChanged");
     else respond(call, HashResponse, { header: headerOf(member), hash });
@@ -131,7 +113,7 @@ function respondHash(member: MaintenanceServiceMember, call: ServerCall): void {
 }
 
 /** Transfers leadership. Only the leader accepts the call. As in etcd, the response has no header. */
-function moveLeader(member: MaintenanceServiceMember, call: ServerCall, targetId: bigint): void {
+function moveLeader(member: MemberView, call: ServerCall, targetId: bigint): void {
   if (!member.consensus.isLeader) return failWith(call, "NotLeader");
   const target = member.state.membership.member(targetId);
   if (target === undefined || target.isLearner) return failWith(call, "BadLeaderTransferee");
@@ -157,11 +139,7 @@ function moveLeader(member: MaintenanceServiceMember, call: ServerCall, targetId
 }
 
 /** Defragments the database while reads and writes continue. As in etcd, the response has no header. */
-function defragment(
-  member: Pick<MemberView, "counters" | "options" | "volumes">,
-  call: ServerCall,
-  health: Health,
-): void {
+function defragment(member: MemberView, call: ServerCall, health: Health): void {
   const { counters, options } = member;
   const startedMs = options.clock.monotonicMs();
   counters.defragmentationCount++;
@@ -175,9 +153,6 @@ function defragment(
   });
 }
 
-/** The parts of a member that the code below uses. */
-type ServedMember = Pick<MemberView, "consensus" | "id" | "options" | "proposals" | "requestScheduler" | "state">;
-
 /**
  * Implements Maintenance.Downgrade: validates, enables or cancels a downgrade. The call only replicates the decision
  * through the Raft log. The leader then lowers the cluster version, every member's storage version follows, and the
@@ -187,7 +162,7 @@ type ServedMember = Pick<MemberView, "consensus" | "id" | "options" | "proposals
  *   ENABLE     the same checks ─▶ Raft log ─▶ respond
  *   CANCEL     ReadIndex ─▶ one in progress? ─▶ Raft log ─▶ respond. As in etcd, it also succeeds if there was none
  */
-function downgradeMethod(member: ServedMember): [string, Method] {
+function downgradeMethod(member: MemberView): [string, Method] {
   return unary("/etcdserverpb.Maintenance/Downgrade", DowngradeRequest, (call, { action, version }) => {
     switch (action) {
       case DowngradeAction.VALIDATE:
@@ -203,7 +178,7 @@ function downgradeMethod(member: ServedMember): [string, Method] {
 }
 
 /** Calls `valid` if the cluster can be downgraded to the version in `text`. Otherwise fails the call. */
-function validate(member: ServedMember, call: ServerCall, text: string, valid: (target: Version) => void): void {
+function validate(member: MemberView, call: ServerCall, text: string, valid: (target: Version) => void): void {
   const target = parseDowngradeTarget(text);
   if (target === null) return failWith(call, "WrongDowngradeVersionFormat");
   if (clusterVersionOf(member) === null) return failWith(call, "ClusterVersionUnavailable");
@@ -219,17 +194,14 @@ function validate(member: ServedMember, call: ServerCall, text: string, valid: (
   });
 }
 
-function enable(member: ServedMember, call: ServerCall, target: Version): void {
-  propose(member, call, clusterVersionText(target), {
-    applied: (_pending, { error }) => {
-      if (error === null) respondDowngrade(member, call);
-      else failWith(call, error);
-    },
-    failed: (_pending, error) => failWith(call, error),
-  });
+function enable(member: MemberView, call: ServerCall, target: Version): void {
+  const request = { enabled: true, ver: clusterVersionText(target) };
+  proposeFor(member, call, RaftOp.DowngradeInfoSet, DowngradeInfoSetRequest, request, () =>
+    respondDowngrade(member, call),
+  );
 }
 
-function cancel(member: ServedMember, call: ServerCall): void {
+function cancel(member: MemberView, call: ServerCall): void {
   const ended = (error: ErrorKind | null): void => {
     if (error !== null) member.options.log.warn("failed to cancel downgrade", { error });
     respondDowngrade(member, call);
@@ -238,29 +210,21 @@ function cancel(member: ServedMember, call: ServerCall): void {
     readReady: () => {
       if (!call.isOpen) return;
       if (member.state.membership.downgradeTarget === null) return ended("NoInflightDowngrade");
-      propose(member, call, null, {
-        applied: (_pending, { error }) => ended(error),
-        failed: (_pending, error) => ended(error),
-      });
+      const bytes = DowngradeInfoSetRequest.encode({ enabled: false });
+      member.proposals.propose(RaftOp.DowngradeInfoSet, bytes, 0, bytes.length, whenEnded(ended), call, null);
     },
     readFailed: ended,
   });
 }
 
-/** Proposes a downgrade to `target`; null cancels it. */
-function propose(member: ServedMember, call: ServerCall, target: string | null, handler: ProposalHandler): void {
-  const bytes = DowngradeInfoSetRequest.encode({ enabled: target !== null, ver: target ?? "" });
-  member.proposals.propose(RaftOp.DowngradeInfoSet, bytes, 0, bytes.length, handler, call, null);
-}
-
 /** Responds with the current cluster version, as "major.minor". */
-function respondDowngrade(member: ServedMember, call: ServerCall): void {
+function respondDowngrade(member: MemberView, call: ServerCall): void {
   const version = clusterVersionOf(member);
   const text = version === null ? "" : `${version.major}.${version.minor}`;
   respond(call, DowngradeResponse, { header: headerOf(member), version: text });
 }
 
-function clusterVersionOf(member: ServedMember): Version | null {
+function clusterVersionOf(member: MemberView): Version | null {
   const { clusterVersion } = member.state.membership;
   return clusterVersion === null ? null : parseVersion(clusterVersion);
 }

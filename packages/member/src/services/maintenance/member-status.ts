@@ -28,7 +28,7 @@ export interface MemberStatus {
 }
 
 export function memberStatusOf(
-  member: Pick<MemberView, "consensus" | "isLearner" | "isObserver" | "leaderWaits" | "options" | "state" | "upstream">,
+  member: MemberView,
   metrics: { render(): string } & Pick<MemberStatus, "checked">,
 ): MemberStatus {
   /**
@@ -69,10 +69,7 @@ export function memberStatusOf(
 }
 
 /** Performs a linearizable read. If it fails because the leader changed, retries once when the new leader is known. */
-function readAcrossElection(
-  { consensus, leaderWaits }: Pick<MemberView, "consensus" | "leaderWaits">,
-  done: (problem: string | null) => void,
-): void {
+function readAcrossElection({ consensus, leaderWaits }: MemberView, done: (problem: string | null) => void): void {
   const last: ReadWaiter = { readReady: () => done(null), readFailed: (reason) => done(ERRORS[reason].message) };
   consensus.read({
     ...last,
@@ -84,9 +81,7 @@ function readAcrossElection(
 }
 
 /** Returns the versions for `/version`, which both the client port and the peer port serve. */
-export function versionsOf(
-  member: Pick<MemberView, "consensus" | "isLearner" | "options" | "state">,
-): Pick<MemberStatus, "versions" | "clusterVersion" | "storageVersion"> {
+export function versionsOf(member: MemberView): Pick<MemberStatus, "versions" | "clusterVersion" | "storageVersion"> {
   return {
     versions: VERSIONS,
     clusterVersion: () => member.state.membership.clusterVersion,

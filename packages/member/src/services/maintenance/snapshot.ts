@@ -8,39 +8,29 @@
  * event-loop turn reads, hashes and sends one chunk, unless the client applies backpressure. So a put is delayed by a
  * fraction of a millisecond at most, and only one chunk is in memory besides those in the connection's send queue.
  */
+
 import { createHash } from "node:crypto";
 import { SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
 import { type SnapshotInfo, StorageCorruptError } from "@quorate/mvcc";
 import { type CallOwner, type Method, type ServerCall, StatusCode } from "@quorate/rpc";
+import { decoding } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import { failCorrupt, failThrown, failWith, responseWriter, sendWith } from "../../responses/respond.ts";
 import { type ClientSnapshot, SnapshotGivenUp, type SnapshotReader } from "../../snapshots/client-snapshots.ts";
 
-/** The parts of a member that this file uses. */
-type ServedMember = Pick<MemberView, "clientSnapshots" | "counters" | "flush" | "isStopping" | "options">;
-
 /** The size of a snapshot chunk, as in etcd. */
 export const SNAPSHOT_BLOB_BYTES: number = 32 * 1024;
 
-export function snapshotMethod(member: ServedMember): [string, Method] {
-  return [
-    "/etcdserverpb.Maintenance/Snapshot",
-    {
-      kind: "serverStream",
-      handle(call, buffer, start, end) {
-        try {
-          SnapshotRequest.decodeRequest(buffer, start, end);
-          call.owner = new SnapshotStream(member, call);
-        } catch (error) {
-          failThrown(call, error);
-        }
-      },
-    },
-  ];
+export function snapshotMethod(member: MemberView): [string, Method] {
+  const open = (call: ServerCall): void => {
+    call.owner = new SnapshotStream(member, call);
+  };
+  const handle = decoding(SnapshotRequest, open, failThrown);
+  return ["/etcdserverpb.Maintenance/Snapshot", { kind: "serverStream", handle }];
 }
 
 class SnapshotStream implements CallOwner, SnapshotReader {
-  readonly #member: ServedMember;
+  readonly #member: MemberView;
   readonly #call: ServerCall;
   readonly #snapshot: ClientSnapshot;
   readonly #digest = createHash("sha256");
@@ -51,7 +41,7 @@ class SnapshotStream implements CallOwner, SnapshotReader {
   #sentBytes = 0;
 
   /** @throws TooManySnapshots */
-  constructor(member: ServedMember, call: ServerCall) {
+  constructor(member: MemberView, call: ServerCall) {
     this.#member = member;
     this.#call = call;
     this.#startedMs = member.options.clock.monotonicMs();

@@ -13,14 +13,9 @@ import type { MemberView } from "../../member-view.ts";
 import { failWith } from "../../responses/respond.ts";
 import { runSpaceScan } from "../../responses/space-usage-scan.ts";
 
-type Deps = Pick<
-  MemberView,
-  "consensus" | "id" | "longReads" | "requestScheduler" | "spaceQuota" | "state" | "volumes"
->;
-
 const ERROR_BY_FAILURE = { tooMuch: "TooManyRequests", stopped: "Stopped", replaced: "LeaderChanged" } as const;
 
-export function spaceMethods(member: Deps): [string, Method][] {
+export function spaceMethods(member: MemberView): [string, Method][] {
   return [
     unary("/quorate.Space/SpaceUsage", SpaceUsageRequest, (call) =>
       respond(call, SpaceUsageResponse, { header: headerOf(member), ...usageOf(member) }),
@@ -33,7 +28,7 @@ export function spaceMethods(member: Deps): [string, Method][] {
   ];
 }
 
-function usageOf({ spaceQuota: space, volumes, state: { store } }: Deps): Init<SpaceUsageResponse> {
+function usageOf({ spaceQuota: space, volumes, state: { store } }: MemberView): Init<SpaceUsageResponse> {
   return {
     ...space.usage,
     compactRevision: Math.max(0, store.compactRevision),
@@ -43,7 +38,7 @@ function usageOf({ spaceQuota: space, volumes, state: { store } }: Deps): Init<S
   };
 }
 
-function measurePrefix(member: Deps, call: ServerCall, prefix: Uint8Array, timeMs: number): void {
+function measurePrefix(member: MemberView, call: ServerCall, prefix: Uint8Array, timeMs: number): void {
   const since = baselineOf(member, timeMs);
   const usage = usageOf(member);
   const walk = new PrefixUsageScan(member.state.store, prefix, since.sinceRevision);
@@ -60,7 +55,7 @@ function measurePrefix(member: Deps, call: ServerCall, prefix: Uint8Array, timeM
  * Returns the baseline for measuring growth since `timeMs`: the revision at that time, or the oldest revision not yet
  * compacted.
  */
-function baselineOf({ state }: Deps, timeMs: number): Pick<SpaceByPrefixResponse, "sinceRevision" | "sinceMs"> {
+function baselineOf({ state }: MemberView, timeMs: number): Pick<SpaceByPrefixResponse, "sinceRevision" | "sinceMs"> {
   const { store, backend } = state;
   const timeOf = (revision: number): number => backend.revisionMetadata.of([revision])[0]?.timeMs ?? 0;
   const revisionThen = Math.max(1, backend.revisionMetadata.revisionsAtTime(timeMs).firstRevisionSince - 1);

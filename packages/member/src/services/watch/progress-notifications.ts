@@ -31,13 +31,13 @@ export interface ProgressSender {
 }
 
 export class ProgressNotifications {
-  readonly #member: Pick<MemberView, "counters" | "options" | "state">;
+  readonly #member: MemberView;
   readonly #stream: WatchStream;
   readonly #sender: ProgressSender;
   #timer: Timer;
 
   /** Starts the notification timer. */
-  constructor(member: Pick<MemberView, "counters" | "options" | "state">, stream: WatchStream, sender: ProgressSender) {
+  constructor(member: MemberView, stream: WatchStream, sender: ProgressSender) {
     this.#member = member;
     this.#stream = stream;
     this.#sender = sender;

@@ -19,8 +19,11 @@
  *
  * Hot path: bench/watch.ts, one put to ten thousand watchers.
  */
-import { type ErrorKind, watchCancelReasons, watchedKeyOf } from "@quorate/api";
+
+import { type ErrorKind, FilterType, watchCancelReasons, watchedKeyOf } from "@quorate/api";
+import type { WatchCreateRequest } from "@quorate/api/messages";
 import { WatchRequest } from "@quorate/api/messages";
+import type { ControlFields } from "@quorate/mvcc";
 import {
   DuplicateWatchIdError,
   EmptyWatcherRangeError,
@@ -65,21 +68,12 @@ import {
 } from "./progress-notifications.ts";
 import { UnreadResponses, WatchBacklog } from "./watch-backlog.ts";
 
-/** The parts of a member that this file uses. */
-type ServedMember = Pick<
-  MemberView,
-  "counters" | "flush" | "responseHeader" | "options" | "permissionRecheck" | "state" | "watchReplay"
->;
-
 /** The range end that means all keys from the start key on. */
 const OPEN_END = Buffer.from([0]);
-/** Values of WatchCreateRequest.FilterType. */
-const FILTER_NOPUT = 0;
-const FILTER_NODELETE = 1;
 
 /** Creates the Watch method. `backlog` limits the events queued for the clients of all streams. */
 export function watchMethods(
-  member: ServedMember,
+  member: MemberView,
   backlog: WatchBacklog = new WatchBacklog(member.options.watchLimits?.backlogBytes),
 ): [string, Method][] {
   const responses = new WatchBacklog();
@@ -93,7 +87,7 @@ export function watchMethods(
 }
 
 class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSender, RecheckedStream, HistoryReader {
-  readonly #member: ServedMember;
+  readonly #member: MemberView;
   readonly #call: ServerCall;
   readonly #backlog: WatchBacklog;
   /**
@@ -124,7 +118,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   #unchecked: Iterator<Watcher> | null = null;
 
   constructor(
-    member: ServedMember,
+    member: MemberView,
     call: ServerCall,
     backlog: WatchBacklog,
     responses: WatchBacklog,
@@ -195,7 +189,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
    * Creates a watcher and responds. If the watcher starts at a past revision, the background task `watchReplay` then
    * sends it the past events.
    */
-  #create(request: CreateRequest): void {
+  #create(request: WatchCreateRequest): void {
     if (request.startRevision < 0) {
       this.#reject(request, watchCancelReasons.Compacted);
       return;
@@ -234,7 +228,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
    * Responds to a failed request to create a watcher as etcd does: with one message that has both `created` and
    * `canceled` set, and no watch ID.
    */
-  #reject({ key, rangeEnd }: CreateRequest, cancelReason: string): void {
+  #reject({ key, rangeEnd }: WatchCreateRequest, cancelReason: string): void {
     auditOf(this.#call)?.watchDecided(watchedKeyOf(key), rangeEnd, cancelReason);
     this.#control(NO_WATCH_ID, { created: true, canceled: true, cancelReason });
   }
@@ -446,16 +440,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   }
 
   /** Sends a WatchResponse without events. `revision` is for its header, and defaults to the store's revision. */
-  #control(
-    watchId: bigint,
-    fields: {
-      readonly created?: boolean;
-      readonly canceled?: boolean;
-      readonly compactRevision?: number;
-      readonly cancelReason?: string;
-      readonly revision?: number;
-    },
-  ): void {
+  #control(watchId: bigint, fields: Partial<Omit<ControlFields, "watchId">> & { readonly revision?: number }): void {
     const { watchResponseSeconds: watchAnswerSeconds } = this.#member.counters;
     const startedMs = watchAnswerSeconds.begin();
     const writer = responseWriter;
@@ -481,8 +466,6 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
 
 /** The cancel reason for a watcher beyond the per-member limit. etcd has no such limit. */
 const TOO_MANY_WATCHERS = "etcdserver: too many watchers on this member";
-
-type CreateRequest = NonNullable<ReturnType<typeof WatchRequest.decode>["createRequest"]>;
 
 /**
  * Returns the cancel reason for a watcher rejected by auth. As in etcd, all other errors become "permission denied".
@@ -516,8 +499,8 @@ function rangeEndOf(bound: Uint8Array | "open" | null): Uint8Array {
 function filtersOf(filters: readonly number[]): number {
   let bits = 0;
   for (const filter of filters) {
-    if (filter === FILTER_NOPUT) bits |= WatchFilter.NoPut;
-    else if (filter === FILTER_NODELETE) bits |= WatchFilter.NoDelete;
+    if (filter === FilterType.NOPUT) bits |= WatchFilter.NoPut;
+    else if (filter === FilterType.NODELETE) bits |= WatchFilter.NoDelete;
   }
   return bits;
 }
