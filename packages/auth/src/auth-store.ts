@@ -15,9 +15,10 @@
  *   rebuilt when it is outdated;
  * - only {@link AuthStore.authorize} and {@link AuthStore.authorizeKeys} decide whether a key may be read or written.
  */
+
 import { type ErrorKind, PermissionType } from "@quorate/api";
 import { User, type UserAddOptions } from "@quorate/api/messages";
-import { type Ascending, NO_BYTES, type SlicedWork, type WorkBudget } from "@quorate/platform";
+import { type Ascending, assert, NO_BYTES, type SlicedWork, type WorkBudget } from "@quorate/platform";
 import {
   type AuthTables,
   decodeEnabled,
@@ -403,6 +404,7 @@ export class AuthStore {
   *deleteRole(name: string, pace: WorkBudget): SlicedWork<ErrorKind | null> {
     if (this.#isEnabled && name === ROOT) return "InvalidAuthManagement";
     if (!this.#roles.delete(name)) return "RoleNotFound";
+    const revision = this.#revision;
     this.#generation++;
     this.#tables.put("authRoles", Buffer.from(name), null);
     for (const user of this.#users.entries()) {
@@ -415,6 +417,7 @@ export class AuthStore {
       );
       pace.left -= this.takeSteps();
     }
+    assert(this.#revision === revision, "nothing else changes while a role is being deleted");
     this.#changed();
     return null;
   }

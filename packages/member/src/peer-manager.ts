@@ -19,6 +19,7 @@
 import { ERRORS, RaftOp } from "@quorate/api";
 import { ClusterMemberAttrSetRequest } from "@quorate/api/messages";
 import { type Member as ClusterMember, idText, type Membership, type MembershipChange } from "@quorate/membership";
+import { assert } from "@quorate/platform";
 import {
   type HistoryDiverged,
   isVoteRequest,
@@ -269,6 +270,7 @@ export class PeerManager {
    */
   #disconnectRemoved(id: NodeId): void {
     const { state } = this.#deps;
+    assert(state.membership.isRemoved(id), "the network keeps every member of the applied membership");
     if (state.membership.voters().length > 1) return this.network.removePeer(id);
     this.#leaving.add(id);
     // Continue in the next event-loop turn, because the removal entry is still being applied.

@@ -9,7 +9,7 @@
  * While the barrier is raised, the peer port rejects such programs, and a marker makes them refuse the data directory.
  * Because of the truncation, a member that joins later gets a snapshot instead of the witness's entries.
  *
- * Invariant: an entry that describes a witness is written to the WAL only after the write of the marker has ended.
+ * The WAL writer holds back an entry that describes a witness until the write of the marker has ended.
  */
 import { mentionsWitness } from "@quorate/membership";
 import type { Log } from "@quorate/platform";

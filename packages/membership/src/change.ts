@@ -17,7 +17,7 @@
  * promotion. They depend on one member's view of the others, so only the member that receives the request runs them.
  * Checks that must be deterministic on all members are in `Membership.validate`.
  *
- * Invariant: after a change that passes the checks, a quorum of the voters is started and connected, even if a newly
+ * After a change that passes the checks, a quorum of the voters is started and connected, even if a newly
  * added voter never starts.
  */
 import { decodeChangeContext, encodeMember, encodePromotion, MalformedMember, type Member } from "./member-json.ts";

@@ -8,7 +8,7 @@
  * - A downgrade lowers it to the target version. It rises again if the downgrade is cancelled, or if the downgrade is
  *   done and all servers are upgraded again.
  *
- * Invariant: only a downgrade lowers the version, and only to the minor version just below both the cluster version and
+ * Only a downgrade lowers the version, and only to the minor version just below both the cluster version and
  * the oldest server's version.
  */
 

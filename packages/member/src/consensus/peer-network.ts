@@ -6,7 +6,7 @@
  *   Member ── send, flush, addPeer … ──▶ PeerNetwork ~~~ peers
  *          ◀── step, receiveSnapshot, report … ──
  *
- * Invariants:
+ * The member relies on every implementation for the following:
  * - the network never invokes a callback from within a call by the member; it defers immediate results to the next
  *   event-loop turn;
  * - nothing blocks: a message that a connection cannot accept is dropped, the peer is reported as unreachable, and Raft

@@ -12,7 +12,9 @@
  * - every attempt has a unique ID, so that a late response is not mistaken for the response to a newer round;
  * - a leader change fails the round before any response is processed.
  */
+
 import type { Clock, Log, Timers } from "@quorate/platform";
+import { assert } from "@quorate/platform";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { RequestIds } from "./request-ids.ts";
 
@@ -122,6 +124,7 @@ export class ReadIndexBatcher {
     const round = this.#round;
     if (round === null || round.index === null || appliedIndex < round.index) return;
     this.#round = null;
+    assert(round.number === this.count, "only the newest round is in progress");
     this.confirmed = { number: round.number, startedMs: round.startedMs, startedWallMs: round.startedWallMs };
     this.#notifier.notify(round.waiters, null);
   }
@@ -174,7 +177,9 @@ export class ReadIndexBatcher {
     const context = Buffer.allocUnsafe(8);
     context.writeUInt16BE(ids.high, 0);
     context.writeUIntBE(ids.next(), 2, 6);
-    round.contexts.push(context.toString("hex"));
+    const id = context.toString("hex");
+    assert(!round.contexts.includes(id), "every attempt has its own ID");
+    round.contexts.push(id);
     round.lastTryMs = clock.monotonicMs();
     requestReadIndex(context);
   }

@@ -18,6 +18,7 @@ import {
   type Membership,
 } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
+import { assert } from "@quorate/platform";
 import { Role } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
@@ -31,7 +32,7 @@ import type { StateMachine } from "../state-machine/state-machine.ts";
 import type { LeaderLease } from "./leader-lease.ts";
 
 interface LeaderTasksDeps {
-  readonly state: Pick<StateMachine, "alarms" | "lessor" | "membership">;
+  readonly state: Pick<StateMachine, "alarms" | "backend" | "lessor" | "membership">;
   readonly consensus: Pick<Consensus, "leadsInRaft" | "mustWait" | "role" | "term">;
   readonly leaderLease: Pick<LeaderLease, "confirm">;
   readonly proposals: Pick<Proposals, "proposeOwn">;
@@ -75,6 +76,7 @@ export class LeaderTasks {
     // Start the lease clocks only if `term` is this leader's own term. This method is also called for earlier terms,
     // because a new leader might still be applying their entries.
     if (!consensus.leadsInRaft || term !== consensus.term || state.lessor.isPrimary) return;
+    assert(state.backend.appliedTerm === term, "lease clocks start after all entries of earlier terms");
     const { lessor } = state;
     lessor.promote(this.#electionMs);
     if (lessor.startClocks()) {

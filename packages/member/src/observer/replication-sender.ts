@@ -16,6 +16,7 @@
  * - the cost of an observer is bounded: one window of entries, a few reads, and no more retained log than a follower
  *   may hold back.
  */
+
 import {
   LogPosition,
   MemberStanding,
@@ -26,6 +27,7 @@ import {
   QuorumReadResponse,
 } from "@quorate/api/messages";
 import { idText } from "@quorate/membership";
+import { assert } from "@quorate/platform";
 import {
   decodeMessage,
   type Index,
@@ -279,6 +281,8 @@ export class ReplicationSender {
         this.#shared = { from, last: message.entries.at(-1)!.index, frame: raftFrameOf(FrameKind.Entries, message) };
       }
       const { last, frame } = this.#shared;
+      assert(last <= consensus.appliedIndex, "only applied entries are sent");
+      assert(!session.hasDiverged, "a diverged observer gets no entries");
       session.stream.send(frame);
       session.window.add(last, windowBytesOf(frame));
       session.sentIndex = last;

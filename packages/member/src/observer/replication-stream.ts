@@ -17,7 +17,7 @@
  * unknown kinds are skipped. The server carries frames over the peer port; tests and the simulator have their own
  * implementations.
  *
- * Invariants:
+ * Both ends rely on every implementation for the following:
  * - frames arrive complete, exactly once and in order, until the stream closes;
  * - a stream never calls its listener from within a call by the listener, or after `close`.
  */

@@ -21,6 +21,7 @@
  *   carry the term and are valid in no other;
  * - nothing is accepted from a member that has found the observer's log to have diverged from its own.
  */
+
 import {
   LogPosition,
   MemberStanding,
@@ -31,7 +32,7 @@ import {
   QuorumReadResponse,
 } from "@quorate/api/messages";
 import { idText, VERSIONS } from "@quorate/membership";
-import { NO_BYTES } from "@quorate/platform";
+import { assert, NO_BYTES } from "@quorate/platform";
 import {
   decodeMessage,
   Entry,
@@ -490,6 +491,7 @@ export class Upstream implements PeerNetwork {
     // without delay to a follower that has forwarded a request.
     const direct = led.find(({ status }) => status!.id === leader.id);
     this.#route = direct ?? led.find((each) => each === this.#source) ?? led[0] ?? null;
+    assert(this.#route?.status?.hasDiverged !== true, "no request goes to a member with another history");
     this.#quorum = quorumAmong(led, leader.id, this.#deps.state.confState.voters);
     this.flush();
   }

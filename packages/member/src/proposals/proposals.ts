@@ -29,7 +29,7 @@ import {
 } from "@quorate/api";
 import { type Identity, ROOT } from "@quorate/auth";
 import { encodeChange, isBefore, type MembershipChange } from "@quorate/membership";
-import { NO_BYTES } from "@quorate/platform";
+import { assert, NO_BYTES } from "@quorate/platform";
 import type { ConfChange } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
 import type { Consensus } from "../consensus/consensus.ts";
@@ -285,6 +285,7 @@ export class Proposals {
     this.#pending.failAll("Stopped");
     for (const pending of this.#changes.values()) pending.handler.failed(pending, "Stopped");
     this.#changes.clear();
+    assert(this.#pending.count === 0, "nothing is pending after a stop");
   }
 
   /**

@@ -26,6 +26,7 @@
 import { AlarmAction, AlarmType, RaftOp, RaftRequestView } from "@quorate/api";
 import { AlarmRequest } from "@quorate/api/messages";
 import type { SpaceUsage } from "@quorate/health";
+import { assert } from "@quorate/platform";
 import { type Entry, EntryType } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
 import type { DiskSpaceGuard } from "../leader/disk-space-guard.ts";
@@ -231,6 +232,7 @@ export class SpaceQuota {
       return;
     }
     if (this.#origin !== "member" || !this.hasEnoughSpace || !this.#fits(this.#missingBytes ?? 0)) return;
+    assert(this.#deps.state.alarms.originOf(this.#deps.memberId) !== "operator", "an operator's alarm stays");
     log.info("space was freed; disarming the alarm", this.#logFields());
     this.#isDisarming = true;
     const ended = (): void => {

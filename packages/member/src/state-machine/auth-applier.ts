@@ -31,7 +31,7 @@ import {
   type MessageType,
 } from "@quorate/api/messages";
 import type { AuthStore, Identity, Login } from "@quorate/auth";
-import { compareBytes, NO_BYTES, type SlicedWork, type WorkBudget } from "@quorate/platform";
+import { assert, compareBytes, NO_BYTES, type SlicedWork, type WorkBudget } from "@quorate/platform";
 import type { ApplyResult } from "./apply-result.ts";
 
 export interface AuthApplierCallbacks {
@@ -84,9 +84,11 @@ export class AuthApplier {
     const { isEnabled, revision } = this.#auth;
     if (!UNRESTRICTED_OPS.includes(op)) outcome.error = this.#auth.authorizeAdmin(this.callerOf(request));
     if (outcome.error === null) outcome.error = this.#operate(op, request, index, outcome);
+    const changeCount = this.#auth.revision - revision;
+    assert(changeCount <= (outcome.error === null ? 1 : 0), "an auth operation makes one change, or none if it fails");
     // Compare the enabled flag as well as the auth revision, because enabling authentication does not change the auth
     // revision.
-    if (this.#auth.revision !== revision || this.#auth.isEnabled !== isEnabled) this.#callbacks.permissionsChanged();
+    if (changeCount > 0 || this.#auth.isEnabled !== isEnabled) this.#callbacks.permissionsChanged();
     return true;
   }
 

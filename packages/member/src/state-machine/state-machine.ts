@@ -23,7 +23,7 @@ import type { AuthStore } from "@quorate/auth";
 import type { Lessor } from "@quorate/lease";
 import type { Membership } from "@quorate/membership";
 import { type Backend, type StorageCorruptError, type Store, WatchHub } from "@quorate/mvcc";
-import { WorkBudget } from "@quorate/platform";
+import { assert, WorkBudget } from "@quorate/platform";
 import type { ConfState, Entry, SnapshotMetadata } from "@quorate/raft";
 import { index } from "@quorate/raft";
 import type { Wal } from "@quorate/wal";
@@ -353,6 +353,7 @@ export class StateMachine {
    * flush of the old state are run, because the snapshot includes the changes that they were waiting for.
    */
   replace(state: AppliedState, { term }: SnapshotMetadata): void {
+    assert(this.#isAbandoned, "a state is no longer written when it is replaced");
     const old = this.#state;
     const replaced = this.#writeBehind;
     old.lessor.demote();

@@ -19,6 +19,7 @@
 
 import { type Backend, StorageFullError } from "@quorate/mvcc";
 import type { Timer } from "@quorate/platform";
+import { assert } from "@quorate/platform";
 import {
   type ConfState,
   type HardState,
@@ -289,6 +290,7 @@ export class WriteBehind {
     const startedMs = this.#options.clock.monotonicMs();
     this.#startedMs = startedMs;
     const confState = this.#callbacks.confState();
+    const { appliedIndex } = backend;
     this.#flushingBytes = this.#accumulatedBytes;
     this.#accumulatedBytes = 0;
     backend.flush((error) => {
@@ -298,6 +300,7 @@ export class WriteBehind {
         this.#callbacks.failed(error);
         return;
       }
+      assert(backend.flushedIndex === appliedIndex, "a snapshot marker gets the configuration at the flushed index");
       this.#isFull = false;
       this.#flushingBytes = 0;
       this.#flushedConfState = confState;

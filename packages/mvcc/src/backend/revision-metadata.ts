@@ -9,7 +9,7 @@
  * only the decoded entries are equal across members. A revision has no metadata if an earlier release applied it, or if
  * it arrived in a bbolt snapshot without a trailer (snapshot-trailer.ts).
  *
- * Invariants:
+ * The applier and the compaction decide how long metadata exists:
  * - Metadata is added once its Raft entry is fully applied, so a batch has the metadata of exactly its own revisions.
  * - Metadata is kept as long as any record of its revision, so a key that was last written long ago still has it.
  */

@@ -3,7 +3,7 @@
  * RevisionStorage (../storage) implements it on disk, and MemoryStorage in memory for tests and the JIT warm-up.
  * storage-suite.ts and snapshot-suite.ts are its conformance tests.
  *
- * Invariants of every implementation:
+ * Every implementation behaves as follows:
  * - Reads never see a partial batch. Before `done` they see the old or the new state; from `done(null)` on, the new
  *   state.
  * - After a commit fails, nothing is committed again, but reads continue. A failed fsync is not retried, because the OS

@@ -8,7 +8,7 @@
  *
  * A read at an uncached revision starts from the cached node of the next newer revision.
  *
- * Invariant: a cached node stays correct while its revision is readable, because compaction never removes readable
+ * A cached node stays correct while its revision is readable, because compaction never removes readable
  * data. Compaction may remove a tombstone older than the revision, so such a tombstone is cached as NONE.
  */
 import type { KeySlab } from "./key-slab.ts";

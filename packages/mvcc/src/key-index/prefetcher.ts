@@ -7,7 +7,7 @@
  *
  * Prefetching never changes the result of a lookup: `slotOf` compares the whole key before it returns a slot.
  *
- * Invariant: every remembered slot is in the index, because KeyIndex calls `forget` before it removes a key.
+ * Every remembered slot is in the index, because KeyIndex calls `forget` before it removes a key.
  */
 import { NO_BYTES } from "@quorate/platform";
 import type { KeySlab } from "./key-slab.ts";

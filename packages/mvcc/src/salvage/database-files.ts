@@ -14,7 +14,7 @@
  * 2. If the manifest is incomplete, scan the data files for records that the catalog does not list
  *    ({@link DatabaseFiles.foundRecords}).
  *
- * Invariants:
+ * What the caller gets:
  * - Every record returned has passed its checksum, so it is a genuine part of the history.
  * - Every live record that is not returned is in one of {@link DatabaseFiles.holes}. The exception: if the end of the
  *   manifest is lost, there is no way to know whether the newest records are present.

@@ -14,7 +14,7 @@
  * `losses`. Unreadable records after that revision are reported as a revision range, in `unnamed`, unless a donor has
  * them.
  *
- * Invariants:
+ * What the caller gets:
  * - Every record in the result was its key's value at some revision.
  * - Every key that differs from the uncorrupted database is in `losses`, or is covered by an entry in `unnamed`.
  */

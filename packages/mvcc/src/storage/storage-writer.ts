@@ -10,7 +10,7 @@
  *                                       start rewriting files with few live records (file-rewrite.ts)
  *                                       replace a manifest that has grown long
  *
- * Invariants:
+ * The order of file operations, and the handling of errors:
  * - Files that an edit references are durable, including their directory entries, before the edit is written.
  * - A file is deleted in a later request than the one that removed it from the manifest, so the reading thread has
  *   closed it by then. This matters because the last close frees a file's space, which is too slow for the event loop.

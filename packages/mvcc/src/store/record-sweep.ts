@@ -15,7 +15,7 @@
  *   compression dictionary is verified only when it is loaded.
  * - Both ways keep, drop and hash the same records, in the same order.
  */
-import { NO_BYTES, quoted } from "@quorate/platform";
+import { assert, NO_BYTES, quoted } from "@quorate/platform";
 import type { MetadataSweep } from "../backend/revision-metadata.ts";
 import { type RecordVisitor, StorageCorruptError } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
@@ -191,6 +191,7 @@ export class RecordSweep implements RecordVisitor {
 
   /** Keeps or drops a record, and moves past it. Returns false if the step has reached its work limit. */
   #pass(main: number, sub: number, isTombstone: boolean, isKept: boolean, cost: number): boolean {
+    assert(isKept || main <= this.#revision, "no record after the compact revision is dropped");
     if (!isKept) this.#toDelete.push(main, sub, isTombstone ? 1 : 0);
     this.#metadataSweep.visit(main, isKept);
     this.#nextMain = main;

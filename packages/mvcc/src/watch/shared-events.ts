@@ -9,7 +9,7 @@
  *
  * A put's kv is the stored record. A delete's kv is the tombstone record, which holds the key, plus the mod_revision.
  *
- * Invariant: the bytes are immutable once they have been passed to a sink.
+ * The bytes must not be modified once they have been passed to a sink.
  */
 
 import { copyBytes, NO_BYTES } from "@quorate/platform";

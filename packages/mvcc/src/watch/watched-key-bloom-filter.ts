@@ -12,7 +12,7 @@
  *
  * Hot path: see "idle-watchers" in bench/observers.ts.
  */
-import { NO_BYTES } from "@quorate/platform";
+import { assert, NO_BYTES } from "@quorate/platform";
 
 /**
  * The filter has 2^20 counters. 100,000 watched keys and ranges use a tenth of the counters. The OS commits the memory
@@ -76,6 +76,7 @@ export class WatchedKeyBloomFilter {
 
   #change(hash: number, change: number): void {
     const counterIndex = counterIndexOf(hash);
+    assert(this.#counters[counterIndex]! + change >= 0, "only what was counted is removed");
     if (this.#counters[counterIndex]! < COUNT_MAX) this.#counters[counterIndex]! += change;
   }
 }

@@ -22,6 +22,7 @@
  *   client has disconnected. So no orphaned key stays in the queue, and a client that keeps cancelling cannot start
  *   more work than its connection's limit on concurrent calls.
  */
+
 import {
   CompareResult,
   CompareTarget,
@@ -46,6 +47,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
+import { assert } from "@quorate/platform";
 import type { CallFailure, CallOwner, ServerCall } from "@quorate/rpc";
 import { failOuter, type LocalCall, type LocalMethod, type LocalMethods } from "./in-process-calls.ts";
 
@@ -222,6 +224,7 @@ export class LockQueueWait implements CallOwner {
   }
 
   #acquired(header: ResponseHeader): void {
+    assert(!this.#isOver, "a client that has left the queue acquires nothing");
     this.#isOver = true;
     this.#call.owner = null;
     this.#call.releaseSlot();
