@@ -61,6 +61,7 @@ test("a member trusts a report of its removal from most other voters, but not fr
     voterIds: readonly bigint[],
     learnerIds: readonly bigint[],
     removers: readonly bigint[],
+    { witness = null as object | null, mayBeForced = false } = {},
   ): boolean => {
     const platform = new ManualPlatform();
     const members = [...voterIds, ...learnerIds].map((id) => ({ ...SELF, id, isLearner: learnerIds.includes(id) }));
@@ -68,14 +69,14 @@ test("a member trusts a report of its removal from most other voters, but not fr
     let network: PeerNetworkCallbacks;
     const deps = {
       memberId: SELF.id,
-      state: { membership: { members: () => members } },
+      state: { membership: { members: () => members, witness } },
       network: (callbacks: PeerNetworkCallbacks) => {
         network = callbacks;
       },
     };
     const callbacks = { removed: () => (isRemoved = true) };
     new PeerManager(deps as never, { log: silentLog, timers: platform }, callbacks as never);
-    for (const id of removers) network!.removedFromCluster(id);
+    for (const id of removers) network!.removedFromCluster(id, mayBeForced);
     platform.fireNext(Number.POSITIVE_INFINITY);
     return isRemoved;
   };
@@ -86,6 +87,10 @@ test("a member trusts a report of its removal from most other voters, but not fr
   assert.equal(removalOf([1n, 2n, 3n, 4n, 5n], [], [2n, 3n, 5n]), true);
   // With two voters, both have every acknowledged write.
   assert.equal(removalOf([1n, 2n], [], [2n]), true);
+  assert.equal(removalOf([1n, 2n], [], [2n], { mayBeForced: true }), true);
+  // With a witness, either may hold writes alone.
+  assert.equal(removalOf([1n, 2n], [], [2n], { witness: {} }), true);
+  assert.equal(removalOf([1n, 2n], [], [2n], { witness: {}, mayBeForced: true }), false);
   assert.equal(removalOf([2n, 3n], [1n, 4n], [2n, 4n]), false);
   assert.equal(removalOf([2n, 3n], [1n, 4n], [2n, 3n]), true);
   // A sole voter acknowledges writes before its learners have them.

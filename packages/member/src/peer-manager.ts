@@ -240,7 +240,7 @@ export class PeerManager {
         outgoing.open(message, opened, form);
       },
       isRemoved: (id) => state.membership.isRemoved(id) && !this.#leaving.has(id),
-      removedFromCluster: (by) => this.#removalReported(by),
+      removedFromCluster: (by, mayBeForced) => this.#removalReported(by, mayBeForced),
     };
   }
 
@@ -300,9 +300,11 @@ export class PeerManager {
    * One report is not enough, because a peer started with --force-new-cluster sends such a report to all its former
    * members. Those members might have the newest data.
    */
-  #removalReported(by: NodeId): void {
-    if (this.#isExiting) return;
+  #removalReported(by: NodeId, mayBeForced = false): void {
     const { memberId, state } = this.#deps;
+    // With a witness, one of two members can lead and hold writes alone, and the forced one may be about to yield to it.
+    // The comparison of their histories decides instead (decision 0014).
+    if (this.#isExiting || (mayBeForced && state.membership.witness !== null)) return;
     this.#removers.add(by);
     const members = state.membership.members();
     const voters = members.filter(({ id, isLearner }) => id !== memberId && !isLearner);

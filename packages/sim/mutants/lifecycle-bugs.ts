@@ -49,6 +49,34 @@ const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: "move-unfenced-at-witness",
+    fault:
+      "One of two members moves without leaving its original behind in the witness's record, and both get its vote.",
+    losesData: true,
+    edits: [{ file: "lifecycle/src/address/address-fence.ts", find: "request.isConfirmed === false", put: "false" }],
+  },
+  {
+    id: "moved-original-elected",
+    fault:
+      "The running original of a member that has moved gets the witness's vote, as the leader that the record names.",
+    losesData: true,
+    edits: [{ file: "raft/src/witness/old-copy-check.ts", find: "record?.leader === id &&", put: "false &&" }],
+  },
+  {
+    id: "forced-removal-believed",
+    fault: "One of two members with a witness exits as removed by a forced start that yields to it.",
+    losesData: false,
+    edits: [
+      { file: "member/src/peer-manager.ts", find: "mayBeForced && state.membership.witness !== null", put: "false" },
+    ],
+  },
+  {
+    id: "clone-keeps-key",
+    fault: "A clone joins as a new member with its original's key, so the disk of either yields the key of a new CA.",
+    losesData: false,
+    edits: [{ file: "lifecycle/src/repair/readmission.ts", find: 'cause === "cloned"', put: "false" }],
+  },
+  {
     id: "unmerged-unrecorded",
     fault: "A rescued cluster fences the old members, and does not record that they hold later writes.",
     losesData: true,

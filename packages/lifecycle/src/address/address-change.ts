@@ -19,10 +19,11 @@
  * address. The one exception is a move that the operator has confirmed with --new-addresses. Then it is enough that A
  * and the voters that have recorded the move form a quorum.
  *
- * A witness (decision 0017) records no move, and would vote for either A. With one or two voting members the invariant
- * therefore cannot hold: a second A that reaches the witness but no other member has a quorum.
+ * A witness (decision 0017) records no move, and a second A would have a quorum with it if there are only two voting
+ * members. The other member therefore leaves that A behind in the witness's record (address-fence.ts). Nothing fences
+ * off the old address of a sole member.
  */
-import { type Member, Reconfiguration } from "@quorate/member";
+import type { Member } from "@quorate/member";
 import { idText, type Member as ListedMember } from "@quorate/membership";
 import { assert, Backoff, sleep } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
@@ -30,6 +31,7 @@ import { duplicateOf, type IdentityMonitor } from "../identity/identity-monitor.
 import type { MemberEntry, MoveFinding, MoveRequest } from "../identity/identity-protocol.ts";
 import type { MemberIdentity, MoveStage } from "../identity/member-identity.ts";
 import type { Interruption } from "../supervisor/actions.ts";
+import { proposePeerUrl } from "./address-fence.ts";
 
 export interface MoveOptions {
   readonly member: Member;
@@ -216,8 +218,9 @@ export class Move {
     return { ...survey, findings: new Map([...survey.findings, [memberId, found]]) };
   }
 
-  async #queryVoters(request: MoveRequest): Promise<FenceResults> {
+  async #queryVoters(step: MoveRequest): Promise<FenceResults> {
     const { identity, monitor, newUrls, seeds } = this.#options;
+    const request = { ...step, isConfirmed: newUrls.includes(identity.peerUrl) };
     const { memberId } = identity.record;
     const listed = this.#members.flatMap(({ id, peerUrls }) => (id === memberId ? [] : peerUrls));
     const urls = new Set([...listed, ...newUrls, ...seeds, ...monitor.fence.newUrls, ...this.#learnedUrls]);
@@ -269,9 +272,10 @@ export class Move {
     const hasWitness = member.state.membership.witness !== null;
     const lackingCount = fenceCountFor(voterCount, isVoter, newUrls.includes(identity.peerUrl), hasWitness) - count;
     if (lackingCount <= 0) return null;
+    const isHeldByWitness = hasWitness && others.length === 1 && findings.has(others[0]!.id);
     const advice =
-      count >= fenceCountFor(voterCount, isVoter, true)
-        ? `If they are down, and this machine is no clone, confirm the move: add --new-addresses ${identity.peerUrl.replace(/^https:\/\//, "")}`
+      isHeldByWitness || count >= fenceCountFor(voterCount, isVoter, true)
+        ? `If they ${isHeldByWitness ? "cannot take over with the witness" : "are down"}, and this machine is no clone, confirm the move: add --new-addresses ${identity.peerUrl.replace(/^https:\/\//, "")}`
         : "Start them. If they have new addresses too, start each member with --new-addresses and the new addresses of all. " +
           'If they are permanently lost, stop this member, run "quorate cluster rescue" here, and start it again';
     const urls = missing.map(({ peerUrls }) => peerUrls[0]).join(", ");
@@ -286,7 +290,7 @@ export class Move {
     let isParked = false;
     for (let failureCount = 1; !member.isStopping; failureCount++) {
       while (member.consensus.leader === NO_NODE && !member.isStopping) await sleep(timers, heartbeatMs);
-      const outcome = await this.#propose(peerUrl, backoff.delayMs(failureCount));
+      const outcome = await proposePeerUrl(member, member.id, peerUrl, backoff.delayMs(failureCount));
       if (member.isStopping) return;
       if (outcome === "applied") {
         this.#store(identity.claim.number, "listed");
@@ -298,9 +302,9 @@ export class Move {
         // The member list has this member's new URL for another member, `holder`, which is running. The two may be
         // swapping addresses, each waiting for the other to release its old URL. To break that deadlock, release this
         // member's old URL by temporarily listing this member at an unused port.
+        const parkingUrl = peerUrl.replace(/\d+$/, `${PARKING_PORT}`);
         if (!isParked)
-          isParked =
-            (await this.#propose(peerUrl.replace(/\d+$/, `${PARKING_PORT}`), backoff.delayMs(1))) === "applied";
+          isParked = (await proposePeerUrl(member, member.id, parkingUrl, backoff.delayMs(1))) === "applied";
         failureCount = 1;
       } else if (holder !== undefined) {
         const text = `the member list has ${peerUrl} for another member: start that one at its new address, or remove it`;
@@ -309,22 +313,5 @@ export class Move {
       }
       await sleep(timers, backoff.delayMs(failureCount));
     }
-  }
-
-  /**
-   * Proposes `peerUrl` as this member's peer URL. Resolves with "lost" if there is no outcome within `limitMs`, as when
-   * the leader ignores a follower's proposal because another membership change is in progress.
-   */
-  #propose(peerUrl: string, limitMs: number): Promise<"applied" | "rejected" | "lost"> {
-    const { member } = this.#options;
-    return new Promise((resolve) => {
-      if (member.isStopping) return resolve("lost");
-      const limit = member.options.timers.after(limitMs, () => resolve("lost"));
-      new Reconfiguration(member).updatePeerUrls(member.id, [peerUrl], null, (_members, error) => {
-        limit.cancel();
-        resolve(error === null ? "applied" : "rejected");
-      });
-      member.flush();
-    });
   }
 }

@@ -4,8 +4,12 @@
  * 1. "look": B probes A's old URLs, and reports whether A still runs there.
  * 2. "record": B stores A's new incarnation, which is the new URL plus a counter that grows each time A moves. From
  *    then on, B rejects a copy of A at the old address.
+ *
+ * If A and B are the only voters beside a witness, that copy needs no B for a quorum. So unless the operator has
+ * confirmed the move, B agrees only while it leads with the witness, which proves that the copy does not. B then commits
+ * an entry that the copy never gets, and without which the witness does not vote for it (raft/src/witness/record.ts).
  */
-import type { Member } from "@quorate/member";
+import { type Member, Reconfiguration } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { isOutdated } from "../identity/identity-header.ts";
 import type { MoveFinding, MoveRequest, Profile, Testimony } from "../identity/identity-protocol.ts";
@@ -64,12 +68,24 @@ export class AddressFence {
   async #find({ memberId, claim }: Profile, request: MoveRequest): Promise<MoveFinding> {
     const { identity, member, gate, processAt } = this.#options;
     const id = BigInt(`0x${memberId}`);
-    const { membership } = member().state;
+    const { consensus, options, state } = member();
+    const { membership } = state;
     if (membership.isRemoved(id)) return { kind: "removed" };
     const known = identity.record.others[memberId];
+    const needsWitness =
+      request.isConfirmed === false &&
+      membership.witness !== null &&
+      membership.voters().length === 2 &&
+      membership.member(id)?.isLearner === false;
+    const mayLeadElsewhere = needsWitness && consensus.witnessStatus?.isEngaged !== true;
     if (request.step === "record") {
       if (isOutdated(claim, known)) return { kind: "elsewhere", peerUrl: known!.peerUrl };
-      return { kind: gate.recordMove(id, claim) ? "recorded" : "notRecorded" };
+      if (mayLeadElsewhere || !gate.recordMove(id, claim)) return { kind: "notRecorded" };
+      if (!needsWitness) return { kind: "recorded" };
+      // Entries may still be sent to the old address until it has left the member list, so the first round does not count.
+      const isListed = membership.member(id)!.peerUrls.includes(claim.peerUrl);
+      const outcome = await proposePeerUrl(member(), id, claim.peerUrl, options.heartbeatMs * options.electionTicks);
+      return { kind: isListed && outcome === "applied" ? "recorded" : "notRecorded" };
     }
     // A member counts its address changes, and sends the count with each request. A count that is too low normally
     // means that the sender is a stale copy of a member that has since moved, so reject it. But accept it if the sender
@@ -81,6 +97,28 @@ export class AddressFence {
     const urls = gate.urlsOf(id, membership.member(id)?.peerUrls ?? []).filter((url) => url !== claim.peerUrl);
     const processes = await Promise.all(urls.map((url) => processAt(url, memberId)));
     const at = processes.findIndex((process) => process !== null && process !== claim.process);
-    return at < 0 ? { kind: "absent" } : { kind: "elsewhere", peerUrl: urls[at]! };
+    if (at >= 0) return { kind: "elsewhere", peerUrl: urls[at]! };
+    return { kind: mayLeadElsewhere ? "notRecorded" : "absent" };
   }
+}
+
+/**
+ * Proposes `peerUrl` as the peer URL of member `id`. Resolves with "lost" if there is no outcome within `limitMs`, as when
+ * the leader ignores a follower's proposal because another membership change is in progress.
+ */
+export function proposePeerUrl(
+  member: Member,
+  id: bigint,
+  peerUrl: string,
+  limitMs: number,
+): Promise<"applied" | "rejected" | "lost"> {
+  return new Promise((resolve) => {
+    if (member.isStopping) return resolve("lost");
+    const limit = member.options.timers.after(limitMs, () => resolve("lost"));
+    new Reconfiguration(member).updatePeerUrls(id, [peerUrl], null, (_members, error) => {
+      limit.cancel();
+      resolve(error === null ? "applied" : "rejected");
+    });
+    member.flush();
+  });
 }

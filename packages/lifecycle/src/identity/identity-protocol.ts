@@ -39,7 +39,12 @@ export interface IdentityRequest {
   readonly move?: MoveRequest | undefined;
 }
 
-export type MoveRequest =
+export type MoveRequest = MoveStep & {
+  /** True if the operator has confirmed the move with --new-addresses. Earlier releases neither send nor read it. */
+  readonly isConfirmed?: boolean;
+};
+
+type MoveStep =
   /**
    * Asks the receiver to check whether the moving member still runs at another address, without changing anything.
    * `oldUrls` are the previous peer URLs in the moving member's data directory.

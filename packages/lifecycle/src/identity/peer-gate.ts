@@ -194,10 +194,15 @@ export class PeerGate {
     return isDurable;
   }
 
+  /** True if this member and the sender of a claim both know their histories, and those differ. */
+  isOtherHistory({ historyId }: Claim): boolean {
+    const { history } = this.#identity.record;
+    return history !== null && historyId !== "" && historyId !== history.id;
+  }
+
   #judgeClaim(id: bigint, claim: Claim): Verdict {
-    const { history, others } = this.#identity.record;
-    if (history !== null && claim.historyId !== "" && claim.historyId !== history.id) return { kind: "otherHistory" };
-    const known = others[idText(id)];
+    if (this.isOtherHistory(claim)) return { kind: "otherHistory" };
+    const known = this.#identity.record.others[idText(id)];
     if (isOutdated(claim, known)) return { kind: "duplicate", peerUrl: known!.peerUrl };
     if (claim.number > (known?.number ?? 0) && !this.#callbacks.isRemoved(id)) this.recordMove(id, claim);
     return ADMITTED;

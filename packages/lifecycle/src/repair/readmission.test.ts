@@ -23,7 +23,7 @@ async function stepsOf(
     isAwaited: step("ask", isAccepted),
     issueToken: step("issue", when),
     hasUnusedToken: () => hasUnusedToken,
-    redeemToken: step("redeem", isAccepted),
+    redeemToken: (needsNewKey) => step(needsNewKey ? "rekey" : "redeem", isAccepted)(),
     close: step("close", undefined),
     quarantine: step("quarantine", undefined),
   });
@@ -50,6 +50,10 @@ test("a corrupt member issues its own token, and one that was removed or superse
   assert.equal(await stepsOf("ca", "removed", "now", false), "redeem declined");
   assert.equal(await stepsOf("ca", "superseded", "now", true), "redeem close quarantine admitted");
   assert.equal(await stepsOf("flags", "damaged", "now", false), "ask declined");
+});
+
+test("a clone joins with a key of its own", async () => {
+  assert.equal(await stepsOf("ca", "cloned", "now", true), "rekey close quarantine admitted");
 });
 
 test("while the others have no leader, only an unused token or the secret is tried", async () => {

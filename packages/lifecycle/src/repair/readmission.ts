@@ -39,9 +39,9 @@ export interface ReadmissionHost {
   hasUnusedToken(): boolean;
   /**
    * Obtains a certificate with the token of --join, or with the join secret. Resolves with false if there is no token,
-   * or it is rejected.
+   * or it is rejected. With `needsNewKey`, the certificate is for a new key, which replaces the machine's keys.
    */
-  redeemToken(): Promise<boolean>;
+  redeemToken(needsNewKey: boolean): Promise<boolean>;
   /** Closes the member's files and ports, if they are open. May be called twice. */
   close(): Promise<void>;
   quarantine(): Promise<void>;
@@ -60,7 +60,10 @@ export async function readmit(
   if (mode === "secret") await host.close();
   const when = mode !== "flags" && cause === "damaged" ? await host.issueToken() : "never";
   if (when === "later" && mode === "ca" && !host.hasUnusedToken()) return "leaderless";
-  const isAdmitted = mode === "flags" ? await host.isAwaited() : when === "now" || (await host.redeemToken());
+  // A clone has its original's key. With it, neither could be revoked alone, nor be kept from the key of a new CA.
+  const needsNewKey = cause === "cloned";
+  const isAdmitted =
+    mode === "flags" ? await host.isAwaited() : when === "now" || (await host.redeemToken(needsNewKey));
   if (!isAdmitted) return when === "later" ? "leaderless" : "declined";
   await host.close();
   await host.quarantine();

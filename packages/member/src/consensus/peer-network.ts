@@ -84,8 +84,11 @@ export interface PeerNetworkCallbacks {
     form?: SnapshotForm,
   ): void;
   isRemoved(id: NodeId): boolean;
-  /** Called the first time that a given peer reports that this member was removed from the cluster. */
-  removedFromCluster(by: NodeId): void;
+  /**
+   * Called when a peer reports that this member was removed from the cluster. `mayBeForced` is true if that peer may have
+   * another history, as after --force-new-cluster. Default: false.
+   */
+  removedFromCluster(by: NodeId, mayBeForced?: boolean): void;
 }
 
 export interface OutgoingSnapshot {

@@ -98,3 +98,8 @@ test("a member that has just got a witness keeps following its leader", () => {
   follow(2n, 5, 5);
   assert.ok(!check.mustDrop(new Message(MessageType.App, 1n, 2n), true));
 });
+
+test("a running member is an old copy once the record names it as the leader of entries that it lacks", () => {
+  const { read } = started();
+  assert.deepEqual([read({}), read({ term: 6, leaderTerm: 6, lastIndex: null })], [false, true]);
+});

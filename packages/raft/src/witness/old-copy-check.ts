@@ -7,7 +7,10 @@
  * term may be proof only once, because an election can raise the stored term. An engaged record holds no index, so a copy
  * from the term of the engagement is not detected.
  *
- * Invariants: a proof is never withdrawn or replaced, and a member has caught up only with terms that it has reached.
+ * A running member becomes an old copy if it is left behind by a move to a new address, so a missing entry counts in later
+ * records too.
+ *
+ * Invariants: a proof is never withdrawn, and a member has caught up only with terms that it has reached.
  */
 import { assert } from "@quorate/platform";
 import { type Message, MessageType } from "../message.ts";
@@ -41,12 +44,16 @@ export class OldCopyCheck {
 
   /** Call on each tick and after each response of the storage. `record` is null unless a valid record is known. */
   update(record: WitnessRecord | null): void {
-    const { lead, term, lastEntryId, voters } = this.#raft;
+    const { id, lead, term, lastEntryId, voters } = this.#raft;
     if (lead !== NO_NODE && lastEntryId.term === term) this.#caughtUpTerm = term;
     assert(this.#caughtUpTerm <= term, "a member has caught up only with terms that it has reached");
     if (record !== null) this.#checkFirstRecord(record);
     // The voters include the witness. They are counted each time, because replaying the WAL may still remove some.
-    if (voters.length <= 3) this.#lostTerm ||= this.#missingEntryTerm;
+    if (voters.length <= 3) {
+      this.#lostTerm ||= this.#missingEntryTerm;
+      if (record?.leader === id && lacksRecordedEntry(record, lastEntryId))
+        this.#lostTerm = Math.max(this.#lostTerm, record.leaderTerm);
+    }
   }
 
   /**

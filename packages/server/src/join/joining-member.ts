@@ -2,7 +2,7 @@
  * The joining member's side of the join protocol (join-service.ts): it requests a certificate, then learner membership,
  * and then promotion to voter.
  */
-import { createPublicKey } from "node:crypto";
+import { createPublicKey, type KeyObject } from "node:crypto";
 import type { JoinClient, JoinClientDeps } from "@quorate/lifecycle/join/join-client";
 import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
@@ -29,15 +29,20 @@ export class JoiningMember {
 
   /**
    * Obtains and stores this member's certificate. On failure, rejects with {@link BootstrapError} and changes nothing.
+   * `newKey` replaces the machine's key. Default: that key stays.
    */
-  async obtainCertificate(ca: BuiltInCa): Promise<void> {
-    const answer = await this.certificateFor(ca);
+  async obtainCertificate(ca: BuiltInCa, newKey?: KeyObject): Promise<void> {
+    const answer = await this.certificateFor(ca, newKey);
+    if (newKey !== undefined) ca.replaceKey(newKey);
     ca.accept(answer.certificate, answer.authority, this.#own.code);
   }
 
   /** Like {@link obtainCertificate}, but the caller stores the certificate. */
-  async certificateFor(ca: BuiltInCa): Promise<Extract<JoinAnswer, { readonly kind: "certificate" }>> {
-    const publicKey = createPublicKey(ca.memberKey()).export({ type: "spki", format: "pem" }) as string;
+  async certificateFor(
+    ca: BuiltInCa,
+    key: KeyObject = ca.memberKey(),
+  ): Promise<Extract<JoinAnswer, { readonly kind: "certificate" }>> {
+    const publicKey = createPublicKey(key).export({ type: "spki", format: "pem" }) as string;
     const answer = await this.#client.ask({ ...this.#own, wants: "certificate", publicKey });
     if (!mayJoin(VERSIONS.etcd, [answer.version], false)) {
       throw new BootstrapError(`the cluster's version is ${answer.version}, which this release cannot join`);

@@ -103,7 +103,8 @@ export class Pipeline {
       case 204:
         return null;
       case 403:
-        events.removedFromCluster(this.#peer);
+        // Unlike the rejection of a stream, this response does not name the peer's history.
+        events.removedFromCluster(this.#peer, true);
         return "the member has been permanently removed from the cluster";
       case 412:
         if (body === "incompatible version") log.error("request sent was ignored by peer", fields);

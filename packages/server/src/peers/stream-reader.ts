@@ -11,7 +11,7 @@
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { headerOf, requestHeaders, SUPERSEDED_HEADER, servesStreams } from "@quorate/lifecycle/identity/compatibility";
-import { DUPLICATE_HEADER, IDENTITY_HEADER, urlIn } from "@quorate/lifecycle/identity/identity-header";
+import { DUPLICATE_HEADER, decodeClaim, IDENTITY_HEADER, urlIn } from "@quorate/lifecycle/identity/identity-header";
 import type { Counter } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
 import { idText } from "@quorate/membership";
@@ -230,7 +230,8 @@ export class StreamReader {
   }
 
   #rejected(request: ClientRequest, url: ServiceUrl, response: IncomingMessage): void {
-    const { local, log, events } = this.#deps;
+    const { gate, local, log, events } = this.#deps;
+    const claim = decodeClaim(headerOf(response.headers, IDENTITY_HEADER), url.text);
     readSmallBody(response, { idleTimeoutMs: this.#deps.timeouts.readMs }, (body) => {
       const text = body?.toString("utf8").trimEnd() ?? "";
       if (this.#request !== request) return;
@@ -241,7 +242,7 @@ export class StreamReader {
         case 410:
           this.#failed(request, url, "the member has been permanently removed from the cluster");
           events.streamRejected(this.#peer, headerOf(response.headers, SUPERSEDED_HEADER));
-          events.removedFromCluster(this.#peer);
+          events.removedFromCluster(this.#peer, gate?.isOtherHistory(claim) === true);
           this.#retryAfter(REMOVED_INTERVAL_MS);
           break;
         case 404:

@@ -72,8 +72,8 @@ export interface PeerEvents {
    * `supersession` is the response header that identifies the new cluster. Otherwise it is "".
    */
   streamRejected(by: NodeId, supersession: string): void;
-  /** The peer `by` reported that the local member was removed from the cluster. */
-  removedFromCluster(by: NodeId): void;
+  /** The peer `by` reported that the local member was removed from the cluster; see `PeerNetworkCallbacks`. */
+  removedFromCluster(by: NodeId, mayBeForced: boolean): void;
 }
 
 type PeerAction =

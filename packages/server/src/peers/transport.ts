@@ -119,8 +119,8 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
   readonly #remotes = new Map<NodeId, Remote>();
   readonly #intervals: Intervals;
   #isStopped = false;
-  /** The peers that have reported this member as removed. */
-  readonly #removers = new Set<NodeId>();
+  /** The peers that have reported this member as removed, each with `mayBeForced` of its most certain report. */
+  readonly #removers = new Map<NodeId, boolean>();
   /** The removed members whose messages were rejected, so that the rejection is logged only once per member. */
   readonly #rejected = new Set<NodeId>();
 
@@ -382,11 +382,12 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
   }
 
   /** @internal */
-  removedFromCluster(by: NodeId): void {
-    if (this.#removers.has(by)) return;
-    this.#removers.add(by);
+  removedFromCluster(by: NodeId, mayBeForced: boolean): void {
+    const last = this.#removers.get(by);
+    if (last === false || last === mayBeForced) return;
+    this.#removers.set(by, mayBeForced);
     this.#deps.timers.nextTurn(() => {
-      if (!this.#isStopped) this.#owner.removedFromCluster(by);
+      if (!this.#isStopped) this.#owner.removedFromCluster(by, mayBeForced);
     });
   }
 

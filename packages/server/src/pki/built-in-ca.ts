@@ -84,6 +84,12 @@ export class BuiltInCa extends CaFiles {
     new NodeDisk().syncDirectory(this.directory);
   }
 
+  /** Until {@link accept} has stored a certificate for the new key, the files are those of a removed member that rejoins. */
+  replaceKey(key: KeyObject): void {
+    this.deleteAllKeys();
+    this.write("member.key", pemOf(key));
+  }
+
   /** Completes a {@link deleteAllKeys} that a crash has interrupted. Keeps a key that was generated for a rejoin. */
   finishKeyDeletion(): void {
     if (this.hasDeletedKeys && this.has("member.key") && this.ownCertificate!.checkPrivateKey(this.memberKey()))

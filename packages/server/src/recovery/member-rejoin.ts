@@ -17,6 +17,7 @@ import { quarantine } from "../data-directory/staging-and-quarantine.ts";
 import { JoiningMember } from "../join/joining-member.ts";
 import { PeerClient } from "../peers/peer-client.ts";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
+import { newKeys } from "../pki/ca-certificates.ts";
 import { Credentials } from "../tls/credentials.ts";
 
 const RESPONSE_TIMEOUT_MS = 2000;
@@ -43,7 +44,7 @@ export async function rejoin(
     isAwaited: () => isAwaited(config, cached, platform),
     issueToken: () => issueOwnJoinToken(config, cached, platform),
     hasUnusedToken: () => hasUnusedToken(config, cached),
-    redeemToken: () => redeemJoinToken(config, platform),
+    redeemToken: (needsNewKey) => redeemJoinToken(config, needsNewKey, platform),
     close: async () => free?.(),
     quarantine: async () => void (await quarantine(config, cause, platform)),
   });
@@ -163,10 +164,11 @@ async function issueOwnJoinToken(
   return when;
 }
 
-async function redeemJoinToken(config: Config, platform: Platform): Promise<boolean> {
+async function redeemJoinToken(config: Config, needsNewKey: boolean, platform: Platform): Promise<boolean> {
   const { directory, joinToken, autoBootstrap } = config.builtInCa!;
+  const key = needsNewKey ? newKeys().privateKey : undefined;
   const obtainCertificate = (code: string): Promise<void> =>
-    new JoiningMember(code, config.advertisePeerUrls[0]!, platform).obtainCertificate(new BuiltInCa(directory));
+    new JoiningMember(code, config.advertisePeerUrls[0]!, platform).obtainCertificate(new BuiltInCa(directory), key);
   if (autoBootstrap !== null) {
     const { findCluster } = await import("../bootstrap/secret-discovery.ts");
     await findCluster(config, { autoBootstrap, knowsCluster: true, redeem: obtainCertificate }, platform);

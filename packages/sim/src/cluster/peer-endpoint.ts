@@ -42,6 +42,7 @@ export interface Routing {
   machineOf(memberId: NodeId, urls: readonly string[]): NodeId;
   /** True if messages and snapshots from this sender, which is in the same cluster, may be passed to Raft. */
   admits(sender: Routing): boolean;
+  isOtherHistory(peer: Routing): boolean;
   /** True if the process at this member's address has accepted a stream that is still open. */
   hasStream(memberId: NodeId): boolean;
   /**
@@ -138,6 +139,11 @@ export class SimEndpoint implements PeerNetwork {
     return incompatibilityOf(this.#identity(), lowerCased(requestHeaders(from.#identity())), silentLog) === null;
   }
 
+  #removedBy(peer: SimEndpoint): void {
+    const mayBeForced = this.#routing?.isOtherHistory(peer.#routing!);
+    this.#deliver(() => this.#listener.removedFromCluster(peer.memberId, mayBeForced));
+  }
+
   get #clusterId(): bigint {
     return this.node.machine.resources.state.membership.clusterId;
   }
@@ -170,7 +176,7 @@ export class SimEndpoint implements PeerNetwork {
     this.#deliver(() => {
       // Check the member that transmitted the message, not `message.from`: the message may have been forwarded.
       if (this.#listener.isRemoved(sender)) {
-        from.#deliver(() => from.#listener.removedFromCluster(this.memberId));
+        from.#removedBy(this);
         return;
       }
       // Register an unknown sender as a peer. A real peer request carries the sender's address, so a member can respond
@@ -189,8 +195,7 @@ export class SimEndpoint implements PeerNetwork {
 
   receiveSnapshot(from: SimEndpoint, message: Message, path: string, done: (error: Error | null) => void): void {
     this.#deliver(() => {
-      if (this.#listener.isRemoved(from.memberId))
-        from.#deliver(() => from.#listener.removedFromCluster(this.memberId));
+      if (this.#listener.isRemoved(from.memberId)) from.#removedBy(this);
       // Deliver the snapshot even if its sender has been removed. This simulates a removal during the transfer, after
       // which the file is already on disk. The receiving member rejects and deletes the file.
       this.#listener.receiveSnapshot(message, path, done);
@@ -204,8 +209,7 @@ export class SimEndpoint implements PeerNetwork {
   dial(target: SimEndpoint): void {
     if (!this.#peers.has(target.memberId) || !target.accepts(this)) return;
     target.#deliver(() => {
-      if (target.#listener.isRemoved(this.memberId))
-        this.#deliver(() => this.#listener.removedFromCluster(target.memberId));
+      if (target.#listener.isRemoved(this.memberId)) this.#removedBy(target);
     });
   }
 

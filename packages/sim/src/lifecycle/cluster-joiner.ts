@@ -39,6 +39,7 @@ export class Joiner {
   readonly #fleet: Fleet<JoiningMachine>;
   readonly #machine: JoiningMachine;
   readonly #initialMember: Bootstrap;
+  #needsNewKey = false;
   /** Responds to discovery handshakes while the machine is looking for its peers. */
   #listening: { readonly process: SimProcess; readonly status: () => PeerStatus } | null = null;
 
@@ -67,6 +68,7 @@ export class Joiner {
     }
     const { clusterId, members } = await this.#ask(token!, "place");
     this.flag = null;
+    this.#needsNewKey = false;
     const placed = { memberId: memberId!, clusterId: BigInt(`0x${clusterId}`), members: members.map(decodeMember) };
     return { kind: "join", ...placed, token: "", ...stored };
   }
@@ -88,7 +90,8 @@ export class Joiner {
       isAwaited: async () => false,
       issueToken: () => this.#issueOwnToken(),
       hasUnusedToken: () => this.flag !== null,
-      redeemToken: async () => {
+      redeemToken: async (needsNewKey) => {
+        this.#needsNewKey = needsNewKey;
         const token = admission === "secret" ? await this.#discover(true) : this.flag;
         if (token !== null) directory.joinToken = token;
         return token !== null;
@@ -195,7 +198,7 @@ export class Joiner {
     const { process } = node;
     const post: PostJoin = async (peer, request) => {
       const answerAt = (at: JoiningMachine): Promise<JoinAnswer> | null =>
-        at.serving === null || (wants === "place" && !this.#fleet.certify(this.#machine, at))
+        at.serving === null || (wants === "place" && !this.#fleet.certify(this.#machine, at, this.#needsNewKey))
           ? null
           : joinServiceAt(at.node, sim, at.joiner.#peerClient()).answer(request);
       const answer = await this.#request([`http://${peer}`], answerAt, 5);

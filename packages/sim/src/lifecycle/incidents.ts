@@ -47,10 +47,10 @@ export const INCIDENTS: readonly Incident[] = [
   { name: "rescueOfMinority", weight: 1, run: rescueOfMinority, commands: "afterRecovery" },
   { name: "restoreOfBackup", weight: 2, run: restoreOfBackup, commands: "afterRecovery" },
   { name: "twoOperators", weight: 2, run: twoOperators },
-  { name: "forcedStart", weight: 2, run: forcedStart, needsOddCount: true },
+  { name: "forcedStart", weight: 2, run: forcedStart },
   { name: "twoRestoresOfStopped", weight: 2, run: twoRestoresOfStopped },
   { name: "clonedVm", weight: 2, run: clonedVm },
-  { name: "movedMember", weight: 2, run: movedMember, needsOddCount: true },
+  { name: "movedMember", weight: 2, run: movedMember },
   { name: "movedCluster", weight: 1, run: movedCluster },
   { name: "revertedVm", weight: 1, run: revertedVm },
   { name: "revertedVmWithLoss", weight: 2, run: revertedVmWithLoss, needsOddCount: true },
@@ -238,12 +238,17 @@ async function movedMember(context: IncidentContext): Promise<void> {
     await deployment.sleep(rng.between(0, 10 * deployment.sim.config.network.delayMs + 50));
     restart(context, rng.pick([moved, ...others]));
   }
-  await writers.writeUntilAcknowledged([moved]);
+  // One of two members that has led with the witness since the copy was made is not replaced by that copy.
+  const isHeldBack = (): boolean =>
+    others.length === 1 && (others[0]!.running?.member.consensus.witnessStatus?.lacksEntriesOf ?? null) !== null;
+  await deployment.until("a member moves, or its original leads", () => moved.serving !== null || isHeldBack());
+  const hasMoved = moved.serving !== null;
+  if (hasMoved) await writers.writeUntilAcknowledged([moved]);
   await pause(2);
   if (rng.oneIn(3)) for (const machine of others) restart(context, machine);
   heal();
   if (isOff) original.powerOn();
-  await untilCopyEnds(context, original);
+  await untilCopyEnds(context, hasMoved ? original : moved);
 }
 
 /** Moves all machines to new addresses, and starts them with --new-addresses. */

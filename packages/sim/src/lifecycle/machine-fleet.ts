@@ -58,7 +58,7 @@ export class Fleet<Machine extends Addressed> extends ClusterView {
   /** False if the member on `at` rejects the other machine's certificate. */
   admits: (at: Addressed, other: Addressed) => boolean = () => true;
   /** Has the voter `at` issue the certificate of a machine that joins. Returns false if it cannot do that yet. */
-  certify: (machine: Addressed, at: Addressed) => boolean = () => true;
+  certify: (machine: Addressed, at: Addressed, needsNewKey: boolean) => boolean = () => true;
   /** For each partition, the machines that it separates from the witness's storage. */
   readonly #withoutWitness = new Set<readonly Machine[]>();
 

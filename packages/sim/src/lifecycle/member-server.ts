@@ -242,6 +242,10 @@ export class MemberServer implements Routing, Caller {
     return this.#monitor.gate.judgeRequest(memberId, server.#identity.header, server.#machine.url).kind === "admitted";
   }
 
+  isOtherHistory(peer: Routing): boolean {
+    return this.#monitor.gate.isOtherHistory((peer as MemberServer).#identity.claim);
+  }
+
   hasStream(memberId: NodeId): boolean {
     const other = this.#streams.get(memberId) ?? null;
     if (other === null) return false;

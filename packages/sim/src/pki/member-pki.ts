@@ -189,8 +189,7 @@ export class MemberPki extends PkiProcess implements PeerRoutes {
   }
 
   protected dialed({ id, name }: RegistryMember, certificate: Certificate): void {
-    // The server records once for each connection. A clone that has joined has its original's key, so recording at each
-    // response would change the registry for ever.
+    // The server records once for each connection.
     const isRecorded = this.#dialed.get(certificate) === name && this.service.current.find("member", certificate.key);
     if (!isRecorded) this.record(certificate, { memberId: id, name, isDiscovered: true });
     this.#dialed.set(certificate, name);

@@ -32,7 +32,8 @@ export class BuiltInCa implements Actor {
     this.oracle = new CredentialOracle(cluster);
     const workload = new CredentialWorkload(cluster, this.oracle, faults);
     this.#operator = new RotationOperator(cluster, this.oracle, faults);
-    deployment.certify = (machine, at) => this.#certifyAgain(cluster.hostOf(machine), cluster.hostOf(at).running);
+    deployment.certify = (machine, at, needsNewKey) =>
+      this.#certifyAgain(cluster.hostOf(machine), cluster.hostOf(at).running, needsNewKey);
     deployment.every("clients", [500, 1000], (rng) => workload.issueClient(rng));
     deployment.every("invitations", [0, 2000, 2000], (rng) => workload.inviteObserver(rng));
     deployment.every("renewals", [1500], (rng) => rng.pickIfAny(cluster.observers)?.running?.renew());
@@ -49,9 +50,8 @@ export class BuiltInCa implements Actor {
     return at !== null && this.#mayInvite(at) ? (host) => this.#certify(host, at, randomHex(rng, 32)) : null;
   }
 
-  /** Gives the disk to a thief, unless it has a current member's key too, as after a clone has joined. */
+  /** Gives the disk to a thief. */
   steal(host: MemberHost, rng: Prng): void {
-    if (this.#cluster.members.some(({ files }) => files.certificate.key === host.files.certificate.key)) return;
     this.#thieves.push(new KeyThief(this.#cluster, this.oracle, host, rng));
   }
 
@@ -102,12 +102,12 @@ export class BuiltInCa implements Actor {
     this.#operator.joining.add(host);
   }
 
-  /** A machine that joins for the second time keeps its key, unless it was reinstalled. */
-  #certifyAgain(host: MemberHost, at: MemberPki | null): boolean {
+  /** A machine that joins for the second time keeps its key, unless it was reinstalled or cloned. */
+  #certifyAgain(host: MemberHost, at: MemberPki | null, needsNewKey: boolean): boolean {
     if (host.machine.server === null) return true;
     if (at === null || !at.canSign || !this.#mayInvite(at)) return false;
     const rng = this.#cluster.sim.prngs.get("first certificates");
-    this.#certify(host, at, host.files.exists ? host.files.certificate.key : randomHex(rng, 32));
+    this.#certify(host, at, host.files.exists && !needsNewKey ? host.files.certificate.key : randomHex(rng, 32));
     return true;
   }
 
