@@ -128,6 +128,11 @@ export interface ErrorRow {
 /** The gRPC code and message for each error kind. */
 export const ERRORS: Readonly<Record<ErrorKind, ErrorRow>> = rows();
 
+/** The kind of each error, by its message. */
+export const ERROR_KINDS: ReadonlyMap<string, ErrorKind> = new Map(
+  Object.entries(ERRORS).map(([kind, { message }]) => [message, kind as ErrorKind]),
+);
+
 function rows(): Record<ErrorKind, ErrorRow> {
   const entries = Object.entries(ROWS).map(([kind, [code, message]]) => [kind, { code: StatusCode[code], message }]);
   return Object.fromEntries(entries);

@@ -5,7 +5,7 @@
  *   GeneralName  [1] email, [2] DNS name, [6] URI, [7] address
  */
 import { isIP } from "node:net";
-import { type Element, elementsOf } from "./der.ts";
+import { type Element, elementsOf, malformed } from "./der.ts";
 
 export interface AlternativeNames {
   readonly hosts: readonly string[];
@@ -17,12 +17,8 @@ export interface AlternativeNames {
   readonly isUnderstood: boolean;
 }
 
-/** Parses a SEQUENCE of names. Calls `malformed`, which throws, for input that Go rejects. */
-export function alternativeNamesOf(
-  bytes: Buffer,
-  value: Element,
-  malformed: (what: string) => never,
-): AlternativeNames {
+/** Parses a SEQUENCE of names. Throws UnreadableCertificate for input that Go rejects. */
+export function alternativeNamesOf(bytes: Buffer, value: Element): AlternativeNames {
   const hosts: string[] = [];
   const addresses: Buffer[] = [];
   const mailboxes: string[] = [];

@@ -1,5 +1,5 @@
 /** A pool of trusted CA certificates, indexed by subject. */
-import { type Certificate, readCertificate, subjectIn } from "./certificate.ts";
+import { type Certificate, nullOnError, readCertificate, subjectIn } from "./certificate.ts";
 import { Purpose } from "./extensions.ts";
 import { isTrustedFor } from "./openssl-trust.ts";
 import { bytesIn, certificateBlocks, certificateOf, certificatesIn } from "./pem.ts";
@@ -82,12 +82,3 @@ export function trustedByMember(pem: string): Certificate[] {
 }
 
 const DISTRUSTED = "its certificates are marked as not trusted for TLS";
-
-/** Returns null if `read` throws, so that one bad certificate does not invalidate the rest. */
-function nullOnError<T>(read: () => T): T | null {
-  try {
-    return read();
-  } catch {
-    return null;
-  }
-}

@@ -6,14 +6,9 @@
  *   tbsCertificate  SEQUENCE { [0] version?, serial, signature, issuer, validity, subject, public key, ..., [3] extensions? }
  */
 import type { KeyObject, X509Certificate } from "node:crypto";
-import { type Element, elementAt, elementsOf, MalformedDer, Tag } from "./der.ts";
+import { type Element, elementAt, elementsOf, MalformedDer, malformed, Tag, UnreadableCertificate } from "./der.ts";
 import { type Extensions, extensionsOf, integerOf, partsOf, textOf } from "./extensions.ts";
 import { weaknessOf } from "./signature-algorithms.ts";
-
-/** Thrown for a certificate that Go would fail to parse, with Go's error message. */
-export class UnreadableCertificate extends Error {
-  readonly kind = "UnreadableCertificate";
-}
 
 export interface Certificate extends Extensions {
   readonly x509: X509Certificate;
@@ -77,24 +72,21 @@ function certificateOf(x509: X509Certificate): Certificate {
   const extensions = version === 3 ? parts.find((each) => each.tag === Tag.Explicit3) : undefined;
   return {
     x509,
-    publicKey: publicKeyOf(x509),
+    publicKey: nullOnError(() => x509.publicKey),
     subject: textOf(bytes, subject),
     issuer: textOf(bytes, issuer),
     version,
     notBeforeMs: timeOf(x509.validFrom),
     notAfterMs: timeOf(x509.validTo),
     signatureWeakness: weaknessOf(bytes, signature),
-    ...extensionsOf(
-      bytes,
-      extensions === undefined ? [] : elementsOf(bytes, elementAt(bytes, extensions.start)),
-      malformed,
-    ),
+    ...extensionsOf(bytes, extensions === undefined ? [] : elementsOf(bytes, elementAt(bytes, extensions.start))),
   };
 }
 
-function publicKeyOf(x509: X509Certificate): KeyObject | null {
+/** Returns null if `read` throws, so that one bad certificate or key does not invalidate the rest. */
+export function nullOnError<T>(read: () => T): T | null {
   try {
-    return x509.publicKey;
+    return read();
   } catch {
     return null;
   }
@@ -104,8 +96,4 @@ function publicKeyOf(x509: X509Certificate): KeyObject | null {
 function timeOf(text: string): number {
   // biome-ignore lint/style/noRestrictedGlobals: it reads a date, and asks for none.
   return Date.parse(text);
-}
-
-function malformed(what: string): never {
-  throw new UnreadableCertificate(`x509: ${what}`);
 }

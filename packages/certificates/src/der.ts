@@ -32,6 +32,16 @@ export class MalformedDer extends Error {
   }
 }
 
+/** Thrown for a certificate that Go would fail to parse, with Go's error message. */
+export class UnreadableCertificate extends Error {
+  readonly kind = "UnreadableCertificate";
+}
+
+/** Throws {@link UnreadableCertificate} with Go's reason for rejecting a certificate. */
+export function malformed(what: string): never {
+  throw new UnreadableCertificate(`x509: ${what}`);
+}
+
 export interface Element {
   readonly tag: number;
   /** The element's contents are at [start, end) in the parsed bytes. */

@@ -5,7 +5,7 @@
  *   Extension  SEQUENCE { id OBJECT IDENTIFIER, critical BOOLEAN?, value OCTET STRING holding another element }
  */
 import { type AlternativeNames, alternativeNamesOf } from "./alternative-names.ts";
-import { type Element, elementAt, elementsOf, MalformedDer, objectIdIn, Tag } from "./der.ts";
+import { type Element, elementAt, elementsOf, MalformedDer, malformed, objectIdIn, Tag } from "./der.ts";
 import { type NameConstraints, nameConstraintsOf } from "./name-constraints.ts";
 
 export interface Extensions {
@@ -50,8 +50,6 @@ interface Value {
   readonly bytes: Buffer;
   readonly element: Element;
   readonly isCritical: boolean;
-  /** Throws an error with Go's reason for rejecting the value. */
-  readonly malformed: (what: string) => never;
 }
 
 /**
@@ -88,15 +86,8 @@ const NONE: Extensions = {
   hasUnhandledCritical: false,
 };
 
-/**
- * Parses all extensions. Calls `malformed`, which throws, for input that Go rejects. Throws {@link MalformedDer} for
- * bad DER.
- */
-export function extensionsOf(
-  bytes: Buffer,
-  extensions: readonly Element[],
-  malformed: (what: string) => never,
-): Extensions {
+/** Parses all extensions. Throws UnreadableCertificate for input that Go rejects, and MalformedDer for bad DER. */
+export function extensionsOf(bytes: Buffer, extensions: readonly Element[]): Extensions {
   const seen = new Set<string>();
   let all = NONE;
   for (const extension of extensions) {
@@ -113,7 +104,7 @@ export function extensionsOf(
       all = { ...all, hasUnhandledCritical: all.hasUnhandledCritical || isCritical };
       continue;
     }
-    const read = reader({ bytes, element: elementAt(bytes, outer.start, outer.end), isCritical, malformed });
+    const read = reader({ bytes, element: elementAt(bytes, outer.start, outer.end), isCritical });
     all = {
       ...all,
       ...read,
@@ -156,7 +147,7 @@ function idOf(bytes: Buffer, value: Element | undefined): string {
   return objectIdIn(bytes, tagged(value, Tag.ObjectId));
 }
 
-function subjectKeyId({ element, isCritical, malformed }: Value): Partial<Extensions> {
+function subjectKeyId({ element, isCritical }: Value): Partial<Extensions> {
   if (isCritical) malformed("subject key identifier incorrectly marked critical");
   tagged(element, Tag.OctetString);
   return {};
@@ -168,8 +159,8 @@ function keyUsage({ bytes, element }: Value): Partial<Extensions> {
   return { maySign: (first === 0 && second < 0x80) || (first & KEY_CERT_SIGN) !== 0 };
 }
 
-function alternativeNames({ bytes, element, malformed }: Value): Partial<Extensions> {
-  const names = alternativeNamesOf(bytes, tagged(element, Tag.Sequence), malformed);
+function alternativeNames({ bytes, element }: Value): Partial<Extensions> {
+  const names = alternativeNamesOf(bytes, tagged(element, Tag.Sequence));
   return { names, hasUnhandledCritical: !names.isUnderstood };
 }
 
@@ -185,8 +176,8 @@ function basicConstraints({ bytes, element }: Value): Partial<Extensions> {
   };
 }
 
-function nameConstraints({ bytes, element, malformed }: Value): Partial<Extensions> {
-  const constraints = nameConstraintsOf(bytes, tagged(element, Tag.Sequence), malformed);
+function nameConstraints({ bytes, element }: Value): Partial<Extensions> {
+  const constraints = nameConstraintsOf(bytes, tagged(element, Tag.Sequence));
   return { constraints, hasUnhandledCritical: !constraints.isUnderstood };
 }
 
@@ -202,12 +193,12 @@ function revocationLists({ bytes, element }: Value): Partial<Extensions> {
   return {};
 }
 
-function certificatePolicies({ bytes, element, malformed }: Value): Partial<Extensions> {
+function certificatePolicies({ bytes, element }: Value): Partial<Extensions> {
   const policies = partsOf(bytes, element).map((each) => idOf(bytes, partsOf(bytes, each)[0]));
   return new Set(policies).size === policies.length ? { policies } : malformed("invalid certificate policies");
 }
 
-function policyMappings({ bytes, element, malformed }: Value): Partial<Extensions> {
+function policyMappings({ bytes, element }: Value): Partial<Extensions> {
   for (const each of partsOf(bytes, element)) {
     const [issuers, subjects] = partsOf(bytes, each);
     if (idOf(bytes, issuers) === ANY_POLICY || idOf(bytes, subjects) === ANY_POLICY)
@@ -216,7 +207,7 @@ function policyMappings({ bytes, element, malformed }: Value): Partial<Extension
   return {};
 }
 
-function authorityKeyId({ bytes, element, isCritical, malformed }: Value): Partial<Extensions> {
+function authorityKeyId({ bytes, element, isCritical }: Value): Partial<Extensions> {
   if (isCritical) malformed("authority key identifier incorrectly marked critical");
   partsOf(bytes, element);
   return {};
@@ -240,7 +231,7 @@ function inhibitAnyPolicy({ bytes, element }: Value): Partial<Extensions> {
   return { forbidsAnyPolicy: true };
 }
 
-function authorityAccess({ bytes, element, isCritical, malformed }: Value): Partial<Extensions> {
+function authorityAccess({ bytes, element, isCritical }: Value): Partial<Extensions> {
   if (isCritical) malformed("authority info access incorrectly marked critical");
   for (const each of partsOf(bytes, element)) idOf(bytes, partsOf(bytes, each)[0]);
   return {};

@@ -7,7 +7,7 @@
  */
 import { isIP } from "node:net";
 import { type AlternativeNames, addressText, authorityIn, plain } from "./alternative-names.ts";
-import { type Element, elementAt, elementsOf, MalformedDer, Tag } from "./der.ts";
+import { type Element, elementAt, elementsOf, MalformedDer, malformed, Tag } from "./der.ts";
 
 export interface NameConstraints {
   readonly permitted: Subtrees;
@@ -24,8 +24,8 @@ interface Subtrees {
   readonly uriHosts: readonly string[];
 }
 
-/** Parses the extension's SEQUENCE. Calls `malformed`, which throws, for input that Go rejects. */
-export function nameConstraintsOf(bytes: Buffer, value: Element, malformed: (what: string) => never): NameConstraints {
+/** Parses the extension's SEQUENCE. Throws UnreadableCertificate for input that Go rejects. */
+export function nameConstraintsOf(bytes: Buffer, value: Element): NameConstraints {
   const parts = elementsOf(bytes, value);
   const tags = parts.map((each) => each.tag).join();
   if (!["160", "161", "160,161"].includes(tags)) malformed("invalid NameConstraints extension");
@@ -35,8 +35,8 @@ export function nameConstraintsOf(bytes: Buffer, value: Element, malformed: (wha
   });
   if (permitted!.length + excluded!.length === 0) malformed("empty name constraints extension");
   return {
-    permitted: subtreesOf(bytes, permitted!, malformed),
-    excluded: subtreesOf(bytes, excluded!, malformed),
+    permitted: subtreesOf(bytes, permitted!),
+    excluded: subtreesOf(bytes, excluded!),
     isUnderstood: [...permitted!, ...excluded!].every((each) => KINDS.has(each.tag)),
   };
 }
@@ -49,7 +49,7 @@ function nameIn(bytes: Buffer, tree: Element): Element {
   return elementAt(bytes, tree.start, tree.end);
 }
 
-function subtreesOf(bytes: Buffer, trees: readonly Element[], malformed: (what: string) => never): Subtrees {
+function subtreesOf(bytes: Buffer, trees: readonly Element[]): Subtrees {
   const textsOf = (tag: number): string[] =>
     trees.filter((each) => each.tag === tag).map(({ start, end }) => bytes.toString("latin1", start, end));
   const domain = (text: string): string =>

@@ -1,7 +1,8 @@
 /** Verifies the certificate chain that a TLS peer presented. */
 import type { X509Certificate } from "node:crypto";
 import { isNamed, mismatchText } from "./alternative-names.ts";
-import { readCertificate, UnreadableCertificate } from "./certificate.ts";
+import { readCertificate } from "./certificate.ts";
+import { UnreadableCertificate } from "./der.ts";
 import { type RefusalCode, type Verdict, type VerifyOptions, verify } from "./verify.ts";
 
 /**

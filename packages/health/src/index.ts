@@ -1,13 +1,4 @@
-export {
-  type BackupSeries,
-  type BackupSettings,
-  type BackupsReport,
-  backupFlags,
-  backupSettingsIn,
-  type KeptBackups,
-  type LastBackup,
-  mixesKeyKinds,
-} from "./backup-reports.ts";
+export * from "./backup-reports.ts";
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
 export type { FindingKind } from "./finding-table.ts";
 export { backupsText } from "./findings/backups.ts";
@@ -30,21 +21,7 @@ export { canRejoin, clusterAt, splitText, withDisplaced } from "./findings/split
 export { witnessFindings } from "./findings/witness.ts";
 export { zoneOf } from "./findings/zones.ts";
 export { type SecurityCheck, securityChecksOf } from "./insecure-settings.ts";
-export {
-  type Change,
-  hasMajority,
-  type MemberState,
-  memberStatesOf,
-  type NextStep,
-  nextStep,
-  type Plan,
-  placeOf,
-  planOf,
-  quorumText,
-  removesLastKnownVoter,
-  type Step,
-  stepText,
-} from "./membership-plan.ts";
+export * from "./membership-plan.ts";
 export type { CallingObserver, ObserverState, SeenObserver, UpstreamReport } from "./observer-reports.ts";
 export { forPeerPort, type Observer, observersOf, unlistedCount } from "./observer-status.ts";
 export {

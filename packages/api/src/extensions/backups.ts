@@ -1,5 +1,5 @@
 /** The messages of quorate.Backups, which lists the backups in a member's --backup-to destination. */
-import { ResponseHeader } from "../messages/cluster.ts";
+import { ResponseHeader, type WithHeader } from "../messages/cluster.ts";
 import { bool, embedded, int64, type MessageType, message, repeated, string } from "../messages/message-type.ts";
 
 export type BackupListRequest = Record<never, never>;
@@ -26,8 +26,7 @@ export const BackupFile: MessageType<BackupFile> = message("quorate.BackupFile",
   series: string(4),
 });
 
-export interface BackupListResponse {
-  readonly header: ResponseHeader | undefined;
+export interface BackupListResponse extends WithHeader {
   /**
    * The backup destination: an absolute path on the member's host, or s3://BUCKET/PREFIX. "" if backups are disabled.
    */

@@ -2,7 +2,7 @@
  * The messages of quorate.Certificates, which lists and revokes what the built-in CA has issued.
  * proto/quorate/certificates.proto lists the values of each `kind` and `state`. Times are in milliseconds since 1970.
  */
-import { ResponseHeader } from "../messages/cluster.ts";
+import { ResponseHeader, type WithHeader } from "../messages/cluster.ts";
 import { bool, embedded, int64, type MessageType, message, repeated, string } from "../messages/message-type.ts";
 
 /** A certificate or join token. It holds no secret. */
@@ -80,8 +80,7 @@ export const CertificateListRequest: MessageType<CertificateListRequest> = messa
   certificates: repeated(string(1)),
 });
 
-export interface CertificateListResponse {
-  readonly header: ResponseHeader | undefined;
+export interface CertificateListResponse extends WithHeader {
   readonly credentials: readonly Credential[];
   readonly revocations: readonly Revocation[];
   /** One item for each certificate of the request. Its fields are empty if another CA has issued the certificate. */
@@ -114,8 +113,7 @@ export const CertificateRevokeRequest: MessageType<CertificateRevokeRequest> = m
   { name: string(1), kind: string(2), certificate: string(3), dryRun: bool(4, "dry_run") },
 );
 
-export interface CertificateRevokeResponse {
-  readonly header: ResponseHeader | undefined;
+export interface CertificateRevokeResponse extends WithHeader {
   readonly revocations: readonly Revocation[];
   /** The credentials on record that the revocations cover, in their state before the call. */
   readonly covered: readonly Credential[];

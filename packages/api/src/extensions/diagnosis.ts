@@ -1,5 +1,5 @@
 /** The messages of quorate.Diagnosis, which reports more detail about a member than etcd's Status does. */
-import { type HeaderOnly, headerOnly, ResponseHeader } from "../messages/cluster.ts";
+import { headerOnly, ResponseHeader, type WithHeader } from "../messages/cluster.ts";
 import { bool, embedded, int64, type MessageType, message, string } from "../messages/message-type.ts";
 
 export interface ReportRequest {
@@ -13,8 +13,7 @@ export const ReportRequest: MessageType<ReportRequest> = message("quorate.Report
   ofCluster: bool(1, "of_cluster"),
 });
 
-export interface ReportResponse {
-  readonly header: ResponseHeader | undefined;
+export interface ReportResponse extends WithHeader {
   /**
    * The member's diagnostic report (`SelfReport` in packages/health), as the same JSON that members send to each other.
    */
@@ -59,4 +58,4 @@ export const DismissUnmergedRequest: MessageType<DismissUnmergedRequest> = messa
   leftAtMs: int64(4, "left_at_ms"),
 });
 
-export const DismissUnmergedResponse: MessageType<HeaderOnly> = headerOnly("quorate.DismissUnmergedResponse");
+export const DismissUnmergedResponse: MessageType<WithHeader> = headerOnly("quorate.DismissUnmergedResponse");

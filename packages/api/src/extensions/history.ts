@@ -1,5 +1,5 @@
 /** The messages of quorate.History, which reports when and by whom revisions were written. */
-import { ResponseHeader } from "../messages/cluster.ts";
+import { ResponseHeader, type WithHeader } from "../messages/cluster.ts";
 import { KeyValue } from "../messages/kv.ts";
 import {
   bool,
@@ -48,8 +48,7 @@ export const Stamp: MessageType<Stamp> = message("quorate.Stamp", {
   request: string(5),
 });
 
-export interface StampsResponse {
-  readonly header: ResponseHeader | undefined;
+export interface StampsResponse extends WithHeader {
   /**
    * The time and author of each requested revision, in ascending order. A revision is omitted if the member has no such
    * record for it.
@@ -73,8 +72,7 @@ export const MomentRequest: MessageType<MomentRequest> = message("quorate.Moment
  * The response to a query for the revision at a given point in time. It gives several revisions around that time rather
  * than one, because members' clocks differ and some revisions have no timestamp.
  */
-export interface MomentResponse {
-  readonly header: ResponseHeader | undefined;
+export interface MomentResponse extends WithHeader {
   /**
    * The last revision known to be older than the requested time, for reading the keys as they were at that time. 0 if
    * there is none.
@@ -111,8 +109,7 @@ export const VersionsRequest: MessageType<VersionsRequest> = message("quorate.Ve
   limit: bound(3),
 });
 
-export interface VersionsResponse {
-  readonly header: ResponseHeader | undefined;
+export interface VersionsResponse extends WithHeader {
   /**
    * The key's versions, newest first. Only the revision fields and `version` are set, and version 0 marks a deletion.
    * The oldest version in the list may be older than the compacted revision.

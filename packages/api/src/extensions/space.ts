@@ -1,5 +1,5 @@
 /** The messages of quorate.Space, which reports how full a member's database is and which keys use the space. */
-import { ResponseHeader } from "../messages/cluster.ts";
+import { ResponseHeader, type WithHeader } from "../messages/cluster.ts";
 import { bool, bound, bytes, embedded, int64, type MessageType, message, repeated } from "../messages/message-type.ts";
 
 export type SpaceUsageRequest = Record<never, never>;
@@ -9,8 +9,7 @@ export const SpaceUsageRequest: MessageType<SpaceUsageRequest> = message("quorat
  * A member's database usage and limits. Each stored key version counts as the size of its key and value plus about 45
  * bytes, before compression. A negative limit means unlimited.
  */
-export interface SpaceUsageResponse {
-  readonly header: ResponseHeader | undefined;
+export interface SpaceUsageResponse extends WithHeader {
   /**
    * The size of the current data, without history: the newest version of each key, plus leases, users and a fixed 20
    * kB.

@@ -1,5 +1,5 @@
 /** The messages of quorate.Witness, which adds, moves and removes the cluster's witness. */
-import { ResponseHeader } from "../messages/cluster.ts";
+import { ResponseHeader, type WithHeader } from "../messages/cluster.ts";
 import { bool, embedded, int64, type MessageType, message, repeated, string } from "../messages/message-type.ts";
 
 export interface WitnessSetRequest {
@@ -13,8 +13,7 @@ export const WitnessSetRequest: MessageType<WitnessSetRequest> = message("quorat
 export type WitnessRemoveRequest = Record<never, never>;
 export const WitnessRemoveRequest: MessageType<WitnessRemoveRequest> = message("quorate.WitnessRemoveRequest", {});
 
-export interface WitnessResponse {
-  readonly header: ResponseHeader | undefined;
+export interface WitnessResponse extends WithHeader {
   /** False if the cluster already was as requested. */
   readonly isChanged: boolean;
   /** The location of the witness that was removed or replaced; "" if there was none. */

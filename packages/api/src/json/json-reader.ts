@@ -11,10 +11,12 @@
  * Errors have etcd's texts. A syntax error takes precedence; otherwise the first invalid value is reported, with its
  * line and column relative to the start of the outermost value.
  */
+
 import { isUtf8 } from "node:buffer";
 import { NO_BYTES } from "@quorate/platform";
 import { VARINT_SIZE_MAX, varintSize, Writer, writeVarint } from "@quorate/protobuf";
 import type { MessageType } from "../messages/message-type.ts";
+import { BACKSLASH, CLOSE_BRACE, CLOSE_BRACKET, COLON, COMMA, OPEN_BRACE, OPEN_BRACKET, QUOTE } from "./json-bytes.ts";
 import {
   JsonScanner,
   loneSurrogate,
@@ -36,16 +38,8 @@ const DEPTH_MAX = 1000;
 /** The output buffer is released, instead of being reused, if a large message has grown it beyond this size. */
 const KEPT_BYTES_MAX = 64 * 1024;
 
-const QUOTE = 0x22;
-const COMMA = 0x2c;
 const MINUS = 0x2d;
-const COLON = 0x3a;
-const OPEN_BRACKET = 0x5b;
-const BACKSLASH = 0x5c;
-const CLOSE_BRACKET = 0x5d;
 const NULL = 0x6e;
-const OPEN_BRACE = 0x7b;
-const CLOSE_BRACE = 0x7d;
 
 const TRUE_WORD = Buffer.from("true");
 const FALSE_WORD = Buffer.from("false");

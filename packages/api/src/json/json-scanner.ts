@@ -8,6 +8,7 @@
  * The functions at the end of this file create the errors for valid JSON that does not match the message type. Their
  * `start` parameter is the offset of the outermost value, from which lines and columns are counted.
  */
+import { BACKSLASH, CLOSE_BRACE, CLOSE_BRACKET, COLON, COMMA, OPEN_BRACE, OPEN_BRACKET, QUOTE } from "./json-bytes.ts";
 
 /** The text is not valid JSON, or does not match the expected message. The error text matches etcd's. */
 export class MalformedJson extends Error {
@@ -46,15 +47,6 @@ type State = (typeof State)[keyof typeof State];
 
 /** The maximum nesting depth, as in Go. */
 const DEPTH_MAX = 10_000;
-
-const QUOTE = 0x22;
-const COMMA = 0x2c;
-const COLON = 0x3a;
-const OPEN_BRACKET = 0x5b;
-const BACKSLASH = 0x5c;
-const CLOSE_BRACKET = 0x5d;
-const OPEN_BRACE = 0x7b;
-const CLOSE_BRACE = 0x7d;
 
 const WORDS: ReadonlyMap<number, string> = new Map(["true", "false", "null"].map((word) => [word.charCodeAt(0), word]));
 

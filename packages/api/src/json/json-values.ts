@@ -1,4 +1,5 @@
 /** The scalar values of messages as JSON text: integers, bytes in base64, and strings with their escapes. */
+import { BACKSLASH } from "./json-bytes.ts";
 
 /** Matches a JSON number. Integers may be written as 100, 1e2 or 100.0. */
 const numberPattern = /^(-?)(0|[1-9][0-9]*)(?:\.([0-9]+))?(?:[eE]([+-]?[0-9]+))?$/;
@@ -171,8 +172,6 @@ function decodeShort(from: Buffer, start: number, end: number, into: Buffer, at:
 
 /** The maximum escaped size of one byte, as in \u001f. */
 export const ESCAPED_BYTES_MAX = 6;
-
-const BACKSLASH = 0x5c;
 
 /** The letter after the backslash, for characters that have a short form. */
 const SHORT_FORMS: ReadonlyMap<number, number> = new Map(

@@ -13,8 +13,10 @@
  * The input must be a message encoded by a service; malformed bytes throw MalformedMessage. Strings are copied, so they must
  * be UTF-8. Fields may come in any order: see {@link JsonWriter.members}.
  */
+
 import { Reader, Writer } from "@quorate/protobuf";
 import type { Init, MessageType } from "../messages/message-type.ts";
+import { CLOSE_BRACE, CLOSE_BRACKET, COLON, COMMA, OPEN_BRACE, OPEN_BRACKET, QUOTE } from "./json-bytes.ts";
 import { type JsonField, type JsonType, jsonTypeOf } from "./json-type.ts";
 import { ESCAPED_BYTES_MAX, writeBase64, writeEscaped, writeInt64, writeUint64 } from "./json-values.ts";
 
@@ -24,14 +26,6 @@ const INITIAL_BYTES = 4096;
 
 /** The maximum length of a 64-bit integer in JSON, including its sign and quotes. */
 const NUMBER_BYTES_MAX = 24;
-
-const COMMA = 0x2c;
-const QUOTE = 0x22;
-const OPEN_BRACE = 0x7b;
-const CLOSE_BRACE = 0x7d;
-const OPEN_BRACKET = 0x5b;
-const CLOSE_BRACKET = 0x5d;
-const COLON = 0x3a;
 
 export class JsonWriter {
   /** True if `<`, `>`, `&`, U+2028 and U+2029 are escaped. etcd escapes them in streams, but not in unary responses. */

@@ -4,7 +4,7 @@
  */
 
 import { PermissionType } from "../enums.ts";
-import { type HeaderOnly, headerOnly, ResponseHeader } from "./cluster.ts";
+import { headerOnly, ResponseHeader, type WithHeader } from "./cluster.ts";
 import type { MessageType } from "./message-type.ts";
 import {
   bool,
@@ -177,13 +177,12 @@ export const AuthRoleRevokePermissionRequest: MessageType<AuthRoleRevokePermissi
     rangeEnd: bytes(3, "range_end"),
   });
 
-export type AuthEnableResponse = HeaderOnly;
-export const AuthEnableResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.AuthEnableResponse");
+export type AuthEnableResponse = WithHeader;
+export const AuthEnableResponse: MessageType<WithHeader> = headerOnly("etcdserverpb.AuthEnableResponse");
 
-export const AuthDisableResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.AuthDisableResponse");
+export const AuthDisableResponse: MessageType<WithHeader> = headerOnly("etcdserverpb.AuthDisableResponse");
 
-export interface AuthStatusResponse {
-  readonly header: ResponseHeader | undefined;
+export interface AuthStatusResponse extends WithHeader {
   readonly enabled: boolean;
   readonly authRevision: number;
 }
@@ -193,8 +192,7 @@ export const AuthStatusResponse: MessageType<AuthStatusResponse> = message("etcd
   authRevision: uint64(3),
 });
 
-export interface AuthenticateResponse {
-  readonly header: ResponseHeader | undefined;
+export interface AuthenticateResponse extends WithHeader {
   readonly token: string;
 }
 export const AuthenticateResponse: MessageType<AuthenticateResponse> = message("etcdserverpb.AuthenticateResponse", {
@@ -202,10 +200,9 @@ export const AuthenticateResponse: MessageType<AuthenticateResponse> = message("
   token: string(2),
 });
 
-export const AuthUserAddResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.AuthUserAddResponse");
+export const AuthUserAddResponse: MessageType<WithHeader> = headerOnly("etcdserverpb.AuthUserAddResponse");
 
-export interface AuthUserGetResponse {
-  readonly header: ResponseHeader | undefined;
+export interface AuthUserGetResponse extends WithHeader {
   readonly roles: readonly string[];
 }
 export const AuthUserGetResponse: MessageType<AuthUserGetResponse> = message("etcdserverpb.AuthUserGetResponse", {
@@ -213,22 +210,21 @@ export const AuthUserGetResponse: MessageType<AuthUserGetResponse> = message("et
   roles: repeated(string(2)),
 });
 
-export const AuthUserDeleteResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.AuthUserDeleteResponse");
+export const AuthUserDeleteResponse: MessageType<WithHeader> = headerOnly("etcdserverpb.AuthUserDeleteResponse");
 
-export const AuthUserChangePasswordResponse: MessageType<HeaderOnly> = headerOnly(
+export const AuthUserChangePasswordResponse: MessageType<WithHeader> = headerOnly(
   "etcdserverpb.AuthUserChangePasswordResponse",
 );
 
-export const AuthUserGrantRoleResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.AuthUserGrantRoleResponse");
+export const AuthUserGrantRoleResponse: MessageType<WithHeader> = headerOnly("etcdserverpb.AuthUserGrantRoleResponse");
 
-export const AuthUserRevokeRoleResponse: MessageType<HeaderOnly> = headerOnly(
+export const AuthUserRevokeRoleResponse: MessageType<WithHeader> = headerOnly(
   "etcdserverpb.AuthUserRevokeRoleResponse",
 );
 
-export const AuthRoleAddResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.AuthRoleAddResponse");
+export const AuthRoleAddResponse: MessageType<WithHeader> = headerOnly("etcdserverpb.AuthRoleAddResponse");
 
-export interface AuthRoleGetResponse {
-  readonly header: ResponseHeader | undefined;
+export interface AuthRoleGetResponse extends WithHeader {
   readonly perm: readonly Permission[];
 }
 export const AuthRoleGetResponse: MessageType<AuthRoleGetResponse> = message("etcdserverpb.AuthRoleGetResponse", {
@@ -236,8 +232,7 @@ export const AuthRoleGetResponse: MessageType<AuthRoleGetResponse> = message("et
   perm: repeated(embedded(2, () => Permission)),
 });
 
-export interface AuthRoleListResponse {
-  readonly header: ResponseHeader | undefined;
+export interface AuthRoleListResponse extends WithHeader {
   readonly roles: readonly string[];
 }
 export const AuthRoleListResponse: MessageType<AuthRoleListResponse> = message("etcdserverpb.AuthRoleListResponse", {
@@ -245,8 +240,7 @@ export const AuthRoleListResponse: MessageType<AuthRoleListResponse> = message("
   roles: repeated(string(2)),
 });
 
-export interface AuthUserListResponse {
-  readonly header: ResponseHeader | undefined;
+export interface AuthUserListResponse extends WithHeader {
   readonly users: readonly string[];
 }
 export const AuthUserListResponse: MessageType<AuthUserListResponse> = message("etcdserverpb.AuthUserListResponse", {
@@ -254,12 +248,12 @@ export const AuthUserListResponse: MessageType<AuthUserListResponse> = message("
   users: repeated(string(2)),
 });
 
-export const AuthRoleDeleteResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.AuthRoleDeleteResponse");
+export const AuthRoleDeleteResponse: MessageType<WithHeader> = headerOnly("etcdserverpb.AuthRoleDeleteResponse");
 
-export const AuthRoleGrantPermissionResponse: MessageType<HeaderOnly> = headerOnly(
+export const AuthRoleGrantPermissionResponse: MessageType<WithHeader> = headerOnly(
   "etcdserverpb.AuthRoleGrantPermissionResponse",
 );
 
-export const AuthRoleRevokePermissionResponse: MessageType<HeaderOnly> = headerOnly(
+export const AuthRoleRevokePermissionResponse: MessageType<WithHeader> = headerOnly(
   "etcdserverpb.AuthRoleRevokePermissionResponse",
 );

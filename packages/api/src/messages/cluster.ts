@@ -17,11 +17,11 @@ export const ResponseHeader: MessageType<ResponseHeader> = message("etcdserverpb
   raftTerm: uint64(4, "raft_term"),
 });
 
-/** A response that has no field but its header. */
-export interface HeaderOnly {
+/** The field that every response has, and the only one of some. */
+export interface WithHeader {
   readonly header: ResponseHeader | undefined;
 }
-export function headerOnly(name: string): MessageType<HeaderOnly> {
+export function headerOnly(name: string): MessageType<WithHeader> {
   return message(name, { header: embedded(1, () => ResponseHeader) });
 }
 
@@ -41,8 +41,7 @@ export const Member: MessageType<Member> = message("etcdserverpb.Member", {
 });
 
 /** A response that lists the cluster's members. */
-export interface MembersResponse {
-  readonly header: ResponseHeader | undefined;
+export interface MembersResponse extends WithHeader {
   readonly members: readonly Member[];
 }
 function membersResponse(name: string): MessageType<MembersResponse> {
@@ -58,8 +57,7 @@ export const MemberAddRequest: MessageType<MemberAddRequest> = message("etcdserv
   isLearner: bool(2),
 });
 
-export interface MemberAddResponse {
-  readonly header: ResponseHeader | undefined;
+export interface MemberAddResponse extends WithHeader {
   readonly member: Member | undefined;
   readonly members: readonly Member[];
 }

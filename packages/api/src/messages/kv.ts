@@ -4,7 +4,7 @@
  */
 
 import { CompareResult, CompareTarget, EventType, SortOrder, SortTarget } from "../enums.ts";
-import { type HeaderOnly, headerOnly, ResponseHeader } from "./cluster.ts";
+import { headerOnly, ResponseHeader, type WithHeader } from "./cluster.ts";
 import type { MessageType } from "./message-type.ts";
 import { bool, bound, bytes, embedded, enumeration, id, int64, message, oneof, repeated } from "./message-type.ts";
 
@@ -70,8 +70,7 @@ export const RangeRequest: MessageType<RangeRequest> = message("etcdserverpb.Ran
   maxCreateRevision: bound(13, "max_create_revision"),
 });
 
-export interface RangeResponse {
-  readonly header: ResponseHeader | undefined;
+export interface RangeResponse extends WithHeader {
   readonly kvs: readonly KeyValue[];
   readonly more: boolean;
   readonly count: number;
@@ -107,8 +106,7 @@ export const PutRequest: MessageType<PutRequest> = message("etcdserverpb.PutRequ
   ignoreLease: bool(6, "ignore_lease"),
 });
 
-export interface PutResponse {
-  readonly header: ResponseHeader | undefined;
+export interface PutResponse extends WithHeader {
   readonly prevKv: KeyValue | undefined;
 }
 export const PutResponse: MessageType<PutResponse> = message("etcdserverpb.PutResponse", {
@@ -127,8 +125,7 @@ export const DeleteRangeRequest: MessageType<DeleteRangeRequest> = message("etcd
   prevKv: bool(3, "prev_kv"),
 });
 
-export interface DeleteRangeResponse {
-  readonly header: ResponseHeader | undefined;
+export interface DeleteRangeResponse extends WithHeader {
   readonly deleted: number;
   readonly prevKvs: readonly KeyValue[];
 }
@@ -206,8 +203,7 @@ export const TxnRequest: MessageType<TxnRequest> = message("etcdserverpb.TxnRequ
   failure: repeated(embedded(3, () => RequestOp)),
 });
 
-export interface TxnResponse {
-  readonly header: ResponseHeader | undefined;
+export interface TxnResponse extends WithHeader {
   readonly succeeded: boolean;
   readonly responses: readonly ResponseOp[];
 }
@@ -226,4 +222,4 @@ export const CompactionRequest: MessageType<CompactionRequest> = message("etcdse
   physical: bool(2),
 });
 
-export const CompactionResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.CompactionResponse");
+export const CompactionResponse: MessageType<WithHeader> = headerOnly("etcdserverpb.CompactionResponse");

@@ -3,7 +3,7 @@
  * The fields are documented in proto/.
  */
 
-import { type HeaderOnly, headerOnly, ResponseHeader } from "./cluster.ts";
+import { headerOnly, ResponseHeader, type WithHeader } from "./cluster.ts";
 import type { MessageType } from "./message-type.ts";
 import { bool, bound, bytes, embedded, id, int64, message, type NoFields, repeated, string } from "./message-type.ts";
 
@@ -24,8 +24,7 @@ export const LeaseGrantRequest: MessageType<LeaseGrantRequest> = message("etcdse
   ID: id(2),
 });
 
-export interface LeaseGrantResponse {
-  readonly header: ResponseHeader | undefined;
+export interface LeaseGrantResponse extends WithHeader {
   readonly ID: bigint;
   readonly TTL: number;
   readonly error: string;
@@ -39,7 +38,7 @@ export const LeaseGrantResponse: MessageType<LeaseGrantResponse> = message("etcd
 
 export const LeaseRevokeRequest: MessageType<LeaseId> = leaseId("etcdserverpb.LeaseRevokeRequest");
 
-export const LeaseRevokeResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.LeaseRevokeResponse");
+export const LeaseRevokeResponse: MessageType<WithHeader> = headerOnly("etcdserverpb.LeaseRevokeResponse");
 
 export interface LeaseCheckpoint {
   readonly ID: bigint;
@@ -62,8 +61,7 @@ export const LeaseCheckpointRequest: MessageType<LeaseCheckpointRequest> = messa
 
 export const LeaseKeepAliveRequest: MessageType<LeaseId> = leaseId("etcdserverpb.LeaseKeepAliveRequest");
 
-export interface LeaseKeepAliveResponse {
-  readonly header: ResponseHeader | undefined;
+export interface LeaseKeepAliveResponse extends WithHeader {
   readonly ID: bigint;
   readonly TTL: number;
 }
@@ -88,8 +86,7 @@ export const LeaseTimeToLiveRequest: MessageType<LeaseTimeToLiveRequest> = messa
   },
 );
 
-export interface LeaseTimeToLiveResponse {
-  readonly header: ResponseHeader | undefined;
+export interface LeaseTimeToLiveResponse extends WithHeader {
   readonly ID: bigint;
   readonly TTL: number;
   readonly grantedTTL: number;
@@ -111,8 +108,7 @@ export const LeaseLeasesRequest: MessageType<NoFields> = message("etcdserverpb.L
 export type LeaseStatus = LeaseId;
 export const LeaseStatus: MessageType<LeaseId> = leaseId("etcdserverpb.LeaseStatus");
 
-export interface LeaseLeasesResponse {
-  readonly header: ResponseHeader | undefined;
+export interface LeaseLeasesResponse extends WithHeader {
   readonly leases: readonly LeaseId[];
 }
 export const LeaseLeasesResponse: MessageType<LeaseLeasesResponse> = message("etcdserverpb.LeaseLeasesResponse", {

@@ -1,6 +1,6 @@
 /** The messages of the Lock and Election services. The fields are documented in proto/. */
 
-import { type HeaderOnly, headerOnly, ResponseHeader } from "./cluster.ts";
+import { headerOnly, ResponseHeader, type WithHeader } from "./cluster.ts";
 import { KeyValue } from "./kv.ts";
 import type { MessageType } from "./message-type.ts";
 import { bound, bytes, embedded, id, message } from "./message-type.ts";
@@ -14,8 +14,7 @@ export const LockRequest: MessageType<LockRequest> = message("v3lockpb.LockReque
   lease: id(2),
 });
 
-export interface LockResponse {
-  readonly header: ResponseHeader | undefined;
+export interface LockResponse extends WithHeader {
   readonly key: Uint8Array;
 }
 export const LockResponse: MessageType<LockResponse> = message("v3lockpb.LockResponse", {
@@ -30,8 +29,8 @@ export const UnlockRequest: MessageType<UnlockRequest> = message("v3lockpb.Unloc
   key: bytes(1),
 });
 
-export type UnlockResponse = HeaderOnly;
-export const UnlockResponse: MessageType<HeaderOnly> = headerOnly("v3lockpb.UnlockResponse");
+export type UnlockResponse = WithHeader;
+export const UnlockResponse: MessageType<WithHeader> = headerOnly("v3lockpb.UnlockResponse");
 
 export interface CampaignRequest {
   readonly name: Uint8Array;
@@ -44,8 +43,7 @@ export const CampaignRequest: MessageType<CampaignRequest> = message("v3election
   value: bytes(3),
 });
 
-export interface CampaignResponse {
-  readonly header: ResponseHeader | undefined;
+export interface CampaignResponse extends WithHeader {
   readonly leader: LeaderKey | undefined;
 }
 export const CampaignResponse: MessageType<CampaignResponse> = message("v3electionpb.CampaignResponse", {
@@ -73,8 +71,7 @@ export const LeaderRequest: MessageType<LeaderRequest> = message("v3electionpb.L
   name: bytes(1),
 });
 
-export interface LeaderResponse {
-  readonly header: ResponseHeader | undefined;
+export interface LeaderResponse extends WithHeader {
   readonly kv: KeyValue | undefined;
 }
 export const LeaderResponse: MessageType<LeaderResponse> = message("v3electionpb.LeaderResponse", {
@@ -89,7 +86,7 @@ export const ResignRequest: MessageType<ResignRequest> = message("v3electionpb.R
   leader: embedded(1, () => LeaderKey),
 });
 
-export const ResignResponse: MessageType<HeaderOnly> = headerOnly("v3electionpb.ResignResponse");
+export const ResignResponse: MessageType<WithHeader> = headerOnly("v3electionpb.ResignResponse");
 
 export interface ProclaimRequest {
   readonly leader: LeaderKey | undefined;
@@ -100,4 +97,4 @@ export const ProclaimRequest: MessageType<ProclaimRequest> = message("v3election
   value: bytes(2),
 });
 
-export const ProclaimResponse: MessageType<HeaderOnly> = headerOnly("v3electionpb.ProclaimResponse");
+export const ProclaimResponse: MessageType<WithHeader> = headerOnly("v3electionpb.ProclaimResponse");

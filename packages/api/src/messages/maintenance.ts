@@ -2,7 +2,7 @@
  * The messages of the Maintenance service and of gRPC's standard health service. The fields are documented in proto/.
  */
 import { AlarmAction, AlarmType, DowngradeAction, ServingStatus } from "../enums.ts";
-import { type HeaderOnly, headerOnly, ResponseHeader } from "./cluster.ts";
+import { headerOnly, ResponseHeader, type WithHeader } from "./cluster.ts";
 import type { MessageType } from "./message-type.ts";
 import {
   bool,
@@ -23,8 +23,7 @@ import {
 
 export const HashRequest: MessageType<NoFields> = message("etcdserverpb.HashRequest", {});
 
-export interface HashResponse {
-  readonly header: ResponseHeader | undefined;
+export interface HashResponse extends WithHeader {
   readonly hash: number;
 }
 export const HashResponse: MessageType<HashResponse> = message("etcdserverpb.HashResponse", {
@@ -39,8 +38,7 @@ export const HashKVRequest: MessageType<HashKVRequest> = message("etcdserverpb.H
   revision: bound(1),
 });
 
-export interface HashKVResponse {
-  readonly header: ResponseHeader | undefined;
+export interface HashKVResponse extends WithHeader {
   readonly hash: number;
   readonly compactRevision: number;
   readonly hashRevision: number;
@@ -54,8 +52,7 @@ export const HashKVResponse: MessageType<HashKVResponse> = message("etcdserverpb
 
 export const SnapshotRequest: MessageType<NoFields> = message("etcdserverpb.SnapshotRequest", {});
 
-export interface SnapshotResponse {
-  readonly header: ResponseHeader | undefined;
+export interface SnapshotResponse extends WithHeader {
   readonly remainingBytes: number;
   readonly blob: Uint8Array;
   readonly version: string;
@@ -69,7 +66,7 @@ export const SnapshotResponse: MessageType<SnapshotResponse> = message("etcdserv
 
 export const DefragmentRequest: MessageType<NoFields> = message("etcdserverpb.DefragmentRequest", {});
 
-export const DefragmentResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.DefragmentResponse");
+export const DefragmentResponse: MessageType<WithHeader> = headerOnly("etcdserverpb.DefragmentResponse");
 
 export interface MoveLeaderRequest {
   readonly targetID: bigint;
@@ -78,7 +75,7 @@ export const MoveLeaderRequest: MessageType<MoveLeaderRequest> = message("etcdse
   targetID: uid(1),
 });
 
-export const MoveLeaderResponse: MessageType<HeaderOnly> = headerOnly("etcdserverpb.MoveLeaderResponse");
+export const MoveLeaderResponse: MessageType<WithHeader> = headerOnly("etcdserverpb.MoveLeaderResponse");
 
 export interface AlarmRequest {
   /** An AlarmAction value. */
@@ -103,8 +100,7 @@ export const AlarmMember: MessageType<AlarmMember> = message("etcdserverpb.Alarm
   alarm: enumeration(2, AlarmType),
 });
 
-export interface AlarmResponse {
-  readonly header: ResponseHeader | undefined;
+export interface AlarmResponse extends WithHeader {
   readonly alarms: readonly AlarmMember[];
 }
 export const AlarmResponse: MessageType<AlarmResponse> = message("etcdserverpb.AlarmResponse", {
@@ -122,8 +118,7 @@ export const DowngradeRequest: MessageType<DowngradeRequest> = message("etcdserv
   version: string(2),
 });
 
-export interface DowngradeResponse {
-  readonly header: ResponseHeader | undefined;
+export interface DowngradeResponse extends WithHeader {
   readonly version: string;
 }
 export const DowngradeResponse: MessageType<DowngradeResponse> = message("etcdserverpb.DowngradeResponse", {
@@ -133,8 +128,7 @@ export const DowngradeResponse: MessageType<DowngradeResponse> = message("etcdse
 
 export const StatusRequest: MessageType<NoFields> = message("etcdserverpb.StatusRequest", {});
 
-export interface StatusResponse {
-  readonly header: ResponseHeader | undefined;
+export interface StatusResponse extends WithHeader {
   readonly version: string;
   readonly dbSize: number;
   readonly leader: bigint;

@@ -4,7 +4,7 @@
  */
 
 import { FilterType } from "../enums.ts";
-import { ResponseHeader } from "./cluster.ts";
+import { ResponseHeader, type WithHeader } from "./cluster.ts";
 import { Event } from "./kv.ts";
 import type { MessageType } from "./message-type.ts";
 import {
@@ -67,8 +67,7 @@ export const WatchCancelRequest: MessageType<WatchCancelRequest> = message("etcd
 export type WatchProgressRequest = NoFields;
 export const WatchProgressRequest: MessageType<WatchProgressRequest> = message("etcdserverpb.WatchProgressRequest", {});
 
-export interface WatchResponse {
-  readonly header: ResponseHeader | undefined;
+export interface WatchResponse extends WithHeader {
   readonly watchId: bigint;
   readonly created: boolean;
   readonly canceled: boolean;

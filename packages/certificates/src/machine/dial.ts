@@ -128,7 +128,9 @@ export function connectVerified(
   // Verify the certificate in the first "secureConnect" listener, which runs synchronously at the end of the handshake.
   // That way no data is sent before verification, even if the caller has already called `end`.
   secure.once("secureConnect", () => {
-    const refusal = refusalOf(serverCertificates(secure));
+    // Deno's X509Certificate links only to the next certificate, so the full chain is read from the legacy objects. On
+    // Node those objects are empty once `peerCertificates` has run.
+    const refusal = refusalOf(withLegacyChain(secure, peerCertificates(secure)));
     if (refusal === null) secure.uncork();
     else secure.destroy(new RefusedCertificate(refusal));
   });
@@ -148,13 +150,8 @@ export function peerCertificates(secure: TLSSocket): X509Certificate[] {
   return presented;
 }
 
-/**
- * Returns the server's certificates, like {@link peerCertificates}, but also works on Deno. Deno's X509Certificate
- * links only to the next certificate, so the full chain is read from the legacy objects of `getPeerCertificate`. On
- * Node those objects are empty by this point.
- */
-function serverCertificates(secure: TLSSocket): readonly X509Certificate[] {
-  const presented = peerCertificates(secure);
+/** Appends to `presented` the certificates that only the legacy objects of `getPeerCertificate` have, and returns it. */
+export function withLegacyChain(secure: TLSSocket, presented: X509Certificate[]): readonly X509Certificate[] {
   const { X509Certificate } = process.getBuiltinModule("node:crypto");
   let each: DetailedPeerCertificate | undefined = secure.getPeerCertificate(true);
   for (let count = 0; each?.raw !== undefined && count < CHAIN_LENGTH_MAX; count++, each = each.issuerCertificate) {

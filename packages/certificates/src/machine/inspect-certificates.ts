@@ -2,14 +2,7 @@
 import type { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import type { Socket } from "node:net";
-import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
-import { clientContext, connectVerified } from "./dial.ts";
-
-/**
- * The maximum number of certificates collected from a chain. A limit is needed because in Node's legacy certificate
- * objects, a root links to itself as its issuer.
- */
-const CHAIN_LENGTH_MAX = 100;
+import { clientContext, connectVerified, withLegacyChain } from "./dial.ts";
 
 /**
  * Returns the server's certificate, followed by the others that it sends. They are unverified and prove nothing. Closes
@@ -29,23 +22,11 @@ export async function inspectCertificates(socket: Socket, host: string): Promise
     // certificates. The "keylog" event fires after the certificates arrive and before the abort, so capture them in
     // that event.
     secure.once("keylog", () => {
-      early = certificatesSoFar(secure);
+      early = withLegacyChain(secure, []);
     });
     const end = (error: Error): void => (early.length > 0 ? resolve(early) : reject(error));
     socket.on("error", end);
     secure.on("error", end);
     secure.on("close", () => end(new Error("connection closed")));
   });
-}
-
-function certificatesSoFar(secure: TLSSocket): X509Certificate[] {
-  const { X509Certificate } = process.getBuiltinModule("node:crypto");
-  const presented: X509Certificate[] = [];
-  let each: DetailedPeerCertificate | undefined = secure.getPeerCertificate(true);
-  for (; each?.raw !== undefined && presented.length < CHAIN_LENGTH_MAX; each = each.issuerCertificate) {
-    const { raw } = each;
-    if (presented.some((before) => before.raw.equals(raw))) break;
-    presented.push(new X509Certificate(raw));
-  }
-  return presented;
 }

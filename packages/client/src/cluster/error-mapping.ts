@@ -2,7 +2,7 @@
  * Maps RPC and connection failures to this package's errors, and decides whether to retry the call and whether to fail
  * over. Connection errors include advice on how to fix them.
  */
-import { BEHIND, CERTIFICATE_REFUSED, ERRORS, type ErrorKind } from "@quorate/api";
+import { BEHIND, CERTIFICATE_REFUSED, ERROR_KINDS, ERRORS, type ErrorKind } from "@quorate/api";
 import type { MessageType } from "@quorate/api/messages";
 import { InexactInteger, MalformedMessage } from "@quorate/protobuf";
 import { RpcError, StatusCode } from "@quorate/rpc";
@@ -45,13 +45,9 @@ export function unreadable(path: string, cause: unknown): RpcError {
   return error;
 }
 
-const KINDS: ReadonlyMap<string, ErrorKind> = new Map(
-  Object.entries(ERRORS).map(([kind, { message }]) => [message, kind as ErrorKind]),
-);
-
 /** Returns the error's name in the table of etcd's errors; undefined if it is not one of them. */
 export function kindOf(error: RpcError): ErrorKind | undefined {
-  return KINDS.get(error.message);
+  return ERROR_KINDS.get(error.message);
 }
 
 /** True if a member rejected a call only because it has no leader or is a learner. */

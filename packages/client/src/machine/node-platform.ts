@@ -27,15 +27,7 @@ export function nodePlatform(tls?: TlsSource, program: string = scriptNameOf(pro
     // Uses the program's `Date.now`, even if a test has mocked it, because the program computes its deadlines with that
     // clock.
     clock: { monotonicMs, wallMs: () => Date.now() },
-    timers: {
-      after(delayMs, fire) {
-        const handle = REAL_TIMERS.setTimeout(fire, Math.min(delayMs, LONGEST_DELAY_MS));
-        return { cancel: () => REAL_TIMERS.clearTimeout(handle) };
-      },
-      nextTurn(run) {
-        REAL_TIMERS.setImmediate(run);
-      },
-    },
+    timers: realTimers(true),
     random: { below: (bound) => process.getBuiltinModule("node:crypto").randomInt(bound) },
     lookup: ipsOf,
     dial(endpoint) {
@@ -46,6 +38,18 @@ export function nodePlatform(tls?: TlsSource, program: string = scriptNameOf(pro
         return new Duplex().destroy(error as Error);
       }
     },
+  };
+}
+
+/** Returns Node's timers. With `keepsProcess`, a pending `after` keeps the process alive. */
+function realTimers(keepsProcess: boolean): ClientPlatform["timers"] {
+  return {
+    after(delayMs, fire) {
+      const handle = REAL_TIMERS.setTimeout(fire, Math.min(delayMs, LONGEST_DELAY_MS));
+      if (!keepsProcess) handle.unref();
+      return { cancel: () => REAL_TIMERS.clearTimeout(handle) };
+    },
+    nextTurn: (run) => void REAL_TIMERS.setImmediate(run),
   };
 }
 
@@ -111,13 +115,7 @@ export function unrefPlatform(tls: TlsOptions): {
   return {
     platform: {
       ...machine,
-      timers: {
-        ...machine.timers,
-        after(delayMs, fire) {
-          const handle = REAL_TIMERS.setTimeout(fire, Math.min(delayMs, LONGEST_DELAY_MS)).unref();
-          return { cancel: () => REAL_TIMERS.clearTimeout(handle) };
-        },
-      },
+      timers: realTimers(false),
       dial(endpoint) {
         const socket = machine.dial(endpoint);
         if (socket instanceof Socket) socket.unref();

@@ -357,13 +357,8 @@ export class Replica<Value = string> extends MapOfValues implements ReadonlyMap<
       if (error === null) this.#freshMs = askedMs;
     };
     const goal: Goal = { revision: 0, finish };
-    try {
-      goal.revision = await this.#readRevision({});
-      this.#aim(goal);
-    } catch (error) {
-      // After a failed check, `staleness` keeps growing.
-      finish(error);
-    }
+    // After a failed check, `staleness` keeps growing.
+    await this.#renew(goal);
   }
 
   /**

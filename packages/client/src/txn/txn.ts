@@ -147,22 +147,15 @@ function isReadOnly({ success = [], failure = [] }: Init<TxnRequest>): boolean {
 function explained(error: unknown, { compare, success, failure }: Init<TxnRequest>): unknown {
   if (!(error instanceof StoreError)) return error;
   const { code, endpoint, cause } = error;
+  const details = { code, endpoint, cause };
   switch (cause instanceof RpcError ? kindOf(cause) : undefined) {
     case "TooManyOperations": {
       const counts = `${compare!.length} conditions, ${success!.length} operations in then and ${failure!.length} in else`;
       const limit = "more than the member allows, by its flag --max-txn-ops: 128 of each, if it does not say otherwise";
-      return new StoreError(`the transaction has ${counts}: ${limit}. putAll writes any number of keys`, {
-        code,
-        endpoint,
-        cause,
-      });
+      return new StoreError(`the transaction has ${counts}: ${limit}. putAll writes any number of keys`, details);
     }
     case "DuplicateKey":
-      return new StoreError("the transaction writes a key twice, or deletes one that it writes", {
-        code,
-        endpoint,
-        cause,
-      });
+      return new StoreError("the transaction writes a key twice, or deletes one that it writes", details);
     default:
       return error;
   }

@@ -5,7 +5,7 @@
  *
  *     initial listing ──▶ watching ──▶ compacted ──▶ listing again ──▶ watching
  */
-import { type Bound, keyAfter } from "@quorate/api";
+import { type Bound, EventType, keyAfter } from "@quorate/api";
 import type { Event, KeyValue, ResponseHeader } from "@quorate/api/messages";
 import { NO_BYTES } from "@quorate/platform";
 import { pause } from "../cluster/abortable-wait.ts";
@@ -73,8 +73,7 @@ interface Position {
   readonly store: ResponseHeader | null;
 }
 
-const PUT = 0;
-const DELETE = 1;
+const { PUT, DELETE } = EventType;
 const PAGE_SIZE = 500;
 /** The delay before a failed listing is retried. */
 const PAUSE_MS = 250;

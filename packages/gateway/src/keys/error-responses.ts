@@ -2,7 +2,7 @@
  * Error responses under /kv/. Each has a message that says what is wrong and, optionally, a hint that says what to do.
  * Clients that accept JSON get an object, and all others get one line of text.
  */
-import { BEHIND, ERRORS, type ErrorKind } from "@quorate/api";
+import { BEHIND, ERROR_KINDS, type ErrorKind } from "@quorate/api";
 import { Rejection, type Timer, type Timers } from "@quorate/platform";
 import type { HeaderFields, HttpExchange, HttpRequest } from "@quorate/rpc";
 import { type CallFailure, httpStatusOf } from "../context.ts";
@@ -91,7 +91,7 @@ export function abortWithError(timers: Timers, request: KeyRequest, failure: Cal
  * Converts a failed service call to an HTTP error. If `request` is given, the message can name the user and the key.
  */
 export function problemOf({ code, message }: CallFailure, request?: KeyRequest): Problem {
-  const kind = KINDS.get(message);
+  const kind = ERROR_KINDS.get(message);
   if (kind === "PermissionDenied" && request !== undefined) return deniedTo(request);
   const name = request?.user ?? null;
   // A basic auth client never saw the token that was issued for it, so the error must not mention a token.
@@ -118,7 +118,7 @@ export function problemOf({ code, message }: CallFailure, request?: KeyRequest):
 
 /** True if a write that failed with this status may have been applied, or may still be applied. */
 export function isOutcomeUnknown({ code, message }: CallFailure): boolean {
-  const kind = KINDS.get(message);
+  const kind = ERROR_KINDS.get(message);
   return (kind === undefined || KNOWN[kind] === undefined) && isOutOfTime(httpStatusOf(code));
 }
 
@@ -204,10 +204,6 @@ const KNOWN: Partial<Record<ErrorKind, Problem>> = {
   LeaseNotFound: unavailable("the ttl had passed before the key could be stored"),
   LeaseTtlTooLarge: { status: 400, error: "that ttl is too long" },
 };
-
-const KINDS: ReadonlyMap<string, ErrorKind> = new Map(
-  (Object.keys(ERRORS) as ErrorKind[]).map((kind) => [ERRORS[kind].message, kind]),
-);
 
 /** True if the client's Accept header mentions JSON. Such a client gets JSON instead of plain text. */
 export function prefersJson({ request }: Pick<HttpExchange, "request">): boolean {
