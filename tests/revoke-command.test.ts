@@ -9,8 +9,8 @@ import { ISSUED_MAX, type Issued, Registry } from "@quorate/lifecycle/pki/regist
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { newClientFile } from "../packages/cli/src/cluster/certificates/client-credentials-file.ts";
+import { BuiltInCa } from "../packages/server/src/pki/built-in-ca.ts";
 import { inviteObservers } from "../packages/server/src/pki/local-ca.ts";
-import { readRegistry, spool } from "../packages/server/src/pki/registry-file.ts";
 import { linesOf } from "./audit-log/lines.ts";
 import { CHEAP_PASSWORDS, type CommandResult, MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 
@@ -75,12 +75,12 @@ describe("revoking in a cluster with the built-in CA", { timeout: 300_000 }, () 
   /** Records client certificates that expire after those of {@link issue}. */
   function recordFillers(count: number): void {
     const authority = join(data, "authority");
-    const { ca } = readRegistry(authority).issued[0]!;
+    const { ca } = new BuiltInCa(authority).registry.read().issued[0]!;
     const times = { recordedAtMs: Date.now(), expiresAtMs: Date.now() + 400 * 86_400_000 };
     const issued = Array.from({ length: count }, (_, at): Issued => {
       return { kind: "client", id: `f${at}`, name: `filler${at}`, ca, ...times };
     });
-    spool(authority, Registry.EMPTY.with({ issued }));
+    new BuiltInCa(authority).registry.spool(Registry.EMPTY.with({ issued }));
   }
 
   async function isAdmitted(file: string): Promise<boolean> {

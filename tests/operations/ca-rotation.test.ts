@@ -75,8 +75,7 @@ describe("a rotation of the built-in CA", { skip: withoutNamespaces(), timeout: 
   let oldToken: string;
   const file = (name: string): string => join(a.directory, name);
   const caOf = ({ dataDirectory }: Machine): BuiltInCa => new BuiltInCa(join(dataDirectory, "authority"));
-  const isReissued = (machine: Machine): boolean =>
-    caOf(machine).signerOf(caOf(machine).ownCertificate!) === caOf(a).fingerprint.toString("hex");
+  const isReissued = (machine: Machine): boolean => caOf(machine).ownSigner() === caOf(a).fingerprint.toString("hex");
   const clientStatus = (machine: Machine, name: string): Promise<number> =>
     statusOf(machine, CLIENT_PORT, "/kv/load", readFileSync(file(name), "latin1"));
   const scene = (name: string, play: () => Promise<void>, skip: string | false = false): unknown =>
@@ -139,7 +138,7 @@ describe("a rotation of the built-in CA", { skip: withoutNamespaces(), timeout: 
     await load.untilProgress();
     for (const each of [a, b]) {
       assert.ok(isReissued(each) && !caOf(each).fingerprint.equals(oldCa.fingerprint));
-      assert.equal(caOf(each).keyPemOf(oldCa.fingerprint.toString("hex")), null);
+      assert.equal(caOf(each).keyOf(oldCa.fingerprint.toString("hex")), null);
       assert.deepEqual([await clientStatus(each, "old.pem"), await clientStatus(each, "stolen.pem")], [200, 403]);
       // The old key makes no member, even before the old clients are dropped.
       assert.notEqual(await statusOf(each, PEER_PORT, "/members/authority", issuedBy(oldCa).member), 200);
@@ -196,10 +195,10 @@ describe("a rotation of the built-in CA", { skip: withoutNamespaces(), timeout: 
 
   scene("gives certificates of the old CA key nothing on any port", async () => {
     const intermediate = new BuiltInCa(observer.directory);
-    const { keyPem, ...other } = newCa(clock);
+    const { key: keyPem, ...other } = newCa(clock);
     writeFileSync(join(intermediate.directory, "authority.pem"), other.certificate);
     writeFileSync(join(intermediate.directory, "authority.key"), keyPem);
-    const chain = crossSigned(other, oldCa.issuer(), clock);
+    const chain = crossSigned(other, oldCa.signer(), clock);
     const genuine = issuedBy(caOf(a), "").client;
     assert.equal(await statusOf(b, CLIENT_PORT, "/kv/load", genuine), 200);
     for (const pem of [issuedBy(oldCa), issuedBy(intermediate, chain)].flatMap(Object.values)) {

@@ -4,8 +4,8 @@ import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { json, text } from "node:stream/consumers";
 import { connect, type SecureVersion } from "node:tls";
+import { BuiltInCa } from "../../packages/server/src/pki/built-in-ca.ts";
 import { issueClientCertificate } from "../../packages/server/src/pki/local-ca.ts";
-import { readRegistry } from "../../packages/server/src/pki/registry-file.ts";
 import { until } from "../harness/processes.ts";
 import type { Machine } from "./simulated-machines.ts";
 
@@ -24,7 +24,7 @@ export function clientOf({ dataDirectory }: Machine, name: string): Identity {
 
 /** True if the machine's certificate registry has the record of a client or observer with this name. */
 export function isOnRecord({ dataDirectory }: Machine, name: string): boolean {
-  return readRegistry(`${dataDirectory}/authority`).issued.some((each) => each.name === name);
+  return new BuiltInCa(`${dataDirectory}/authority`).registry.read().issued.some((each) => each.name === name);
 }
 
 /** Posts JSON, and resolves when the response has begun. Rejects with the connection's error. */

@@ -110,30 +110,44 @@ scenario("old members stop although a forced member has rotated its CA", async (
   await newSide.verify(t);
 });
 
-scenario("a rescue that has missed a rotation says so when an old member returns", async (t, survivor, old) => {
-  await survivor.kill();
-  await until("the CA is rotated", async () => {
-    const { code } = await old[0].type("cluster", "certificates", "--rotate-ca", "--drop-old-clients", "--yes").end();
-    return code === 0;
-  });
-  await old[0].run("cluster client app");
-  const oldSide = await writerAt(t, old, join(old[0].directory, "app.pem"), "old/");
-  for (const each of old) await each.kill();
-  assert.match(await survivor.run("cluster rescue --yes"), /CA rotation that only they had stored would be lost/);
-  await survivor.serve().untilLogged(READY);
-  const dropped = await writerAt(t, [survivor], join(survivor.directory, "app.pem"), "new/");
+scenario(
+  "a rescue that has missed a rotation shuts out the dropped files when an old member returns, and lets that rejoin",
+  async (t, survivor, old) => {
+    await survivor.kill();
+    await until("the CA is rotated", async () => {
+      const { code } = await old[0].type("cluster", "certificates", "--rotate-ca", "--drop-old-clients", "--yes").end();
+      return code === 0;
+    });
+    await old[0].run("cluster client app");
+    const oldSide = await writerAt(t, old, join(old[0].directory, "app.pem"), "old/");
+    for (const each of old) await each.kill();
+    assert.match(await survivor.run("cluster rescue --yes"), /CA rotation that only they had stored would be lost/);
+    await survivor.serve().untilLogged(READY);
+    const dropped = await writerAt(t, [survivor], join(survivor.directory, "app.pem"), "dropped/");
+    await survivor.run("cluster client since");
+    const newSide = await writerAt(t, [survivor], join(survivor.directory, "since.pem"), "new/");
 
-  for (const each of old) each.serve();
-  for (const each of old) await each.untilExited();
-  await untilStatus(survivor, /has missed a rotation.*certificates --rotate-ca/);
-  await mergeAsAdvised(survivor, old);
-  await oldSide.verifyAt(dropped.store);
-  await survivor.run("cluster certificates --rotate-ca --yes");
-  await untilStatus(survivor, /has missed a rotation.*certificates --drop-old-clients/);
-  await survivor.run("cluster certificates --drop-old-clients --yes");
-  await untilHealthy(survivor);
-  await assert.rejects(dropped.store.put("key", "", { timeout: "2s" }));
-});
+    for (const each of old) each.serve();
+    for (const each of old) await each.untilExited();
+    await untilStatus(survivor, /has missed a rotation.*certificates --rotate-ca/);
+    await assert.rejects(dropped.store.put("key", "", { timeout: "2s" }));
+    await mergeAsAdvised(survivor, old);
+    await oldSide.verifyAt(newSide.store);
+    await newSide.verify(t);
+
+    // The returning voter must not bring the rotation along, because no voter would then have the CA key.
+    const ca = new BuiltInCa(join(survivor.dataDirectory, "authority"));
+    const token = ca.invite([`https://${survivor.address}:2380`], Date.now() + 3_600_000);
+    await old[0].serve(["--address", old[0].address, "--join", token]).untilLogged(/this member votes now/);
+    await until("the CA is rotated", async () => {
+      return (await survivor.type("cluster", "certificates", "--rotate-ca", "--yes").end()).code === 0;
+    });
+    await untilStatus(survivor, /has missed a rotation.*certificates --drop-old-clients/);
+    await survivor.run("cluster certificates --drop-old-clients --yes");
+    await untilHealthy(survivor);
+    await assert.rejects(dropped.store.put("key", "", { timeout: "2s" }));
+  },
+);
 
 scenario("old members that cannot verify a restored cluster's new CA are reported by it", async (_, survivor, old) => {
   await survivor.run("snapshot save backup.db");

@@ -1,5 +1,5 @@
 /** Mutants that inject bugs into the certificate registry and CA rotation. */
-import type { KnownBug, Mutant } from "./mutant.ts";
+import { HARD_SECONDS, type KnownBug, type Mutant } from "./mutant.ts";
 
 const PKI = "lifecycle/src/pki";
 
@@ -117,6 +117,15 @@ export const PKI_BUGS: readonly KnownBug[] = [
     "return later.some(",
     "return later.slice(0, 1).some(",
   ),
+  {
+    id: "pki-dropped-clients-return",
+    fault:
+      "After a recovery on a voter that has missed a CA rotation, dropped client files stay valid although an old member shows the newer CA.",
+    losesData: false,
+    needsLifecycle: true,
+    allowedSeconds: HARD_SECONDS,
+    edits: [{ file: `${PKI}/rotation.ts`, find: 'kind === "client" && mayBeDropped(state, presented)', put: "false" }],
+  },
   mutant(
     "pki-chain-of-one",
     "A member presents only the last cross-certificate, so a client or sleeper that is two rotations behind cannot verify it.",

@@ -86,6 +86,13 @@ test("no guarantee is violated in a life-cycle run of each incident, with the bu
   );
 });
 
+test("no guarantee is violated by recoveries that miss a CA rotation, whose old members then return", async () => {
+  let shownCount = 0;
+  for (const seed of [430, 505, 669, 900])
+    shownCount += (await expectNoViolation(runSpecOf(seed, 1, "l"))).counts.lostCasShown ?? 0;
+  assert.ok(shownCount > 0);
+});
+
 test(`no guarantee is violated in ${PKI_SEEDS.length} runs with revocations and CA rotations`, async () => {
   const happened = new Set<string>();
   for (const seed of PKI_SEEDS) {

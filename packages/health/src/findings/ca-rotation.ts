@@ -21,7 +21,7 @@ export function caRotationFindings(members: readonly ReportedMember[]): Finding[
   const found: Finding[] = removedKeyHolders.length === 0 ? [] : [keyLeftFinding(removedKeyHolders)];
   if (members.some(({ report }) => report?.ca?.missesRotation)) {
     const title =
-      "A returning member has a newer CA: this cluster has missed a rotation. Client files that were dropped then work here, and those issued since do not.";
+      "A returning member has a newer CA: this cluster has missed a rotation. The replaced CA is valid here, except for client files from before a rescue or restore.";
     const advice =
       'On the machine of a voter, rotate the CA, issue new files with "quorate cluster client", and then drop the old clients.';
     const clusterCommand = phase === "retired" ? "certificates --drop-old-clients" : ROTATE;

@@ -7,7 +7,13 @@ const fingerprint = Buffer.alloc(16, 1);
 const tokenOf = (memberId: bigint, authority = fingerprint): string =>
   encodeJoinToken({ memberId, replaces: 0n, untilMs: 0, authority, peers: ["a:1"] }, authority);
 const [FIRST, SECOND] = [tokenOf(1n), tokenOf(2n)];
-const NO_FILES: StartFacts["ca"] = { exists: false, hasKey: false, hasRun: false, invitation: null, fingerprint };
+const NO_FILES: StartFacts["ca"] = {
+  exists: false,
+  hasKey: false,
+  hasRun: false,
+  invitation: null,
+  knows: (ca) => ca.equals(fingerprint),
+};
 const ADMITTED = { ...NO_FILES, exists: true, invitation: FIRST };
 const VOTER = { ...NO_FILES, exists: true, hasKey: true, hasRun: true };
 

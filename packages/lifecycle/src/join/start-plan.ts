@@ -14,12 +14,12 @@
 import type { WalIdentity } from "@quorate/member";
 import type { Member } from "@quorate/membership";
 import { assert } from "@quorate/platform";
-import { type CaFiles, isOwnCa } from "../pki/recovered-ca.ts";
+import type { CaFiles } from "../pki/ca-files.ts";
 import { codeIn, decodeJoinToken, peerOf } from "./join-token.ts";
 
 export interface StartFacts {
   readonly hasWal: boolean;
-  readonly ca: CaFiles & {
+  readonly ca: Pick<CaFiles, "exists" | "hasKey" | "knows"> & {
     /**
      * The join token that an unfinished join has stored on disk. Either the cluster gave the token to this machine, or
      * the machine was already a member and issued the token itself, in order to join again. Null if no token is stored,
@@ -68,7 +68,7 @@ function choose({ hasWal, ca, token, hasSecret }: StartFacts): StartPlan {
     if (!ca.exists) return { kind: "rejectOtherFlags" };
     // Operators restart a member with the same command line, so a join token from the member's own cluster is accepted.
     // Only a token with a CA that this cluster never had is an error.
-    const isForeign = token !== null && !isOwnCa(ca, decodeJoinToken(token).authority);
+    const isForeign = token !== null && !ca.knows(decodeJoinToken(token).authority);
     return { kind: isForeign ? "rejectForeignToken" : "resume" };
   }
   const stored = ca.invitation;

@@ -6,11 +6,13 @@
 import { type Log, throwIfBroken } from "@quorate/platform";
 import { type CaTrust, trustOf } from "./ca-trust.ts";
 import { canonicalJson } from "./canonical-json.ts";
-import { type CaSuccession, type Rotation, successionOf } from "./rotation.ts";
+import { type Ca, type CaSuccession, latestCaOf, type Rotation, successionOf } from "./rotation.ts";
 
 /** A machine's CA files. Each write is atomic and durable. Any member may throw a system error. */
 export interface CaStore {
-  /** Returns the fingerprint of the CA that issues certificates here. */
+  /** The CA that issues certificates here. */
+  readonly issuingCa: Ca;
+  /** Returns its fingerprint. */
   issuer(): string;
   /** Returns the fingerprint of the CA that signed this machine's certificate; null if none that it knows has. */
   ownSigner(): string | null;
@@ -18,15 +20,13 @@ export interface CaStore {
   keyOf(ca: string): string | null;
   /** Stores the key of a new CA. Throws if `key` is not the key of the CA `ca`. */
   saveKey(ca: string, key: string): void;
-  /**
-   * Makes the files match `trust`, and deletes the keys of earlier CAs. Then reissues or requests this machine's
-   * certificate if an earlier CA signed it, and makes the ports use the new files.
-   */
+  /** Makes the files match `trust`, and deletes every CA key but the issuer's and the next CA's. */
   install(trust: CaTrust): void;
 }
 
 export class CaInstaller {
   readonly #store: CaStore;
+  readonly #onInstalled: () => void;
   readonly #log: Log;
   /** The CA that issued here when the process started, by which this cluster's rotations are found. */
   readonly #ownCa: string;
@@ -34,8 +34,12 @@ export class CaInstaller {
   #installed = "";
   #problem = "";
 
-  /** Throws if the store cannot be read. */
-  constructor(store: CaStore, log: Log) {
+  /**
+   * `installed` is called after the files were written, to reissue or request this machine's certificate if an earlier
+   * CA signed it, and to make the ports use the new files. Throws if the store cannot be read.
+   */
+  constructor(store: CaStore, installed: () => void, log: Log) {
+    this.#onInstalled = installed;
     this.#store = store;
     this.#log = log;
     this.#ownCa = store.issuer();
@@ -48,7 +52,7 @@ export class CaInstaller {
 
   /** Returns the fingerprint of the newest CA. */
   latestCaIn(state: Rotation | null): string {
-    return this.successionIn(state)?.latest.fingerprint ?? this.#ownCa;
+    return latestCaOf(state, this.#ownCa);
   }
 
   /**
@@ -68,6 +72,7 @@ export class CaInstaller {
     this.#installed = "";
     try {
       this.#store.install(trust);
+      this.#onInstalled();
       this.#installed = json;
       this.#problem = "";
       return true;

@@ -2,12 +2,7 @@
  * Lists and revokes credentials for an operator. It has two callers: the service quorate.Certificates on
  * the client port, and the peer port routes for commands that hold the member's own key.
  */
-import {
-  type CertificateListRequest,
-  type CertificateRevokeRequest,
-  type Confirmation,
-  Credential,
-} from "@quorate/api/messages";
+import { type CertificateListRequest, type CertificateRevokeRequest, Credential } from "@quorate/api/messages";
 import type { CertificateListing, CertificateOperations, RevocationOutcome } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { NO_BYTES } from "@quorate/platform";
@@ -27,24 +22,14 @@ import {
   type RegistryView,
   sortedRecords,
 } from "./credential-listing.ts";
-import { type Issued, Registry, type Revocation, type RevocationTarget } from "./registry.ts";
+import { type Issued, Registry, type Revocation } from "./registry.ts";
+import type { RegistryService } from "./registry-service.ts";
 import { RegistryRefusal } from "./revocation.ts";
 import { type NameKind, type Resolution, resolveCredential, resolveName } from "./revocation-targets.ts";
 import { presentedOf, revocationOf } from "./verdict.ts";
 
 export interface CertificateAdminDeps {
-  readonly service: {
-    /** Merges the registries of a majority of the voters. Rejects with {@link RegistryRefusal} without one. */
-    refresh(): Promise<void>;
-    revoke(
-      targets: readonly RevocationTarget[],
-      by: string,
-    ): Promise<{
-      readonly revocations: readonly Revocation[];
-      readonly hasQuorum: boolean;
-      readonly holders: readonly Confirmation[];
-    }>;
-  };
+  readonly service: Pick<RegistryService, "refresh" | "revoke">;
   readonly role: () => "voter" | "learner" | "observer";
   readonly view: () => RegistryView;
   /** Returns the record of a PEM certificate. Null if it is malformed, or if this cluster's CA has not signed it. */
@@ -106,8 +91,7 @@ export class CertificateAdmin implements CertificateOperations {
     if (request.dryRun)
       return { ...plan, revocations: planned.map(listedRevocation), confirmations: [], hasQuorum: false };
     const { revocations, hasQuorum, holders } = await service.revoke(targets, by);
-    const confirmations = holders.map(({ role, id, name, state }) => ({ role, id, name, state }));
-    return { ...plan, revocations: revocations.map(listedRevocation), confirmations, hasQuorum };
+    return { ...plan, revocations: revocations.map(listedRevocation), confirmations: [...holders], hasQuorum };
   }
 
   /** `subject` describes the certificate or join token that the request holds, if the registry lacks it. */

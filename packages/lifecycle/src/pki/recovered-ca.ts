@@ -1,88 +1,140 @@
 /**
- * Decides which CA a cluster uses after disaster recovery, if the machine on which the recovery runs lacks the old CA's
- * private key. The old CA is kept whenever possible, so that the certificates of clients and of the other members stay
- * valid.
+ * Chooses the CA state of a cluster that a disaster recovery creates. The data may go back in time, but no revocation or
+ * rotation may: the registries of all copies that were read, and of all members that still run, are merged. The CA that
+ * issues according to them is kept if anyone has its key, so that the certificates of clients and members stay valid.
  *
- * A recovery cannot know of a rotation that only unreachable members have stored. The cluster learns of it from the
- * certificate chain of the first such member that returns, and reports it until it has dropped the outdated CA itself.
+ * Anyone who knows a recipient can encrypt a backup, and the CA certificate is public. So only a backup that has the
+ * key of a machine's issuing CA, or of a successor that this CA has signed, counts. A machine without a CA takes any
+ * backup's, and the operator checks its fingerprint.
+ *
+ * A recovery cannot take a rotation that only unreachable voters have stored. It leaves a mark instead, by which the
+ * client certificates from before it are rejected as soon as any machine shows a newer CA (rotation.ts).
  */
-import { isCaDropped, mergeRotations, NO_ROTATION, type Rotation, successionOf } from "./rotation.ts";
-import { admitRotations, type RotationVerifier } from "./rotation-admission.ts";
+import type { Clock } from "@quorate/platform";
+import type { CachedMemberList } from "../directory/member-list-cache.ts";
+import { type CaFiles, type CaState, isSameLineage, unlessMalformed } from "./ca-files.ts";
+import type { Registry } from "./registry.ts";
+import { decodeRegistry } from "./registry-codec.ts";
+import type { FetchOutcome } from "./registry-deps.ts";
+import { knowsAllRevocations, type PullState } from "./registry-quorum.ts";
+import { missedRotationOf, missesRotation, NO_ROTATION, successionOf } from "./rotation.ts";
+import { admitRotations } from "./rotation-admission.ts";
 
-/** The CA's files in one data directory. */
-export interface CaFiles {
-  /** True if the CA certificate exists. */
-  readonly exists: boolean;
-  readonly hasKey: boolean;
-  /**
-   * The fingerprint of the CA's public key. Callers may read this property only if the directory has the certificate or
-   * the key.
-   */
-  readonly fingerprint: Buffer;
-  /** The fingerprints of this CA and of those that CA rotation has replaced or is introducing. Default: only this CA's. */
-  readonly allFingerprints?: readonly Buffer[];
+export interface CaSources {
+  /** The files of the new cluster's first member, which may not exist yet. */
+  readonly own: CaFiles;
+  /** The other data directories that were read, best first, each with the ID of its member. */
+  readonly copies: readonly { readonly files: CaFiles; readonly memberId: bigint | undefined }[];
+  /** The states in the encrypted backups that were read. */
+  readonly backups: readonly CaState[];
+  /** The old cluster; null if nothing is known of it. */
+  readonly old: Pick<CachedMemberList, "memberId" | "members"> | null;
+  /** What its members have responded to a request for their registry, by ID. */
+  readonly fetched: ReadonlyMap<bigint, FetchOutcome>;
+  /** The verified chains that callers have presented; see {@link missedRotationOf}. */
+  readonly chains: readonly (readonly string[])[];
+  /** True if a voter of the old cluster will be part of the new one, and so can supply the key later. */
+  readonly isVoterAlong: boolean;
 }
 
-/** True if `fingerprint` is that of a current or former CA of the cluster to which the files belong. */
-export function isOwnCa(files: CaFiles, fingerprint: Buffer): boolean {
-  return (files.allFingerprints ?? [files.fingerprint]).some((each) => each.equals(fingerprint));
+export interface CaPlan {
+  /**
+   * Where the key of the issuing CA comes from: this machine, a voter that sends it once the cluster runs, a new CA that
+   * no client trusts yet, or a copy or backup.
+   */
+  readonly source: "own" | "voter" | "create" | CaState;
+  /** The fingerprint of the CA that issues according to the sources; empty if none has a CA. */
+  readonly issuer: string;
+  /** The fingerprints of the CAs in the files that the new cluster keeps. */
+  readonly cas: readonly string[];
+  readonly registry: Registry;
+  /** True if this machine has lost its registry, and another source has not. */
+  readonly repairsLoss: boolean;
+  /** True if the CA is kept, but too few voters were read to include every acknowledged revocation and rotation. */
+  readonly isIncomplete: boolean;
+  /** True if a caller has shown a rotation that no source has. */
+  readonly missesRotation: boolean;
 }
 
-export type CaSource<Files> =
-  /** Copy the certificate and the key from these files. */
-  | { readonly kind: "copy"; readonly from: Files }
-  /**
-   * Keep the old CA, although this machine lacks its private key for now. Another machine, which was a voter before the
-   * recovery and is part of the recovered cluster, has the key and will send it once the cluster runs.
-   */
-  | { readonly kind: "voter" }
-  /** Create a CA, which no client trusts yet. */
-  | { readonly kind: "create" };
+/** Reads the sources, and changes nothing. Throws system errors. */
+export function planCa({ own, copies, backups, old, fetched, chains, isVoterAlong }: CaSources): CaPlan {
+  const mine = { ...own.state(), memberId: old?.memberId };
+  const directories = [mine, ...copies.map(({ files, memberId }) => ({ ...files.state(), memberId }))];
+  const withKey = [...directories, ...backups].filter(({ keys }) => keys.length > 0);
+  const base = [mine, ...withKey, ...directories].find(({ cas }) => cas.length > 0) ?? mine;
+  const [baseCa = ""] = base.cas;
+  const related = directories.filter((each) => isSameLineage(base, each));
+  let registry = related.reduce((all, each) => all.merge(each.registry), base.registry);
+  const states = new Map<bigint | undefined, PullState>();
+  const hear = (id: bigint | undefined, state: PullState): void => {
+    if (states.get(id) !== "intact") states.set(id, state);
+  };
+  for (const { memberId, loss } of related) hear(memberId, loss === null ? "intact" : "lost");
+  // An attacker with an old CA's key may respond at the address of a lost member.
+  const merged = (other: Registry): Registry =>
+    registry.merge({ ...other, rotation: admitRotations(registry.rotation, other.rotation, baseCa, own.crypto) });
+  for (const [id, outcome] of fetched) {
+    if (outcome.kind === "unsupported" && !states.has(id)) hear(id, "unsupported");
+    if (outcome.kind !== "registry") continue;
+    const other = unlessMalformed(() => decodeRegistry(outcome.encoded ?? ""));
+    if (other === null) continue;
+    registry = merged(other);
+    hear(id, outcome.isLost ? "lost" : "intact");
+  }
+  // The files may be ahead of the registry after a crash.
+  const issuerIn = ({ rotation }: Registry): string => {
+    const succession = successionOf(rotation, baseCa);
+    return succession === null || succession.latest.fingerprint === baseCa ? baseCa : succession.issuer.fingerprint;
+  };
+  const isProven = (backup: CaState): boolean => backup.keys.includes(issuerIn(merged(backup.registry)));
+  for (const backup of backups) if (isProven(backup)) registry = merged(backup.registry);
+  for (const chain of chains)
+    registry = registry.with({ rotation: missedRotationOf(registry.rotation, baseCa, chain) });
 
-/**
- * Chooses where a cluster gets its CA's private key after disaster recovery. `own` is this machine's CA files, which
- * lack the key. `copies` are the CA files of the other data directories that the recovery has read, best first.
- * `isVoterAlong` is true if a voter of the old cluster will be part of the recovered cluster, and so can supply the key
- * later.
- */
-export function caSourceFor<Files extends CaFiles>(
+  const issuer = issuerIn(registry);
+  const holder = [...related, ...backups].find(({ keys }) => keys.includes(issuer));
+  // A key that cannot be parsed is kept too, because it may be the last copy.
+  const hasKey = holder === mine || (own.hasKey && issuer === (mine.cas[0] ?? issuer));
+  const source = hasKey ? "own" : (holder ?? (isVoterAlong ? "voter" : "create"));
+  const voters = old?.members.filter(({ isLearner }) => !isLearner) ?? [];
+  const isComplete = knowsAllRevocations(voters.map(({ id }) => states.get(id) ?? "unreachable"));
+  const keepsCa = source !== "create" && baseCa !== "";
+  return {
+    source,
+    issuer,
+    cas: (typeof source === "string" ? mine : source).cas,
+    registry,
+    repairsLoss: mine.loss !== null && [...states.values()].includes("intact"),
+    isIncomplete: keepsCa && !isComplete,
+    missesRotation: keepsCa && missesRotation(registry.rotation),
+  };
+}
+
+/** Carries out a plan in a directory that exists. Afterwards, renew the member's certificate. Throws system errors. */
+export function applyCa(
   own: CaFiles,
-  copies: readonly Files[],
-  isVoterAlong: boolean,
-): CaSource<Files> {
-  const from = copies.find((each) => each.hasKey && (!own.exists || isOwnCa(each, own.fingerprint)));
-  if (from !== undefined) return { kind: "copy", from };
-  return { kind: isVoterAlong ? "voter" : "create" };
+  { source, issuer, registry, repairsLoss, isIncomplete }: CaPlan,
+  clock: Clock,
+): void {
+  if (source === "create") return own.create(clock);
+  if (typeof source !== "string") own.adopt({ ...source, registry });
+  if (!own.exists) return;
+  const mark = isIncomplete ? { ...NO_ROTATION, recoveries: { [own.io.newId()]: issuer } } : null;
+  own.registry.spool(registry.with({ rotation: mark }));
+  if (repairsLoss) own.registry.acceptLoss();
 }
 
-/**
- * True if a backup proves that a rotation has replaced the CA `ownCa` with the backup's, and no later one is `known`.
- * Anyone can write a backup, so only the cross-certificates count. Fingerprints are hexadecimal.
- */
-export function isNewestCa(
-  backup: { readonly ca: string; readonly rotation: Rotation | null },
-  ownCa: string,
-  known: Rotation | null,
-  verifier: RotationVerifier,
-): boolean {
-  const merged = mergeRotations(known, admitRotations(known, backup.rotation, ownCa, verifier));
-  return backup.ca !== ownCa && successionOf(merged, ownCa)?.issuer.fingerprint === backup.ca;
-}
-
-/**
- * Returns what to merge into `state` if a verified chain shows a rotation that it lacks; otherwise null. `chain` has the
- * fingerprints of the chain's CAs, the leaf's issuer first. Only a CA that our newest has signed counts, so a retired
- * key cannot cause the report.
- */
-export function missedRotationOf(state: Rotation | null, ownCa: string, chain: readonly string[]): Rotation | null {
-  const latest = successionOf(state, ownCa)?.latest.fingerprint ?? ownCa;
-  const successor = chain[chain.indexOf(latest) - 1];
-  if (successor === undefined || missesRotation(state)) return null;
-  return { ...NO_ROTATION, successors: { [successor]: latest } };
-}
-
-/** True if the cluster accepts the clients of a CA that was replaced by a rotation which it has missed. */
-export function missesRotation(state: Rotation | null): boolean {
-  const successors = Object.entries(state?.successors ?? {});
-  return successors.some(([successor, ca]) => !(successor in state!.rotations) && !isCaDropped(state, ca));
+/** Describes what a recovery does with the CA in a backup, as a step of the plan. `plan` is null without a built-in CA. */
+export function backupStepText(plan: CaPlan | null, backups: readonly CaState[]): string {
+  const taken = backups.find((each) => each === plan?.source);
+  const ca = (taken ?? backups[0]!).cas[0]!;
+  if (plan === null)
+    return `ignore the backup's CA (fingerprint ${ca}), because this member has no built-in CA; a restore with --address takes it`;
+  if (taken !== undefined)
+    return `take the CA with the fingerprint ${ca} and its revocations from the backup: client files keep working, also those that were revoked after the backup`;
+  if (plan.cas[0] === ca)
+    return `keep the CA with the fingerprint ${ca}, and the revocations of both this machine and the backup`;
+  return plan.cas.includes(ca)
+    ? `keep this machine's CA and revocations; a CA rotation separates them from the backup's CA (fingerprint ${ca})`
+    : `ignore the backup's CA (fingerprint ${ca}) and its revocations, because this machine has another CA; a restore into an empty --data-dir takes them`;
 }

@@ -8,6 +8,7 @@
  * Invariants:
  * - A credential that one registry rejects is rejected by every registry that has merged it. A revocation is evicted
  *   ("shed") only when another rule covers its credential: {@link Registry.shedUntilMs}, or the drop of its CA.
+ *   The one exception is the guess about a missed rotation (rotation.ts), which ends if that rotation is merged.
  * - The record of a credential is evicted only when the registry rejects that credential. So a merge can exceed
  *   {@link ISSUED_MAX}, which issuers enforce (issuance-records.ts).
  * - Records and fields of later releases pass through unchanged.

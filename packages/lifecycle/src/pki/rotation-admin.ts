@@ -7,32 +7,13 @@
 import { throwIfBroken } from "@quorate/platform";
 import { CROSS_CERTIFICATES_MAX } from "./ca-trust.ts";
 import { canonicalJson } from "./canonical-json.ts";
-import type { Issued, Registry } from "./registry.ts";
+import type { Issued } from "./registry.ts";
+import type { Holder } from "./registry-service.ts";
 import { RegistryRefusal } from "./revocation.ts";
-import { type Ca, isCaDropped, type MemberPin, NO_ROTATION, Phase, Progress, pinsOf } from "./rotation.ts";
+import { isCaDropped, type MemberPin, NO_ROTATION, Phase, Progress, pinsOf } from "./rotation.ts";
 import { ROTATIONS_MAX, signedTextOf } from "./rotation-admission.ts";
 import type { RotationController, RotationDeps } from "./rotation-controller.ts";
 import { presentedOf, revocationOf } from "./verdict.ts";
-
-/** A member or observer, and whether it has stored the registry's current state. */
-export interface Confirmation {
-  readonly role: "voter" | "learner" | "observer";
-  readonly name: string;
-  /** "unsupported" means that it runs a release without CA rotation. */
-  readonly state: "confirmed" | "unreachable" | "unsupported";
-}
-
-export interface RotationAdminDeps extends Omit<RotationDeps, "registry" | "fetchKey"> {
-  readonly registry: {
-    readonly current: Registry;
-    /** Merges the registries of a majority of voters, or rejects. */
-    refresh(): Promise<void>;
-    /** Resolves when all reachable members and observers have stored the current state, or after a timeout. */
-    confirm(): Promise<{ readonly hasQuorum: boolean; readonly holders: readonly Confirmation[] }>;
-  };
-  /** Returns the CA that issues certificates on this member. */
-  readonly issuer: () => Ca;
-}
 
 export interface ObserverPin {
   /** Its --name; empty if that is unknown. */
@@ -61,11 +42,16 @@ export interface RotationStatus {
   readonly waitingObservers: readonly ObserverPin[];
 }
 
+export interface DropOutcome {
+  readonly hasQuorum: boolean;
+  readonly unconfirmed: readonly Holder[];
+}
+
 export class RotationAdmin {
   readonly #controller: RotationController;
-  readonly #deps: RotationAdminDeps;
+  readonly #deps: RotationDeps;
 
-  constructor(controller: RotationController, deps: RotationAdminDeps) {
+  constructor(controller: RotationController, deps: RotationDeps) {
     this.#controller = controller;
     this.#deps = deps;
   }
@@ -120,8 +106,8 @@ export class RotationAdmin {
         "the members or observers have changed since the plan was shown: run the command again",
       );
     const before = this.#controller.succession?.latest.plan;
-    const issuer = this.#deps.issuer();
-    const { key, ...ca } = signer.create();
+    const issuer = store.issuingCa;
+    const { key, ...ca } = signer.create(clock);
     const plan = {
       generation: (before?.generation ?? 0) + 1,
       certificate: ca.certificate,
@@ -134,7 +120,9 @@ export class RotationAdmin {
     const rotation = {
       plan,
       signature: signer.sign(signedTextOf(plan), key),
-      crossCertificates: { [issuer.fingerprint]: signer.crossSign(ca, issuer, store.keyOf(issuer.fingerprint)!) },
+      crossCertificates: {
+        [issuer.fingerprint]: signer.crossSign(ca, issuer, store.keyOf(issuer.fingerprint)!, clock),
+      },
       phase: Phase.Trust,
       progress: { [host.id]: Progress.Trusts },
     };
@@ -160,7 +148,7 @@ export class RotationAdmin {
   }
 
   /** Rejects the clients of all CAs before `ca`. Resolves with the machines that do not enforce that yet. */
-  async dropOldClients(ca: string): Promise<{ readonly hasQuorum: boolean; readonly unconfirmed: Confirmation[] }> {
+  async dropOldClients(ca: string): Promise<DropOutcome> {
     const { registry, log } = this.#deps;
     this.#requireVoter();
     await registry.refresh();

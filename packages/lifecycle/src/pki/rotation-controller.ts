@@ -20,7 +20,7 @@ import { assert, type Clock, type Log, throwIfBroken } from "@quorate/platform";
 import { CaInstaller, type CaStore } from "./ca-installer.ts";
 import { hasLeft, type KeyedMember, removedHolders, withDeletion, withHolders } from "./key-holders.ts";
 import type { MemberKeys } from "./member-keys.ts";
-import type { Registry } from "./registry.ts";
+import type { RegistryService } from "./registry-service.ts";
 import {
   type Ca,
   type CaRotation,
@@ -65,24 +65,18 @@ export interface RotationHost {
 
 /** Creates CAs and signs with their keys. Keys and certificates are opaque text. */
 export interface CaSigner {
-  create(): Ca & { readonly key: string };
+  create(clock: Clock): Ca & { readonly key: string };
   sign(text: string, key: string): string;
   /** Returns a cross-certificate for `ca`, signed by `signer`, whose private key is `signerKey`. */
-  crossSign(ca: Ca, signer: Ca, signerKey: string): string;
+  crossSign(ca: Ca, signer: Ca, signerKey: string, clock: Clock): string;
 }
 
 export interface RotationDeps {
-  readonly registry: {
-    readonly current: Registry;
-    /** True once the registries of a majority of voters have been merged. */
-    readonly isSynced: boolean;
-    /** Why the stored registry is lost; null if it is intact or has been fetched again. */
-    readonly loss: string | null;
-    /** Resolves when the change is durable on this member. */
-    update(change: (registry: Registry) => Registry): Promise<void>;
-  };
+  readonly registry: Pick<RegistryService, "current" | "isSynced" | "loss" | "update" | "refresh" | "confirm">;
   readonly host: RotationHost;
   readonly store: CaStore;
+  /** See {@link CaInstaller}. */
+  readonly installed: () => void;
   readonly signer: CaSigner;
   readonly keys: MemberKeys;
   /** Asks these peer URLs in turn for the key of the CA `ca`. Resolves with null if none sends it. Never rejects. */
@@ -111,7 +105,7 @@ export class RotationController {
 
   constructor(deps: RotationDeps) {
     this.#deps = deps;
-    this.installer = new CaInstaller(deps.store, deps.log);
+    this.installer = new CaInstaller(deps.store, deps.installed, deps.log);
   }
 
   get succession(): CaSuccession | null {
@@ -212,8 +206,9 @@ export class RotationController {
   #missingCrossCertificate(): Record<string, string> | null {
     const { latest, earlier: [previous] = [] } = this.succession ?? {};
     if (latest === undefined || previous === undefined || previous.fingerprint in latest.crossCertificates) return null;
-    const key = this.#deps.store.keyOf(previous.fingerprint);
-    return key === null ? null : { [previous.fingerprint]: this.#deps.signer.crossSign(latest, previous, key) };
+    const { store, signer, clock } = this.#deps;
+    const key = store.keyOf(previous.fingerprint);
+    return key === null ? null : { [previous.fingerprint]: signer.crossSign(latest, previous, key, clock) };
   }
 
   async #advance(): Promise<void> {

@@ -1,14 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { FAKE_VERIFIER, fakeCa, fakeSigner } from "../testing/fake-ca.ts";
 import { trustOf } from "./ca-trust.ts";
 import { canonicalJson } from "./canonical-json.ts";
-import { isNewestCa, missedRotationOf, missesRotation } from "./recovered-ca.ts";
 import {
   type CaRotation,
   isCaDropped,
   mergeRotations,
+  missedRotationOf,
+  missesRotation,
   NO_ROTATION,
   Phase,
   parseRotation,
@@ -24,7 +25,7 @@ function rotation(ca: string, generation: number, by: string, phase: number): Re
   const origin = { fingerprint: "first", certificate: fakeCa("first").certificate };
   const { certificate } = certified;
   const plan = { generation, certificate, origin, clusterId: "c", members: [], observers: [], startedAtMs: 0 };
-  const crossCertificates = { [by]: SIGNER.crossSign(certified, fakeCa(by), fakeCa(by).key) };
+  const crossCertificates = { [by]: SIGNER.crossSign(certified, fakeCa(by), fakeCa(by).key, new ManualPlatform()) };
   return { [ca]: { plan, signature: SIGNER.sign(signedTextOf(plan), key), crossCertificates, phase, progress: {} } };
 }
 
@@ -114,16 +115,6 @@ test("a member presents at most eight cross-certificates, and then the CA that s
   );
   const { chain, trusted, former } = trustOf(stateOf(...all), successionOf(stateOf(...all), "first")!);
   assert.deepEqual([chain.length, chain.at(-1), trusted.length, former.length], [9, "certificate of ca2", 0, 10]);
-});
-
-test("a backup's CA replaces a machine's only if that has signed it, and no later rotation is known", () => {
-  const rotated = stateOf(rotation("a", 1, "first", Phase.Dropped));
-  const isTaken = (ca: string, state: Rotation | null, known: Rotation | null = null): boolean =>
-    isNewestCa({ ca, rotation: state }, "first", known, FAKE_VERIFIER);
-  assert.equal(isTaken("a", rotated), true);
-  assert.equal(isTaken("a", stateOf(rotation("a", 1, "stranger", Phase.Dropped))), false);
-  assert.equal(isTaken("stranger", rotated), false);
-  assert.equal(isTaken("a", rotated, mergeRotations(rotated, stateOf(rotation("b", 2, "a", Phase.Retired)))), false);
 });
 
 test("a missed rotation is reported until it is learned or its old CA is dropped, and never on a retired key's word", () => {

@@ -16,6 +16,7 @@ interface Presented {
   readonly ca: string;
   readonly key: string;
   readonly name: string;
+  readonly issuedAfter?: readonly string[];
 }
 
 export const Phase = {
@@ -93,8 +94,10 @@ export interface Rotation {
   readonly rotations: Readonly<Record<string, CaRotation>>;
   /** By CA fingerprint, then by member ID. */
   readonly keyHolders: Readonly<Record<string, Readonly<Record<string, KeyHolder>>>>;
-  /** The CAs that a machine outside the cluster has shown to succeed one of ours, each with that one (recovered-ca.ts). */
+  /** The CAs that a machine outside the cluster has shown to succeed one of ours, each with that one ({@link missedRotationOf}). */
   readonly successors?: Readonly<Record<string, string>>;
+  /** A random ID for each recovery that may have missed a rotation, with the CA that it kept (recovered-ca.ts). */
+  readonly recoveries?: Readonly<Record<string, string>>;
 }
 
 export const NO_ROTATION: Rotation = { rotations: {}, keyHolders: {} };
@@ -166,7 +169,7 @@ export function parseRotation(value: unknown): Rotation | null {
   const isValid =
     isObject(value) &&
     isMapOf(value.rotations, isRotation) &&
-    isMapOf(value.successors ?? {}, isText) &&
+    [value.successors, value.recoveries].every((each) => isMapOf(each ?? {}, isText)) &&
     isMapOf(value.keyHolders, (holders) => isMapOf(holders, isHolder));
   return isValid ? (value as unknown as Rotation) : null;
 }
@@ -222,7 +225,11 @@ export function successionOf(state: Rotation | null, ca: string): CaSuccession |
 }
 
 /** Returns the reason why the rotation rejects a credential that is not revoked, or null. */
-export function rotationVerdict(state: Rotation, { kind, ca, key, name }: Presented): string | null {
+export function rotationVerdict(state: Rotation, presented: Presented): string | null {
+  const { kind, ca, key, name } = presented;
+  if (kind === "client" && mayBeDropped(state, presented)) {
+    return `the client certificate of ${JSON.stringify(name)} was revoked by a rotation of the CA that a recovery has missed; "quorate cluster client" issues a new one`;
+  }
   const latest = successionOf(state, ca)?.latest;
   if (latest === undefined || latest.fingerprint === ca) return null;
   if (kind === "joinToken" || kind === "observerToken")
@@ -246,6 +253,52 @@ export function renewalVerdict(state: Rotation | null, { ca, key }: Presented, i
   return "the observer was not known when the CA was rotated: start it with a new join token";
 }
 
+/** Returns the fingerprint of the newest CA of the cluster to which the CA `ca` belongs. */
+export function latestCaOf(state: Rotation | null, ca: string): string {
+  return successionOf(state, ca)?.latest.fingerprint ?? ca;
+}
+
+/**
+ * Returns what to merge into `state` if a verified chain shows a rotation that it lacks; otherwise null. `chain` has the
+ * fingerprints of the chain's CAs, the leaf's issuer first. Only a CA that our newest has signed counts, so a retired
+ * key cannot lock out any client.
+ */
+export function missedRotationOf(state: Rotation | null, ownCa: string, chain: readonly string[]): Rotation | null {
+  const latest = latestCaOf(state, ownCa);
+  const successor = chain[chain.indexOf(latest) - 1];
+  if (successor === undefined || successor in (state?.rotations ?? {}) || replacedCasOf(state).includes(latest))
+    return null;
+  return { ...NO_ROTATION, successors: { [successor]: latest } };
+}
+
+/** True if the cluster trusts a CA that was replaced by a rotation which it has missed. */
+export function missesRotation(state: Rotation | null): boolean {
+  return replacedCasOf(state).some((ca) => !isCaDropped(state, ca));
+}
+
+/** Returns the IDs that a new client certificate of the CA `ca` lists, to show that it was issued after the recoveries. */
+export function recoveryIdsOf(state: Rotation | null, ca: string): string[] {
+  return Object.entries(state?.recoveries ?? {}).flatMap(([id, kept]) => (kept === ca ? id : []));
+}
+
+/** Returns the CAs that a missed rotation has replaced. */
+function replacedCasOf(state: Rotation | null): string[] {
+  return Object.entries(state?.successors ?? {}).flatMap(([successor, ca]) =>
+    successor in state!.rotations ? [] : ca,
+  );
+}
+
+/**
+ * True for a client certificate that a missed rotation may have dropped. A chain does not show whether it has, so all
+ * count that were issued before the recovery. Without a recovery none does: the newer CA is then that of a rival cluster.
+ */
+function mayBeDropped(state: Rotation, { ca, issuedAfter = [] }: Presented): boolean {
+  return replacedCasOf(state).some((replaced) => {
+    const isCovered = replaced === ca || laterRotations(state, ca).some(({ fingerprint }) => fingerprint === replaced);
+    return isCovered && recoveryIdsOf(state, replaced).some((id) => !issuedAfter.includes(id));
+  });
+}
+
 /** Returns the pins of this key, except those of removed members. */
 export function pinsOf({ plan, progress }: CaRotation, key: string): MemberPin[] {
   return plan.members.filter((pin) => pin.key === key && progress[pin.id] !== Progress.Removed);
@@ -256,9 +309,13 @@ export function pinsOf({ plan, progress }: CaRotation, key: string): MemberPin[]
  * after every merge. Pinned members and observers are still accepted with that CA's certificates.
  */
 export function isCaDropped(state: Rotation | null, ca: string): boolean {
-  const rotations = rotationsOf(state, ca);
-  const later = rotations.slice(rotations.findIndex(({ fingerprint }) => fingerprint === ca) + 1);
+  const later = laterRotations(state, ca);
   return later.some(({ phase }) => phase >= Phase.Dropped);
+}
+
+function laterRotations(state: Rotation | null, ca: string): NewCa[] {
+  const rotations = rotationsOf(state, ca);
+  return rotations.slice(rotations.findIndex(({ fingerprint }) => fingerprint === ca) + 1);
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {

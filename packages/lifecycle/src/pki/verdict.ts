@@ -3,7 +3,7 @@
  * service and the commands ask this one function. The caller has verified the credential's signature.
  */
 import type { CredentialKind, Issued, Revocation } from "./registry-records.ts";
-import { type Rotation, rotationVerdict } from "./rotation.ts";
+import { type Rotation, recoveryIdsOf, rotationVerdict } from "./rotation.ts";
 
 /** The part of a registry (registry.ts) that decides. A merge asks for verdicts too, so this file cannot import it. */
 interface Rules {
@@ -27,7 +27,7 @@ export interface Presented {
   /** The fingerprint of the CA's public key: the trust anchor of the verified chain, or the CA in the join token. */
   readonly ca: string;
   readonly expiresAtMs: number;
-  /** The IDs of the revocations of its name or address that its issuer knew, or that a renewal has kept. */
+  /** The IDs of the recoveries, and of the revocations of its name or address, that its issuer knew, or that a renewal has kept. */
   readonly issuedAfter: readonly string[];
 }
 
@@ -53,6 +53,11 @@ export function revocationOf(registry: Rules, presented: Presented): Revocation 
     ].filter(({ id }) => !issuedAfter.includes(id)),
   ];
   return covering[0] ?? null;
+}
+
+/** Returns the IDs of revocations and recoveries that a new certificate of the CA `ca` for the client `name` lists. */
+export function clientIssuedAfter(registry: Rules, name: string, ca: string): string[] {
+  return [...registry.liveRevocationIds("name", name), ...recoveryIdsOf(registry.rotation, ca)];
 }
 
 /**

@@ -2,6 +2,7 @@
  * CAs without cryptography, for tests of CA rotation. A CA is named by its fingerprint, and its key, certificate and
  * signatures are text that contains it.
  */
+import type { CaCrypto } from "../pki/ca-files.ts";
 import type { CaStore } from "../pki/ca-installer.ts";
 import type { CaTrust } from "../pki/ca-trust.ts";
 import type { Ca } from "../pki/rotation.ts";
@@ -27,6 +28,25 @@ export const FAKE_VERIFIER: RotationVerifier = {
   hasCrossSigned: (signer, ca, cross) => cross === `${ca.fingerprint} signed with ${fakeCa(signer.fingerprint).key}`,
 };
 
+/** The fingerprints that {@link fakeCrypto} can tell apart in a file of several certificates. */
+const NAME = "(first|ca[0-9a-f]{6})";
+const CERTIFICATE = new RegExp(`certificate of ${NAME}|${NAME} signed with key of ${NAME}`, "g");
+
+/** The CAs must be named "first", or "ca" and six hexadecimal digits. A machine's certificate is JSON with a `signer`. */
+export function fakeCrypto(signer: CaSigner): CaCrypto {
+  return {
+    ...FAKE_VERIFIER,
+    ...signer,
+    casIn: (text) => {
+      const found = [...text.matchAll(CERTIFICATE)];
+      if (found.length === 0) throw new Error("it is not a CA certificate");
+      return found.map(([certificate, own, crossSigned]) => ({ fingerprint: (own ?? crossSigned)!, certificate }));
+    },
+    fingerprintOfKey: (key) => /^key of (\S+)$/.exec(key)![1]!,
+    hasIssued: ({ fingerprint }, text) => JSON.parse(text).signer === fingerprint,
+  };
+}
+
 /** The CA files of a voter, in memory. Like the real ones, they hold the issuer's key and at most one more. */
 export class FakeCaStore implements CaStore {
   trust: CaTrust;
@@ -38,6 +58,11 @@ export class FakeCaStore implements CaStore {
     this.trust = { issuer: fakeCa(ca), next: null, trusted: [], former: [], chain: [] };
     this.keys = [ca];
     this.#signer = ca;
+  }
+
+  get issuingCa(): Ca {
+    const { fingerprint, certificate } = this.trust.issuer;
+    return { fingerprint, certificate };
   }
 
   issuer(): string {

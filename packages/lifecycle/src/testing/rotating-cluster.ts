@@ -5,7 +5,7 @@ import { Registry } from "../pki/registry.ts";
 import { RotationAdmin } from "../pki/rotation-admin.ts";
 import { admitRotations } from "../pki/rotation-admission.ts";
 import { type ListedMember, RotationController } from "../pki/rotation-controller.ts";
-import { FAKE_VERIFIER, FakeCaStore, fakeCa, fakeSigner } from "./fake-ca.ts";
+import { FAKE_VERIFIER, FakeCaStore, fakeSigner } from "./fake-ca.ts";
 
 export const FIRST_CA = "first";
 
@@ -81,6 +81,7 @@ export class RotatingVoter {
         isConnected: (id: string) => id === this.id || cluster.up.some((each) => each.id === id),
       },
       store: this.store,
+      installed: () => {},
       signer: fakeSigner(cluster.newFingerprint),
       keys: this.keys,
       clock: cluster.clock,
@@ -92,7 +93,7 @@ export class RotatingVoter {
       return donors.map(({ controller }) => controller.keyFor(ca, caller)).find((key) => key !== null) ?? null;
     };
     const controller = new RotationController({ ...deps, fetchKey });
-    return [controller, new RotationAdmin(controller, { ...deps, issuer: () => fakeCa(this.store.issuer()) })];
+    return [controller, new RotationAdmin(controller, { ...deps, fetchKey })];
   }
 }
 

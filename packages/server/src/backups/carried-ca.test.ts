@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
-import { BackupCa } from "../recovery/backup-ca.ts";
+import { backupCaIn } from "../recovery/ca-recovery.ts";
 import { MachineClock } from "../system/clock.ts";
 import { carriedCaOf, NO_CA } from "./carried-ca.ts";
 
@@ -17,7 +17,7 @@ function createdCa(t: TestContext): BuiltInCa {
 
 test("a backup carries a CA that a restore accepts, or none if the member has none", (t) => {
   const ca = createdCa(t);
-  assert.deepEqual(new BackupCa("b", carriedCaOf(ca).state!).fingerprint, ca.fingerprint);
+  assert.deepEqual(backupCaIn("b", carriedCaOf(ca).state!).cas, [ca.issuer()]);
   assert.deepEqual(carriedCaOf(new BuiltInCa(join(ca.directory, "missing"))), NO_CA);
 });
 

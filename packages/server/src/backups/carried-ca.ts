@@ -1,8 +1,9 @@
-/** Reads the built-in CA for an encrypted backup to carry. recovery/backup-ca.ts takes it out again. */
+/** Reads the built-in CA for an encrypted backup to carry. recovery/ca-recovery.ts takes it out again. */
+
+import { parseCaState } from "@quorate/lifecycle/pki/ca-files";
 import { throwIfBroken } from "@quorate/platform";
 import type { ExportedCa } from "../offline-tools/encrypted-snapshot.ts";
 import type { BuiltInCa } from "../pki/built-in-ca.ts";
-import { parseCaState } from "../pki/ca-state.ts";
 
 export interface CarriedCa {
   /** Null if the backup carries no CA. */
@@ -21,7 +22,7 @@ export function carriedCaOf(ca: BuiltInCa): CarriedCa {
   if (!ca.hasKey) return ca.exists ? { state: null, problem: "it does not have the CA key" } : NO_CA;
   try {
     const state = ca.exportState();
-    parseCaState(state);
+    parseCaState(state, ca.crypto);
     return { state, problem: null };
   } catch (error) {
     throwIfBroken(error);

@@ -7,7 +7,6 @@
 import { createPublicKey, X509Certificate } from "node:crypto";
 import type { JoinClientDeps } from "@quorate/lifecycle/join/join-client";
 import { codeIn, decodeJoinToken, fingerprintOf, peerOf } from "@quorate/lifecycle/join/join-token";
-import { isOwnCa } from "@quorate/lifecycle/pki/recovered-ca";
 import { Backoff, throwIfBroken } from "@quorate/platform";
 import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import { BuiltInCa, isObserverCertificate } from "../pki/built-in-ca.ts";
@@ -48,7 +47,7 @@ export class ObserverCertificate {
       if (!isObserverCertificate(own)) return "member";
       // A renewal or a join writes the CA certificate first, and then the observer's own certificate. After a crash in
       // between, the two may not match, so verify the signature.
-      const isSigned = this.#files.signerOf(own) !== null;
+      const isSigned = this.#files.ownSigner() !== null;
       return isSigned && own.checkPrivateKey(this.#files.memberKey()) ? "observer" : null;
     } catch (error) {
       throwIfBroken(error);
@@ -58,7 +57,7 @@ export class ObserverCertificate {
 
   /** True if the join token is from a current or former CA of this observer's cluster. */
   isBy(token: string): boolean {
-    return this.holder === "observer" && isOwnCa(this.#files, decodeJoinToken(token).authority);
+    return this.holder === "observer" && this.#files.knows(decodeJoinToken(token).authority);
   }
 
   /**
@@ -108,7 +107,7 @@ export class ObserverCertificate {
     const proof = { certificate: files.ownCertificate!.toString(), signature: signatureOf(hosts, files.memberKey()) };
     const { certificate, authority: ca } = await caller.ask({ wants: "observer", hosts, proof }, 0);
     const issuer = fingerprintOf(new X509Certificate(ca).publicKey);
-    if (isOwnCa(files, issuer) && !issuer.equals(files.fingerprint))
+    if (files.knows(issuer) && !issuer.equals(files.fingerprint))
       throw new Error("the voter is at another step of the CA's rotation");
     files.acceptRenewal(certificate, ca);
   }

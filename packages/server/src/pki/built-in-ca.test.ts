@@ -70,14 +70,14 @@ test("a member certificate is renewed after half of its lifetime or for a new ad
 
 test("a removed member keeps no key, and gets a certificate for a new one if a rescue brings the CA key back", () => {
   const [ca, voter] = [begun(), begun()];
-  voter.adopt(ca);
+  voter.adopt(ca.state());
   const { publicKey } = ca.ownCertificate!;
   ca.deleteAllKeys();
   assert.deepEqual(readdirSync(ca.directory), ["authority.pem", "member.pem", "removed.pem"]);
   ca.memberKey();
   assert.equal(ca.renew(HOST, at(START_MS)), "no key");
   assert.equal(ca.hasDeletedKeys, true);
-  ca.adopt(voter);
+  ca.adopt(voter.state());
   assert.equal(ca.renew(HOST, at(START_MS)), "renewed");
   assert.equal(ca.hasDeletedKeys, false);
   assert.ok(ca.ownCertificate!.checkPrivateKey(ca.memberKey()) && !ca.ownCertificate!.publicKey.equals(publicKey));
@@ -157,11 +157,11 @@ test("a client file created with the clock ahead is valid immediately, even befo
 test("adopting the CA from another voter's copy keeps this member's certificate, even if both reissued the CA certificate separately", () => {
   const [first, second] = [begun(), begun()];
   rewriteAsLegacy(first);
-  second.adopt(first);
+  second.adopt(first.state());
   for (const each of [first, second]) each.renew(HOST, at(START_MS));
   assert.notEqual(first.certificatePem, second.certificatePem);
   assert.equal(verdictOf(first, memberPem(second), "client", HOST, START_MS), "good");
-  second.adopt(first);
+  second.adopt(first.state());
   assert.ok(second.hasMemberCertificate);
 });
 

@@ -1,11 +1,9 @@
 /**
  * The cluster's built-in CA, which issues certificates and join tokens, and this member's own certificate. Besides the
- * CA's files (ca-files.ts) there are:
+ * files of lifecycle/src/pki/ca-files.ts there are:
  *
- *   <data-dir>/authority/member.pem      this member's certificate, followed by the CA certificate or the cross-certificates
- *                        member.key
+ *   <data-dir>/authority/member.key      the key of member.pem
  *                        removed.pem     a copy of member.pem, if a removed member has deleted that certificate's key
- *                        invitation      the join token of a member that is not a voter yet
  *                        has-run         marks that a member has run here, so a start without its data does not bootstrap a new cluster
  *
  * A member certificate is valid for a year, and is renewed after half of that (lifecycle/src/pki/renewal.ts). It covers
@@ -23,10 +21,12 @@ import {
   randomBytes,
   X509Certificate,
 } from "node:crypto";
+import { lchownSync, statSync } from "node:fs";
 import { isIP } from "node:net";
+import { dirname } from "node:path";
 import { encodeJoinToken, FOR_OBSERVERS, peerOf } from "@quorate/lifecycle/join/join-token";
-import { Registry } from "@quorate/lifecycle/pki/registry";
-import { encodeRegistry } from "@quorate/lifecycle/pki/registry-codec";
+import { CaFiles, unlessMalformed } from "@quorate/lifecycle/pki/ca-files";
+import type { AuthorityDisk } from "@quorate/lifecycle/pki/registry-file";
 import {
   isOfEarlierRelease,
   NEVER_MS,
@@ -36,26 +36,45 @@ import {
   renewalReason,
   type Validity,
 } from "@quorate/lifecycle/pki/renewal";
-import type { Clock } from "@quorate/platform";
+import { clientIssuedAfter } from "@quorate/lifecycle/pki/verdict";
+import type { Clock, Log } from "@quorate/platform";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
 import { NodeDisk } from "../system/disk.ts";
+import { writePrivateFileInBackground } from "../system/private-file.ts";
 import { type Issuer, issue, KeyUsage, Purpose } from "../tls/certificate-issuer.ts";
 import { commonNameOf } from "../tls/certificate-verification.ts";
-import { keyFingerprintOf, nameIn, newCa, newKeys, ORGANIZATION, pemOf, selfSigned } from "./ca-certificates.ts";
-import { CA_FILES, CaFiles } from "./ca-files.ts";
-import { type CaState, type ImportOutcome, isSameLineage, parseCaState, planImport } from "./ca-state.ts";
+import { CA_CRYPTO, issuerOf, newKeys, ORGANIZATION, OWN_CA_NAME, pemOf, selfSigned } from "./ca-certificates.ts";
 import { issuedOf, spoolIssued } from "./certificate-facts.ts";
-import { discardRegistry, REGISTRY_FILE, RegistryFile, readRegistry, spool } from "./registry-file.ts";
 
-const OWN_CA_NAME = /^O=quorate\nCN=quorate [0-9a-f]{8}$/;
 const SECRET_PURPOSE = "quorate invitations";
+
+const MACHINE_DISK: AuthorityDisk = {
+  disk: new NodeDisk(),
+  writeInBackground: writePrivateFileInBackground,
+  matchOwner: (path) => {
+    const { uid, gid } = statSync(dirname(path));
+    if (process.getuid?.() === 0) lchownSync(path, uid, gid);
+  },
+  newId: () => randomBytes(8).toString("hex"),
+};
 
 export class BuiltInCa extends CaFiles {
   /** The texts of the key files at the last {@link restoreKey}, by name without the extension. */
   readonly #seenKeys = new Map<string, string>();
 
-  get hasMemberCertificate(): boolean {
-    return this.has("member.pem");
+  /** `log` gets the warnings about unreadable spool files. Default: none. */
+  constructor(directory: string, log?: Log) {
+    super(directory, MACHINE_DISK, CA_CRYPTO, log);
+  }
+
+  /** The fingerprint of the issuing CA's public key, as embedded in join tokens (join-token.ts). */
+  get fingerprint(): Buffer {
+    return Buffer.from(this.issuer(), "hex");
+  }
+
+  /** The certificates of {@link cas}. */
+  get certificates(): X509Certificate[] {
+    return this.cas.map(({ certificate }) => new X509Certificate(certificate));
   }
 
   /** This machine's certificate; null if it has none yet. */
@@ -81,7 +100,7 @@ export class BuiltInCa extends CaFiles {
     // The marker comes first, so that a start after a crash can tell why the key is missing.
     if (this.hasMemberCertificate) this.write("removed.pem", this.read("member.pem"));
     this.remove("member.key");
-    new NodeDisk().syncDirectory(this.directory);
+    this.io.disk.syncDirectory(this.directory);
   }
 
   /** Until {@link accept} has stored a certificate for the new key, the files are those of a removed member that rejoins. */
@@ -116,11 +135,6 @@ export class BuiltInCa extends CaFiles {
     return createHmac("sha256", key).update(SECRET_PURPOSE).digest();
   }
 
-  /** The stored join token with which this member is joining, or null once the member is a voter. */
-  get invitation(): string | null {
-    return this.has("invitation") ? this.read("invitation") : null;
-  }
-
   /**
    * Creates a join token for one new member. `peerUrls` are those of healthy voters. See join-token.ts for `replaces`.
    */
@@ -136,99 +150,12 @@ export class BuiltInCa extends CaFiles {
     return encodeJoinToken({ memberId: FOR_OBSERVERS, replaces: 0n, untilMs, ...seeds }, this.joinTokenSecret);
   }
 
-  /** Stores the join token with which this machine will join, using its existing certificate. */
-  saveJoinToken(joinToken: string): void {
-    this.write("invitation", joinToken);
-  }
-
   get hasRun(): boolean {
     return this.has("has-run");
   }
 
   markAsRun(): void {
     if (!this.hasRun) this.write("has-run", "");
-  }
-
-  /** Creates a new CA. It replaces any stored CA whose key is missing. */
-  create(clock: Clock): void {
-    const { certificate, keyPem } = newCa(clock);
-    discardRegistry(this.directory);
-    this.#become(
-      new Map([
-        ["authority.pem", certificate],
-        ["authority.key", keyPem],
-      ]),
-    );
-  }
-
-  /** Copies the CA's files from `other`, which must have the key. */
-  adopt(other: BuiltInCa): void {
-    this.#become(new Map(CA_FILES.filter((name) => other.has(name)).map((name) => [name, other.read(name)])));
-  }
-
-  /**
-   * Returns the CA's files and the certificate registry, by file name, for an encrypted backup. Requires the CA key.
-   * Throws system errors, or a user-facing Error if the registry is lost.
-   */
-  exportState(): Record<string, string> {
-    const registry = encodeRegistry(readRegistry(this.directory));
-    const files = CA_FILES.filter((name) => this.has(name)).map((name) => [name, this.read(name)]);
-    return { ...Object.fromEntries(files), [REGISTRY_FILE]: registry };
-  }
-
-  /**
-   * Imports what {@link exportState} returned. No revocation is forgotten, and no rotation moves backwards. After
-   * "installed", call {@link renew}. Throws a user-facing Error, before anything is written, if the state is malformed.
-   */
-  importState(state: Readonly<Record<string, string>>): ImportOutcome {
-    const imported = parseCaState(state);
-    const outcome = planImport(this.lineage(), this.hasKey, imported);
-    if (outcome === "other CA") return outcome;
-    this.#leaveUnless(imported);
-    // The registry comes first, so that a crash cannot leave a CA without its revocations.
-    spool(this.directory, imported.registry);
-    if (outcome === "installed") this.#become(imported.files);
-    return outcome;
-  }
-
-  /** Discards the certificate registry if it is known to belong to another cluster than `next`. */
-  #leaveUnless(next: Omit<CaState, "files">): void {
-    const own = this.lineage();
-    if (own.cas.length > 0 && !isSameLineage(own, next)) discardRegistry(this.directory);
-  }
-
-  /** Returns the stored registry and CAs. There are no CAs if their file is missing or corrupt. */
-  lineage(): Omit<CaState, "files"> {
-    const { registry, spooled } = new RegistryFile(this.directory).load();
-    try {
-      return { cas: this.certificates.map(keyFingerprintOf), registry: registry.merge(spooled) };
-    } catch {
-      return { cas: [], registry: registry.merge(spooled) };
-    }
-  }
-
-  /**
-   * Stores the files of a CA, given by their names in {@link CA_FILES}. The key file is written last, so that its
-   * presence implies that the other files belong to the same CA.
-   */
-  #become(files: ReadonlyMap<string, string>): void {
-    const isAnother = !this.exists || !this.#isSameAs(files.get("authority.pem")!);
-    if (isAnother) this.forgetRotations();
-    for (const name of isAnother ? ["authority.key", "invitation", "member.pem"] : []) this.remove(name);
-    for (const name of CA_FILES) if (files.has(name)) this.write(name, files.get(name)!);
-  }
-
-  /**
-   * True if the stored CA has the same public key. Keys are compared because each voter reissues the CA certificate on
-   * its own. False if the file is corrupt.
-   */
-  #isSameAs(certificatePem: string): boolean {
-    const { publicKey } = new X509Certificate(certificatePem);
-    try {
-      return new X509Certificate(this.certificatePem).publicKey.equals(publicKey);
-    } catch {
-      return false;
-    }
   }
 
   /**
@@ -240,9 +167,9 @@ export class BuiltInCa extends CaFiles {
     const pem = this.certificatePem;
     const stored = new X509Certificate(pem);
     if (!isOfEarlierRelease(validityOf(stored))) return pem;
-    const key = createPrivateKey(this.keyPem);
-    if (!stored.checkPrivateKey(key)) throw new Error(`${this.path("authority.key")} is not the key of the CA`);
-    return selfSigned({ name: nameIn(stored), key }, clock);
+    const issuer = this.signer();
+    if (!stored.checkPrivateKey(issuer.key)) throw new Error(`${this.path("authority.key")} is not the key of the CA`);
+    return selfSigned(issuer, clock);
   }
 
   /**
@@ -284,14 +211,10 @@ export class BuiltInCa extends CaFiles {
     if (name === MEMBER_NAME) throw new Error(`${MEMBER_NAME} is the name of all members`);
     if (name === OBSERVER_NAME) throw new Error(`${OBSERVER_NAME} is the name of all observers`);
     const { publicKey, privateKey } = newKeys();
-    const registry = readRegistry(this.directory);
-    const issuedAfter = registry.liveRevocationIds("name", name);
+    const registry = this.registry.read();
+    const issuedAfter = clientIssuedAfter(registry, name, this.issuer());
     const pem = this.#sign(publicKey, name, [], Math.min(clock.wallMs() + validMs, NEVER_MS), clock, issuedAfter);
-    spoolIssued(
-      this.directory,
-      registry,
-      issuedOf(new X509Certificate(pem), this.fingerprint.toString("hex"), clock.wallMs()),
-    );
+    spoolIssued(this, registry, issuedOf(new X509Certificate(pem), this.issuer(), clock.wallMs()));
     return pemOf(privateKey) + pem;
   }
 
@@ -315,7 +238,7 @@ export class BuiltInCa extends CaFiles {
       hosts,
       issuedAfter,
     };
-    const issuer = this.issuer();
+    const issuer = this.signer();
     // A client gets no cross-certificate, so that it trusts no earlier CA.
     const chain = (hosts.length === 0 ? null : this.crossChainPem) ?? this.#currentCertificatePem(clock);
     const issued = issue(contents, issuer);
@@ -325,8 +248,8 @@ export class BuiltInCa extends CaFiles {
   }
 
   /** Returns the name and key of the issuing CA. */
-  issuer(): Issuer {
-    return { name: nameIn(new X509Certificate(this.certificatePem)), key: createPrivateKey(this.keyPem) };
+  signer(): Issuer {
+    return issuerOf(this.certificatePem, this.keyPem);
   }
 
   /**
@@ -357,11 +280,7 @@ export class BuiltInCa extends CaFiles {
    * requested renewal replaces a corrupt certificate.
    */
   #ownValidity(): Validity | null {
-    try {
-      return validityOf(new X509Certificate(this.read("member.pem")));
-    } catch {
-      return null;
-    }
+    return unlessMalformed(() => validityOf(new X509Certificate(this.read("member.pem"))));
   }
 
   /** Returns why this machine needs a new certificate for `hosts`, or null if it does not. */
@@ -385,38 +304,6 @@ export class BuiltInCa extends CaFiles {
   memberKey(): KeyObject {
     if (!this.has("member.key")) this.write("member.key", this.#seenKeys.get("member") ?? pemOf(newKeys().privateKey));
     return createPrivateKey(this.read("member.key"));
-  }
-
-  /**
-   * Stores a certificate that another member has signed. `certificatePem` is this member's certificate followed by the
-   * CA's. The join token is written last, so that its presence implies that the certificate files belong to that token.
-   * An observer stores no token.
-   */
-  accept(certificatePem: string, caPem: string, joinToken: string | null): void {
-    this.#leaveUnless({ cas: [keyFingerprintOf(new X509Certificate(caPem))], registry: Registry.EMPTY });
-    for (const name of ["invitation", "authority.key"]) this.remove(name);
-    this.forgetRotations();
-    this.write("authority.pem", caPem);
-    this.write("member.pem", certificatePem);
-    if (joinToken !== null) this.saveJoinToken(joinToken);
-  }
-
-  /** Like {@link accept}, for the renewed certificate of an observer, which keeps trusting the earlier CAs. */
-  acceptRenewal(certificatePem: string, caPem: string): void {
-    this.setIssuer(caPem);
-    this.write("member.pem", certificatePem);
-  }
-
-  /**
-   * Stores the CA key and deletes the join token, after this member has become a voter. Throws if the key does not
-   * match the CA certificate.
-   */
-  becomeVoter(keyPem: string): void {
-    if (!new X509Certificate(this.certificatePem).checkPrivateKey(createPrivateKey(keyPem))) {
-      throw new Error("the key that another member sent is not the CA key");
-    }
-    this.write("authority.key", keyPem);
-    this.remove("invitation");
   }
 }
 

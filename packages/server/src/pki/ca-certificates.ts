@@ -8,21 +8,24 @@ import {
   verify,
   X509Certificate,
 } from "node:crypto";
+import { certificatesIn, pemText } from "@quorate/certificates";
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
+import { type CaCrypto, unlessMalformed } from "@quorate/lifecycle/pki/ca-files";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import type { Ca } from "@quorate/lifecycle/pki/rotation";
-import type { RotationVerifier } from "@quorate/lifecycle/pki/rotation-admission";
 import type { Clock } from "@quorate/platform";
 import { type Issuer, issue, KeyUsage, type Name } from "../tls/certificate-issuer.ts";
 
 export const ORGANIZATION = "quorate";
+/** Matches the subject of a built-in CA. */
+export const OWN_CA_NAME: RegExp = /^O=quorate\nCN=quorate [0-9a-f]{8}$/;
 
 /** Creates a CA with a new key, which is returned as PEM. */
-export function newCa(clock: Clock): Ca & { readonly keyPem: string } {
+export function newCa(clock: Clock): Ca & { readonly key: string } {
   const { publicKey, privateKey } = newKeys();
   const fingerprint = fingerprintOf(publicKey).toString("hex");
   const name: Name = { organization: ORGANIZATION, commonName: `${ORGANIZATION} ${fingerprint.slice(0, 8)}` };
-  return { fingerprint, certificate: selfSigned({ name, key: privateKey }, clock), keyPem: pemOf(privateKey) };
+  return { fingerprint, certificate: selfSigned({ name, key: privateKey }, clock), key: pemOf(privateKey) };
 }
 
 /** Creates a self-signed CA certificate that never expires, as PEM. */
@@ -53,12 +56,17 @@ function caCertificate(subject: Name, publicKey: KeyObject, signer: Issuer, cloc
   return issue(contents, signer);
 }
 
-/** Returns the signature that {@link ROTATION_VERIFIER} accepts. */
-export function signText(text: string, keyPem: string): string {
-  return sign("sha256", Buffer.from(text), createPrivateKey(keyPem)).toString("base64");
-}
-
-export const ROTATION_VERIFIER: RotationVerifier = {
+export const CA_CRYPTO: CaCrypto = {
+  create: newCa,
+  sign: (text, key) => sign("sha256", Buffer.from(text), createPrivateKey(key)).toString("base64"),
+  crossSign: (ca, signer, key, clock) => crossSigned(ca, issuerOf(signer.certificate, key), clock),
+  casIn: (text) => {
+    const all = certificatesIn(pemText(text));
+    if (all.length === 0 || !all.every(({ ca }) => ca)) throw new Error("it is not a CA certificate");
+    return all.map((each) => ({ fingerprint: keyFingerprintOf(each), certificate: each.toString() }));
+  },
+  fingerprintOfKey: (key) => fingerprintOf(createPublicKey(createPrivateKey(key))).toString("hex"),
+  hasIssued: (ca, text) => new X509Certificate(text).verify(keyOf(ca)),
   isCa: ({ fingerprint, certificate }) =>
     holds(() => {
       const parsed = onlyCertificateIn(certificate);
@@ -81,11 +89,7 @@ function onlyCertificateIn(pem: string): X509Certificate {
 }
 
 function holds(claim: () => boolean): boolean {
-  try {
-    return claim();
-  } catch {
-    return false;
-  }
+  return unlessMalformed(claim) === true;
 }
 
 function keyOf({ certificate }: Ca): KeyObject {
@@ -105,8 +109,13 @@ export function pemOf(key: KeyObject): string {
   return key.export({ type: "pkcs8", format: "pem" }) as string;
 }
 
+/** Returns the name and key with which the CA of `certificate` signs. Both arguments are PEM. */
+export function issuerOf(certificate: string, key: string): Issuer {
+  return { name: nameIn(new X509Certificate(certificate)), key: createPrivateKey(key) };
+}
+
 /** Parses the name of a built-in CA from its certificate's subject, such as "O=quorate\nCN=quorate 1a2b3c4d". */
-export function nameIn({ subject }: X509Certificate): Name {
+function nameIn({ subject }: X509Certificate): Name {
   const [, organization, commonName] = /^O=(.*)\nCN=(.*)$/.exec(subject)!;
   return { organization: organization!, commonName: commonName! };
 }

@@ -10,7 +10,7 @@ import type { CaTrust } from "@quorate/lifecycle/pki/ca-trust";
 import { pathOf, without } from "../../../../tests/harness/programs.ts";
 import { MachineClock } from "../system/clock.ts";
 import { BuiltInCa } from "./built-in-ca.ts";
-import { crossSigned, newCa, ROTATION_VERIFIER, signText } from "./ca-certificates.ts";
+import { CA_CRYPTO, crossSigned, newCa } from "./ca-certificates.ts";
 
 const HOST = "10.0.0.1";
 const clock = new MachineClock();
@@ -39,7 +39,7 @@ function beforeRotation() {
   ca.renew(HOST, clock);
   const old = { fingerprint: ca.fingerprint.toString("hex"), certificate: ca.certificatePem };
   const next = newCa(clock);
-  const chain = [crossSigned(next, ca.issuer(), clock), old.certificate];
+  const chain = [crossSigned(next, ca.signer(), clock), old.certificate];
   const trust: CaTrust = { issuer: old, next, trusted: [next], former: [], chain: [] };
   const reissue: CaTrust = { issuer: next, next: null, trusted: [old], former: [], chain };
   return { ca, old, next, trust, reissue, dropped: { ...reissue, trusted: [], former: [old] } };
@@ -62,7 +62,7 @@ test("after a crash at any write of a rotation, the key fits the CA, old clients
     const { ca, old, next, trust, reissue, dropped } = beforeRotation();
     const oldKey = ca.keyPem;
     const steps = [
-      () => ca.keyPemOf(next.fingerprint) ?? ca.saveNextKey(next.fingerprint, next.keyPem),
+      () => ca.keyOf(next.fingerprint) ?? ca.saveKey(next.fingerprint, next.key),
       ...[trust, reissue, dropped].flatMap((each) => [() => ca.install(each), () => ca.renew(HOST, clock)]),
     ];
     ca.changesLeft = crashAt;
@@ -73,7 +73,7 @@ test("after a crash at any write of a rotation, the key fits the CA, old clients
         assert.equal((error as Error).message, "crash");
         assert.ok(new X509Certificate(ca.certificatePem).checkPrivateKey(createPrivateKey(ca.keyPem)));
         assert.ok(isVerifiedBy(ca, old.certificate));
-        assert.notEqual(ca.signerOf(ca.ownCertificate!), null);
+        assert.notEqual(ca.ownSigner(), null);
         step();
       }
     }
@@ -89,15 +89,15 @@ test("a voter without the new key deletes the old one, and accepts only the new 
   const { ca, next, reissue } = beforeRotation();
   ca.install(reissue);
   assert.equal(ca.renew(HOST, clock), "no key");
-  assert.throws(() => ca.saveNextKey(next.fingerprint, newCa(clock).keyPem), /is not the CA key/);
-  ca.saveNextKey(next.fingerprint, next.keyPem);
+  assert.throws(() => ca.saveKey(next.fingerprint, newCa(clock).key), /is not the CA key/);
+  ca.saveKey(next.fingerprint, next.key);
   ca.install(reissue);
   assert.deepEqual([ca.renew(HOST, clock), ca.renew(HOST, clock)], ["renewed", "still valid"]);
 });
 
 test("a new client trusts only the new CA, and a copy of the CA knows the former one", () => {
   const { ca, old, next, dropped } = beforeRotation();
-  ca.saveNextKey(next.fingerprint, next.keyPem);
+  ca.saveKey(next.fingerprint, next.key);
   ca.install(dropped);
   assert.deepEqual(
     certificatesIn(ca.identify("app", 1000, clock))
@@ -106,16 +106,16 @@ test("a new client trusts only the new CA, and a copy of the CA knows the former
     [next.certificate],
   );
   const copy = new BuiltInCa(mkdtempSync(join(root, "copy-")));
-  copy.adopt(ca);
+  copy.adopt(ca.state());
   copy.renew(HOST, clock);
-  assert.deepEqual(copy.allFingerprints, ca.allFingerprints);
+  assert.deepEqual(copy.cas, ca.cas);
   assert.ok(isVerifiedBy(copy, old.certificate));
 });
 
 test("the signatures of a rotation verify only with the right keys and a single certificate", () => {
   const { old, next, reissue } = beforeRotation();
-  const { isCa, hasSigned, hasCrossSigned } = ROTATION_VERIFIER;
-  const [cross, signature] = [reissue.chain[0]!, signText("plan", next.keyPem)];
+  const { isCa, hasSigned, hasCrossSigned } = CA_CRYPTO;
+  const [cross, signature] = [reissue.chain[0]!, CA_CRYPTO.sign("plan", next.key)];
   assert.ok(isCa(old) && isCa(next) && hasSigned(next, "plan", signature) && hasCrossSigned(old, next, cross));
   assert.ok(!isCa({ ...next, certificate: old.certificate }) && !isCa({ ...next, certificate: "" }));
   assert.ok(!isCa({ ...next, certificate: next.certificate + old.certificate }));
@@ -125,7 +125,7 @@ test("the signatures of a rotation verify only with the right keys and a single 
 
 test("OpenSSL's strict checks accept a reissued certificate with either CA", { skip: without("openssl") }, () => {
   const { ca, old, next, reissue } = beforeRotation();
-  ca.saveNextKey(next.fingerprint, next.keyPem);
+  ca.saveKey(next.fingerprint, next.key);
   ca.install(reissue);
   ca.renew(HOST, clock);
   const [member, trusted] = [`${ca.directory}/member.pem`, join(root, "trusted.pem")];

@@ -4,6 +4,7 @@
  */
 import type { X509Certificate } from "node:crypto";
 import { decodeJoinToken, FOR_OBSERVERS, presentedToken } from "@quorate/lifecycle/join/join-token";
+import type { CaFiles } from "@quorate/lifecycle/pki/ca-files";
 import { makeRoom, recordFor } from "@quorate/lifecycle/pki/issuance-records";
 import { type Issued, Registry } from "@quorate/lifecycle/pki/registry";
 import type { Presented } from "@quorate/lifecycle/pki/verdict";
@@ -13,7 +14,6 @@ import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
 import { hostsOf, issuedAfterOf } from "../tls/certificate-extensions.ts";
 import { commonNameOf } from "../tls/certificate-verification.ts";
 import { keyFingerprintOf } from "./ca-certificates.ts";
-import { spool } from "./registry-file.ts";
 
 /** Describes a certificate of the built-in CA whose key has the fingerprint `ca`. The signature is not verified. */
 export function presentedOf(certificate: X509Certificate, ca: string): Presented {
@@ -50,10 +50,10 @@ export function issuedTokenOf(token: string, nowMs: number): Issued {
  * directory's. Throws RegistryRefusal if it has no room, and the credential must then be discarded. A full or read-only disk
  * does not prevent issuing, because replacing that member takes a join token; the command warns instead.
  */
-export function spoolIssued(directory: string, registry: Registry, issued: Issued): void {
+export function spoolIssued(files: CaFiles, registry: Registry, issued: Issued): void {
   const shedUntilMs = makeRoom(registry, issued.kind, issued.recordedAtMs);
   try {
-    spool(directory, Registry.EMPTY.with({ issued: [issued], shedUntilMs }));
+    files.registry.spool(Registry.EMPTY.with({ issued: [issued], shedUntilMs }));
   } catch (error) {
     throwIfBroken(error);
     const instead = issued.kind === "client" ? "It is listed once it has been used" : "Revoking it takes its text";

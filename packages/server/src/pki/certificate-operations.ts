@@ -9,20 +9,18 @@ import { type CertificateOperations, type Member, revocationText } from "@quorat
 import type { Clock } from "@quorate/platform";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
 import type { RouteHandlers } from "../peers/router.ts";
-import { BuiltInCa } from "./built-in-ca.ts";
+import type { BuiltInCa } from "./built-in-ca.ts";
 import { jsonRoute } from "./own-key-routes.ts";
 
-/** `directory` is the `authority` directory. */
 export function certificateOperationsOf(
   member: Member,
   service: RegistryService,
-  directory: string,
+  ca: BuiltInCa,
   clock: Clock,
 ): CertificateOperations {
   const load = async (): Promise<CertificateOperations> => {
     const { CertificateAdmin } = await import("@quorate/lifecycle/pki/certificate-admin");
     const { inspectCertificate, listedMembers } = await import("./registry-view.ts");
-    const ca = new BuiltInCa(directory);
     return new CertificateAdmin({
       service,
       role: () => {

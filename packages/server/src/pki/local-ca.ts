@@ -7,7 +7,7 @@ import { accessSync, constants, existsSync, readdirSync, readFileSync, statSync 
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { markerPath } from "@quorate/lifecycle/directory/markers";
-import { successionOf } from "@quorate/lifecycle/pki/rotation";
+import { latestCaOf } from "@quorate/lifecycle/pki/rotation";
 import { hasObserverState } from "../data-directory/observer-state-file.ts";
 import { MachineClock } from "../system/clock.ts";
 import { lockPathsIn } from "../system/directory-lock.ts";
@@ -225,15 +225,14 @@ export function inviteObservers(dataDirectory: string, peerUrls: readonly string
 /** Like {@link signingCa}, but also throws while a rotation has revoked the old CA's join tokens and the new CA issues none. */
 function invitingCa(dataDirectory: string): BuiltInCa {
   const ca = signingCa(dataDirectory);
-  const { cas, registry } = ca.lineage();
-  if ((successionOf(registry.rotation, cas[0] ?? "")?.latest.fingerprint ?? cas[0]) === cas[0]) return ca;
+  if (latestCaOf(ca.lineage().registry.rotation, ca.issuer()) === ca.issuer()) return ca;
   throw new Error('the CA is being rotated: try again when "quorate cluster certificates --rotate-ca" has completed');
 }
 
 /** Records a join token in the certificate registry, and returns it. Throws a user-facing Error if that is full. */
 function recorded(dataDirectory: string, token: string): string {
   const ca = new BuiltInCa(`${dataDirectory}/authority`);
-  spoolIssued(ca.directory, ca.lineage().registry, issuedTokenOf(token, new MachineClock().wallMs()));
+  spoolIssued(ca, ca.lineage().registry, issuedTokenOf(token, new MachineClock().wallMs()));
   return token;
 }
 

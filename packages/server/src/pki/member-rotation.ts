@@ -9,14 +9,11 @@ import type { CaReport } from "@quorate/health";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import { fingerprintOf } from "@quorate/lifecycle/join/join-token";
 import { handoverOf } from "@quorate/lifecycle/pki/key-handover";
-import { MemberKeys } from "@quorate/lifecycle/pki/member-keys";
+import { MemberCa } from "@quorate/lifecycle/pki/member-ca";
 import { type OldClient, oldClientsOf, Sightings } from "@quorate/lifecycle/pki/old-clients";
-import { missesRotation } from "@quorate/lifecycle/pki/recovered-ca";
-import { type Pins, RotationAdmin } from "@quorate/lifecycle/pki/rotation-admin";
-import { ROTATION_TICK_MS, RotationController, type RotationHost } from "@quorate/lifecycle/pki/rotation-controller";
+import type { Pins } from "@quorate/lifecycle/pki/rotation-admin";
 import { presentedOf } from "@quorate/lifecycle/pki/verdict";
 import type { Member } from "@quorate/member";
-import { idText } from "@quorate/membership";
 import { type Clock, type Intervals, type Log, plainAddress, throwIfBroken } from "@quorate/platform";
 import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import { json, text } from "../http/responses.ts";
@@ -24,9 +21,7 @@ import type { PeerClient } from "../peers/peer-client.ts";
 import type { PeerCall, RouteHandlers } from "../peers/router.ts";
 import { ROUTES } from "../peers/routes.ts";
 import type { PortCredentials } from "../tls/credentials.ts";
-import { BuiltInCa } from "./built-in-ca.ts";
 import { keyFingerprintOf } from "./ca-certificates.ts";
-import { caSignerOf, caStoreOf, keysFileIn } from "./ca-store.ts";
 import { jsonRoute } from "./own-key-routes.ts";
 import type { RegistryController } from "./registry-controller.ts";
 import type { OldClientList } from "./rotation-requests.ts";
@@ -46,72 +41,47 @@ const PEER_TIMEOUT_MS = 5000;
 const CONFIRM_TIMEOUT_MS = 5000;
 /** How long a voter that is down delays a removed member's exit. `cluster remove` waits 10 s for the key's deletion. */
 const REPORT_TIMEOUT_MS = 3000;
-const PHASES: readonly CaReport["phase"][] = ["none", "trust", "reissue", "retired", "dropped"];
 
 /** ProcessRotation (process-rotation.ts) documents the public methods. */
 export class MemberRotation {
-  readonly #ca: BuiltInCa;
   readonly #deps: MemberRotationDeps;
-  readonly #host: RotationHost;
-  readonly #keys: MemberKeys;
-  readonly #controller: RotationController;
-  readonly #admin: RotationAdmin;
+  readonly #ca: MemberCa;
   readonly #sightings = new Sightings();
   #isLeaving = false;
 
   /** Writes nothing before {@link start}. */
   constructor(deps: MemberRotationDeps) {
     const { config, member, client, registry, tls, clock, log } = deps;
-    const ca = new BuiltInCa(config.directory);
-    this.#ca = ca;
+    const { files } = registry;
     this.#deps = deps;
-    this.#host = hostOf(member, fingerprintOf(createPublicKey(ca.memberKey())).toString("hex"));
-    this.#keys = new MemberKeys(keysFileIn(config.directory));
-    const store = caStoreOf(ca, () => {
-      if (ca.renew(config.host, clock, false, config.names) === "renewed") log.info("issued this member's certificate");
-      for (const each of [tls.client, tls.peer]) each.reload();
-    });
-    const shared = { registry: registry.service, host: this.#host, store, signer: caSignerOf(clock), clock, log };
-    this.#controller = new RotationController({
-      ...shared,
-      keys: this.#keys,
+    this.#ca = new MemberCa(member, registry, fingerprintOf(createPublicKey(files.memberKey())).toString("hex"), {
+      installed: () => {
+        const outcome = files.renew(config.host, clock, false, config.names);
+        if (outcome === "renewed") log.info("issued this member's certificate");
+        for (const each of [tls.client, tls.peer]) each.reload();
+      },
       fetchKey: async (urls, fingerprint) => {
         const answer = await client.caKey(urls, fingerprint, PEER_TIMEOUT_MS);
         return answer.kind === "answered" ? answer.keyPem : null;
       },
     });
-    const issuer = () => ({ fingerprint: store.issuer(), certificate: ca.certificates[0]!.toString() });
-    this.#admin = new RotationAdmin(this.#controller, { ...shared, keys: this.#keys, issuer });
   }
 
   start(intervals: Intervals): void {
-    const { registry, member, clock, log } = this.#deps;
-    const tick = (): void => {
-      if (member.isStopping || this.#host.isRemoved(this.#host.id)) this.#controller.stop();
-      this.#controller.tick();
-    };
-    registry.service.onChange(tick);
-    intervals.every(ROTATION_TICK_MS, tick);
-    registry.onSeen((presented, address) => {
+    const { registry, clock } = this.#deps;
+    this.#ca.start(intervals);
+    registry.onSeen = (presented, address) =>
       this.#sightings.record(registry.service.current, presented, plainAddress(address), clock.wallMs());
-    });
-    registry.onDialed((id, key) => {
-      try {
-        if (!member.isStopping) this.#keys.record(id, key, this.#host.isRemoved);
-      } catch (error) {
-        throwIfBroken(error);
-        log.debug("cannot store a member's public key; retrying", { error });
-      }
-    });
   }
 
   async mayDeleteKeys(hasAppliedRemoval: boolean): Promise<boolean> {
     const { config, log } = this.#deps;
     // This is set before the others are asked, so that two removed voters cannot each rely on the other's key.
     this.#isLeaving = true;
-    const own = this.#caReport();
+    const own = this.#ca.report();
     // During a rotation, a new voter may hold only the next CA's key.
-    if (!this.#ca.hasKey && !Object.values(own.heldKeys ?? {}).includes(true)) return hasAppliedRemoval;
+    if (!this.#deps.registry.files.hasKey && !Object.values(own.heldKeys ?? {}).includes(true))
+      return hasAppliedRemoval;
     const [isRemovalCertain, remaining] = await Promise.all([
       hasAppliedRemoval || this.#askVoters("GET"),
       this.#reportsOfVoters(),
@@ -138,7 +108,7 @@ export class MemberRotation {
   }
 
   async confirmDeletion(): Promise<void> {
-    this.#controller.stop();
+    this.#ca.controller.stop();
     for (const each of [this.#deps.tls.client, this.#deps.tls.peer]) each.stopWatching();
     if (!(await this.#askVoters("POST")))
       this.#deps.log.warn("no voter has recorded that this member has deleted the CA key");
@@ -146,10 +116,10 @@ export class MemberRotation {
 
   /** Calls the route `keyDeleted` of all other voters. Resolves with true as soon as one agrees. */
   #askVoters(method: "GET" | "POST"): Promise<boolean> {
-    const { id, clusterId } = this.#host;
+    const { id, clusterId } = this.#ca.host;
     const headers = { "X-Server-From": id, "X-Etcd-Cluster-ID": clusterId };
     const request = { method, path: ROUTES.keyDeleted.path, headers, timeoutMs: CONFIRM_TIMEOUT_MS };
-    const others = this.#host.members().filter((each) => each.id !== id && !each.isLearner);
+    const others = this.#ca.host.members().filter((each) => each.id !== id && !each.isLearner);
     const answers = others.map(async ({ peerUrls }) => {
       const answer = await this.#deps.client.http.request(peerUrls, request, ({ status }) =>
         status === 200 ? ({ kind: "answered" } as const) : null,
@@ -163,21 +133,9 @@ export class MemberRotation {
   }
 
   report(): { readonly ca: CaReport } {
-    const ca = this.#caReport();
+    const ca = this.#ca.report();
     if (!this.#isLeaving) return { ca };
     return { ca: { ...ca, heldKeys: Object.fromEntries(Object.keys(ca.heldKeys ?? {}).map((key) => [key, false])) } };
-  }
-
-  #caReport(): CaReport {
-    const status = this.#admin.status();
-    return {
-      rotationCount: this.#controller.succession?.latest.plan.generation ?? 0,
-      phase: PHASES[status?.phase ?? 0] ?? "dropped",
-      waitingMembers: status?.waitingMembers ?? [],
-      removedKeyHolders: this.#controller.removedHolders().map(({ id, name }) => name || id),
-      heldKeys: this.#controller.heldKeys(),
-      ...(missesRotation(this.#deps.registry.service.current.rotation) && { missesRotation: true }),
-    };
   }
 
   handlers(): RouteHandlers {
@@ -186,10 +144,10 @@ export class MemberRotation {
       keyDeleted: ({ request, respond }) => {
         const { key } = this.#callerOf(request);
         if (request.method === "GET") {
-          const isAwaited = this.#controller.awaitsDeletion(headerOf(request.headers, "x-server-from"), key);
+          const isAwaited = this.#ca.controller.awaitsDeletion(headerOf(request.headers, "x-server-from"), key);
           return respond(text(isAwaited ? 200 : 409, ""));
         }
-        this.#controller.confirmDeletion(key).then(
+        this.#ca.controller.confirmDeletion(key).then(
           () => respond(text(200, "")),
           () => respond(text(503, "")),
         );
@@ -207,19 +165,19 @@ export class MemberRotation {
 
   /** A caller of an earlier release does not name the CA, and means the issuing one. */
   #sendKey({ request, respond }: PeerCall): void {
-    const ca = /[?&]ca=([0-9a-f]+)/.exec(request.url ?? "")?.[1] ?? this.#ca.fingerprint.toString("hex");
-    const keyPem = this.#controller.keyFor(ca, this.#callerOf(request));
+    const ca = /[?&]ca=([0-9a-f]+)/.exec(request.url ?? "")?.[1] ?? this.#deps.registry.files.issuer();
+    const keyPem = this.#ca.controller.keyFor(ca, this.#callerOf(request));
     respond(keyPem === null ? text(404, "") : text(200, keyPem));
   }
 
   #callerOf({ socket }: IncomingMessage): { readonly signer: string | null; readonly key: string } {
     const certificate = "encrypted" in socket ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
     if (certificate === undefined) return { signer: null, key: "none" };
-    return { signer: this.#ca.signerOf(certificate), key: keyFingerprintOf(certificate) };
+    return { signer: this.#deps.registry.files.signerOf(certificate.toString()), key: keyFingerprintOf(certificate) };
   }
 
   async #answer({ action, pins, ca }: Readonly<Record<string, unknown>>): Promise<object> {
-    const admin = this.#admin;
+    const admin = this.#ca.admin;
     if (action === "plan") return { pins: await admin.plan() };
     if (action === "status") return { status: admin.status() };
     if (action === "oldClients") return this.#oldClients();
@@ -232,10 +190,10 @@ export class MemberRotation {
 
   async #oldClients(): Promise<OldClientList> {
     const { client, registry, clock } = this.#deps;
-    const others = this.#host.members().filter(({ id }) => id !== this.#host.id);
+    const others = this.#ca.host.members().filter(({ id }) => id !== this.#ca.host.id);
     const request = { method: "GET", path: ROUTES.oldClients.path, timeoutMs: PEER_TIMEOUT_MS } as const;
     const ask = async ({ id, peerUrls }: (typeof others)[number]): Promise<OldClient[] | null> => {
-      if (!this.#host.isConnected(id)) return null;
+      if (!this.#ca.host.isConnected(id)) return null;
       const answer = await client.http.request(peerUrls, request, ({ status, body }) =>
         status === 200 ? ({ kind: "answered", seen: JSON.parse(body.toString()) as OldClient[] } as const) : null,
       );
@@ -264,15 +222,4 @@ export class MemberRotation {
       this.#sightings.record(current, presented, plainAddress(remoteAddress), clock.wallMs());
     return this.#sightings.list(current);
   }
-}
-
-function hostOf(member: Member, key: string): RotationHost {
-  return {
-    id: idText(member.id),
-    key,
-    clusterId: idText(member.state.membership.clusterId),
-    members: () => member.state.membership.members().map((each) => ({ ...each, id: idText(each.id) })),
-    isRemoved: (id) => /^[0-9a-f]{1,16}$/.test(id) && member.state.membership.isRemoved(BigInt(`0x${id}`)),
-    isConnected: (id) => id === idText(member.id) || member.network.activeSinceMs(BigInt(`0x${id}`)) !== null,
-  };
 }

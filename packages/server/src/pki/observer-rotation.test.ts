@@ -26,12 +26,11 @@ test("an observer logs the old clients of each minute, also those whose connecti
   const registry = {
     service: { current: ROTATED },
     gate: { connections },
-    onSeen: (listener: (presented: Presented, address: string) => void) =>
-      listener(clientOf("brief", "old"), "::ffff:10.0.0.3"),
   } as unknown as RegistryController;
   const logged: unknown[] = [];
   const log = { ...silentLog, warn: (_message: string, fields?: object) => void logged.push(fields) };
   logOldClients({ registry, clock: platform, log }, new Intervals(platform));
+  registry.onSeen(clientOf("brief", "old"), "::ffff:10.0.0.3");
   platform.pass(120_000);
   connections.clear();
   platform.pass(60_000);

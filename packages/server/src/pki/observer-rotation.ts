@@ -5,13 +5,9 @@ import { ROTATION_TICK_MS } from "@quorate/lifecycle/pki/rotation-controller";
 import type { Presented } from "@quorate/lifecycle/pki/verdict";
 import { type Clock, type Intervals, type Log, plainAddress } from "@quorate/platform";
 import type { PortCredentials } from "../tls/credentials.ts";
-import { BuiltInCa } from "./built-in-ca.ts";
-import { caStoreOf } from "./ca-store.ts";
 import type { RegistryController } from "./registry-controller.ts";
 
 interface ObserverRotationDeps {
-  /** The `authority` directory. */
-  readonly directory: string;
   readonly registry: RegistryController;
   readonly tls: PortCredentials;
   /** Makes one attempt to renew the certificate if that is due. Never rejects. */
@@ -26,34 +22,26 @@ const OLD_CLIENTS_EVERY_MS = 60_000;
 /** The maximum number of old clients that one log line names. */
 const OLD_CLIENTS_LOGGED_MAX = 50;
 
-export class ObserverRotation {
-  readonly #deps: ObserverRotationDeps;
-  #eagerTicksLeft = 0;
-
-  constructor(deps: ObserverRotationDeps) {
-    this.#deps = deps;
-  }
-
-  /** Call when the observer has started, before the registry starts. */
-  start(intervals: Intervals): void {
-    const { directory, registry, tls, renew, log } = this.#deps;
-    const reload = (): void => {
-      for (const each of [tls.client, tls.peer]) each.reload();
-    };
-    const store = caStoreOf(new BuiltInCa(directory), () => {
-      reload();
-      this.#eagerTicksLeft = EAGER_TICKS;
-    });
-    const installer = new CaInstaller(store, log);
-    const install = (): boolean => installer.install(registry.service.current.rotation);
-    registry.service.onChange(install);
-    intervals.every(ROTATION_TICK_MS, () => {
-      if (!install() || this.#eagerTicksLeft === 0) return;
-      this.#eagerTicksLeft--;
-      void renew().then(reload);
-    });
-    logOldClients(this.#deps, intervals);
-  }
+/** Call when the observer has started, before the registry starts. */
+export function startObserverRotation(deps: ObserverRotationDeps, intervals: Intervals): void {
+  const { registry, tls, renew, log } = deps;
+  let eagerTicksLeft = 0;
+  const reload = (): void => {
+    for (const each of [tls.client, tls.peer]) each.reload();
+  };
+  const installed = (): void => {
+    reload();
+    eagerTicksLeft = EAGER_TICKS;
+  };
+  const installer = new CaInstaller(registry.files, installed, log);
+  const install = (): boolean => installer.install(registry.service.current.rotation);
+  registry.service.onChange(install);
+  intervals.every(ROTATION_TICK_MS, () => {
+    if (!install() || eagerTicksLeft === 0) return;
+    eagerTicksLeft--;
+    void renew().then(reload);
+  });
+  logOldClients(deps, intervals);
 }
 
 /**
@@ -67,7 +55,7 @@ export function logOldClients(
   const sightings = new Sightings();
   const record = (presented: Presented, address: string): void =>
     sightings.record(registry.service.current, presented, plainAddress(address), clock.wallMs());
-  registry.onSeen(record);
+  registry.onSeen = record;
   intervals.every(OLD_CLIENTS_EVERY_MS, () => {
     for (const [{ remoteAddress = "" }, presented] of registry.gate.connections) record(presented, remoteAddress);
     const clients = sightings.list(registry.service.current).map(({ name, address }) => `${name} from ${address}`);

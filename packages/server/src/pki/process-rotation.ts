@@ -3,7 +3,7 @@ import type { SelfReport } from "@quorate/health";
 import type { Intervals } from "@quorate/platform";
 import type { RouteHandlers } from "../peers/router.ts";
 import { MemberRotation, type MemberRotationDeps } from "./member-rotation.ts";
-import { ObserverRotation } from "./observer-rotation.ts";
+import { startObserverRotation } from "./observer-rotation.ts";
 
 export interface ProcessRotation {
   /** Call when the member has started, before the registry starts. */
@@ -30,13 +30,8 @@ export function rotationOf(
   deps: MemberRotationDeps,
 ): ProcessRotation {
   if (observer === null) return new MemberRotation(deps);
-  const rotation = new ObserverRotation({
-    ...deps,
-    directory: deps.config.directory,
-    renew: () => observer.renewCertificate(),
-  });
   return {
-    start: (intervals) => rotation.start(intervals),
+    start: (intervals) => startObserverRotation({ ...deps, renew: () => observer.renewCertificate() }, intervals),
     report: () => ({}),
     handlers: () => ({}),
     mayDeleteKeys: async (hasAppliedRemoval) => hasAppliedRemoval,

@@ -6,6 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { presentedToken } from "@quorate/lifecycle/join/join-token";
+import { parseCaState } from "@quorate/lifecycle/pki/ca-files";
+import { applyCa, planCa } from "@quorate/lifecycle/pki/recovered-ca";
 import { encodeRegistry } from "@quorate/lifecycle/pki/registry-codec";
 import { planRevocation } from "@quorate/lifecycle/pki/revocation";
 import { verdictOf } from "@quorate/lifecycle/pki/verdict";
@@ -13,7 +15,6 @@ import { pathOf, without } from "../../../../tests/harness/programs.ts";
 import { MachineClock } from "../system/clock.ts";
 import { BuiltInCa, randomId } from "./built-in-ca.ts";
 import { presentedOf } from "./certificate-facts.ts";
-import { RegistryFile, readRegistry, spool } from "./registry-file.ts";
 
 const root = mkdtempSync(join(tmpdir(), "registry-"));
 after(() => rmSync(root, { recursive: true }));
@@ -29,19 +30,20 @@ function newCa(): BuiltInCa {
   return ca;
 }
 
-function revoke({ directory }: BuiltInCa, name: string): void {
+function revoke({ registry }: BuiltInCa, name: string): void {
   const context = { by: "", nowMs: 0, cas: [], newId: () => randomId().toString(16) };
-  spool(directory, planRevocation(readRegistry(directory), [{ kind: "name", value: name }], context).registry);
+  registry.spool(planRevocation(registry.read(), [{ kind: "name", value: name }], context).registry);
 }
 
-function revokedIn({ directory }: BuiltInCa): string[] {
-  return readRegistry(directory)
+function revokedIn({ registry }: BuiltInCa): string[] {
+  return registry
+    .read()
     .revocations.map(({ value }) => value)
     .sort();
 }
 
 function verdictOn(ca: BuiltInCa, pem: string): string | null {
-  return verdictOf(readRegistry(ca.directory), presentedOf(new X509Certificate(pem), ca.fingerprint.toString("hex")));
+  return verdictOf(ca.registry.read(), presentedOf(new X509Certificate(pem), ca.fingerprint.toString("hex")));
 }
 
 test("a client certificate is recorded, and is valid if its issuer knew of the revocation of its name", () => {
@@ -51,7 +53,7 @@ test("a client certificate is recorded, and is valid if its issuer knew of the r
   const afterwards = ca.identify("app", 60_000, clock);
   assert.deepEqual([verdictOn(ca, before) !== null, verdictOn(ca, afterwards)], [true, null]);
   assert.deepEqual(
-    readRegistry(ca.directory).issued.map(({ name }) => name),
+    ca.registry.read().issued.map(({ name }) => name),
     ["app", "app"],
   );
 });
@@ -79,7 +81,7 @@ test("every spelling of a join token has the same ID", () => {
 
 test("a corrupt or missing registry is a loss, unless there never was one", async () => {
   const ca = newCa();
-  const file = new RegistryFile(ca.directory);
+  const file = ca.registry;
   assert.equal(file.load().loss, null);
   revoke(ca, "app");
   const spooled = (await file.readSpool())!;
@@ -115,20 +117,28 @@ test("a machine keeps its registry when it rejoins, and discards it when it move
   assert.deepEqual(revokedIn(ca), []);
 });
 
+/** Restores a backup with this state on the machine of `own`, and returns where the key has come from. */
+function restore(own: BuiltInCa, state: Record<string, string>): string {
+  const backups = [parseCaState(state, own.crypto)];
+  const plan = planCa({ own, backups, copies: [], old: null, fetched: new Map(), chains: [], isVoterAlong: false });
+  applyCa(own, plan, clock);
+  return typeof plan.source === "string" ? plan.source : "backup";
+}
+
 test("importing an exported state installs the CA, and forgets no revocation of either side", () => {
   const [ca, fresh, other] = [newCa(), emptyCa(), newCa()];
   ca.renew("10.0.0.1", clock);
   revoke(ca, "early");
   const state = ca.exportState();
   assert.deepEqual(Object.keys(state).sort(), ["authority.key", "authority.pem", "registry"]);
-  assert.equal(fresh.importState({ ...state, "../member.key": "x" }), "installed");
+  assert.equal(restore(fresh, { ...state, "../member.key": "x" }), "backup");
   assert.deepEqual([fresh.keyPem, revokedIn(fresh)], [ca.keyPem, ["early"]]);
   revoke(ca, "late");
-  assert.deepEqual([ca.importState(state), revokedIn(ca)], ["merged", ["early", "late"]]);
-  assert.deepEqual([other.importState(state), revokedIn(other)], ["other CA", []]);
+  assert.deepEqual([restore(ca, state), revokedIn(ca)], ["own", ["early", "late"]]);
+  assert.deepEqual([restore(other, state), revokedIn(other)], ["own", []]);
   const untouched = emptyCa();
   for (const damage of [{ "authority.key": other.keyPem }, { "authority.pem": "x" }, { registry: "" }]) {
-    assert.throws(() => untouched.importState({ ...state, ...damage }), /^Error: the CA's file \S+ cannot be used: /);
+    assert.throws(() => restore(untouched, { ...state, ...damage }), /^Error: the CA's file \S+ cannot be used: /);
   }
   assert.deepEqual(readdirSync(untouched.directory), []);
 });

@@ -5,22 +5,26 @@
  *
  * Invariant: a connection is checked and tracked in one step, so no change of the registry can fall in between.
  */
+
 import type { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import type { Certificate } from "@quorate/certificates";
+import {
+  type Admission,
+  type GateRejection,
+  type GateWait,
+  mustWait,
+  rejectionOf,
+} from "@quorate/lifecycle/pki/admission";
 import type { Presented } from "@quorate/lifecycle/pki/verdict";
 import type { Log, Timer, Timers } from "@quorate/platform";
-import { type CertificateGate, type GateRejection, type GateWait, REJECTED_LATER } from "../tls/certificate-gate.ts";
-import { keyFingerprintOf } from "./ca-certificates.ts";
+import { type CertificateGate, REJECTED_LATER } from "../tls/certificate-gate.ts";
+import { keyFingerprintOf, OWN_CA_NAME } from "./ca-certificates.ts";
 import { presentedOf } from "./certificate-facts.ts";
 
-export interface RegistryGateDeps {
+export interface RegistryGateDeps extends Pick<Admission, "verdict" | "unsynced"> {
   readonly formerCas: CertificateGate["formerCas"];
-  /** Returns the reason why the registry rejects the certificate, or null. */
-  verdict(presented: Presented): string | null;
-  /** Returns null once the registry is synced. Until then, says why not, and whether waiting can help. */
-  unsynced(): { readonly why: string; readonly isLasting: boolean } | null;
   /** Called for each admitted incoming connection. */
   admitted(presented: Presented, remoteAddress: string): void;
   /** Called with the fingerprints of a verified chain's CAs if it has a cross-certificate, the leaf's issuer first. */
@@ -31,7 +35,6 @@ export interface RegistryGateDeps {
 
 /** How long a connection waits for the registry to be synced. */
 export const WAIT_MS = 10_000;
-const BUILT_IN_CA = /^O=quorate\nCN=quorate [0-9a-f]{8}$/;
 
 export class RegistryGate implements CertificateGate {
   /** The number of connections that were rejected or closed because of their certificate's verdict. */
@@ -56,14 +59,14 @@ export class RegistryGate implements CertificateGate {
   issuerIn(chain: readonly Certificate[]): string | null {
     // With --cert-file or --trusted-ca-file, the client port trusts CAs that the registry knows nothing about.
     const issuer = chain.at(-1)!;
-    if (!BUILT_IN_CA.test(issuer.x509.subject)) return null;
+    if (!OWN_CA_NAME.test(issuer.x509.subject)) return null;
     if (chain.length > 2) this.#deps.crossSigned?.(chain.slice(1).map(({ x509 }) => keyFingerprintOf(x509)));
     if (!this.#fingerprints.has(issuer)) this.#fingerprints.set(issuer, keyFingerprintOf(issuer.x509));
     return this.#fingerprints.get(issuer)!;
   }
 
   checkDialed(secure: TLSSocket, leaf: X509Certificate, issuer: string): string | null {
-    return this.#admit(secure, presentedOf(leaf, issuer));
+    return this.#admit(secure, presentedOf(leaf, issuer), "none")?.error ?? null;
   }
 
   checkAccepted(
@@ -74,33 +77,27 @@ export class RegistryGate implements CertificateGate {
     done: (rejection: GateRejection | null) => void,
   ): void {
     const presented = presentedOf(leaf, issuer);
-    const isObserver = presented.kind === "observer";
-    const mustWait = wait === "all" || (wait === "all but members" && presented.kind !== "member");
     const peek = (): void => {
       const head: Buffer | null = secure.read();
       if (head === null) return;
       secure.unshift(head);
       this.waitingHeads.set(secure, head.toString("latin1"));
     };
-    const decide = (): void => {
+    const forget = (): void => {
       this.#waiting.get(decide)?.cancel();
       this.#waiting.delete(decide);
       this.waitingHeads.delete(secure.off("readable", peek));
-      const unsynced = mustWait && this.#deps.verdict(presented) === null ? this.#deps.unsynced() : null;
-      if (unsynced !== null)
-        return done({ error: `${CANNOT_CHECK}: ${unsynced.why}`, isObserver: false, isTransient: true });
-      const error = this.#admit(secure, presented);
-      if (error === null) this.#deps.admitted(presented, secure.remoteAddress ?? "");
-      done(error === null ? null : { error, isObserver });
     };
-    if (!mustWait || this.#deps.unsynced()?.isLasting !== false) return decide();
+    const decide = (): void => {
+      forget();
+      const rejection = this.#admit(secure, presented, wait);
+      if (rejection === null) this.#deps.admitted(presented, secure.remoteAddress ?? "");
+      done(rejection);
+    };
+    if (!mustWait(wait, presented) || this.#deps.unsynced()?.isLasting !== false) return decide();
     this.#waiting.set(decide, this.#deps.timers.after(WAIT_MS, decide));
-    if (isObserver && this.#deps.verdict(presented) === null) secure.once("readable", peek);
-    secure.once("close", () => {
-      this.waitingHeads.delete(secure);
-      this.#waiting.get(decide)?.cancel();
-      this.#waiting.delete(decide);
-    });
+    if (presented.kind === "observer" && this.#deps.verdict(presented) === null) secure.once("readable", peek);
+    secure.once("close", forget);
   }
 
   /** Returns the certificate of an open connection, or undefined if it has none of the built-in CA. */
@@ -129,15 +126,13 @@ export class RegistryGate implements CertificateGate {
     if (this.#deps.unsynced() === null) for (const decide of this.#waiting.keys()) decide();
   }
 
-  #admit(secure: TLSSocket, presented: Presented): string | null {
-    const reason = this.#deps.verdict(presented);
-    if (reason !== null) this.rejectedCount++;
-    else if (!secure.destroyed) {
+  #admit(secure: TLSSocket, presented: Presented, wait: GateWait): GateRejection | null {
+    const rejection = rejectionOf(this.#deps, presented, wait);
+    if (rejection !== null && rejection.isTransient !== true) this.rejectedCount++;
+    if (rejection === null && !secure.destroyed) {
       this.#open.set(secure, presented);
       secure.once("close", () => this.#open.delete(secure));
     }
-    return reason;
+    return rejection;
   }
 }
-
-const CANNOT_CHECK = "this member cannot check certificates for revocation";

@@ -11,7 +11,6 @@ import { readCachedMemberList } from "../data-directory/member-list-cache.ts";
 import { BuiltInCa } from "./built-in-ca.ts";
 import { keyFingerprintOf } from "./ca-certificates.ts";
 import { issuedOf, presentedOf } from "./certificate-facts.ts";
-import { readRegistry } from "./registry-file.ts";
 
 /** Returns the members with their keys. The registry has the key of each member that another one has dialed. */
 export function listedMembers(
@@ -35,7 +34,7 @@ export function listedMembers(
 export function inspectCertificate(pem: string, ca: BuiltInCa, nowMs: number): Issued | null {
   try {
     const certificate = new X509Certificate(pem);
-    const signer = certificate.ca ? null : ca.signerOf(certificate);
+    const signer = certificate.ca ? null : ca.signerOf(pem);
     return signer === null ? null : { ...issuedOf(certificate, signer, nowMs), isDiscovered: true };
   } catch (error) {
     throwIfBroken(error);
@@ -49,7 +48,7 @@ export function inspectCertificate(pem: string, ca: BuiltInCa, nowMs: number): I
  */
 export function storedListing(dataDirectory: string, certificates: readonly string[]): CertificateListing {
   const ca = new BuiltInCa(`${dataDirectory}/authority`);
-  const registry = readRegistry(ca.directory);
+  const registry = ca.registry.read();
   const cached = readCachedMemberList(dataDirectory);
   const members = listedMembers(cached?.members ?? [], cached?.memberId ?? 0n, registry, ca);
   const nowMs = Date.now();
@@ -66,6 +65,6 @@ export function storedListing(dataDirectory: string, certificates: readonly stri
  */
 export function mayBeForged(dataDirectory: string, certificate: X509Certificate): boolean {
   const ca = new BuiltInCa(`${dataDirectory}/authority`);
-  const signer = ca.signerOf(certificate) ?? "";
-  return isUnrecordedOldClient(readRegistry(ca.directory), presentedOf(certificate, signer));
+  const signer = ca.signerOf(certificate.toString()) ?? "";
+  return isUnrecordedOldClient(ca.registry.read(), presentedOf(certificate, signer));
 }

@@ -1,9 +1,9 @@
 /** The messages between `quorate cluster certificates` and the member on its machine, for CA rotation. All are JSON. */
 import type { OldClient } from "@quorate/lifecycle/pki/old-clients";
-import type { Confirmation, Pins } from "@quorate/lifecycle/pki/rotation-admin";
+import type { Pins } from "@quorate/lifecycle/pki/rotation-admin";
 
 export { Phase } from "@quorate/lifecycle/pki/rotation";
-export type { ObserverPin, Pins, RotationStatus } from "@quorate/lifecycle/pki/rotation-admin";
+export type { DropOutcome, ObserverPin, Pins, RotationStatus } from "@quorate/lifecycle/pki/rotation-admin";
 
 /** Each action but "oldClients" calls a method of RotationAdmin. `ca` is the fingerprint of the new CA. */
 export type RotationRequest =
@@ -17,9 +17,4 @@ export interface OldClientList {
   readonly silentMembers: readonly string[];
   /** True if the cluster has observers, whose clients the members do not see. */
   readonly hasObservers: boolean;
-}
-
-export interface DropOutcome {
-  readonly hasQuorum: boolean;
-  readonly unconfirmed: readonly Confirmation[];
 }

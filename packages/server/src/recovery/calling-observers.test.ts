@@ -14,7 +14,6 @@ import { Registry } from "@quorate/lifecycle/pki/registry";
 import { parseUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/platform";
 import { BuiltInCa } from "../pki/built-in-ca.ts";
-import { spool } from "../pki/registry-file.ts";
 import { MachineClock } from "../system/clock.ts";
 import { callersAt } from "./calling-observers.ts";
 
@@ -30,7 +29,12 @@ function newCa(): BuiltInCa {
 }
 
 /** Resolves with the client URLs that a listener of cluster 7 has noted after one call. `issuer` null means no TLS. */
-async function heard(ca: BuiltInCa, issuer: BuiltInCa | null, clusterId = "7"): Promise<string[]> {
+async function heard(
+  ca: BuiltInCa,
+  issuer: BuiltInCa | null,
+  clusterId = "7",
+  chains: unknown[] = [],
+): Promise<string[]> {
   const probe = createServer().listen(0, "127.0.0.1");
   await once(probe, "listening");
   const { port } = probe.address() as AddressInfo;
@@ -53,6 +57,7 @@ async function heard(ca: BuiltInCa, issuer: BuiltInCa | null, clusterId = "7"): 
   };
   await once(issuer === null ? get(url.text, { headers }) : getOverTls(url.text, { headers, ...secure }), "error");
   for (const fire of due) fire();
+  chains.push(...((await callers).chains ?? []));
   return (await callers).observers.flatMap(({ clientUrls }) => clientUrls);
 }
 
@@ -64,6 +69,18 @@ test("an observer that dials a stopped member is found, unless it is of another 
   }
   assert.deepEqual(await heard(ca, newCa()), []);
   const revocation = { id: "1", kind: "address", value: "10.0.0.3", by: "", revokedAtMs: 0, cas: [] } as const;
-  spool(ca.directory, Registry.EMPTY.with({ revocations: [revocation] }));
+  ca.registry.spool(Registry.EMPTY.with({ revocations: [revocation] }));
   assert.deepEqual(await heard(ca, ca), []);
+});
+
+test("an observer with a certificate of a CA that this member has missed is found, and its chain is noted", async () => {
+  const [ca, rotated] = [newCa(), newCa()];
+  rotated.adopt(ca.state());
+  const [old, next] = [ca.issuingCa, ca.crypto.create(clock)];
+  const chain = [ca.crypto.crossSign(next, old, ca.keyPem, clock), old.certificate];
+  rotated.saveKey(next.fingerprint, next.key);
+  rotated.install({ issuer: next, next: null, trusted: [], former: [old], chain });
+  const chains: unknown[] = [];
+  assert.deepEqual(await heard(ca, rotated, "7", chains), ["https://observer:1"]);
+  assert.deepEqual(chains, [[next.fingerprint, old.fingerprint]]);
 });

@@ -6,7 +6,9 @@
  */
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
-import { createServer, type TLSSocket } from "node:tls";
+import { createSecureContext, TLSSocket } from "node:tls";
+import { CaPool, pemText, verifyPeer } from "@quorate/certificates";
+import { peerCertificates } from "@quorate/certificates/machine";
 import type { CallingObserver } from "@quorate/health";
 import { callingObserverIn } from "@quorate/lifecycle/observer/resync";
 import { verdictOf } from "@quorate/lifecycle/pki/verdict";
@@ -22,6 +24,8 @@ export interface Callers {
   /** The address of a member that dials this machine, or null. */
   readonly member: string | null;
   readonly observers: readonly CallingObserver[];
+  /** The fingerprints of the CAs in each admitted caller's chain, its issuer first. Default: none. */
+  readonly chains?: readonly (readonly string[])[];
 }
 
 /** Listens like {@link callerAt}. Without `tls`, no observer is found on a TLS port. */
@@ -48,15 +52,24 @@ export async function callersAt(
   if (url.scheme !== "https") return { member: await callerAt(url, timers, hear), observers };
   if (tls === null) return { member: await callerAt(url, timers), observers };
   const [trusted, cert, key] = [tls.caFile, tls.certFile, tls.keyFile].map((each) => readFileSync(each));
-  const server = createServer({ ca: trusted, cert, key, requestCert: true }, (secure) =>
-    isRevoked(secure, ca) ? secure.destroy() : hear(secure),
-  );
-  return { member: await callerAt(url, timers, (socket) => server.emit("connection", socket)), observers };
-}
-
-function isRevoked(socket: TLSSocket, ca: BuiltInCa): boolean {
-  if (!ca.exists) return false;
-  const leaf = socket.getPeerX509Certificate()!;
-  const issuer = ca.certificates.find(({ publicKey }) => leaf.verify(publicKey));
-  return issuer === undefined || verdictOf(ca.lineage().registry, presentedOf(leaf, keyFingerprintOf(issuer))) !== null;
+  const secureContext = createSecureContext({ ca: trusted, cert, key });
+  const authorities = CaPool.readable(pemText(trusted!).split(/(?=-----BEGIN)/));
+  const chains: string[][] = [];
+  // A tls.Server would consume the caller's chain, whose issuer may be a CA that this machine has never heard of.
+  const accept = (socket: Socket): void => {
+    const secure = new TLSSocket(socket, { isServer: true, secureContext, requestCert: true });
+    secure.on("error", () => {});
+    secure.once("secure", () => {
+      const presented = peerCertificates(secure);
+      const verdict =
+        presented[0] && verifyPeer(presented, { authorities, purpose: "client", wallMs: Date.now() }, null);
+      if (verdict === undefined || "refusal" in verdict) return void secure.destroy();
+      const chain = verdict.chain.slice(1).map(({ x509 }) => keyFingerprintOf(x509));
+      if (ca.exists && verdictOf(ca.lineage().registry, presentedOf(presented[0]!, chain.at(-1) ?? "")) !== null)
+        return void secure.destroy();
+      chains.push(chain);
+      hear(secure);
+    });
+  };
+  return { member: await callerAt(url, timers, accept), observers, chains };
 }

@@ -26,7 +26,6 @@ import {
   unmergedOfLeft,
 } from "@quorate/lifecycle/join/cluster-switch";
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
-import { isOwnCa } from "@quorate/lifecycle/pki/recovered-ca";
 import { BootstrapError, fanOut, type Platform } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
 import { silentLog, throwIfBroken } from "@quorate/platform";
@@ -171,7 +170,7 @@ async function admissionByToken(
   platform: Platform,
 ): Promise<Leave> {
   const ca = new BuiltInCa(config.builtInCa!.directory);
-  if (isOwnCa(ca, decodeJoinToken(token).authority)) {
+  if (ca.knows(decodeJoinToken(token).authority)) {
     throw new BootstrapError("the join token is one of its own cluster");
   }
   const answer = await new JoiningMember(token, config.advertisePeerUrls[0]!, platform).certificateFor(ca);

@@ -27,7 +27,7 @@ import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error
 import { buildMember } from "@quorate/lifecycle/disaster-recovery/restored-member";
 import { probeAll, type RunningPeer } from "@quorate/lifecycle/disaster-recovery/surviving-members";
 import { readIdentity, storedFork } from "@quorate/lifecycle/identity/member-identity";
-import { type CaSource, caSourceFor } from "@quorate/lifecycle/pki/recovered-ca";
+import { applyCa, type CaPlan } from "@quorate/lifecycle/pki/recovered-ca";
 import { type Bootstrap, fanOut, type Platform } from "@quorate/member";
 import type { MemberFiles } from "@quorate/member/salvage";
 import { type Member, parseUrl } from "@quorate/membership";
@@ -67,12 +67,11 @@ import { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { pathOfDescriptor } from "../system/unlinked-file.ts";
-import { BackupCa } from "./backup-ca.ts";
+import { type CaRecovery, planCaRecovery } from "./ca-recovery.ts";
 import { type Callers, callersAt } from "./calling-observers.ts";
 import { chownedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyParents } from "./file-ownership.ts";
 import { OldWitnessAccess } from "./old-witness.ts";
 import { commandClientOf, type PeerTlsFiles } from "./peer-port-client.ts";
-import { type CollectedRegistry, collectRegistry, hasIssuingKey, keepRegistry } from "./registry-recovery.ts";
 
 export { requestSwitch, switchOutcomeIn, withdrawSwitch } from "./cluster-switch.ts";
 export { reportsAtPeerPorts } from "./peer-port-client.ts";
@@ -129,6 +128,8 @@ export class RecoveryTarget {
   readonly #isNew: boolean;
   #lock: DirectoryLock | null = null;
   #copyCount = 0;
+  /** The certificate chains that {@link callersAt} has seen. */
+  #chains: Callers["chains"];
   /**
    * Set while this command waits for the running member to switch to the replacement directory, so that `close` can
    * withdraw that directory. The value says which command built it: `cluster rescue` or `cluster restore`. Null at
@@ -333,50 +334,14 @@ export class RecoveryTarget {
     );
   }
 
-  /**
-   * True if the new cluster gets a new CA, which no client trusts yet. No new CA is needed if a voter that the new
-   * cluster keeps can supply the old CA key.
-   */
-  createsCa(plan: NewClusterPlan): boolean {
-    const ca = this.#keylessCa(plan);
-    return ca !== null && this.#caSource(ca, plan).kind === "create";
+  /** Chooses the new cluster's CA state, and changes nothing. Rejects with RefusedError if a backup's CA is incomplete. */
+  planCa(plan: NewClusterPlan): Promise<CaRecovery> {
+    const own = this.config.builtInCa !== null || this.#ca.exists ? this.#ca : null;
+    return planCaRecovery(own, plan, this.#chains ?? [], this.#client.http);
   }
 
-  /** True if the new cluster uses the built-in CA of the old one. */
-  keepsCa(plan: NewClusterPlan): boolean {
-    return existsSync(`${this.config.dataDirectory}/authority/authority.pem`) && !this.createsCa(plan);
-  }
-
-  /**
-   * Resolves with true if the new cluster keeps the CA, but too few of the old voters can be read to rule out that it
-   * lacks a revocation.
-   */
-  async mayMissRevocations(plan: NewClusterPlan): Promise<boolean> {
-    const collected = await this.#collectRegistry(plan);
-    if (collected !== null) return !collected.isComplete;
-    return this.#builtInCa() !== null && !this.createsCa(plan) && backupCasOf(plan).length > 0;
-  }
-
-  async #collectRegistry(plan: NewClusterPlan): Promise<CollectedRegistry | null> {
-    if (this.createsCa(plan)) return null;
-    const sources = { dataDirectory: this.config.dataDirectory, copies: [plan.copy, ...plan.others], old: plan.old };
-    return collectRegistry(sources, this.#client.http);
-  }
-
-  /**
-   * Returns the step of the plan that says what becomes of the CA in an encrypted backup, or null if no copy carries a
-   * CA. Throws RefusedError if that CA is incomplete.
-   */
-  backupCaStep(plan: NewClusterPlan): string | null {
-    const [first] = backupCasOf(plan);
-    if (first === undefined) return null;
-    const ca = this.#builtInCa();
-    if (ca === null) return first.stepText("unused");
-    const source = this.#keylessCa(plan) === null ? null : this.#caSource(ca, plan);
-    const kept = source?.kind === "copy" ? source.from : ca;
-    if (kept instanceof BackupCa) return kept.stepText("taken");
-    const position = kept.exists ? kept.allFingerprints.findIndex((each) => each.equals(first.fingerprint)) : -1;
-    return first.stepText(position === 0 ? "merged" : position > 0 ? "rotated" : "other");
+  get #ca(): BuiltInCa {
+    return new BuiltInCa(`${this.config.dataDirectory}/authority`);
   }
 
   /**
@@ -398,9 +363,11 @@ export class RecoveryTarget {
   }
 
   /** Listens on `peerUrl`, the URL of the stopped local member, for the members and observers that still dial it. */
-  callersAt(peerUrl: string, old: CachedMemberList | null): Promise<Callers> {
-    const ca = new BuiltInCa(`${this.config.dataDirectory}/authority`);
-    return callersAt(parseUrl(peerUrl), { clusterId: old?.clusterId, tls: this.#tls, ca }, this.#platform.timers);
+  async callersAt(peerUrl: string, old: CachedMemberList | null): Promise<Callers> {
+    const port = { clusterId: old?.clusterId, tls: this.#tls, ca: this.#ca };
+    const callers = await callersAt(parseUrl(peerUrl), port, this.#platform.timers);
+    this.#chains = callers.chains;
+    return callers;
   }
 
   /**
@@ -425,7 +392,7 @@ export class RecoveryTarget {
     makeDurably(`${directory}/wal`, platform);
     await buildMember(directory, `${directory}/wal`, contents, bootstrap, { ...platform, storage: storageMachine() });
     platform.disk.syncDirectory(directory);
-    const registry = await this.#collectRegistry(plan);
+    const { ca } = await this.planCa(plan);
 
     return async (isRunning) => {
       const { dataDirectory } = this.config;
@@ -442,9 +409,7 @@ export class RecoveryTarget {
         }
         requireSpaceToAdopt(this.config, directory);
         makeDurably(dataDirectory, platform);
-        this.#provideCa(plan);
-        if (registry !== null) keepRegistry(dataDirectory, registry);
-        this.#mergeRevocations(plan);
+        if (ca !== null) this.#provideCa(ca, plan.own.peerUrls[0]!);
         const kind = by === "rescue" ? "rescued" : "restored";
         if (this.#isNew) chownedTo(this.#owner, this.#owner.directory);
         stage(chownedTo(this.#owner, directory), dataDirectory, kind, platform);
@@ -500,68 +465,13 @@ export class RecoveryTarget {
     this.#lock = null;
   }
 
-  /**
-   * Returns the built-in CA if its key is missing here, or was replaced by a rotation. Returns null if the local member does not use the built-in CA,
-   * or has the key.
-   */
-  #keylessCa(plan: NewClusterPlan): BuiltInCa | null {
-    const ca = this.#builtInCa();
-    return ca === null || (hasIssuingKey(ca, casOf(plan)) && newerBackupCa(ca, plan) === undefined) ? null : ca;
-  }
-
-  /** Returns the built-in CA's files, which may not exist yet, or null if the local member does not use that CA. */
-  #builtInCa(): BuiltInCa | null {
-    const ca = new BuiltInCa(`${this.config.dataDirectory}/authority`);
-    return this.config.builtInCa !== null || ca.exists ? ca : null;
-  }
-
-  /** Adds the revocations in encrypted backups to those of this machine. A backup of another CA adds nothing. */
-  #mergeRevocations(plan: NewClusterPlan): void {
-    const ca = this.#builtInCa();
-    if (ca?.exists !== true) return;
-    const matching = backupCasOf(plan).filter(({ fingerprint }) => fingerprint.equals(ca.fingerprint));
-    for (const { state } of matching) ca.importState(state);
-    if (matching.length > 0) chownedTo(this.#owner, ca.directory);
-  }
-
-  /**
-   * Sets up the built-in CA if this machine has no CA key, as on a new machine or a former learner. If one of the data
-   * directories or encrypted backups that were read has the key, the CA is copied from there, so that client
-   * certificates stay valid. A new CA is created only if no voter that stays in the cluster can supply the key either.
-   */
-  #provideCa(plan: NewClusterPlan): void {
-    const ca = this.#keylessCa(plan);
-    if (ca === null) return;
+  #provideCa(plan: CaPlan, peerUrl: string): void {
+    const ca = this.#ca;
     makeDurably(ca.directory, this.#platform);
-    const source = this.#caSource(ca, plan);
-    if (source.kind === "create") ca.create(this.#platform.clock);
-    else if (source.kind === "copy" && source.from instanceof BuiltInCa) ca.adopt(source.from);
-    else if (source.kind === "copy") ca.importState((source.from as BackupCa).state);
-    ca.renew(parseUrl(plan.own.peerUrls[0]!).host, this.#platform.clock);
+    applyCa(ca, plan, this.#platform.clock);
+    if (plan.source !== "own") ca.renew(parseUrl(peerUrl).host, this.#platform.clock);
     chownedTo(this.#owner, ca.directory);
   }
-
-  #caSource(own: BuiltInCa, plan: NewClusterPlan): CaSource<BuiltInCa | BackupCa> {
-    const { old, along } = plan;
-    const newer = newerBackupCa(own, plan);
-    if (newer !== undefined) return { kind: "copy", from: newer };
-    const copies = casOf(plan).filter((each) => hasIssuingKey(each, [own, ...casOf(plan)]));
-    const isVoterAlong = old?.members.some(({ id, isLearner }) => !isLearner && along.some((each) => each.id === id));
-    return caSourceFor(own, [...copies, ...(own.hasKey ? [] : backupCasOf(plan))], isVoterAlong === true);
-  }
-}
-
-function backupCasOf({ copy, others }: NewClusterPlan): BackupCa[] {
-  return [copy, ...others].flatMap(({ path, ca }) => (ca === undefined ? [] : new BackupCa(path, ca)));
-}
-
-function newerBackupCa(own: BuiltInCa, plan: NewClusterPlan): BackupCa | undefined {
-  return backupCasOf(plan).find((each) => each.succeeds(own, casOf(plan)));
-}
-
-/** Returns the CA files of the data directories that a recovery has read, best first. */
-function casOf({ copy, others }: NewClusterPlan): BuiltInCa[] {
-  return [copy, ...others].map(({ path }) => new BuiltInCa(`${path}/authority`));
 }
 
 /**

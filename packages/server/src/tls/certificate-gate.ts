@@ -5,24 +5,12 @@
 import type { X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import type { Certificate } from "@quorate/certificates";
+import type { GateRejection, GateWait } from "@quorate/lifecycle/pki/admission";
 
-/**
- * Whose connections to a port wait until the registry is synced. Members must not wait on the peer port, because syncing
- * needs them. The metrics port must respond while there is no quorum.
- */
-export type GateWait = "all" | "all but members" | "none";
+export type { GateWait };
 
 /** The event that an admitted socket emits, with the reason, before it is closed because its certificate is rejected. */
 export const REJECTED_LATER = "certificateRejected";
-
-export interface GateRejection {
-  /** One sentence for the caller. */
-  readonly error: string;
-  /** True if it is the verdict on an observer's certificate. */
-  readonly isObserver: boolean;
-  /** True if this member cannot decide yet, so that another may admit the certificate. Default: false. */
-  readonly isTransient?: boolean;
-}
 
 export interface CertificateGate {
   /**

@@ -15,8 +15,7 @@ const ONE_IN = {
   randomFaults: 2,
   changes: 2,
   rotationAfterRecovery: 1,
-  // No seed draws this; see docs/concepts/how-it-is-tested.md.
-  caChangesBeforeRecovery: 0,
+  caChangesBeforeRecovery: 2,
 };
 
 export type Feature = keyof typeof ONE_IN | "incidents";

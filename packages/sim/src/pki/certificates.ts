@@ -27,15 +27,14 @@ export function signed(subject: Subject, signer: string, rng: Prng): Certificate
   return { ...defaults, ...subject, signer, serial: randomHex(rng, 8) };
 }
 
-/** Verifies a chain as TLS does, and returns its trust anchor: the first of its CAs that is in `trusted`, or null. */
-export function anchorOf({ signer, chain }: Certificate, trusted: readonly string[]): string | null {
-  let ca = signer;
+/** Verifies a chain as TLS does. Returns its CAs from the signer to the first that is `trusted`, or none if it is invalid. */
+export function chainOf({ signer, chain }: Certificate, trusted: readonly string[]): string[] {
+  const cas = [signer];
   for (const each of chain) {
-    if (trusted.includes(ca)) break;
     const [, subject, issuer] = CROSS_CERTIFICATE.exec(each) ?? [];
-    if (subject === ca) ca = issuer!;
+    if (subject === cas.at(-1) && !trusted.includes(subject!)) cas.push(issuer!);
   }
-  return trusted.includes(ca) ? ca : null;
+  return trusted.includes(cas.at(-1)!) ? cas : [];
 }
 
 export function presentedAs(certificate: Certificate, ca: string = certificate.signer): Presented {

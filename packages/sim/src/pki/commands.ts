@@ -1,11 +1,11 @@
 /** Runs the operator's commands against a member's process, which may exit before it responds. */
 import { RegistryRefusal } from "@quorate/lifecycle/pki/revocation";
-import type { MemberPki } from "./member-pki.ts";
 import type { PkiCluster } from "./pki-cluster.ts";
+import type { MemberPki } from "./pki-process.ts";
 
 const POLL_EVERY_MS = 250;
 
-/** Resolves with the result of `request`, or with null if the member refuses it or exits first. */
+/** Resolves with the result of `request`, or with null if the member refuses it, exits or is replaced first. */
 export function ask<Result>(
   cluster: PkiCluster,
   at: MemberPki,
@@ -29,7 +29,10 @@ export function ask<Result>(
     at.process.deliver(() => {
       sim.time.wantMicrotasks();
       void request()
-        .then((result) => resolve(at.process.isEnded ? null : { result }), refused)
+        .then(
+          (result) => resolve(at.process.isEnded || cluster.replacedMs.has(at.clusterId) ? null : { result }),
+          refused,
+        )
         .finally(() => timer.cancel());
     });
   }).finally(() => cluster.commandCount--);

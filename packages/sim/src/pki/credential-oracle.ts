@@ -6,10 +6,11 @@
  * A fact is *due* at a process that started after it, or that has been connected to a majority of voters for
  * {@link WITHIN_MS} since.
  */
+import type { Registry } from "@quorate/lifecycle/pki/registry";
 import { majorityOf } from "@quorate/lifecycle/pki/registry-quorum";
 import { casOf, Phase, successionOf } from "@quorate/lifecycle/pki/rotation";
-import { revocationOf } from "@quorate/lifecycle/pki/verdict";
-import { anchorOf, type Certificate, describeCertificate, FIRST_CA, presentedAs } from "./certificates.ts";
+import { revocationOf, verdictOf } from "@quorate/lifecycle/pki/verdict";
+import { type Certificate, chainOf, describeCertificate, FIRST_CA, presentedAs } from "./certificates.ts";
 import type { PkiCluster } from "./pki-cluster.ts";
 import type { Host, PkiProcess } from "./pki-process.ts";
 
@@ -24,6 +25,8 @@ export class Credential {
   supersedesMs: number | null = null;
   /** For what the thief holds: when its voter was removed. Null for all other credentials. */
   stolenMs: number | null = null;
+  /** True for a client certificate that was issued before a recovery which could not read most voters. */
+  precedesRecovery = false;
   readonly #source: Certificate | Host;
 
   /** The credential of a host is whatever certificate it has at the moment. */
@@ -41,6 +44,12 @@ const CHECK_EVERY_MS = 250;
 
 export class CredentialOracle {
   readonly credentials: Credential[] = [];
+  /** Each attempt to revoke a client name or an observer address. */
+  readonly nameRevocations: { readonly value: string; readonly confirmedBy: Set<Host> }[] = [];
+  /** The replaced clusters whose CA state may be ahead of their successor's. Their hosts are not checked. */
+  readonly divergedIds: Set<string> = new Set();
+  /** When a process was first shown the certificate of a lost CA, and which of its own CAs has signed that. */
+  readonly #shownTo = new WeakMap<PkiProcess, { sinceMs: number; readonly ca: string }>();
   readonly #cluster: PkiCluster;
   readonly #ofHosts = new Map<Host, Credential>();
   /** When each process was last seen with a lost registry or a full disk, with which it passes nothing on. */
@@ -51,7 +60,12 @@ export class CredentialOracle {
 
   constructor(cluster: PkiCluster) {
     this.#cluster = cluster;
-    cluster.onChanged.push((process) => this.#check(process));
+    cluster.onChanged = (process) => this.#check(process);
+    cluster.onShown = (at, chain) => {
+      if (this.#shownTo.has(at) || cluster.rotations.cas.get(chain.at(-2)!)?.isLost !== true) return;
+      this.#shownTo.set(at, { sinceMs: cluster.sim.time.nowMs, ca: chain.at(-1)! });
+      cluster.sim.count("lostCasShown");
+    };
     const tick = (): void => {
       for (const process of cluster.processes) this.#check(process);
       cluster.deployment.outside.after(CHECK_EVERY_MS, tick);
@@ -90,9 +104,27 @@ export class CredentialOracle {
     }
   }
 
+  /** Takes what the disks that a recovery has reached have stored. Returns true if that lacks an acknowledged revocation. */
+  forget(known: Registry, isIncomplete: boolean): boolean {
+    const all = [...this.credentials, ...this.#ofHosts.values()];
+    const lost = all.filter((each) => each.revokedMs !== null && !verdictOf(known, presentedAs(each.certificate)));
+    for (const each of lost) each.revokedMs = null;
+    for (const each of lost.length > 0 ? [...lost, ...this.nameRevocations] : []) each.confirmedBy.clear();
+    for (const each of this.credentials) {
+      each.precedesRecovery ||= isIncomplete && each.certificate.kind === "client";
+      each.mayBeRevoked ||= this.#cluster.rotations.cas.get(each.certificate.signer)?.issuesSinceMs === null;
+    }
+    return lost.length > 0;
+  }
+
   #check(at: PkiProcess): void {
-    if (at.isLastRelease || at.process.isEnded) return;
-    const { time, verdict } = this.#cluster.sim;
+    const { sim, rotations } = this.#cluster;
+    if (at.isLastRelease || at.process.isEnded || this.divergedIds.has(at.clusterId)) return;
+    const { time, verdict } = sim;
+    // A member that the recovery has kept may have heard of a rotation at the last moment.
+    for (const ca of rotations.cas.values()) ca.isLost &&= !at.service.current.rotation?.rotations[ca.fingerprint];
+    const shown = this.#shownTo.get(at);
+    if (shown !== undefined && !at.service.isSynced) shown.sinceMs = time.nowMs;
     if (at.service.loss !== null || at.host.files.isFull) this.#impairedMs.set(at, time.nowMs);
     const followsLastRelease =
       at.certificate.kind === "observer" && [...at.links.keys()].some((each) => each.isLastRelease);
@@ -126,6 +158,8 @@ export class CredentialOracle {
         if (isDue(credential.revokedMs)) violate("revocation", "an acknowledged revocation is enforced");
         if (credential.confirmedBy.has(at.host))
           violate("revocation", "a host that has confirmed a revocation enforces it");
+        if (credential.precedesRecovery && isDue(shown?.sinceMs) && rotations.after(shown!.ca).length === 0)
+          violate("ca-rotation", "a cluster that is shown a missed rotation admits no client from before its recovery");
         const isForged = (createdMs: number): boolean => stolenMs !== null && stolenMs < createdMs;
         const { kind } = certificate;
         if (later.some(({ createdMs, droppedMs }) => isDue(droppedMs) && (kind === "client" || isForged(createdMs))))
@@ -136,18 +170,20 @@ export class CredentialOracle {
           violate("ca-rotation", "a replaced CA vouches for no join token and no unpinned member");
       }
       if (credential.mayBeRevoked || stolenMs !== null || this.#mayBeRetired(certificate)) continue;
+      const mayMeetNewerCa = replacedMs <= time.nowMs || [...rotations.cas.values()].some(({ isLost }) => isLost);
+      if (credential.precedesRecovery && mayMeetNewerCa) continue;
       if (rejection !== null && this.#isOfForgottenCa(at, certificate)) continue;
       const ca = this.#cluster.rotations.cas.get(certificate.signer);
       const isKnown = ca === undefined || certificate.chain.length > 0 || isDue(ca.issuesSinceMs);
       const isAwaited = credential.supersedesMs !== null && !isDue(credential.supersedesMs);
       // A machine that has just joined trusts only the CA of its join token, until it has a registry.
       const isNew =
-        !at.service.isSynced && casOf(at.service.current.rotation).length === 0 && !at.cas().includes(FIRST_CA);
+        !at.service.isSynced && casOf(at.service.current.rotation).length === 0 && !at.anchors.includes(FIRST_CA);
       const mayMissCa = (): boolean => !isDue(ca?.issuesSinceMs) || (!at.service.isSynced && !this.#isConnected(at));
       if (rejection !== null && isKnown && !isAwaited && !isNew && !(isOfUnknownRival(at, certificate) && mayMissCa()))
         violate(later.length > 0 || ca !== undefined ? "ca-rotation" : "revocation", "a valid credential is admitted");
       const isOlder = later.some(({ fingerprint }) => fingerprint === at.certificate.signer);
-      if (certificate.kind === "client" && isOlder && anchorOf(at.certificate, [certificate.signer]) === null)
+      if (certificate.kind === "client" && isOlder && chainOf(at.certificate, [certificate.signer]).length === 0)
         violate("ca-rotation", "a client of an old CA can verify every host");
     }
   }
@@ -187,9 +223,12 @@ export class CredentialOracle {
     return voters.length >= majorityOf(Math.max(listed.length, this.#cluster.members.length));
   }
 
-  /** True for a member that a recovery has left out, if the CA has been rotated since its certificate was issued. */
+  /** True for a member that a recovery has left out, if either cluster has rotated the CA without the other. */
   #isUnpinned(host: Host): boolean {
-    return this.#cluster.isLeftOut(host) && this.#cluster.rotations.after(host.files.certificate.signer).length > 0;
+    const { rotations } = this.#cluster;
+    const { signer } = host.files.certificate;
+    const isRotated = rotations.after(signer).length > 0 || rotations.cas.get(signer)?.issuesSinceMs === null;
+    return this.#cluster.isLeftOut(host) && isRotated;
   }
 }
 
@@ -203,10 +242,10 @@ function isOfUnknownRival(at: PkiProcess, certificate: Certificate): boolean {
   const { rotation } = at.service.current;
   const latest = successionOf(rotation, FIRST_CA)?.latest;
   if (certificate.kind !== "member" || latest?.phase !== Phase.Trust) return false;
-  const anchor = anchorOf(certificate, at.cas());
+  const anchor = chainOf(certificate, at.anchors).at(-1);
   return (
     !casOf(rotation).includes(certificate.signer) &&
-    anchor !== null &&
+    anchor !== undefined &&
     anchor !== latest.fingerprint &&
     !latest.plan.members.some(({ key }) => key === certificate.key)
   );

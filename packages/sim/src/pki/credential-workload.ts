@@ -4,20 +4,15 @@
  */
 import { recordFor } from "@quorate/lifecycle/pki/issuance-records";
 import { Registry, type RevocationTarget } from "@quorate/lifecycle/pki/registry";
+import { recoveryIdsOf } from "@quorate/lifecycle/pki/rotation";
+import { clientIssuedAfter } from "@quorate/lifecycle/pki/verdict";
 import type { Prng } from "../engine/prng.ts";
 import type { RandomFaults } from "../lifecycle/random-faults.ts";
 import { type Certificate, describeCertificate, presentedAs, randomHex, signed } from "./certificates.ts";
 import { ask } from "./commands.ts";
 import type { Credential, CredentialOracle } from "./credential-oracle.ts";
-import { ObserverHost } from "./observer-pki.ts";
-import type { PkiCluster } from "./pki-cluster.ts";
+import { ObserverHost, type PkiCluster } from "./pki-cluster.ts";
 import type { Host } from "./pki-process.ts";
-
-/** One attempt to revoke a client name or an observer address. */
-interface NameRevocation {
-  readonly value: string;
-  readonly confirmedBy: Set<Host>;
-}
 
 const NAMES = ["root", "app", "ci"];
 const ADDRESSES = ["edge1", "edge2"];
@@ -28,7 +23,7 @@ export class CredentialWorkload {
   readonly #cluster: PkiCluster;
   readonly #oracle: CredentialOracle;
   readonly #faults: RandomFaults;
-  readonly #nameRevocations: NameRevocation[] = [];
+  #observerCount = 0;
 
   constructor(cluster: PkiCluster, oracle: CredentialOracle, faults: RandomFaults) {
     this.#faults = faults;
@@ -42,7 +37,7 @@ export class CredentialWorkload {
 
   /** Creates a join token for observers, and often starts an observer with it at any voter. */
   inviteObserver(rng: Prng): void {
-    const { sim, observers, deployment } = this.#cluster;
+    const { sim, observers } = this.#cluster;
     const token = this.#issue(rng, "observerToken", "");
     const at = rng.pickIfAny(this.#cluster.commandable());
     if (token === null || at === null || observers.length >= OBSERVERS_MAX || rng.oneIn(4)) return;
@@ -52,8 +47,8 @@ export class CredentialWorkload {
     const address = rng.pickIfAny(ADDRESSES.filter((each) => !taken.includes(each)));
     const certificate = address === null ? null : at.certifyObserver(token, randomHex(rng, 32), address);
     if (certificate === null) return;
-    const host = new ObserverHost(this.#cluster, `o${observers.length + 1}`);
-    host.files.accept(certificate, deployment.outside);
+    const host = new ObserverHost(this.#cluster, `o${++this.#observerCount}`);
+    host.files.certify(certificate);
     this.#relate(this.#oracle.of(host), address!, at.host);
     sim.trace.line(at.host.name, () => `admits ${host.name}: ${describeCertificate(certificate)}`);
     sim.count("observersAdmitted");
@@ -70,8 +65,8 @@ export class CredentialWorkload {
     if (at === null || victim === null) return;
     const target = targetFor(victim.certificate, rng);
     const covered = all.filter(({ certificate }) => covers(target, certificate));
-    const attempt: NameRevocation = { value: target.value, confirmedBy: new Set<Host>() };
-    if (target.kind === "name" || target.kind === "address") this.#nameRevocations.push(attempt);
+    const attempt = { value: target.value, confirmedBy: new Set<Host>() };
+    if (target.kind === "name" || target.kind === "address") this.#oracle.nameRevocations.push(attempt);
     for (const each of covered) each.mayBeRevoked = true;
     const outcome = await ask(cluster, at, `revoke ${target.kind} ${target.value}`, () =>
       at.service.revoke([target], "operator"),
@@ -95,9 +90,9 @@ export class CredentialWorkload {
     const { files, isLastRelease } = host;
     const { registry, spooled, loss } = files.load();
     const { issuer } = files.trust;
-    if (loss !== null || !files.keys.includes(issuer) || this.#oracle.credentials.length >= CREDENTIALS_MAX)
+    if (loss !== null || !files.view.keys.includes(issuer) || this.#oracle.credentials.length >= CREDENTIALS_MAX)
       return null;
-    const issuedAfter = registry.merge(spooled).liveRevocationIds("name", name);
+    const issuedAfter = clientIssuedAfter(registry.merge(spooled), name, issuer);
     const certificate = signed(
       { kind, name, issuedAfter, key: kind === "client" ? randomHex(rng, 32) : "" },
       issuer,
@@ -105,7 +100,11 @@ export class CredentialWorkload {
     );
     sim.trace.line(host.name, () => `issues ${describeCertificate(certificate)} after [${issuedAfter}]`);
     if (host.running === null) sim.count("issuedWhileStopped");
-    this.#relate(this.#oracle.add(certificate), name, host);
+    const credential = this.#oracle.add(certificate);
+    this.#relate(credential, name, host);
+    // A voter that has not stored the mark of the last recovery issues certificates that count as older.
+    const marks = members.flatMap((each) => recoveryIdsOf(each.files.lineage().registry.rotation, issuer));
+    credential.mayBeRevoked ||= !marks.every((id) => issuedAfter.includes(id));
     const record = recordFor(Registry.EMPTY, presentedAs(certificate), {}, host.machine.node.process.wallMs())!;
     if (!isLastRelease) files.spool(Registry.EMPTY.with({ issued: [record] }));
     return certificate;
@@ -113,11 +112,12 @@ export class CredentialWorkload {
 
   /** A new credential is valid if its issuer has confirmed every attempt to revoke its name or address. */
   #relate(credential: Credential, value: string, issuer: Host): void {
-    const earlier = this.#nameRevocations.filter((each) => each.value === value);
+    const earlier = this.#oracle.nameRevocations.filter((each) => each.value === value);
     if (earlier.length === 0) return;
     credential.mayBeRevoked = earlier.some(({ confirmedBy }) => !confirmedBy.has(issuer));
     // A certificate lists no revocation that was superseded or shed, so a host that has missed that event rejects it.
-    if (earlier.length > credential.certificate.issuedAfter.length)
+    const { revocations } = issuer.files.lineage().registry;
+    if (earlier.length > revocations.filter(({ id }) => credential.certificate.issuedAfter.includes(id)).length)
       credential.supersedesMs = this.#cluster.sim.time.nowMs;
     if (!credential.mayBeRevoked) this.#cluster.sim.count("reissuedAfterRevocation");
   }

@@ -8,7 +8,7 @@ import { randomId } from "../lifecycle/machine-fleet.ts";
 import { type Certificate, randomHex, type Subject, signed } from "./certificates.ts";
 import type { CredentialOracle } from "./credential-oracle.ts";
 import type { MemberHost, PkiCluster } from "./pki-cluster.ts";
-import type { PeerCaller, PeerRoutes } from "./pki-process.ts";
+import type { MemberPki, PeerCaller } from "./pki-process.ts";
 
 export class KeyThief {
   /** The public key for which it forges observer certificates. */
@@ -20,11 +20,11 @@ export class KeyThief {
 
   constructor(cluster: PkiCluster, oracle: CredentialOracle, { files }: MemberHost, rng: Prng) {
     const { sim, deployment, members } = cluster;
-    const { certificate, keys } = files;
+    const { certificate, keys } = files.view;
     this.#cluster = cluster;
     this.#keys = new Set(keys);
     this.#stolenMs = sim.time.nowMs;
-    this.#caller = { id: randomId(rng), process: deployment.outside, certificate, rejectionOf: () => null };
+    this.#caller = { host: { id: randomId(rng) }, process: deployment.outside, certificate, admits: () => true };
     this.observerKey = randomHex(rng, 32);
     const subjects: Subject[] = [
       { kind: "client", name: "thief", key: randomHex(rng, 32) },
@@ -48,7 +48,7 @@ export class KeyThief {
       signer,
       rng,
     );
-    const attempt = (routes: PeerRoutes): readonly [string | null, Certificate | null] => [
+    const attempt = (routes: MemberPki): readonly [string | null, Certificate | null] => [
       wanted && routes.caKey(member, wanted),
       routes.certifyObserver(proof, key, "thief"),
     ];

@@ -2,16 +2,18 @@
  * The operator's commands and the oracles in a life-cycle run with the built-in CA. The commands overlap with each other,
  * with the faults and with some incidents. After the faults have healed, all hosts must converge.
  */
+
 import { Phase } from "@quorate/lifecycle/pki/rotation";
 import type { Actor, PendingCondition } from "../actor.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { RandomFaults } from "../lifecycle/random-faults.ts";
+import { recoverCa } from "./ca-recovery.ts";
 import { randomHex } from "./certificates.ts";
 import { CredentialOracle } from "./credential-oracle.ts";
 import { CredentialWorkload } from "./credential-workload.ts";
 import { KeyThief } from "./key-thief.ts";
-import type { MemberPki } from "./member-pki.ts";
 import type { MemberHost, PkiCluster } from "./pki-cluster.ts";
+import type { MemberPki } from "./pki-process.ts";
 import { RotationOperator } from "./rotation-operator.ts";
 import type { RotatedCa } from "./rotation-oracle.ts";
 
@@ -30,6 +32,7 @@ export class BuiltInCa implements Actor {
     const { deployment } = cluster;
     this.#cluster = cluster;
     this.oracle = new CredentialOracle(cluster);
+    cluster.onRecovery = (host, last) => recoverCa(cluster, this.oracle, host, last);
     const workload = new CredentialWorkload(cluster, this.oracle, faults);
     this.#operator = new RotationOperator(cluster, this.oracle, faults);
     deployment.certify = (machine, at, needsNewKey) =>
@@ -85,7 +88,7 @@ export class BuiltInCa implements Actor {
   }
 
   /** A rotation revokes the join tokens of the old CA. */
-  #mayInvite({ host, admin, service }: MemberPki): boolean {
+  #mayInvite({ host, ca: { admin }, service }: MemberPki): boolean {
     const { rotations, members } = this.#cluster;
     const hasBegun = ({ fingerprint }: RotatedCa): boolean =>
       members.some(
@@ -98,7 +101,7 @@ export class BuiltInCa implements Actor {
   }
 
   #certify(host: MemberHost, at: MemberPki, key: string): void {
-    host.files.accept(at.sign({ kind: "member", key, hosts: [host.name] }), this.#cluster.deployment.outside);
+    host.files.certify(at.sign({ kind: "member", key, hosts: [host.name] }));
     this.#operator.joining.add(host);
   }
 
@@ -122,9 +125,9 @@ export class BuiltInCa implements Actor {
   /** Runs `--rotate-ca` again if no remaining voter has the new key, which is the one case that needs the operator. */
   #resumeRotation(): void {
     const { voters, members, deployment } = this.#cluster;
-    const status = voters[0]?.admin.status();
+    const status = voters[0]?.ca.admin.status();
     if (this.#isResuming || status?.phase !== Phase.Trust) return;
-    if (members.some(({ files }) => files.keys.includes(status.ca))) return;
+    if (members.some(({ files }) => files.view.keys.includes(status.ca))) return;
     this.#isResuming = true;
     const done = (): void => {
       this.#isResuming = false;

@@ -3,17 +3,26 @@
  * directory, each of its members a {@link MemberPki}, and two members talk only if each admits the other's certificate.
  */
 import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
+import type { NodeId } from "@quorate/raft";
+import { SimDisk } from "@quorate/wal/testing";
 import type { Actor } from "../actor.ts";
 import type { SimNode } from "../cluster/node.ts";
+import { SimProcess } from "../cluster/process.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import type { Deployment } from "../lifecycle/deployment.ts";
 import type { Machine } from "../lifecycle/machine.ts";
-import type { Addressed } from "../lifecycle/machine-fleet.ts";
-import { AuthorityDirectory } from "./authority-directory.ts";
+import { type Addressed, randomId } from "../lifecycle/machine-fleet.ts";
 import { FIRST_CA, randomHex, signed } from "./certificates.ts";
-import { MemberPki } from "./member-pki.ts";
-import type { ObserverHost, ObserverPki } from "./observer-pki.ts";
-import type { Host, PeerCaller, PeerNetwork, PeerRoutes, PkiProcess, Respond } from "./pki-process.ts";
+import { MachineFiles } from "./machine-files.ts";
+import {
+  type Host,
+  MemberPki,
+  ObserverPki,
+  type PeerCaller,
+  type PeerNetwork,
+  type PkiProcess,
+  type Respond,
+} from "./pki-process.ts";
 import { RotationOracle } from "./rotation-oracle.ts";
 
 export interface MemberHost extends Host {
@@ -33,7 +42,12 @@ export class PkiCluster implements PeerNetwork, Actor {
   /** The machines of the current members, and of one that is joining. */
   readonly members: MemberHost[] = [];
   readonly observers: ObserverHost[] = [];
-  readonly onChanged: ((process: PkiProcess) => void)[] = [];
+  /** Called whenever the verdicts of a process may have changed. */
+  onChanged: (process: PkiProcess) => void = () => {};
+  /** Called with each verified chain that has a cross-certificate. */
+  onShown: PeerNetwork["onShown"] = () => {};
+  /** Called before the first member of a recovered cluster starts on `host`, where `last` has run before. */
+  onRecovery: (host: MemberHost, last: MemberPki) => void = () => {};
   readonly rotations: RotationOracle;
   /** For each cluster that a recovery has replaced, when its successor first opened. */
   readonly replacedMs: Map<string, number> = new Map();
@@ -41,12 +55,14 @@ export class PkiCluster implements PeerNetwork, Actor {
   takesCommands: (host: MemberHost, isRotation: boolean) => boolean = () => true;
   /** The number of such commands in progress. */
   commandCount = 0;
+  readonly #openedIds = new Set<string>();
+  readonly #lastProcesses = new WeakMap<Host, MemberPki>();
 
   constructor(deployment: Deployment) {
     const { sim, all, outside } = deployment;
     this.sim = sim;
     this.deployment = deployment;
-    this.rotations = new RotationOracle(sim);
+    this.rotations = new RotationOracle(sim, this.replacedMs);
     for (const machine of all) this.#add(machine);
     deployment.onAdded = () => this.#add(all.at(-1)!);
     deployment.onScrapped = (machine) => this.members.splice(this.members.indexOf(this.hostOf(machine)), 1);
@@ -54,16 +70,12 @@ export class PkiCluster implements PeerNetwork, Actor {
     const lastReleaseCount = sim.prngs.parameter("members of the last release", [0, 0, 0, 0, 1, 2]);
     for (const [at, host] of this.members.entries()) {
       const rng = sim.prngs.get("first certificates");
-      host.files.accept(
-        signed({ kind: "member", key: randomHex(rng, 32), hosts: [host.name] }, FIRST_CA, rng),
-        outside,
-      );
-      host.files.becomeVoter(outside);
+      host.files.certify(signed({ kind: "member", key: randomHex(rng, 32), hosts: [host.name] }, FIRST_CA, rng), true);
       host.isLastRelease = at < lastReleaseCount;
     }
     deployment.admits = (at, other) => {
       const [a, b] = [at, other].map((machine) => this.members.find((each) => each.machine === machine)?.running);
-      return !a || !b || a.rejectionOf(b.certificate) === null;
+      return !a || !b || a.admits(b.certificate);
     };
     deployment.listen(this);
     const tick = (): void => {
@@ -107,7 +119,7 @@ export class PkiCluster implements PeerNetwork, Actor {
 
   #add(machine: Machine): void {
     const { name, node, joiner, directory } = machine;
-    const files = new AuthorityDirectory(node.disk);
+    const files = new MachineFiles(node.disk, this.sim.prngs.get("revocations"), this.rotations.crypto);
     const hasCa = this.sim.config.features.has("ca");
     const host: MemberHost = {
       ...{ name, id: node.id, machine, files, running: null, isLastRelease: false },
@@ -128,9 +140,14 @@ export class PkiCluster implements PeerNetwork, Actor {
     node.process.deliver(() => {
       time.wantMicrotasks();
       if (name === "caught up") return host.running!.service.caughtUp();
-      for (const id of lineageOf(node.member.state)?.replaces ?? [])
-        if (!this.replacedMs.has(id)) this.replacedMs.set(id, time.nowMs);
-      host.running = new MemberPki(this, host, host.machine.server!, host.isLastRelease, this.rotations);
+      const { clusterId } = host.machine.server!;
+      const [replaced, last] = [lineageOf(node.member.state)?.replaces ?? [], this.#lastProcesses.get(host)];
+      if (last && replaced.includes(last.clusterId) && !this.#openedIds.has(clusterId)) this.onRecovery(host, last);
+      this.#openedIds.add(clusterId);
+      for (const id of replaced) if (!this.replacedMs.has(id)) this.replacedMs.set(id, time.nowMs);
+      host.running = new MemberPki(this, host, host.machine.server!);
+      host.running.isLastRelease = host.isLastRelease;
+      this.#lastProcesses.set(host, host.running);
       host.running.start();
     });
   }
@@ -141,18 +158,15 @@ export class PkiCluster implements PeerNetwork, Actor {
     host.files.dropCache();
   }
 
-  changed(process: PkiProcess): void {
-    for (const listener of this.onChanged) listener(process);
-  }
-
+  /** Resolves with null after a failure, a timeout or an abort. Never settles if the caller's process exits. */
   call<Response>(
     from: PeerCaller,
     url: string,
-    handle: (routes: PeerRoutes, respond: Respond<Response>) => unknown,
+    handle: (to: MemberPki, respond: Respond<Response>) => unknown,
     options?: { readonly holdMs: number; readonly signal: AbortSignal | undefined },
   ): Promise<Response | null> {
     const { network } = this.deployment;
-    const { id, process } = from;
+    const [{ id }, { process }] = [from.host, from];
     const to = this.members.find(({ machine }) => machine.url === url);
     return new Promise((resolve) => {
       let cancel: unknown = null;
@@ -171,7 +185,7 @@ export class PkiCluster implements PeerNetwork, Actor {
         if (running === null) return broken();
         const { certificate } = running;
         const respond: Respond<Response> = (response) => {
-          const receive = (): void => settle(from.rejectionOf(certificate) === null ? response : null);
+          const receive = (): void => settle(from.admits(certificate) ? response : null);
           if (!running.process.isEnded) network.carryRequest(to.id, id, () => process.deliver(receive), broken);
         };
         running.process.deliver(() => {
@@ -216,10 +230,54 @@ export class PkiCluster implements PeerNetwork, Actor {
   #canTalk(a: PkiProcess, b: PkiProcess): boolean {
     const { network } = this.deployment;
     const isRunning = ({ process }: PkiProcess): boolean => !process.isEnded && !process.isSuspended;
-    return isRunning(a) && isRunning(b) && !network.isCut(a.id, b.id) && !network.isCut(b.id, a.id);
+    return isRunning(a) && isRunning(b) && !network.isCut(a.host.id, b.host.id) && !network.isCut(b.host.id, a.host.id);
   }
 }
 
 function admitEachOther(a: PkiProcess, b: PkiProcess): boolean {
   return a.rejectionOf(b.certificate) === null && b.rejectionOf(a.certificate) === null;
+}
+
+export class ObserverHost implements Host {
+  readonly name: string;
+  readonly id: NodeId;
+  readonly files: MachineFiles;
+  running: ObserverPki | null = null;
+  readonly #cluster: PkiCluster;
+  readonly #disk: SimDisk;
+
+  constructor(cluster: PkiCluster, name: string) {
+    const rng = cluster.sim.prngs.get(`machine of ${name}`);
+    this.name = name;
+    this.id = randomId(rng);
+    this.#cluster = cluster;
+    this.#disk = new SimDisk({ random: rng });
+    this.files = new MachineFiles(this.#disk, rng, cluster.rotations.crypto);
+  }
+
+  get process(): SimProcess | null {
+    return this.running?.process ?? null;
+  }
+
+  /** Starts the process, unless it runs or the machine is retired. */
+  start(): void {
+    const { time, prngs, config, trace } = this.#cluster.sim;
+    if (this.running !== null || !this.#cluster.observers.includes(this)) return;
+    trace.line(this.name, () => "STARTS");
+    const machine = { timing: config.machine, clock: { rate: 1, wallAheadMs: 0 } };
+    const process = new SimProcess(time, prngs.get(`process of ${this.name}`), machine, () => {});
+    this.running = new ObserverPki(this.#cluster, this, process);
+    this.running.start();
+  }
+
+  end(how: "crash" | "kill", downMs: number): void {
+    const { time, trace } = this.#cluster.sim;
+    if (this.running === null) return;
+    trace.line(this.name, () => (how === "crash" ? "POWER FAILS" : "IS KILLED"));
+    this.running.process.end();
+    this.running = null;
+    this.#disk[how]();
+    this.files.dropCache();
+    time.after(downMs, () => this.start());
+  }
 }

@@ -4,8 +4,8 @@ import type { Prng } from "../engine/prng.ts";
 import type { RandomFaults } from "../lifecycle/random-faults.ts";
 import { ask } from "./commands.ts";
 import type { CredentialOracle } from "./credential-oracle.ts";
-import type { MemberPki } from "./member-pki.ts";
 import type { MemberHost, PkiCluster } from "./pki-cluster.ts";
+import type { MemberPki } from "./pki-process.ts";
 
 const ROTATIONS_MAX = 6;
 
@@ -35,7 +35,7 @@ export class RotationOperator {
   /** Begins a rotation, or finishes one whose old CA is retired. The operator declines a plan with unknown machines. */
   async rotateAt(at: MemberPki): Promise<void> {
     const cluster = this.#cluster;
-    const { admin } = at;
+    const { admin } = at.ca;
     const planned = await ask(cluster, at, "plan a rotation", () => admin.plan());
     if (planned === null) return;
     const pins = planned.result;
@@ -66,12 +66,12 @@ export class RotationOperator {
   async dropOldClients(rng: Prng): Promise<void> {
     const { sim } = this.#cluster;
     const at = rng.pickIfAny(this.#cluster.commandable());
-    const status = at?.admin.status() ?? null;
+    const status = at?.ca.admin.status() ?? null;
     if (at === null || status === null || status.phase < Phase.Retired) return;
     const ca = this.#cluster.rotations.cas.get(status.ca)!;
     ca.isDropRequested = true;
     const outcome = await ask(this.#cluster, at, `DROP the clients before ${status.ca}`, () =>
-      at.admin.dropOldClients(status.ca),
+      at.ca.admin.dropOldClients(status.ca),
     );
     if (outcome?.result.hasQuorum !== true) return;
     ca.droppedMs ??= sim.time.nowMs;

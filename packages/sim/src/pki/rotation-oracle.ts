@@ -2,15 +2,15 @@
  * Records every CA of a run and who has stored its key, and checks the guarantees about keys: a CA issues only once a
  * majority has its key, and in the end every host uses the newest CA and has no other key.
  */
+
+import type { CaCrypto } from "@quorate/lifecycle/pki/ca-files";
 import type { Registry } from "@quorate/lifecycle/pki/registry";
 import { compareCas, Phase, type RotationPlan, successionOf } from "@quorate/lifecycle/pki/rotation";
-import type { CaSigner } from "@quorate/lifecycle/pki/rotation-controller";
-import { fakeSigner } from "@quorate/lifecycle/testing/fake-ca";
+import { fakeCrypto, fakeSigner } from "@quorate/lifecycle/testing/fake-ca";
 import type { PendingCondition } from "../actor.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 import { type Certificate, FIRST_CA, randomHex } from "./certificates.ts";
-import type { KeyEvents, MemberPki } from "./member-pki.ts";
-import type { Host } from "./pki-process.ts";
+import type { Host, MemberPki } from "./pki-process.ts";
 
 /** The CA of a rotation that a voter has begun, or was about to begin when it crashed. */
 export interface RotatedCa {
@@ -27,16 +27,21 @@ export interface RotatedCa {
   isDropRequested: boolean;
   /** When the drop was acknowledged; null if it has not been. */
   droppedMs: number | null;
+  /** True if only a cluster that a recovery has replaced knows of it. */
+  isLost: boolean;
 }
 
-export class RotationOracle implements KeyEvents {
-  readonly signer: CaSigner;
+export class RotationOracle {
+  readonly crypto: CaCrypto;
   readonly cas: Map<string, RotatedCa> = new Map();
   readonly #sim: SimRun;
   /** For each registry, the one with which it was last found to agree. */
   readonly #agreed = new WeakMap<Registry, Registry>();
 
-  constructor(sim: SimRun) {
+  readonly #replacedMs: ReadonlyMap<string, number>;
+
+  constructor(sim: SimRun, replacedMs: ReadonlyMap<string, number>) {
+    this.#replacedMs = replacedMs;
     this.#sim = sim;
     const signer = fakeSigner(() => `ca${randomHex(sim.prngs.get("CAs"), 6)}`);
     const sign = (text: string, key: string): string => {
@@ -44,18 +49,23 @@ export class RotationOracle implements KeyEvents {
       const plan = JSON.parse(text.slice(text.indexOf("{"))) as RotationPlan;
       if ([...this.cas.values()].some((each) => each.plan.generation === plan.generation)) sim.count("rivalRotations");
       if (plan.generation > 1) sim.count("laterRotations");
-      const unused = { issuesSinceMs: null, isDropRequested: false, droppedMs: null };
+      const unused = {
+        issuesSinceMs: null,
+        isDropRequested: false,
+        droppedMs: null,
+        isLost: replacedMs.has(plan.clusterId),
+      };
       const hosts = { holders: new Set<Host>(), issuers: new Set<Host>() };
       this.cas.set(fingerprint, { fingerprint, plan, createdMs: sim.time.nowMs, ...hosts, ...unused });
       return signer.sign(text, key);
     };
-    this.signer = { ...signer, sign };
+    this.crypto = fakeCrypto({ ...signer, sign });
   }
 
-  /** Returns the CAs that come after `ca`. */
+  /** Returns the CAs that come after `ca`, and are not lost. */
   after(ca: string): RotatedCa[] {
     const own = this.cas.get(ca);
-    return [...this.cas.values()].filter((each) => own === undefined || compareCas(each, own) > 0);
+    return [...this.cas.values()].filter((each) => !each.isLost && (own === undefined || compareCas(each, own) > 0));
   }
 
   /** True if a rotation has replaced the CA of an observer's certificate without pinning its key. */
@@ -63,14 +73,16 @@ export class RotationOracle implements KeyEvents {
     return this.after(signer).some(({ plan }) => !plan.observers.includes(key));
   }
 
-  keySaved({ host }: MemberPki, ca: string): void {
+  keySaved(host: Host, ca: string): void {
     this.cas.get(ca)!.holders.add(host);
   }
 
-  issues(member: MemberPki, fingerprint: string): void {
+  /** Call when a member's files have been installed. */
+  issues(member: MemberPki): void {
+    const fingerprint = member.files.issuer();
     const ca = this.cas.get(fingerprint);
     ca?.issuers.add(member.host);
-    if (ca === undefined || ca.issuesSinceMs !== null) return;
+    if (ca === undefined || ca.issuesSinceMs !== null || this.#replacedMs.has(member.clusterId)) return;
     ca.issuesSinceMs = this.#sim.time.nowMs;
     const voterCount = Math.min(ca.plan.members.length, member.members().filter(({ isVoter }) => isVoter).length);
     if (2 * ca.holders.size > voterCount) return;
@@ -104,9 +116,9 @@ export class RotationOracle implements KeyEvents {
         return loss === null && own === current && agrees(own, members.includes(host));
       }) ??
       unmet("every rotation finishes", members, () => latest === undefined || latest.phase >= Phase.Retired) ??
-      unmet("every voter has the newest CA's key", members, ({ files }) => files.keys.includes(ca)) ??
+      unmet("every voter has the newest CA's key", members, ({ files }) => files.view.keys.includes(ca)) ??
       unmet("old CA keys are deleted", members, ({ files }) =>
-        files.keys.every((key) => key === ca || this.after(ca).includes(this.cas.get(key)!)),
+        files.view.keys.every((key) => key === ca || this.after(ca).includes(this.cas.get(key)!)),
       ) ??
       unmet("every host gets a certificate of the newest CA", hosts, ({ files }) => files.certificate.signer === ca)
     );
@@ -118,6 +130,6 @@ function describeHost({ name, files, running }: Host): string {
   const rotations = Object.entries(state?.rotations ?? {}).map(
     ([ca, { plan, phase, progress }]) => `${ca} #${plan.generation} in phase ${phase} ${JSON.stringify(progress)}`,
   );
-  const { certificate, keys, trust } = files;
+  const { certificate, keys, trust } = files.view;
   return `${name} ${running === null ? "is down" : "runs"} with a certificate of ${certificate.signer}, issuer ${trust.issuer}, keys [${keys}], rotations [${rotations}]`;
 }

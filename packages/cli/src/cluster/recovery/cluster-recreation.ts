@@ -49,15 +49,21 @@ export async function recreateCluster(
     steps.push(
       `take users and leases from the backup, in which authentication is ${copy.isAuthEnabled ? "on" : "off"}`,
     );
-  const caStep = recoveryTarget.backupCaStep(recreation);
-  if (caStep !== null) steps.push(caStep);
-  if (recoveryTarget.createsCa(recreation))
+  const { ca, keepsCa, backupStep } = await recoveryTarget.planCa(recreation);
+  if (backupStep !== null) steps.push(backupStep);
+  if (ca?.source === "create")
     steps.push(
       'create a new CA: programs need new files from "cluster client", and this member is started without --join',
     );
   printLine(stepsText(steps));
   if (witnessPlan.warning !== null) printLine(witnessPlan.warning);
-  if (await recoveryTarget.mayMissRevocations(recreation)) {
+  if (ca?.missesRotation) {
+    printLine(
+      "Warning: a machine that calls this one has a newer CA, so this member has missed a rotation. All existing client files will be rejected, " +
+        "and observers need a new join token. To keep them, give this command a copy of the data directory of a voter that took part.",
+    );
+  }
+  if (ca?.isIncomplete) {
     printLine(
       "Warning: most of the old voters cannot be read, so a revocation or CA rotation that only they had stored would be lost. " +
         `Afterwards, check the list of "${ownCommand()} cluster certificates", and revoke again what it lacks.`,
@@ -82,7 +88,7 @@ export async function recreateCluster(
   if (obstacle !== null)
     throw new CommandFailure(`${obstacle}. Nothing was changed here; see "${ownCommand()} cluster status"`);
   await finalCheck();
-  const lostVoters = recoveryTarget.keepsCa(recreation) ? left.filter(({ isLearner }) => !isLearner) : [];
+  const lostVoters = keepsCa ? left.filter(({ isLearner }) => !isLearner) : [];
   const created = await witnessPlan.fenceAndInstall(() => install(isRunning));
   if (lostVoters.length > 0) {
     printLine(
