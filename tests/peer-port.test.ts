@@ -27,7 +27,7 @@ describe("the peer port compared with etcd's", { skip: without("etcd") }, () => 
   let clusterId = 0n;
   let node: PeerNode;
   const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new MachineTimers() });
-  const leader = new LeaderClient(client.http);
+  const leader = new LeaderClient(client.http, 5000);
   const peerUrl = (): string => `http://127.0.0.1:${server.ports.peer}`;
 
   before(async () => {
@@ -136,9 +136,9 @@ describe("the peer port compared with etcd's", { skip: without("etcd") }, () => 
     const hash = await client.hashKv(urls, clusterId, 0, 5000);
     assert.ok(hash.kind === "hashed" && hash.hashed.hash === 1084519789, "the hash of an empty store");
     assert.deepEqual(await client.hashKv(urls, clusterId, 77, 5000), { kind: "future revision" });
-    assert.deepEqual(await leader.leaseKeepAlive(urls, [5n], 5000), { kind: "not found" });
-    assert.deepEqual(await leader.leaseTimeToLive(urls, 5n, true, 5000), { kind: "not found" });
-    assert.deepEqual(await leader.promote(urls, 5n, null, 5000), { kind: "not found" });
+    assert.deepEqual(await new Promise((done) => leader.leaseKeepAlive(urls, [5n], done)), { kind: "not found" });
+    assert.deepEqual(await new Promise((done) => leader.leaseTimeToLive(urls, 5n, true, done)), { kind: "not found" });
+    assert.deepEqual(await new Promise((done) => leader.promote(urls, 5n, null, done)), { kind: "not found" });
   });
 
   it("as a learner it receives etcd's messages, and etcd receives its responses", async () => {

@@ -104,7 +104,8 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     const flags = ["--join", await tokenOf(a), "--data-dir", basename(copy.dataDirectory)];
     await copy.serve(flags).untilLogged(/this member votes now/);
     assert.match(await a.run("ctl member list"), /(.*, started, .*\n){4}/);
-    const keyOf = ({ dataDirectory }: Machine): string => readFileSync(join(dataDirectory, "pki/member.key"), "utf8");
+    const keyOf = ({ dataDirectory }: Machine): string =>
+      readFileSync(join(dataDirectory, "authority/member.key"), "utf8");
     assert.notEqual(keyOf(copy), keyOf(c));
     assert.equal(c.member.hasExited, false);
     await writer.verify(t);

@@ -31,12 +31,12 @@ import { duplicateOf, type IdentityMonitor } from "../identity/identity-monitor.
 import type { MemberEntry, MoveFinding, MoveRequest } from "../identity/identity-protocol.ts";
 import type { MemberIdentity, MoveStage } from "../identity/member-identity.ts";
 import type { Interruption } from "../supervisor/actions.ts";
-import { proposePeerUrl } from "./address-fence.ts";
+import { entryOf, proposePeerUrl } from "./address-fence.ts";
 
 export interface MoveOptions {
   readonly member: Member;
   readonly identity: MemberIdentity;
-  readonly monitor: Pick<IdentityMonitor, "ask" | "processAt" | "fence">;
+  readonly monitor: Pick<IdentityMonitor, "ask" | "fence">;
   /** The member list after the whole Raft log has been applied. */
   readonly members: readonly ListedMember[];
   /**
@@ -123,7 +123,7 @@ export class Move {
 
   constructor(options: MoveOptions) {
     this.#options = options;
-    this.#members = options.members.map(({ id, isLearner, peerUrls }) => ({ id: idText(id), isLearner, peerUrls }));
+    this.#members = options.members.map(entryOf);
     this.#membersIndex = options.member.consensus.lastEntry.index;
   }
 
@@ -208,14 +208,11 @@ export class Move {
   async #probeOldUrls(oldUrls: readonly string[]): Promise<FenceResults> {
     const { identity, monitor } = this.#options;
     const { memberId } = identity.record;
-    const [survey, ...processes] = await Promise.all([
+    const [survey, copy] = await Promise.all([
       this.#queryVoters({ step: "look", oldUrls }),
-      ...oldUrls.map((url) => monitor.processAt(url, memberId)),
+      monitor.fence.findCopy(oldUrls, memberId, identity.claim.process),
     ]);
-    const at = processes.findIndex((process) => process !== null && process !== identity.claim.process);
-    if (at < 0) return survey;
-    const found: MoveFinding = { kind: "elsewhere", peerUrl: oldUrls[at]! };
-    return { ...survey, findings: new Map([...survey.findings, [memberId, found]]) };
+    return copy === null ? survey : { ...survey, findings: new Map([...survey.findings, [memberId, copy]]) };
   }
 
   async #queryVoters(step: MoveRequest): Promise<FenceResults> {

@@ -10,9 +10,9 @@
  * an entry that the copy never gets, and without which the witness does not vote for it (raft/src/witness/record.ts).
  */
 import { type Member, Reconfiguration } from "@quorate/member";
-import { idText } from "@quorate/membership";
+import { idText, type Member as ListedMember } from "@quorate/membership";
 import { isOutdated } from "../identity/identity-header.ts";
-import type { MoveFinding, MoveRequest, Profile, Testimony } from "../identity/identity-protocol.ts";
+import type { MemberEntry, MoveFinding, MoveRequest, Profile, Testimony } from "../identity/identity-protocol.ts";
 import type { MemberIdentity } from "../identity/member-identity.ts";
 import type { PeerGate } from "../identity/peer-gate.ts";
 
@@ -56,9 +56,7 @@ export class AddressFence {
    */
   async testify(mover: Profile, request: MoveRequest): Promise<Testimony> {
     const { identity, member } = this.#options;
-    const members = member()
-      .state.membership.members()
-      .map(({ id, isLearner, peerUrls }) => ({ id: idText(id), isLearner, peerUrls }));
+    const members = member().state.membership.members().map(entryOf);
     if (this.#claimedUrls.size < CLAIMED_URLS_MAX || this.#claimedUrls.has(mover.memberId))
       this.#claimedUrls.set(mover.memberId, mover.claim.peerUrl);
     const finding = await this.#find(mover, request);
@@ -66,7 +64,7 @@ export class AddressFence {
   }
 
   async #find({ memberId, claim }: Profile, request: MoveRequest): Promise<MoveFinding> {
-    const { identity, member, gate, processAt } = this.#options;
+    const { identity, member, gate } = this.#options;
     const id = BigInt(`0x${memberId}`);
     const { consensus, options, state } = member();
     const { membership } = state;
@@ -95,11 +93,21 @@ export class AddressFence {
       return { kind: "elsewhere", peerUrl: known!.peerUrl };
     // Probe only URLs that this member already knows for the moving member, never URLs taken from the request.
     const urls = gate.urlsOf(id, membership.member(id)?.peerUrls ?? []).filter((url) => url !== claim.peerUrl);
-    const processes = await Promise.all(urls.map((url) => processAt(url, memberId)));
-    const at = processes.findIndex((process) => process !== null && process !== claim.process);
-    if (at >= 0) return { kind: "elsewhere", peerUrl: urls[at]! };
-    return { kind: mayLeadElsewhere ? "notRecorded" : "absent" };
+    return (
+      (await this.findCopy(urls, memberId, claim.process)) ?? { kind: mayLeadElsewhere ? "notRecorded" : "absent" }
+    );
   }
+
+  /** Resolves with the first of `urls` at which another process than `own` responds as the member; null if there is none. */
+  async findCopy(urls: readonly string[], memberId: string, own: string): Promise<MoveFinding | null> {
+    const processes = await Promise.all(urls.map((url) => this.#options.processAt(url, memberId)));
+    const at = processes.findIndex((process) => process !== null && process !== own);
+    return at < 0 ? null : { kind: "elsewhere", peerUrl: urls[at]! };
+  }
+}
+
+export function entryOf({ id, isLearner, peerUrls }: ListedMember): MemberEntry {
+  return { id: idText(id), isLearner, peerUrls };
 }
 
 /**

@@ -5,9 +5,8 @@
 import { isIP } from "node:net";
 import { BootstrapError, fanOut } from "@quorate/member";
 import { idText, type Member, parseUrl } from "@quorate/membership";
-import type { Clock, Log, Timers } from "@quorate/platform";
 import { sleep } from "@quorate/platform";
-import type { DiscoveryDeps, MemberList, NameService } from "./discovery-deps.ts";
+import type { DiscoveryDeps, MemberList } from "./discovery-deps.ts";
 import { type BootstrapConfig, type ClusterMember, formatClusterMap, hasDuplicateUrl } from "./initial-cluster.ts";
 import { replaceAdvice } from "./operator-advice.ts";
 
@@ -50,9 +49,9 @@ export async function rejectIfAlreadyStarted(
 ): Promise<void> {
   if (!isRunning(members, memberId)) return;
   const others = members.filter(({ id, isLearner }) => id !== memberId && !isLearner);
-  const witness = others.length === 1 ? await peers.witness?.(others[0]!, clusterId, LIST_TIMEOUT_MS) : null;
+  const other = others.length === 1 ? await peers.report?.(others[0]!, clusterId, LIST_TIMEOUT_MS) : null;
   throw new BootstrapError(`member ${idText(memberId)} has already been bootstrapped`, {
-    advice: replaceAdvice(own, memberId, members, has, witness),
+    advice: replaceAdvice(own, memberId, members, has, other?.report?.witness),
   });
 }
 
@@ -77,7 +76,7 @@ function isRunning(members: readonly Member[], memberId: bigint): boolean {
 
 /** Fetches the member list from each of `urls` in parallel. Peers that do not respond in time are left out. */
 export async function listsOfMembers(urls: readonly string[], { peers }: DiscoveryDeps): Promise<MemberList[]> {
-  const { answers } = await fanOut(urls, (url) => peers.members(url, LIST_TIMEOUT_MS).catch(() => null));
+  const { answers } = await fanOut(urls, (url) => peers.members([url], LIST_TIMEOUT_MS));
   return [...answers.values()];
 }
 
@@ -95,12 +94,7 @@ export function otherUrls(cluster: readonly ClusterMember[], own: ClusterMember)
     .sort();
 }
 
-export interface UrlComparisonOptions {
-  readonly names: NameService;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly log: Log;
-}
+export type UrlComparisonOptions = Pick<DiscoveryDeps, "names" | "clock" | "timers" | "log">;
 
 const LIMIT_MS = 30_000;
 const RETRY_MS = 1_000;
@@ -163,20 +157,16 @@ export class UrlComparison {
     }
   }
 
-  async #lookUp(host: string): Promise<string | Error> {
+  #lookUp(host: string): Promise<string | Error> {
     const { names, timers } = this.#options;
-    let stop = (): void => {};
-    const late = new Promise<Error>((resolve) => {
+    return new Promise((resolve) => {
       const timer = timers.after(Math.max(0, this.#leftMs()), () => resolve(new Error("context deadline exceeded")));
-      stop = () => timer.cancel();
+      void names
+        .addresses(host)
+        .then(preferred)
+        .then(resolve, resolve)
+        .finally(() => timer.cancel());
     });
-    try {
-      return await Promise.race([names.addresses(host).then(preferred), late]);
-    } catch (error) {
-      return error as Error;
-    } finally {
-      stop();
-    }
   }
 
   #leftMs(): number {

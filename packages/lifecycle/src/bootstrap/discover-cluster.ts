@@ -129,12 +129,7 @@ export async function configuredMember(
   const own = ownMember(config, cluster);
   await checkAdvertised(config, own, deps);
   checkDuplicates("initial cluster", cluster);
-  return {
-    kind: "new",
-    memberId: memberIdOf(own.peerUrls, token),
-    token,
-    ...withIds(cluster, token),
-  };
+  return { kind: "new", memberId: memberIdOf(own.peerUrls, token), token, ...withIds(cluster, token) };
 }
 
 /**
@@ -146,24 +141,18 @@ async function bootstrapNewCluster(
   cluster: readonly ClusterMember[],
   deps: DiscoveryDeps,
 ): Promise<Bootstrap> {
-  const own = ownMember(config, cluster);
-  await checkAdvertised(config, own, deps);
-  checkDuplicates("initial cluster", cluster);
   const token = config.discovery?.token ?? config.initialClusterToken;
-  const memberId = memberIdOf(own.peerUrls, token);
+  const configured = await configuredMember({ ...config, initialCluster: cluster, initialClusterToken: token }, deps);
+  const { memberId } = configured;
+  const own = ownMember(config, cluster);
   await rejectIfKnownToPeers(memberId, own, otherUrls(cluster, own), deps);
-  if (config.discovery === null) return { kind: "new", memberId, token, ...withIds(cluster, token) };
+  if (config.discovery === null) return configured;
 
   deps.log.info("Bootstrapping cluster using v3 discovery.");
-  const { discovery } = config;
-  const registry = deps.openRegistry(discovery);
-  let met: readonly ClusterMember[];
-  try {
-    const { timers, log } = deps;
-    met = await joinRegistry({ registry, token, memberId, ownNodes: formatClusterMap(cluster), timers, log });
-  } finally {
-    registry.close();
-  }
+  const registry = deps.openRegistry(config.discovery);
+  const { timers, log } = deps;
+  const joining = joinRegistry({ registry, token, memberId, ownNodes: formatClusterMap(cluster), timers, log });
+  const met = await joining.finally(() => registry.close());
   checkDuplicates("discovery cluster", met);
   const found = withIds(met, token);
   // Detect a duplicate member name. If two members register with v3 discovery under one name, their entries are parsed
@@ -211,13 +200,7 @@ async function checkAdvertised(
 
 function withIds(cluster: readonly ClusterMember[], token: string): { clusterId: bigint; members: Member[] } {
   const members = cluster
-    .map(({ name, peerUrls }) => ({
-      id: memberIdOf(peerUrls, token),
-      peerUrls,
-      isLearner: false,
-      name,
-      clientUrls: [],
-    }))
+    .map((each) => ({ id: memberIdOf(each.peerUrls, token), ...each, isLearner: false, clientUrls: [] }))
     .sort((a, b) => (a.id < b.id ? -1 : 1));
   const ids = members.map((each) => each.id);
   assert(!ids.includes(0n) && new Set(ids).size === ids.length, "different URLs have different ids");

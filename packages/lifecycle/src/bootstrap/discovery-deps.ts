@@ -3,7 +3,8 @@
  * keys.
  */
 
-import type { WitnessReport } from "@quorate/health";
+import type { SelfReport } from "@quorate/health";
+import type { DowngradeOutcome, Unreachable } from "@quorate/member";
 import type { Member } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import type { DiscoveryConfig } from "./initial-cluster.ts";
@@ -22,19 +23,29 @@ export interface DiscoveryDeps {
 }
 
 /**
- * Single requests to another member's peer port. Each rejects if no valid response arrives in time. Redirects are never
- * followed, because an untrusted response could otherwise direct this member's requests to any address.
+ * Single requests to another member's peer port. Each uses the first of `urls` that gives a valid response in time, and
+ * never rejects. Redirects are never followed, because an untrusted response could otherwise direct this member's requests
+ * to any address.
  */
 export interface PeerQueries {
   /** GET /members, with the cluster ID from the response header. */
-  members(url: string, timeoutMs: number): Promise<MemberList>;
-  /** GET /version, unparsed. `cluster` may be "not_decided". */
-  version(url: string, timeoutMs: number): Promise<{ readonly server: string; readonly cluster: string }>;
+  members: Query<MemberList>;
+  /** GET /version. `cluster` is null while the cluster has no version. */
+  version: Query<{ readonly cluster: string | null }>;
   /** GET /downgrade/enabled. */
-  downgradeEnabled(url: string, timeoutMs: number): Promise<boolean>;
-  /** Resolves with a member's view of the witness, or with null if it reports none. Never rejects. Default: null. */
-  witness?(member: Member, clusterId: bigint, timeoutMs: number): Promise<WitnessReport | null>;
+  downgradeEnabled(urls: readonly string[], timeoutMs: number): Promise<DowngradeOutcome | Unreachable>;
+  /** Fetches a member's status report. Default: none is available. */
+  report?(
+    member: Member,
+    clusterId: bigint,
+    timeoutMs: number,
+  ): Promise<{ readonly kind: string; readonly report?: SelfReport }>;
 }
+
+type Query<Answer> = (
+  urls: readonly string[],
+  timeoutMs: number,
+) => Promise<({ readonly kind: "answered" } & Answer) | Unreachable>;
 
 export interface MemberList {
   readonly clusterId: bigint;

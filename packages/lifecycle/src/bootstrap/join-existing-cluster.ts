@@ -45,22 +45,13 @@ export async function joinCluster(
   // Ask the other peers too. The peer that sent the member list might lag, and not yet have the entry that marks this
   // member as started.
   await rejectIfKnownToPeers(memberId, own, otherUrls(cluster, own), deps);
-  await checkVersions(
-    config,
-    [...matched].filter(([each]) => each !== own),
-    members,
-    deps,
-  );
-  checkLearnerCount(members, config.maxLearners);
+  const others = [...matched].flatMap(([each, id]) => (each === own ? [] : [{ id, peerUrls: each.peerUrls }]));
+  await checkVersions(config, others, members, deps);
+  if (members.filter((each) => each.isLearner).length > config.maxLearners)
+    throw new BootstrapError("membership: too many learner members in cluster");
   const listed = members.find(({ id }) => id === memberId);
   assert(listed?.clientUrls.length === 0, "a member joins under an id that the cluster lists, and that has never run");
   return { kind: "join", memberId, clusterId, members, token: config.initialClusterToken };
-}
-
-function checkLearnerCount(members: readonly Member[], maxLearners: number): void {
-  if (members.filter((each) => each.isLearner).length > maxLearners) {
-    throw new BootstrapError("membership: too many learner members in cluster");
-  }
 }
 
 /**
@@ -78,11 +69,11 @@ async function runningCluster(
   let problem = "could not retrieve cluster information from the given URLs";
   let mismatch: BootstrapError | null = null;
   for (const url of otherUrls(cluster, own)) {
-    const answer = await deps.peers.members(url, MEMBERS_TIMEOUT_MS).catch((error: unknown) => {
-      deps.log.warn("failed to get cluster response", { address: `${url}/members`, error });
-      return null;
-    });
-    if (answer === null) continue;
+    const answer = await deps.peers.members([url], MEMBERS_TIMEOUT_MS);
+    if (answer.kind === "unreachable") {
+      deps.log.warn("failed to get cluster response", { address: `${url}/members`, error: answer.message });
+      continue;
+    }
     if (answer.members.length === 0) {
       problem = "failed to get raft cluster member(s) from the given URLs";
       continue;
@@ -117,25 +108,16 @@ async function matchMembers(
     else ids.set(same, member.id);
   }
   for (const member of unmatched) {
-    let problem = "";
-    let isFound = false;
-    for (const each of cluster) {
-      if (ids.has(each)) continue;
-      const difference = await comparison.difference(member.peerUrls, each.peerUrls);
-      if (difference === null) {
-        ids.set(each, member.id);
-        isFound = true;
-        break;
-      }
-      problem = difference;
+    let problem: string | null = "";
+    for (const each of cluster.filter((each) => !ids.has(each))) {
+      problem = await comparison.difference(member.peerUrls, each.peerUrls);
+      if (problem !== null) continue;
+      ids.set(each, member.id);
+      break;
     }
-    if (!isFound) {
-      const urls = `[${member.peerUrls.join(" ")}]`;
-      return (
-        `PeerURLs: no match found for existing member (${idText(member.id)}, ${urls}), ` +
-        `last resolver error (${problem})`
-      );
-    }
+    if (problem === null) continue;
+    const urls = `[${member.peerUrls.join(" ")}]`;
+    return `PeerURLs: no match found for existing member (${idText(member.id)}, ${urls}), last resolver error (${problem})`;
   }
   // The configured list and the running cluster's list have the same length. So they match only if no configured member
   // was matched twice.
@@ -143,7 +125,7 @@ async function matchMembers(
 }
 
 /**
- * Checks that this server's version may join the cluster. `others` are the other members, with their IDs. Rejects if
+ * Checks that this server's version may join the cluster. `others` are the other members. Rejects if
  * none of them responds, or if any of them runs a cluster version that this server does not support.
  *
  * The check also asks the other members whether a downgrade is in progress, and takes no response to mean no. They need
@@ -152,28 +134,30 @@ async function matchMembers(
  */
 export async function checkVersions(
   config: Pick<ClusterConfig, "electionTicks" | "heartbeatMs">,
-  others: readonly (readonly [ClusterMember, bigint])[],
+  others: readonly Pick<Member, "id" | "peerUrls">[],
   members: readonly Member[],
-  { peers, log }: DiscoveryDeps,
+  { peers, log }: Pick<DiscoveryDeps, "peers" | "log">,
 ): Promise<void> {
   const timeoutMs = 5000 + 2 * config.electionTicks * config.heartbeatMs;
-  const { answers } = await fanOut(others, async ([member, id]) => {
+  const { answers } = await fanOut(others, async ({ id, peerUrls }) => {
     const fields = { "remote-member-id": idText(id) };
-    const version = await firstAnswer(member.peerUrls, (url) => peers.version(url, timeoutMs));
-    if (version === null) {
+    const version = await peers.version(peerUrls, timeoutMs);
+    if (version.kind === "unreachable") {
       log.warn("failed to get version", fields);
       return null;
     }
-    if (parseVersion(version.cluster) === null) {
-      const told = { ...fields, "remote-member-cluster-version": version.cluster };
+    const cluster = version.cluster ?? "not_decided";
+    if (parseVersion(cluster) === null) {
+      const told = { ...fields, "remote-member-cluster-version": cluster };
       log.warn("failed to parse cluster version of remote member", told);
     }
-    return version.cluster;
+    return cluster;
   });
   const versions = others.map((other) => answers.get(other) ?? null);
-  const there = new Set([...answers.keys()].map(([, id]) => id));
-  const urls = hasQuorum(members, there) ? others.flatMap(([member]) => member.peerUrls) : [];
-  const isDowngradeEnabled = (await firstAnswer(urls, (url) => peers.downgradeEnabled(url, timeoutMs))) ?? false;
+  const there = new Set([...answers.keys()].map(({ id }) => id));
+  const urls = hasQuorum(members, there) ? others.flatMap(({ peerUrls }) => peerUrls) : [];
+  const downgrade = await peers.downgradeEnabled(urls, timeoutMs);
+  const isDowngradeEnabled = downgrade.kind === "answered" && downgrade.isEnabled;
   if (mayJoin(VERSIONS.etcd, versions, isDowngradeEnabled)) return;
   log.warn("cluster version of remote members is not compatible", {
     "cluster-versions": versions,
@@ -186,16 +170,6 @@ export async function checkVersions(
 function hasQuorum(members: readonly Member[], there: ReadonlySet<bigint>): boolean {
   const voters = members.filter((each) => !each.isLearner);
   return voters.filter(({ id }) => there.has(id)).length > voters.length / 2;
-}
-
-/** Tries each URL in order and returns the first response; null if none responds. */
-async function firstAnswer<T>(urls: readonly string[], ask: (url: string) => Promise<T>): Promise<T | null> {
-  for (const url of urls) {
-    try {
-      return await ask(url);
-    } catch {}
-  }
-  return null;
 }
 
 /** Formats the cluster as etcd does in the "error validating peerURLs" message. */

@@ -4,7 +4,7 @@
  *
  *   the other cluster                               the loser
  *   was replaced by this one                        the other
- *   has lost its members to this one                the other (stranded-member.ts)
+ *   has lost its members to this one                the other ({@link rivalAmong})
  *   replaced this one, and is at another address    this one, once clients have written there, unless that is a copy
  *   is a rival                                      the one that yields (history.ts)
  *
@@ -16,7 +16,7 @@ import { assert } from "@quorate/platform";
 import type { Lineage } from "../disaster-recovery/lineage.ts";
 import { hasRescuedMore, unmergedOfRival, withCaller } from "../disaster-recovery/unmerged-writes.ts";
 import { areRivals, useAgainst, yieldsTo } from "./history.ts";
-import type { Profile } from "./identity-protocol.ts";
+import type { InquiryOutcome, Profile } from "./identity-protocol.ts";
 
 export interface Encounter {
   readonly own: Profile;
@@ -80,6 +80,35 @@ export function leavesOut(other: Profile, own: Profile): boolean {
   if (other.history?.formerUrls.includes(own.claim.peerUrl) !== true) return false;
   const isForced = other.history.fork !== undefined && other.clusterId === own.clusterId;
   return isForced ? areRivals(own, other) && yieldsTo(own, other) : other.replaces.includes(own.clusterId);
+}
+
+/**
+ * Checks whether this member's peers have left it behind, and switched to a second cluster that was recovered from the
+ * same data. Returns a peer URL of that second cluster, or null. `outcomes` are the responses from the peers' URLs.
+ *
+ * For example, a failed cluster is recovered twice, as X and Y. The members of X yield and switch to Y, but member A is
+ * new or down at that time: A is stranded. A does not yet know how X began, or whether clients have written to X, and X
+ * has no leader left to ask. So A can only notice that the processes at its peers' addresses belong to Y.
+ *
+ * A voter requires that both clusters replaced the same old cluster. A learner skips that test, because with an empty
+ * WAL it does not yet know which clusters its own has replaced. A learner also has no vote to lose.
+ */
+export function rivalAmong(
+  own: Pick<Profile, "clusterId" | "replaces">,
+  isLearner: boolean,
+  outcomes: readonly InquiryOutcome[],
+): string | null {
+  if (outcomes.some(({ kind }) => kind === "earlierRelease")) return null;
+  const profiles = outcomes.flatMap((outcome) => (outcome.kind === "answered" ? [outcome.answer.from] : []));
+  if (profiles.some(({ clusterId }) => clusterId === own.clusterId)) return null;
+  // Ignore a cluster that disaster recovery created to replace this member's cluster. Such a cluster fences the old
+  // members itself, and may take them in as its own members.
+  const isRival = ({ clusterId, hasLeader, replaces }: Profile): boolean =>
+    hasLeader &&
+    !replaces.includes(own.clusterId) &&
+    !own.replaces.includes(clusterId) &&
+    replaces.some((id) => isLearner || own.replaces.includes(id));
+  return profiles.find(isRival)?.claim.peerUrl ?? null;
 }
 
 /**

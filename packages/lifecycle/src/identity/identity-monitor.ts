@@ -27,7 +27,7 @@ import { lineageOf, type Supersession, supersessionFor } from "../disaster-recov
 import { positionIn, positionOf, positionText, withCaller } from "../disaster-recovery/unmerged-writes.ts";
 import type { Interruption } from "../supervisor/actions.ts";
 import { areRivals, type History, originText, useAgainst } from "./history.ts";
-import { type Comparison, compareHistories, leavesOut } from "./history-comparison.ts";
+import { type Comparison, compareHistories, leavesOut, rivalAmong } from "./history-comparison.ts";
 import { HistoryTracker } from "./history-tracker.ts";
 import type {
   IdentityRequest,
@@ -41,7 +41,6 @@ import type {
 import type { MemberIdentity } from "./member-identity.ts";
 import { PeerGate } from "./peer-gate.ts";
 import { disconnectedFrom } from "./split-brain-detector.ts";
-import { mayHoldWrites, rivalAmong } from "./stranded-member.ts";
 
 export interface IdentityMonitorOptions {
   readonly identity: MemberIdentity;
@@ -209,9 +208,10 @@ export class IdentityMonitor {
 
   /**
    * Handles POST /members/identity, in which a peer describes itself and its cluster, and gets this member's
-   * description in return. May be called before the member starts, but not once it is stopping.
+   * description in return. May be called before the member starts. Resolves with null once it is stopping.
    */
-  async answer({ from, move }: IdentityRequest): Promise<IdentityResponse> {
+  async answer({ from, move }: IdentityRequest): Promise<IdentityResponse | null> {
+    if (this.#member.isStopping) return null;
     const own = this.profile;
     this.#meetCaller(own, from, true);
     const isPeer = from.clusterId === own.clusterId && from.memberId !== own.memberId && !areRivals(own, from);
@@ -280,7 +280,7 @@ export class IdentityMonitor {
   }
 
   /**
-   * Stops this member if it has been left behind (stranded-member.ts): while it was new or down, the other members
+   * Stops this member if it has been left behind (`rivalAmong`): while it was new or down, the other members
    * abandoned its cluster for a second cluster that was recovered from the same data.
    *
    * Does nothing without the built-in CA, because only a certificate from that CA proves that the process at a peer's
@@ -308,7 +308,8 @@ export class IdentityMonitor {
     let url = await findRival();
     // This member is about to stop, and it may be the last one that holds some acknowledged writes. So repeat the
     // requests with `isStranded` set. That flag makes the surviving cluster record those writes before it responds.
-    if (url !== null && mayHoldWrites(this.profile)) {
+    // Any entry counts, because the member cannot find out which of its entries were committed.
+    if (url !== null && consensus.lastEntry.index > 0) {
       this.#isStranded = true;
       url = await findRival();
       this.#isStranded = false;

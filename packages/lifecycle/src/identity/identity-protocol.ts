@@ -6,6 +6,20 @@
 import type { LogEnd } from "@quorate/health";
 import type { Supersession } from "../disaster-recovery/lineage.ts";
 import type { Position } from "../disaster-recovery/unmerged-writes.ts";
+import {
+  type Check,
+  either,
+  integerIn,
+  isBoolean,
+  isCount,
+  isId,
+  listOf,
+  matching,
+  oneOf,
+  optional,
+  parsed,
+  shape,
+} from "../json-shapes.ts";
 import type { History, HistoryView } from "./history.ts";
 import type { Claim } from "./identity-header.ts";
 
@@ -28,7 +42,7 @@ export interface Profile extends HistoryView {
   readonly isForked?: true | undefined;
   /**
    * Present if the member is about to stop because it was left behind: the other members of its cluster have switched
-   * to a second cluster that was recovered from the same data (stranded-member.ts).
+   * to a second cluster that was recovered from the same data (history-comparison.ts).
    */
   readonly isStranded?: true | undefined;
 }
@@ -137,28 +151,29 @@ export function parseIdentityResponse(text: string): IdentityResponse | null {
     shape({ kind: oneOf("absent", "recorded", "notRecorded", "removed") }),
     shape({ kind: oneOf("elsewhere"), peerUrl: isUrl }),
   );
-  const members = listOf(shape({ id: isId, isLearner: oneOf(true, false), peerUrls: listOf(isUrl) }));
+  const members = listOf(shape({ id: isId, isLearner: isBoolean, peerUrls: listOf(isUrl) }));
   const testimony = shape({ finding, number: isNumber, members, newUrls: listOf(isUrl) });
   return parsed(text, shape({ from: isProfile, testimony: optional(testimony) }));
 }
 
-type Check = (value: unknown) => boolean;
+/** Parses a {@link Supersession}; null if it is malformed. */
+export function supersessionIn(text: string): Supersession | null {
+  return parsed(text, shape({ clusterId: isId, memberId: either(oneOf(null), isId), atMs: isTime }));
+}
 
-const LIST_MAX = 64;
 /** The latest time that a Date can hold. */
 const TIME_MS_MAX = 8.64e15;
 
-const isId: Check = (value) => typeof value === "string" && /^[0-9a-f]{1,16}$/.test(value);
 const isIdOrEmpty: Check = either(oneOf(""), isId);
-const isUrl: Check = (value) => typeof value === "string" && /^[a-z]+:[^\s,\p{C}]{1,256}$/u.test(value);
-const isCount: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 0;
-const isNumber: Check = (value) => isCount(value) && (value as number) < 1e8;
+const isUrl: Check = matching(/^[a-z]+:[^\s,\p{C}]{1,256}$/u);
+const isNumber: Check = integerIn(0, 1e8 - 1);
+const isTime: Check = (value) => typeof value === "number" && value >= 0 && value <= TIME_MS_MAX;
 const isLogEnd: Check = shape({ term: isCount, index: isCount });
 
 const isHistory: Check = shape({
   id: isId,
   by: oneOf("bootstrap", "restore", "rescue", "force"),
-  atMs: (value) => typeof value === "number" && value >= 0 && value <= TIME_MS_MAX,
+  atMs: isTime,
   formerUrls: listOf(isUrl),
   fork: optional(
     shape({
@@ -180,45 +195,10 @@ const isProfile: Check = shape({
   replaces: listOf(isId),
   history: either(oneOf(null), isHistory),
   use: oneOf("unused", "undecided", "used"),
-  hasLeader: oneOf(true, false),
+  hasLeader: isBoolean,
   claim: shape({ process: isId, number: isNumber, historyId: isIdOrEmpty, peerUrl: isUrl }),
   position: shape({ revision: isCount, lastEntry: isLogEnd, appliedIndex: isCount, authVersion: isCount }),
   upTo: optional(isLogEnd),
   isForked: optional(oneOf(true)),
   isStranded: optional(oneOf(true)),
 } satisfies Record<keyof Profile, Check>);
-
-function parsed<T>(text: string, check: Check): T | null {
-  try {
-    const value: unknown = JSON.parse(text);
-    return check(value) ? (value as T) : null;
-  } catch {
-    return null;
-  }
-}
-
-/**
- * Returns a validator for an object with these fields. Extra fields are allowed, because a later release may add some.
- */
-function shape(fields: Readonly<Record<string, Check>>): Check {
-  return (value) =>
-    typeof value === "object" &&
-    value !== null &&
-    Object.entries(fields).every(([name, check]) => check((value as Record<string, unknown>)[name]));
-}
-
-function listOf(check: Check): Check {
-  return (value) => Array.isArray(value) && value.length <= LIST_MAX && value.every(check);
-}
-
-function oneOf(...allowed: readonly unknown[]): Check {
-  return (value) => allowed.includes(value);
-}
-
-function either(a: Check, b: Check): Check {
-  return (value) => a(value) || b(value);
-}
-
-function optional(check: Check): Check {
-  return either(oneOf(undefined), check);
-}

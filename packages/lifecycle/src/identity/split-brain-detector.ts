@@ -20,6 +20,7 @@ import type { MemberView } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
 import { assert, type Clock, type Log } from "@quorate/platform";
 import { type Lineage, lineageOf } from "../disaster-recovery/lineage.ts";
+import { integerIn, isBoolean, isId, matching, parsed, shape } from "../json-shapes.ts";
 
 /**
  * The description that a cluster sends to another cluster. Some or all of the details are missing if that cluster runs
@@ -190,11 +191,10 @@ function summaryOf({ clusterId, members, revision }: OwnCluster): Summary {
 
 /** Parses a {@link Summary} from JSON; null if `text` is malformed. Unknown fields are dropped. */
 export function summaryIn(text: string): Summary | null {
-  const { clusterId, memberCount, hasWrites, isSuccessor } = fieldsIn(text);
-  if (typeof clusterId !== "string" || !/^[0-9a-f]{1,16}$/.test(clusterId) || typeof hasWrites !== "boolean")
-    return null;
-  if (typeof memberCount !== "number" || !Number.isInteger(memberCount)) return null;
-  if (memberCount < 1 || memberCount > MEMBER_COUNT_MAX) return null;
+  const isSummary = shape({ clusterId: isId, memberCount: integerIn(1, MEMBER_COUNT_MAX), hasWrites: isBoolean });
+  const summary = parsed<Required<Summary>>(text, isSummary);
+  if (summary === null) return null;
+  const { clusterId, memberCount, hasWrites, isSuccessor } = summary;
   return { clusterId, memberCount, hasWrites, isSuccessor: isSuccessor === true };
 }
 
@@ -203,19 +203,8 @@ export function summaryIn(text: string): Summary | null {
  * control characters are rejected.
  */
 export function callerSummaryIn(text: string): CallerSummary | null {
+  const isPlainUrl = matching(/^(https?|unixs?):\/\/[\w.:/[\]-]{1,260}$/);
   const summary = summaryIn(text);
-  const { peerUrl, claimedUrl } = fieldsIn(text);
-  return summary !== null && isPlainUrl(peerUrl) && isPlainUrl(claimedUrl) ? { ...summary, peerUrl, claimedUrl } : null;
-}
-
-function isPlainUrl(value: unknown): value is string {
-  return typeof value === "string" && /^(https?|unixs?):\/\/[\w.:/[\]-]{1,260}$/.test(value);
-}
-
-function fieldsIn(text: string): Readonly<Record<string, unknown>> {
-  try {
-    return { ...JSON.parse(text) };
-  } catch {
-    return {};
-  }
+  const caller = parsed<CallerSummary>(text, shape({ peerUrl: isPlainUrl, claimedUrl: isPlainUrl }));
+  return summary && caller && { ...summary, peerUrl: caller.peerUrl, claimedUrl: caller.claimedUrl };
 }

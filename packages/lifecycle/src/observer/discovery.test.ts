@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Member } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
-import type { DiscoveryDeps } from "../bootstrap/discovery-deps.ts";
 import { observeCluster, type Search } from "./discovery.ts";
 import { joinAsLearner, type MembersApi } from "./learner.ts";
 
@@ -38,11 +37,10 @@ async function outcomeAmong(members: readonly Member[], cluster: string | null =
   const client: Search["client"] = {
     members: async () => ({ kind: "answered", clusterId: 7n, members }),
     version: async () => ({ kind: "answered", cluster }),
+    downgradeEnabled: async () => ({ kind: "answered", isEnabled: false }),
     feedsObservers: async ([url]) =>
       url!.includes("down") ? down : { kind: url!.includes("quorate") ? "feeds" : "does not feed" },
   };
-  const peers = { version: async () => ({ server: "3.7.1", cluster }), downgradeEnabled: async () => false };
-  const deps = { peers, log: silentLog } as unknown as DiscoveryDeps;
   const becomeLearner = async (): Promise<string> => "learner";
   const outcome = await observeCluster({
     config: configWith(),
@@ -51,7 +49,7 @@ async function outcomeAmong(members: readonly Member[], cluster: string | null =
     seeds: ["x"],
     clusterId: "",
     client,
-    deps,
+    log: silentLog,
     becomeLearner,
   });
   return typeof outcome === "string" ? outcome : outcome.kind;

@@ -14,29 +14,14 @@
  * Invariant: the observer adds a new learner only if every member has responded, because that changes the membership.
  */
 
-import { type Bootstrap, BootstrapError, fanOut } from "@quorate/member";
+import { type Bootstrap, BootstrapError, fanOut, type Unreachable } from "@quorate/member";
 import { idText, type Member, parseVersion, VERSIONS } from "@quorate/membership";
-import { assert } from "@quorate/platform";
-import type { DiscoveryDeps, MemberList } from "../bootstrap/discovery-deps.ts";
+import { assert, type Log } from "@quorate/platform";
+import type { MemberList, PeerQueries } from "../bootstrap/discovery-deps.ts";
 import { checkVersions } from "../bootstrap/join-existing-cluster.ts";
 import { isOwnLearner, type ObserverAddress } from "./learner.ts";
 
-type Unreachable = { readonly kind: "unreachable"; readonly message: string };
-
-/**
- * The requests that an observer sends to members while it searches for its cluster. Each call uses the first of `urls`
- * that responds, and never rejects.
- */
-export interface ObserverQueries {
-  members(
-    urls: readonly string[],
-    limitMs: number,
-  ): Promise<({ readonly kind: "answered" } & MemberList) | Unreachable>;
-  /** Fetches a member's server and cluster versions. `cluster` is null while the cluster has no version. */
-  version(
-    urls: readonly string[],
-    limitMs: number,
-  ): Promise<{ readonly kind: "answered"; readonly cluster: string | null } | Unreachable>;
+export interface ObserverQueries extends PeerQueries {
   feedsObservers(
     urls: readonly string[],
     limitMs: number,
@@ -60,7 +45,7 @@ export interface Search {
    */
   readonly clusterId: string;
   readonly client: ObserverQueries;
-  readonly deps: DiscoveryDeps;
+  readonly log: Log;
   /** Joins the cluster as a learner. Resolves with the learner's identity, or with a human-readable reason to retry. */
   readonly becomeLearner: (list: MemberList) => Promise<Bootstrap | string>;
 }
@@ -112,19 +97,14 @@ async function listOf({ seeds, clusterId, client }: Search): Promise<MemberList 
 async function hasFittingVersion(
   answering: readonly Member[],
   members: readonly Member[],
-  { config, client, deps }: Search,
+  { config, client, log }: Search,
 ): Promise<boolean> {
   const { answers } = await fanOut(answering, ({ peerUrls }) => client.version(peerUrls, ANSWER_MS));
   const versions = [...answers.values()].flatMap(({ cluster }) => cluster ?? []);
   const version = versions.find((each) => parseVersion(each) !== null);
   if (version === undefined) return false;
   try {
-    await checkVersions(
-      config,
-      answering.map((each) => [each, each.id]),
-      members,
-      deps,
-    );
+    await checkVersions(config, answering, members, { peers: client, log });
     return true;
   } catch (error) {
     if (!(error instanceof BootstrapError)) throw error;

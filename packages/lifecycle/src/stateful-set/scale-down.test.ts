@@ -11,7 +11,7 @@ const LEAVING = { ...STAYING, id: 2n, name: "db-1", peerUrls: ["http://db-1:2380
 
 function scaleDownOf(member: object, client: object, platform: ManualPlatform, replicas: number | null = 1): ScaleDown {
   const set = { name: "db", replicas: async () => replicas };
-  return new ScaleDown(member as never, client as never, set, { clock: platform, timers: platform, log: silentLog });
+  return new ScaleDown({ member, client, set, clock: platform, timers: platform, log: silentLog } as never);
 }
 
 test("the remaining member confirms the other's removal only after it has flushed that removal", async () => {

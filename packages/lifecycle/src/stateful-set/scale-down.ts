@@ -24,6 +24,9 @@ import { assert, sleep } from "@quorate/platform";
 import { podOf, type StatefulSetView } from "./pod.ts";
 
 interface ScaleDownDeps {
+  readonly member: Member;
+  readonly client: LeaveClient;
+  readonly set: Pick<StatefulSetView, "name" | "replicas">;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -50,28 +53,17 @@ const CHANGE_MS = 5000;
 const STOPS = "the member that was asked stops";
 
 export class ScaleDown {
-  readonly #member: Member;
-  readonly #client: LeaveClient;
-  readonly #set: Pick<StatefulSetView, "name" | "replicas">;
   readonly #deps: ScaleDownDeps;
   #isChanging = false;
   #isChecking = false;
 
-  constructor(
-    member: Member,
-    client: LeaveClient,
-    set: Pick<StatefulSetView, "name" | "replicas">,
-    platform: ScaleDownDeps,
-  ) {
-    this.#member = member;
-    this.#client = client;
-    this.#set = set;
-    this.#deps = platform;
+  constructor(deps: ScaleDownDeps) {
+    this.#deps = deps;
   }
 
   start(intervals: Intervals): void {
     // Query Kubernetes at startup, so that a missing permission is logged long before it matters.
-    void this.#set.replicas();
+    void this.#deps.set.replicas();
     intervals.every(CHECK_EVERY_MS, () => void this.#removeGone());
   }
 
@@ -80,15 +72,14 @@ export class ScaleDown {
    * Resolves with true if the member has left the cluster.
    */
   async leave(): Promise<boolean> {
-    const { clock, timers, log } = this.#deps;
-    const member = this.#member;
+    const { member, clock, timers, log } = this.#deps;
     const untilMs = clock.monotonicMs() + LEAVE_MS;
     let replicas: number | null = null;
     // Retry the Kubernetes query, because a voter that stops without leaving the cluster may cost the cluster its
     // quorum.
     for (let attempt = 0; replicas === null && attempt < ASK_ATTEMPTS; attempt++) {
       if (attempt > 0) await sleep(timers, RETRY_MS);
-      replicas = await this.#set.replicas();
+      replicas = await this.#deps.set.replicas();
     }
     const own = member.state.membership.members().find(({ id }) => id === member.id);
     if (replicas === null || own === undefined || !this.#isSurplus(own, replicas)) return false;
@@ -119,7 +110,7 @@ export class ScaleDown {
 
   /** Requests this member's removal. Resolves with null once it is removed, or with the reason why it is not yet. */
   async #askToLeave(replicas: number): Promise<string | null> {
-    const member = this.#member;
+    const { member } = this.#deps;
     const { membership } = member.state;
     const others = membership.voters().filter(({ id }) => id !== member.id);
     if (member.consensus.isLeader) {
@@ -139,7 +130,7 @@ export class ScaleDown {
     for (const { peerUrls } of leader === undefined
       ? others.filter((each) => !this.#isSurplus(each, replicas))
       : [leader]) {
-      const answer = await this.#client.leave(peerUrls, member.id, replicas, REQUEST_TIMEOUT_MS);
+      const answer = await this.#deps.client.leave(peerUrls, member.id, replicas, REQUEST_TIMEOUT_MS);
       if (answer.kind === "left") return null;
       why = answer.message;
     }
@@ -147,13 +138,13 @@ export class ScaleDown {
   }
 
   async #removeGone(): Promise<void> {
-    const member = this.#member;
+    const { member } = this.#deps;
     // Only the leader removes members, and it queries Kubernetes for the replica count only if the answer can matter.
     // `#gone(1)` lists the disconnected members that the most drastic scale-down, to one replica, would remove. If that
     // list is empty, no replica count would remove anyone.
     if (this.#isChecking || !member.consensus.isLeader || this.#gone(1).length === 0) return;
     this.#isChecking = true;
-    const replicas = await this.#set.replicas();
+    const replicas = await this.#deps.set.replicas();
     const gone = replicas === null || member.isStopping ? [] : this.#gone(replicas);
     assert(
       gone.length === 0 || (replicas !== 0 && !gone.includes(idText(member.id))),
@@ -173,7 +164,7 @@ export class ScaleDown {
    * is not.
    */
   async #remove(toRemove: readonly string[]): Promise<string | null> {
-    const member = this.#member;
+    const { member } = this.#deps;
     if (toRemove.every((id) => /^[\da-f]+$/.test(id) && member.state.membership.isRemoved(BigInt(`0x${id}`))))
       return this.#untilFlushed();
     if (member.isStopping) return STOPS;
@@ -197,26 +188,26 @@ export class ScaleDown {
    * impossible.
    */
   #untilFlushed(): Promise<string | null> {
-    const member = this.#member;
+    const { member } = this.#deps;
     if (member.isStopping) return Promise.resolve(STOPS);
     return new Promise((resolve) => member.state.whenFlushed(() => resolve(null)));
   }
 
   /** Returns the IDs of the disconnected members whose pod ordinal is at least `replicas`. */
   #gone(replicas: number): string[] {
-    const members = this.#member.state.membership.members();
+    const members = this.#deps.member.state.membership.members();
     return members
       .filter((each) => !this.#isConnected(each) && this.#isSurplus(each, replicas))
       .map(({ id }) => idText(id));
   }
 
   #isConnected({ id }: ClusterMember): boolean {
-    return id === this.#member.id || this.#member.network.activeSinceMs(id) !== null;
+    return id === this.#deps.member.id || this.#deps.member.network.activeSinceMs(id) !== null;
   }
 
   #isSurplus({ name, peerUrls }: ClusterMember, replicas: number): boolean {
     // A member has no name until it has started, but a pod's hostname begins with the pod's name.
     const pod = podOf(name || parseUrl(peerUrls[0]!).host.split(".")[0]!);
-    return replicas > 0 && pod?.set === this.#set.name && pod.ordinal >= replicas;
+    return replicas > 0 && pod?.set === this.#deps.set.name && pod.ordinal >= replicas;
   }
 }

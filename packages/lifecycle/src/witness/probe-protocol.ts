@@ -2,6 +2,18 @@
  * The requests that a member sends to each member, itself included, before and after it changes the witness. They travel
  * as JSON on POST /members/witness. IDs are hexadecimal.
  */
+import {
+  type Check,
+  either,
+  integerIn,
+  isCount,
+  isText,
+  listOf,
+  matching,
+  oneOf,
+  parsed,
+  shape,
+} from "../json-shapes.ts";
 
 /** A version of the temporary record on which storage is tested. `writer` tells competing writes apart. */
 export interface TestVersion {
@@ -46,55 +58,25 @@ export function isLocation(text: unknown): text is string {
   return typeof text === "string" && text.length <= LOCATION_LENGTH_MAX && /^(?:\/|s3:\/\/)\P{Cc}*$/u.test(text);
 }
 
+const isUint32: Check = integerIn(0, 2 ** 32 - 1);
+const isVersion: Check = shape({ sequence: isUint32, writer: isUint32 });
+const areWriters: Check = listOf(isUint32, WRITERS_MAX);
+
 /** Returns null if the text is malformed. */
 export function parseProbe(text: string): Probe | null {
-  const { kind, location, witnessId, expected, writers } = fieldsIn(text);
-  if (kind === "status") return { kind };
-  if (!isLocation(location) || typeof witnessId !== "string" || !/^[1-9a-f][0-9a-f]{0,15}$/.test(witnessId))
-    return null;
-  if (kind === "read") return { kind, location, witnessId };
-  if (kind !== "swap" || !isVersion(expected) || !areWriters(writers)) return null;
-  return { kind, location, witnessId, expected, writers };
+  const record = { location: isLocation, witnessId: matching(/^[1-9a-f][0-9a-f]{0,15}$/) };
+  const isSwap = shape({ kind: oneOf("swap"), ...record, expected: isVersion, writers: areWriters });
+  return parsed(text, either(shape({ kind: oneOf("status") }), shape({ kind: oneOf("read"), ...record }), isSwap));
 }
 
 /** Returns null if the text is malformed. */
 export function parseProbeResult(text: string): ProbeResult | null {
-  const { kind, memberId, usableWitnessId, flushedIndex, oldObservers, version, winners, tookMs, message } =
-    fieldsIn(text);
-  switch (kind) {
-    case "status":
-      if (typeof memberId !== "string" || typeof usableWitnessId !== "string") return null;
-      if (!Array.isArray(oldObservers) || oldObservers.some((name) => typeof name !== "string")) return null;
-      if (typeof flushedIndex !== "number" || !Number.isSafeInteger(flushedIndex)) return null;
-      return { kind, memberId, usableWitnessId, flushedIndex, oldObservers };
-    case "read":
-      return version === null || isVersion(version) ? { kind, version } : null;
-    case "swap":
-      return areWriters(winners) && isCount(tookMs) ? { kind, winners, tookMs } : null;
-    case "failed":
-      return typeof message === "string" ? { kind, message } : null;
-    default:
-      return null;
-  }
-}
-
-function fieldsIn(text: string): Record<string, unknown> {
-  try {
-    return JSON.parse(text) ?? {};
-  } catch {
-    return {};
-  }
-}
-
-function isCount(value: unknown): value is number {
-  return typeof value === "number" && Object.is(value, value >>> 0);
-}
-
-function isVersion(value: unknown): value is TestVersion {
-  const { sequence, writer } = (value ?? {}) as Record<string, unknown>;
-  return isCount(sequence) && isCount(writer);
-}
-
-function areWriters(value: unknown): value is number[] {
-  return Array.isArray(value) && value.length <= WRITERS_MAX && value.every(isCount);
+  const oldObservers = listOf(isText, Number.POSITIVE_INFINITY);
+  const isResult = either(
+    shape({ kind: oneOf("status"), memberId: isText, usableWitnessId: isText, flushedIndex: isCount, oldObservers }),
+    shape({ kind: oneOf("read"), version: either(oneOf(null), isVersion) }),
+    shape({ kind: oneOf("swap"), winners: areWriters, tookMs: isUint32 }),
+    shape({ kind: oneOf("failed"), message: isText }),
+  );
+  return parsed(text, isResult);
 }

@@ -18,41 +18,11 @@ export function discover(
   platform: Platform,
   client: PeerClient,
 ): Promise<Bootstrap> {
-  const deps = discoveryDepsOf(platform, client);
-  return stored === null ? discoverCluster(config, deps) : discoverAgain(stored, config, deps);
-}
-
-export function discoveryDepsOf(platform: Platform, client: PeerClient): DiscoveryDeps {
-  return {
-    peers: peerQueriesOf(client),
+  const deps: DiscoveryDeps = {
+    ...platform,
+    peers: client,
     names: machineNames,
     openRegistry: (discovery) => openRegistry(discovery, platform),
-    clock: platform.clock,
-    timers: platform.timers,
-    log: platform.log,
   };
-}
-
-function peerQueriesOf(client: PeerClient): DiscoveryDeps["peers"] {
-  return {
-    members: async (url, timeoutMs) => {
-      const answer = await client.members([url], timeoutMs);
-      if (answer.kind === "unreachable") throw new Error(answer.message);
-      return answer;
-    },
-    version: async (url, timeoutMs) => {
-      const answer = await client.version([url], timeoutMs);
-      if (answer.kind === "unreachable") throw new Error(answer.message);
-      return { server: answer.server, cluster: answer.cluster ?? "not_decided" };
-    },
-    witness: async (member, clusterId, timeoutMs) => {
-      const answer = await client.report(member, clusterId, timeoutMs);
-      return answer.kind === "reported" ? (answer.report.witness ?? null) : null;
-    },
-    downgradeEnabled: async (url, timeoutMs) => {
-      const answer = await client.downgradeEnabled([url], timeoutMs);
-      if (answer.kind !== "answered") throw new Error(answer.message);
-      return answer.isEnabled;
-    },
-  };
+  return stored === null ? discoverCluster(config, deps) : discoverAgain(stored, config, deps);
 }

@@ -17,8 +17,7 @@ import type { DiscoveryNetwork, Endpoint } from "@quorate/lifecycle/bootstrap/se
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import { idText } from "@quorate/membership";
 import type { Timers } from "@quorate/platform";
-import { Dialer } from "../peers/dialer.ts";
-import { HttpClient } from "../peers/http-client.ts";
+import { exchangeAnonymously, specOf } from "../peers/http-client.ts";
 import { SMALL_BODY_BYTES } from "../peers/limits.ts";
 import { anonymousRouter, type PeerCall } from "../peers/router.ts";
 import { ROUTES } from "../peers/routes.ts";
@@ -57,17 +56,15 @@ export class Handshakes implements DiscoveryNetwork {
   async handshake({ host, port }: Endpoint, id = 0n): Promise<PeerStatus> {
     const url = { scheme: "https", host, port, path: "", text: `${host}, port ${port}` } as const;
     let material: Buffer = Buffer.alloc(0);
-    const answer = await new HttpClient(new Dialer(() => null, RESPONSE_TIMEOUT_MS, this.#timers)).exchange(url, {
-      method: "POST",
-      path: ROUTES.greet.path,
+    const spec = specOf("greet", RESPONSE_TIMEOUT_MS, {
       headers: { [ID_HEADER]: idText(id) },
       boundHeaders: (socket) => {
         material = materialOf(socket);
         return { [PROOF_HEADER]: this.#proof("asks", material, Buffer.from(idText(id))) };
       },
-      timeoutMs: RESPONSE_TIMEOUT_MS,
       limitBytes: SMALL_BODY_BYTES,
     });
+    const answer = await exchangeAnonymously(url, spec, () => null, this.#timers);
     if (!this.#isProven(answer, "answers", material, answer.body))
       throw new Error("it has another --join-secret, or none");
     return JSON.parse(answer.body.toString("utf8"));

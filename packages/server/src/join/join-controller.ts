@@ -19,6 +19,7 @@ import type { TLSSocket } from "node:tls";
 import { JOIN_TOKEN_ADVICE, UNREACHABLE_JOINER } from "@quorate/lifecycle/bootstrap/operator-advice";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import type { SplitDetector } from "@quorate/lifecycle/identity/split-brain-detector";
+import type { JoinClientDeps } from "@quorate/lifecycle/join/join-client";
 import { hostOf } from "@quorate/lifecycle/join/join-service";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { planEntry, planStart } from "@quorate/lifecycle/join/start-plan";
@@ -27,7 +28,7 @@ import { peerRoleOf } from "@quorate/lifecycle/pki/peer-role";
 import type { ScaleDown } from "@quorate/lifecycle/stateful-set/scale-down";
 import { type Bootstrap, BootstrapError, type Member, type WalIdentity } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { type Clock, type Disk, type Intervals, type Log, sleep, type Timers, throwIfBroken } from "@quorate/platform";
+import { type Disk, type Intervals, sleep, throwIfBroken } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import type { Handshakes } from "../bootstrap/discovery-handshake.ts";
 import { callerAt } from "../bootstrap/lost-disk-detection.ts";
@@ -36,12 +37,11 @@ import type { Config } from "../config/config.ts";
 import type { AutoBootstrapConfig } from "../config/join-flags.ts";
 import { text } from "../http/responses.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
-import type { PeerAudit } from "../peers/router.ts";
-import { NOT_FOUND, type RouteHandlers } from "../peers/router.ts";
+import { NOT_FOUND, type PeerAudit, type RouteHandlers } from "../peers/router.ts";
 import { BuiltInCa, isObserverCertificate, isValidForHost, randomId } from "../pki/built-in-ca.ts";
 import { hasOwnKey } from "../pki/own-key-routes.ts";
 import type { RegistryController } from "../pki/registry-controller.ts";
-import { JoinListener } from "./join-listener.ts";
+import { joinAcceptor } from "./join-listener.ts";
 import { joinRegistryOf } from "./join-registry.ts";
 import { JoiningMember } from "./joining-member.ts";
 
@@ -61,14 +61,6 @@ const SYNC_POLL_MS = 20;
  */
 const LEADERLESS_POLL_MS = 3_000;
 
-interface JoinControllerDeps {
-  /** Gets the reason whenever the start has to wait. Default: it is only logged. */
-  readonly waiting?: ((text: string) => void) | undefined;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly log: Log;
-}
-
 /** The join token belongs to a different cluster than this member. */
 class ForeignToken extends BootstrapError {
   readonly hasForeignToken = true;
@@ -84,7 +76,7 @@ export class JoinController {
   readonly #ca: BuiltInCa;
   readonly #config: BuiltInCaConfig;
   readonly #peerUrl: string;
-  readonly #deps: JoinControllerDeps;
+  readonly #deps: JoinClientDeps;
   #hasWarned = false;
   #isServing = false;
   #isFetchingKey = false;
@@ -98,7 +90,7 @@ export class JoinController {
   #makeScaleDown: ((member: Member, client: PeerClient) => ScaleDown) | null = null;
   #scaleDown: ScaleDown | null = null;
 
-  private constructor(ca: BuiltInCa, config: BuiltInCaConfig, peerUrl: string, deps: JoinControllerDeps) {
+  private constructor(ca: BuiltInCa, config: BuiltInCaConfig, peerUrl: string, deps: JoinClientDeps) {
     this.#ca = ca;
     this.#config = config;
     this.#peerUrl = peerUrl;
@@ -112,7 +104,7 @@ export class JoinController {
   static async begin(
     all: Config & { readonly builtInCa: BuiltInCaConfig },
     makePrivate: (directory: string) => void,
-    deps: JoinControllerDeps & { readonly disk: Disk },
+    deps: JoinClientDeps & { readonly disk: Disk },
   ): Promise<JoinController> {
     const { walDirectory, advertisePeerUrls, listenPeerUrls, builtInCa: config } = all;
     const ca = new BuiltInCa(config.directory);
@@ -188,7 +180,7 @@ export class JoinController {
     const { ScaleDown } = await import("@quorate/lifecycle/stateful-set/scale-down");
     const { StatefulSet } = await import("../kubernetes/stateful-set.ts");
     this.#makeScaleDown = (member, client) =>
-      new ScaleDown(member, client, new StatefulSet(pod!.set, this.#deps), this.#deps);
+      new ScaleDown({ ...this.#deps, member, client, set: new StatefulSet(pod!.set, this.#deps) });
   }
 
   /**
@@ -210,25 +202,22 @@ export class JoinController {
   }
 
   /**
-   * Creates the listener through which new members join the cluster. It admits them only once this member is serving.
+   * Returns the function that takes over the connections of new members. It admits them only once this member is serving.
    * Until then, it only tells machines that probe with --join-secret that a cluster exists.
    */
-  createJoinListener(
+  acceptor(
     member: Member,
     client: PeerClient,
     splits: SplitDetector,
     registry: RegistryController,
     audit?: PeerAudit,
-  ): JoinListener {
-    const { clock, timers, log } = this.#deps;
-    return new JoinListener({
-      timers,
+  ): (socket: TLSSocket) => void {
+    return joinAcceptor({
+      ...this.#deps,
       authority: this.#ca,
       registry: joinRegistryOf(registry, this.#ca),
       host: hostOf(member),
       client,
-      clock,
-      log,
       names: this.#config.names,
       handshakes: this.#handshakes,
       splits,

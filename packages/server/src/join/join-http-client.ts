@@ -8,9 +8,7 @@ import { JoinClient, type JoinClientDeps, type PostJoin } from "@quorate/lifecyc
 import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
 import { fingerprintOf, type JoinToken } from "@quorate/lifecycle/join/join-token";
 import { parseUrl } from "@quorate/membership";
-import { Dialer } from "../peers/dialer.ts";
-import { HttpClient } from "../peers/http-client.ts";
-import { ROUTES } from "../peers/routes.ts";
+import { exchangeAnonymously, specOf } from "../peers/http-client.ts";
 import { isObserverCertificate } from "../pki/built-in-ca.ts";
 import type { ServerCheck } from "../tls/dial.ts";
 
@@ -31,14 +29,10 @@ export function joinClientOf(
       const verdict = verifyPeer(presented, { authorities, purpose: "server", wallMs: clock.wallMs() }, url.host);
       return "refusal" in verdict ? verdict.refusal : null;
     };
-    const { status, body } = await new HttpClient(new Dialer(check, RESPONSE_TIMEOUT_MS, timers)).exchange(url, {
-      method: "POST",
-      path: ROUTES.join.path,
-      // A machine outside the cluster cannot know whether the cluster has a witness, and a refusal is final.
-      headers: { "content-type": "application/json", [FEATURES_HEADER]: FEATURES },
-      body: Buffer.from(JSON.stringify(request)),
-      timeoutMs: RESPONSE_TIMEOUT_MS,
-    });
+    // A machine outside the cluster cannot know whether the cluster has a witness, and a refusal is final.
+    const headers = { "content-type": "application/json", [FEATURES_HEADER]: FEATURES };
+    const spec = specOf("join", RESPONSE_TIMEOUT_MS, { headers, body: Buffer.from(JSON.stringify(request)) });
+    const { status, body } = await exchangeAnonymously(url, spec, check, timers);
     if (status !== 200) throw new Error(`status ${status}`, { cause: status });
     return JSON.parse(body.toString("utf8")) as JoinAnswer;
   };

@@ -15,93 +15,76 @@ import {
   type ObserverRequest,
 } from "@quorate/lifecycle/join/join-service";
 import { admitObserver } from "@quorate/lifecycle/join/observer-admission";
+import { type Check, either, isText, listOf, oneOf, optional, parsed, shape } from "@quorate/lifecycle/json-shapes";
 import { parseUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/platform";
 import type { Handshakes } from "../bootstrap/discovery-handshake.ts";
+import { hostIn } from "../config/join-flags.ts";
 import { PeerHttpServer } from "../http/peer-http-server.ts";
-import { json } from "../http/responses.ts";
-import { readSmallBody } from "../peers/dialer.ts";
-import { anonymousRouter, type PeerAudit, type PeerCall } from "../peers/router.ts";
-import { handleSummary } from "../peers/split-brain-probe.ts";
+import { summaryHandler } from "../peers/identity-routes.ts";
+import { SMALL_BODY_BYTES } from "../peers/limits.ts";
+import { anonymousRouter, jsonHandler, type PeerAudit } from "../peers/router.ts";
 import type { BuiltInCa } from "../pki/built-in-ca.ts";
-import { observerRequestOf, verifyRenewal } from "./observer-certificate-request.ts";
+import { verifyRenewal } from "./observer-certificate-request.ts";
 
 interface JoinListenerOptions extends Omit<JoinServiceOptions, "admitObserver"> {
   readonly authority: BuiltInCa;
   readonly timers: Timers;
   readonly splits: SplitDetector;
   readonly audit?: PeerAudit | undefined;
-  /** Handles discovery handshakes. Default: they are rejected. */
-  readonly handshakes?: Handshakes | null;
+  /** Handles discovery handshakes. If null, they are rejected. */
+  readonly handshakes: Handshakes | null;
 }
 
-const IDLE_TIMEOUT_MS = 5_000;
 const HEAD_MS = 5_000;
 
-export class JoinListener {
-  readonly #service: JoinService;
-  readonly #http: PeerHttpServer;
-
-  constructor(options: JoinListenerOptions) {
-    this.#service = new JoinService({
-      ...options,
-      admitObserver: (asked) =>
-        admitObserver(asked, {
-          ...options,
-          verifyRenewal: (proof, hosts) => verifyRenewal(proof, hosts, options.authority.certificates.join("")),
-        }),
-    });
-    const { handshakes = null, timers } = options;
-    const raw = anonymousRouter({
-      handlers: {
-        join: (call) => this.#join(call),
-        summary: (call) => handleSummary(options.splits, call),
-        ...(handshakes && { greet: (call) => handshakes.answer(call, (id) => statusOfMember(options, id)) }),
-      },
-      timers,
-      audit: options.audit,
-      provesJoinSecret: (request) => handshakes?.isProvenBy(request) === true,
-    });
-    this.#http = new PeerHttpServer({ raw }, null, HEAD_MS);
-  }
-
-  /** Takes ownership of a connection that has presented no client certificate. */
-  accept(socket: TLSSocket): void {
-    this.#http.accept(socket, socket, Buffer.alloc(0));
-  }
-
-  #join({ request, respond, audit }: PeerCall): void {
-    readSmallBody(request, { idleTimeoutMs: IDLE_TIMEOUT_MS }, (body) => {
-      const asked = body === null ? null : joinRequestIn(body.toString("utf8"));
-      if (asked === null) return respond(json(400, ""));
-      audit?.({ fields: { wants: asked.wants, peer_url: "peerUrl" in asked ? asked.peerUrl : undefined } });
-      void this.#service.answer(asked, supportsWitness(request.headers)).then((answer) => {
-        const isPostponed = answer.kind === "later" || answer.kind === "elsewhere";
-        audit?.({ outcome: answer.kind === "refused" ? "denied" : isPostponed ? "failed" : "ok" });
-        respond(json(200, JSON.stringify(answer)));
-      });
-    });
-  }
+/** Returns the function that takes over a connection which has presented no client certificate. */
+export function joinAcceptor(options: JoinListenerOptions): (socket: TLSSocket) => void {
+  const { authority, handshakes } = options;
+  const service = new JoinService({
+    ...options,
+    admitObserver: (asked) =>
+      admitObserver(asked, {
+        ...options,
+        verifyRenewal: (proof, hosts) => verifyRenewal(proof, hosts, authority.certificates.join("")),
+      }),
+  });
+  const join = jsonHandler(joinRequestIn, SMALL_BODY_BYTES, async (asked, { request, audit }) => {
+    audit?.({ fields: { wants: asked.wants, peer_url: asked.wants === "observer" ? undefined : asked.peerUrl } });
+    const answer = await service.answer(asked, supportsWitness(request.headers));
+    const isPostponed = answer.kind === "later" || answer.kind === "elsewhere";
+    audit?.({ outcome: answer.kind === "refused" ? "denied" : isPostponed ? "failed" : "ok" });
+    return answer;
+  });
+  const raw = anonymousRouter({
+    ...options,
+    handlers: {
+      join,
+      summary: summaryHandler(options.splits),
+      ...(handshakes && { greet: (call) => handshakes.answer(call, (id) => statusOfMember(options, id)) }),
+    },
+    provesJoinSecret: (request) => handshakes?.isProvenBy(request) === true,
+  });
+  const server = new PeerHttpServer({ raw }, null, HEAD_MS);
+  return (socket) => server.accept(socket, socket, Buffer.alloc(0));
 }
 
-const WANTS: readonly unknown[] = ["certificate", "place", "vote"];
-
 /** Parses a join request. Returns null if it is malformed. */
-function joinRequestIn(text: string): JoinRequest | ObserverRequest | null {
-  try {
-    const fields = JSON.parse(text) as Record<string, unknown>;
-    const { code: token, peerUrl, wants, publicKey, nowMs } = fields;
-    if (wants === "observer") return observerRequestOf(fields);
-    const isComplete = typeof token === "string" && typeof peerUrl === "string" && WANTS.includes(wants);
-    if (!isComplete || (publicKey !== undefined && typeof publicKey !== "string")) return null;
-    return {
-      code: token,
-      peerUrl: parseUrl(peerUrl).text,
-      wants: wants as JoinRequest["wants"],
-      ...(publicKey === undefined ? {} : { publicKey }),
-      ...(typeof nowMs === "number" ? { nowMs } : {}),
-    };
-  } catch {
-    return null;
-  }
+export function joinRequestIn(text: string): JoinRequest | ObserverRequest | null {
+  const isTime: Check = (value) => typeof value === "number";
+  const isHost: Check = (value) => typeof value === "string" && hostIn(value) === value;
+  const isUrl: Check = (value) => typeof value === "string" && parseUrl(value).text !== "";
+  const wants = oneOf("certificate", "place", "vote");
+  const isOfMember = shape({
+    wants,
+    code: isText,
+    peerUrl: isUrl,
+    publicKey: optional(isText),
+    nowMs: optional(isTime),
+  });
+  const isRenewal = shape({ code: oneOf(undefined), certificate: isText, signature: isText });
+  const proof = either(shape({ code: isText, publicKey: isText }), isRenewal);
+  const isOfObserver = shape({ wants: oneOf("observer"), hosts: listOf(isHost, Infinity), nowMs: isTime, proof });
+  const asked = parsed<JoinRequest | ObserverRequest>(text, either(isOfMember, isOfObserver));
+  return asked === null || asked.wants === "observer" ? asked : { ...asked, peerUrl: parseUrl(asked.peerUrl).text };
 }

@@ -10,8 +10,9 @@ import { admitObserver } from "@quorate/lifecycle/join/observer-admission";
 import { silentLog } from "@quorate/platform";
 import { BuiltInCa, isObserverCertificate, isValidForHost } from "../pki/built-in-ca.ts";
 import { MachineTimers } from "../system/clock.ts";
+import { joinRequestIn } from "./join-listener.ts";
 import { ObserverCertificate } from "./observer-certificate.ts";
-import { observerRequestOf, signatureOf, verifyRenewal } from "./observer-certificate-request.ts";
+import { signatureOf, verifyRenewal } from "./observer-certificate-request.ts";
 
 const NOW_MS = Date.UTC(2026, 5, 1);
 const clock = { wallMs: () => NOW_MS, monotonicMs: () => 0 };
@@ -101,8 +102,8 @@ test("a certificate is renewed, even if expired or for new hosts, only for the o
 });
 
 test("a request with missing or invalid fields is rejected", () => {
-  const whole = { hosts, nowMs: 0, proof: { code: "", publicKey } };
-  assert.notEqual(observerRequestOf(whole), null);
+  const whole = { wants: "observer", hosts, nowMs: 0, proof: { code: "", publicKey } };
+  assert.notEqual(joinRequestIn(JSON.stringify(whole)), null);
   for (const odd of [
     { hosts: "a" },
     { hosts: ["*.internal"] },
@@ -111,7 +112,7 @@ test("a request with missing or invalid fields is rejected", () => {
     { proof: null },
     { proof: { code: "" } },
   ]) {
-    assert.equal(observerRequestOf({ ...whole, ...odd }), null);
+    assert.equal(joinRequestIn(JSON.stringify({ ...whole, ...odd })), null);
   }
 });
 

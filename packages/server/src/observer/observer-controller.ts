@@ -9,7 +9,6 @@
  */
 
 import type { Resync } from "@quorate/lifecycle";
-import { discoverAgain } from "@quorate/lifecycle/bootstrap/discover-cluster";
 import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import type { Decision } from "@quorate/lifecycle/bootstrap/election";
 import { positionText } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
@@ -30,7 +29,7 @@ import { idText, parseUrl } from "@quorate/membership";
 import { type Intervals, throwIfBroken } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
-import { discoveryDepsOf } from "../bootstrap/cluster-discovery.ts";
+import { discover } from "../bootstrap/cluster-discovery.ts";
 import type { BuiltInCaConfig } from "../config/address-flag.ts";
 import type { Config } from "../config/config.ts";
 import { isLoopback } from "../config/listen-urls.ts";
@@ -166,12 +165,12 @@ export class ObserverController {
    * with BootstrapError, or with the error of `bindPeerPort`.
    */
   async enter(stored: WalIdentity | null, client: PeerClient, bindPeerPort: () => Promise<Config>): Promise<Bootstrap> {
-    const platform = discoveryDepsOf(this.#platform, client);
+    const platform = this.#platform;
     const { log } = platform;
     if (stored?.kind === "new") throw this.#voterDataError();
     this.#hasEntered = true;
     if (stored?.kind === "observer") return { ...stored, members: [], token: "" };
-    if (stored !== null) return discoverAgain(stored, await bindPeerPort(), platform);
+    if (stored !== null) return discover(stored, await bindPeerPort(), platform, client);
     const config = this.#config;
     if (this.seeds.length === 0 && config.discoverySrv === null) throw new BootstrapError(noMembersText(config));
     const mayBeLearner = config.builtInCa === null;
@@ -189,16 +188,8 @@ export class ObserverController {
       const { seeds } = this;
       if (seeds.length === 0) return `waiting for DNS to name a member: ${problems.join("; ")}`;
       await this.#certificate?.renewIfDue(seeds);
-      return observeCluster({
-        config,
-        seeds,
-        clusterId: this.#state.clusterId,
-        client,
-        deps: platform,
-        mayBeLearner,
-        becomeLearner,
-        newId: randomId,
-      });
+      const { clusterId } = this.#state;
+      return observeCluster({ config, seeds, clusterId, client, log, mayBeLearner, becomeLearner, newId: randomId });
     }, this.#platform);
   }
 

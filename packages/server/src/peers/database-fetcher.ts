@@ -8,9 +8,9 @@ import { parseUrls, type ServiceUrl } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
 import { decodeSnapshot, type SnapshotMetadata } from "@quorate/raft";
 import { IncomingBody } from "./file-transfer.ts";
-import { type HttpClient, type RequestSpec, readResponse, textOf } from "./http-client.ts";
+import { type HttpClient, readResponse, specOf, textOf } from "./http-client.ts";
 import { CHECKPOINT_BYTES, CHECKPOINT_IDLE_TIMEOUT_MS, SNAPSHOT_RESPONSE_TIMEOUT_MS } from "./limits.ts";
-import { FILES_FORMAT, ROUTES } from "./routes.ts";
+import { FILES_FORMAT } from "./routes.ts";
 
 export interface DatabaseRequest {
   readonly urls: readonly string[];
@@ -47,13 +47,7 @@ export async function fetchDatabase(http: HttpClient, request: DatabaseRequest):
   const { urls, local, leastIndex, path, signal } = request;
   const headers = databaseHeaders(local, leastIndex);
   // The timeout is long because the sending member writes the whole database file before it responds.
-  const spec: RequestSpec = {
-    method: "POST",
-    path: ROUTES.database.path,
-    headers,
-    timeoutMs: SNAPSHOT_RESPONSE_TIMEOUT_MS,
-    signal,
-  };
+  const spec = specOf("database", SNAPSHOT_RESPONSE_TIMEOUT_MS, { method: "POST", headers, signal });
   const save = async (response: IncomingMessage): Promise<SavedDatabase> => {
     if (response.statusCode !== 200) throw new Error(textOf((await readResponse(response)).body));
     const index = headerOf(response.headers, "x-quorate-index");
@@ -87,14 +81,7 @@ export function fetchCheckpoint(
   local: LocalIdentity,
   signal: AbortSignal,
 ): Promise<Uint8Array | null> {
-  const headers = requestHeaders(local);
-  const spec: RequestSpec = {
-    method: "GET",
-    path: ROUTES.checkpoint.path,
-    headers,
-    timeoutMs: CHECKPOINT_IDLE_TIMEOUT_MS,
-    signal,
-  };
+  const spec = specOf("checkpoint", CHECKPOINT_IDLE_TIMEOUT_MS, { headers: requestHeaders(local), signal });
   const read = async (response: IncomingMessage): Promise<Uint8Array | null> => {
     const sizeBytes = Number(response.headers["content-length"]);
     if (response.statusCode !== 200 || !(sizeBytes <= CHECKPOINT_BYTES)) return null;

@@ -41,15 +41,10 @@ export class DatabaseDonor {
   readonly #requests: PeerRequests;
   /** The transfer in progress for each member. A second request by the same member aborts the first. */
   readonly #responses = new Map<NodeId, ServerResponse>();
-  readonly #checkpointPath: string | null;
   #observerCount = 0;
   #checkpointCount = 0;
 
-  /**
-   * `checkpointPath` is the file in which the member saves a copy of its in-memory key index, or null if it saves none.
-   */
-  constructor(deps: TransportDeps, requests: PeerRequests, checkpointPath: string | null) {
-    this.#checkpointPath = checkpointPath;
+  constructor(deps: TransportDeps, requests: PeerRequests) {
     this.#deps = deps;
     this.#requests = requests;
   }
@@ -114,21 +109,17 @@ export class DatabaseDonor {
   }
 
   async handleCheckpoint({ response, respond }: PeerCall): Promise<void> {
-    if (this.#checkpointPath === null || this.#checkpointCount >= OUTGOING_SNAPSHOTS) return respond(NO_CHECKPOINT);
+    const { checkpointPath, timers } = this.#deps;
+    if (checkpointPath === undefined || this.#checkpointCount >= OUTGOING_SNAPSHOTS) return respond(NO_CHECKPOINT);
     this.#checkpointCount++;
     // The member updates its saved key index by renaming a new file over this one, so the file never changes while it
     // is open here.
-    const handle = await open(this.#checkpointPath).catch(() => null);
+    const handle = await open(checkpointPath).catch(() => null);
     try {
       const sizeBytes = (await handle?.stat())?.size ?? 0;
       if (handle === null || sizeBytes > CHECKPOINT_BYTES) return respond(NO_CHECKPOINT);
       response.writeHead(200, { "content-type": "application/octet-stream", "content-length": sizeBytes });
-      await sendFile(response, {
-        file: handle,
-        sizeBytes,
-        timers: this.#deps.timers,
-        stallMs: CHECKPOINT_IDLE_TIMEOUT_MS,
-      });
+      await sendFile(response, { file: handle, sizeBytes, timers, stallMs: CHECKPOINT_IDLE_TIMEOUT_MS });
     } catch (error) {
       throwIfBroken(error);
       response.destroy();

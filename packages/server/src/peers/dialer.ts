@@ -211,3 +211,23 @@ export function readSmallBody(
   message.on("error", () => finish(null, "truncated"));
   message.on("close", () => finish(null, "truncated"));
 }
+
+/**
+ * Calls `done` once: with the response to a request and its body as text, or with the reason why there is no response. The
+ * text is empty if the body is too large or truncated.
+ */
+export function whenAnswered(
+  request: ClientRequest,
+  idleTimeoutMs: number,
+  done: (response: IncomingMessage | Error, text: string) => void,
+): void {
+  let isDone = false;
+  const finish = (response: IncomingMessage | Error, body: Buffer | null = null): void => {
+    if (isDone) return;
+    isDone = true;
+    done(response, body?.toString("utf8").trimEnd() ?? "");
+    if (body === null) request.destroy();
+  };
+  request.on("error", finish).on("close", () => isDone || finish(new Error("connection closed")));
+  request.on("response", (response) => readSmallBody(response, { idleTimeoutMs }, (body) => finish(response, body)));
+}

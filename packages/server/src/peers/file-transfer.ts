@@ -32,66 +32,39 @@ export interface OutgoingFile {
  * Sends the file, and resolves when the entire body has been handed to the operating system. If it rejects, the caller
  * must destroy `out`.
  */
-export function sendFile(out: OutgoingMessage, outgoing: OutgoingFile): Promise<void> {
-  const { timers, stallMs } = outgoing;
-  let stall: Timer | null = null;
-  let hasEnded = false;
-  let abandonWrite = (): void => {};
-  const sent = new Promise<void>((resolve, reject) => {
-    if (out.destroyed) return reject(new Error("connection closed"));
-    out.on("close", () => reject(new Error("connection closed"))).on("finish", resolve);
-    const moved = (): void => {
-      stall?.cancel();
-      stall = timers.after(stallMs, () => reject(new Error("i/o timeout")));
-    };
-    const write = (chunk: Buffer): Promise<boolean> =>
-      new Promise((done) => {
-        if (hasEnded) return done(false);
-        moved();
-        abandonWrite = () => done(false);
-        out.write(chunk, (error) => done(!error));
-      });
-    moved();
-    writeBody(outgoing, write).then((checksum) => {
-      if (checksum === null || hasEnded) return reject(new Error("connection closed"));
-      out.addTrailers({ [CHECKSUM_TRAILER]: checksumText(checksum) });
-      out.end();
-    }, reject);
-  });
-  return sent.finally(() => {
-    hasEnded = true;
-    stall?.cancel();
-    abandonWrite();
-  });
-}
-
-/**
- * Passes the prefix and the file to `write`, one chunk at a time, and resolves with their checksum. `write` resolves
- * when its chunk may be overwritten; if it resolves with false, this function stops and resolves with null. Reusing the
- * buffers spares a large member several full garbage collections (bench/cluster-catch-up.ts).
- */
-async function writeBody(
-  { file, sizeBytes, prefix }: OutgoingFile,
-  write: (chunk: Buffer) => Promise<boolean>,
-): Promise<number | null> {
+export async function sendFile(out: OutgoingMessage, outgoing: OutgoingFile): Promise<void> {
+  const { file, sizeBytes, prefix, timers, stallMs } = outgoing;
+  const written = (write: (done: (error?: Error | null) => void) => void): Promise<void> =>
+    new Promise((resolve, reject) => {
+      const end = (problem: string | null): void => {
+        stall.cancel();
+        out.off("close", closed);
+        if (problem === null) resolve();
+        else reject(new Error(problem));
+      };
+      const closed = (): void => end("connection closed");
+      const stall = timers.after(stallMs, () => end("i/o timeout"));
+      if (out.on("close", closed).destroyed) closed();
+      else write((error) => (error ? closed() : end(null)));
+    });
   // A static import of this module would load node:readline at every startup.
   const handle = typeof file === "string" ? await process.getBuiltinModule("node:fs/promises").open(file) : file;
   try {
+    // Reusing the buffers spares a large member several full garbage collections (bench/cluster-catch-up.ts).
     const buffers = [Buffer.allocUnsafeSlow(SNAPSHOT_CHUNK_BYTES), Buffer.allocUnsafeSlow(SNAPSHOT_CHUNK_BYTES)];
     let checksum = prefix === undefined ? 0 : crc32(prefix);
-    let writing = prefix === undefined ? Promise.resolve(true) : write(prefix);
     let sentBytes = 0;
-    for (; ; buffers.reverse()) {
-      const { buffer, bytesRead } = await handle.read(buffers[0]!, 0, SNAPSHOT_CHUNK_BYTES, sentBytes);
-      if (!(await writing)) return null;
+    for (let chunk = prefix; ; buffers.reverse()) {
+      const reading = handle.read(buffers[0]!, 0, SNAPSHOT_CHUNK_BYTES, sentBytes);
+      const [{ buffer, bytesRead }] = await Promise.all([reading, chunk && written((done) => out.write(chunk, done))]);
       if (bytesRead === 0) break;
-      const chunk = buffer.subarray(0, bytesRead);
+      chunk = buffer.subarray(0, bytesRead);
       checksum = crc32(chunk, checksum);
       sentBytes += bytesRead;
-      writing = write(chunk);
     }
     if (sentBytes !== sizeBytes) throw new Error(`snapshot file has ${sentBytes} bytes, not ${sizeBytes}`);
-    return checksum;
+    out.addTrailers({ [CHECKSUM_TRAILER]: checksumText(checksum) });
+    await written((done) => out.end(done));
   } finally {
     if (handle !== file) await handle.close();
   }
@@ -148,20 +121,34 @@ export class IncomingBody {
   async saveTo(path: string, checksum: "required" | "optional", first: readonly Buffer[] = []): Promise<number> {
     // A static import of this module would load node:readline at every startup.
     const file = await process.getBuiltinModule("node:fs/promises").open(path, "wx", 0o600);
-    const pieces = new BufferedFileWriter(file);
+    let sizeBytes = 0;
     try {
-      for (const chunk of first) await pieces.add(chunk);
-      for (let chunk = await this.next(); chunk !== null; chunk = await this.next()) await pieces.add(chunk);
-      await pieces.end();
+      let piece = first;
+      do {
+        const [next, writtenBytes] = await Promise.all([this.#nextPiece(), writeAll(file, piece)]);
+        sizeBytes += writtenBytes;
+        piece = next;
+      } while (piece.length > 0);
     } finally {
-      await pieces.settled();
       await file.close();
     }
     const expected = this.#message.trailers[CHECKSUM_TRAILER.toLowerCase()];
     const actual = checksumText(this.#checksum);
     if (expected !== actual && (expected !== undefined || checksum === "required"))
       throw new Error(`checksum is ${actual}, sender's is ${expected}`);
-    return pieces.sizeBytes;
+    return sizeBytes;
+  }
+
+  /** Reads the chunks of one write. Their number is limited too, because each has a memory overhead, however small it is. */
+  async #nextPiece(): Promise<Buffer[]> {
+    const piece: Buffer[] = [];
+    for (let sizeBytes = 0; sizeBytes < SNAPSHOT_PIECE_BYTES && piece.length < SNAPSHOT_PIECE_CHUNKS; ) {
+      const chunk = await this.next();
+      if (chunk === null) break;
+      piece.push(chunk);
+      sizeBytes += chunk.length;
+    }
+    return piece;
   }
 
   done(): void {
@@ -173,62 +160,11 @@ function checksumText(checksum: number): string {
   return checksum.toString(16).padStart(8, "0");
 }
 
-/**
- * Writes chunks to a file with double buffering: one batch fills while the other is being written. A write error is
- * thrown by a later call.
- */
-class BufferedFileWriter {
-  readonly #file: FileHandle;
-  #buffered: Buffer[] = [];
-  #bufferedBytes = 0;
-  #writing: Promise<void> = Promise.resolve();
-  /** The total size of all chunks added so far. */
-  sizeBytes = 0;
-
-  constructor(file: FileHandle) {
-    this.#file = file;
-  }
-
-  /** Takes ownership of the chunk. Waits while both buffers are full. */
-  async add(chunk: Buffer): Promise<void> {
-    this.sizeBytes += chunk.length;
-    this.#buffered.push(chunk);
-    this.#bufferedBytes += chunk.length;
-    // The number of chunks is limited too, because each chunk has a memory overhead, however small it is.
-    const isFull = this.#bufferedBytes >= SNAPSHOT_PIECE_BYTES || this.#buffered.length >= SNAPSHOT_PIECE_CHUNKS;
-    if (isFull) await this.#writeBuffered();
-  }
-
-  /** Waits until everything is written. */
-  async end(): Promise<void> {
-    await this.#writeBuffered();
-    await this.#writing;
-  }
-
-  /** Waits until the pending write has finished or failed. */
-  async settled(): Promise<void> {
-    await this.#writing.catch(() => {});
-  }
-
-  async #writeBuffered(): Promise<void> {
-    await this.#writing;
-    const piece = this.#buffered;
-    this.#buffered = [];
-    this.#bufferedBytes = 0;
-    this.#writing = writeAll(this.#file, piece);
-    // Prevents an unhandled rejection. The error is thrown where the write is awaited.
-    this.#writing.catch(() => {});
-  }
-}
-
-async function writeAll(file: FileHandle, piece: readonly Buffer[]): Promise<void> {
-  let rest = piece;
-  while (rest.length > 0) {
-    let { bytesWritten } = await file.writev(rest);
-    // writev may write fewer bytes than requested.
-    let whole = 0;
-    while (whole < rest.length && bytesWritten >= rest[whole]!.length) bytesWritten -= rest[whole++]!.length;
-    rest = rest.slice(whole);
-    if (bytesWritten > 0) rest = [rest[0]!.subarray(bytesWritten), ...rest.slice(1)];
-  }
+/** Resolves with the size of the chunks. */
+async function writeAll(file: FileHandle, chunks: readonly Buffer[]): Promise<number> {
+  const sizeBytes = chunks.reduce((sum, { length }) => sum + length, 0);
+  const { bytesWritten } = await file.writev(chunks);
+  // writev may write fewer bytes than requested, as on a full disk. writeFile continues at the file's position.
+  if (bytesWritten < sizeBytes) await file.writeFile(Buffer.concat(chunks).subarray(bytesWritten));
+  return sizeBytes;
 }

@@ -9,9 +9,11 @@ import type { TLSSocket } from "node:tls";
 import type { Unreachable } from "@quorate/member";
 import { parseUrls, type ServiceUrl } from "@quorate/membership";
 import { type Timers, throwIfBroken } from "@quorate/platform";
-import { type Dialer, readSmallBody } from "./dialer.ts";
+import type { ServerCheck } from "../tls/dial.ts";
+import { Dialer, readSmallBody } from "./dialer.ts";
 import { lackedFeatures } from "./feature-negotiation.ts";
 import { RENEWAL_CONNECTIONS } from "./lease-renewals.ts";
+import { ROUTES, type RouteName } from "./routes.ts";
 
 export interface RequestSpec {
   readonly method: "GET" | "POST" | "DELETE";
@@ -160,6 +162,22 @@ export class HttpClient {
     if (this.#agents.size > AGENTS) this.#agents.delete(this.#agents.keys().next().value!);
     return agent;
   }
+}
+
+/** Describes a request to a route, by default with the first method that the route allows. */
+export function specOf(name: RouteName, timeoutMs: number, more: Partial<RequestSpec> = {}): RequestSpec {
+  const { methods, path } = ROUTES[name];
+  return { method: methods[0] as RequestSpec["method"], path, timeoutMs, ...more };
+}
+
+/** Like {@link HttpClient.exchange}, without a client certificate, to a server that `check` accepts. */
+export function exchangeAnonymously(
+  url: ServiceUrl,
+  spec: RequestSpec,
+  check: ServerCheck,
+  timers: Timers,
+): Promise<BufferedResponse> {
+  return new HttpClient(new Dialer(check, spec.timeoutMs, timers)).exchange(url, spec);
 }
 
 /** Reads a complete response into memory. Rejects and closes the connection if the body is truncated or too large. */

@@ -8,135 +8,90 @@ import {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
-import {
-  type Failed,
-  type KeepAliveOutcome,
-  type LeaderLink,
-  PEER_TEXTS,
-  type PromoteOutcome,
-  type TimeToLiveOutcome,
-  type Unreachable,
+import type {
+  Failed,
+  KeepAliveOutcome,
+  LeaderLink,
+  PromoteOutcome,
+  TimeToLiveOutcome,
+  Unreachable,
 } from "@quorate/member";
 import { decodeMembers } from "@quorate/membership";
-import { type HttpClient, type RequestSpec, textOf } from "./http-client.ts";
+import { type BufferedResponse, type HttpClient, type RequestSpec, textOf } from "./http-client.ts";
 import { extraValuesIn, LeaseRenewals, withExtraValues } from "./lease-renewals.ts";
+import { decodeRejection, LEASE_REJECTIONS, PROMOTE_REJECTIONS } from "./rejections.ts";
 import { ROUTES } from "./routes.ts";
 
 /** The maximum size of a response that lists all keys of a lease. This is etcd's limit. */
 const LEASE_RESPONSE_BYTES = 100 * 1024 * 1024;
 const PROTOBUF: OutgoingHttpHeaders = { "Content-Type": "application/protobuf" };
 
-export class LeaderClient {
+/** Each request times out after `timeoutMs`. The services that use this client retry until their own caller's deadline. */
+export class LeaderClient implements LeaderLink {
   readonly #http: HttpClient;
+  readonly #timeoutMs: number;
+  readonly #renewals: LeaseRenewals;
 
-  constructor(http: HttpClient) {
+  constructor(http: HttpClient, timeoutMs: number) {
     this.#http = http;
+    this.#timeoutMs = timeoutMs;
+    this.#renewals = new LeaseRenewals((urls, ids) => this.#renew(urls, ids), http.timers, timeoutMs);
   }
 
-  /**
-   * Asks the leader to promote a learner. `token` is the auth token of the original client, or null if the client sent
-   * none.
-   */
-  promote(
-    urls: readonly string[],
-    id: bigint,
-    token: string | null,
-    timeoutMs: number,
-  ): Promise<PromoteOutcome | Unreachable> {
-    const headers = token === null ? {} : { Authorization: token };
-    const spec: RequestSpec = { method: "POST", path: ROUTES.promote.path + id, headers, timeoutMs };
-    return this.#http.request(urls, spec, ({ status, body }): PromoteOutcome | null => {
-      const text = textOf(body);
-      if (status === 404) return { kind: "not found" };
-      if (status === 412 && text.includes(PEER_TEXTS.learnerNotReady)) return { kind: "not in sync" };
-      if (status === 412 && text.includes(PEER_TEXTS.notLearner)) return { kind: "not a learner" };
-      if (status !== 200) return { kind: "failed", message: `member promote: unknown error(${text})` };
-      const members = decodeMembers(text);
+  promote(urls: readonly string[], id: bigint, token: string | null, done: (outcome: PromoteOutcome) => void): void {
+    const spec = { path: ROUTES.promote.path + id, headers: token === null ? {} : { Authorization: token } };
+    void this.#post(urls, spec, (response): PromoteOutcome | null => {
+      if (response.status !== 200)
+        return decodeRejection(PROMOTE_REJECTIONS, response, (text) => `member promote: unknown error(${text})`);
+      const members = decodeMembers(textOf(response.body));
       return members === null ? null : { kind: "promoted", members };
-    });
+    }).then(done);
   }
 
-  leaseKeepAlive(
-    urls: readonly string[],
-    ids: readonly bigint[],
-    timeoutMs: number,
-  ): Promise<KeepAliveOutcome | Unreachable> {
-    const id = ids[0]!;
-    const spec: RequestSpec = {
-      method: "POST",
-      path: ROUTES.leaseKeepAlive.path,
-      headers: PROTOBUF,
-      body: withExtraValues(LeaseKeepAliveRequest.encode({ ID: id }), ids.slice(1)),
-      timeoutMs,
-      isFrequent: true,
-    };
-    return this.#http.request(urls, spec, ({ status, body }): KeepAliveOutcome | null => {
-      const rejection = leaseRejection(status, body);
-      if (rejection !== null) return rejection;
-      const { ID, TTL } = LeaseKeepAliveResponse.decode(body);
-      return ID === id
-        ? { kind: "renewed", ttlSeconds: TTL, furtherTtlsSeconds: extraValuesIn(body).map(Number) }
-        : null;
-    });
+  leaseKeepAlive(urls: readonly string[], ids: readonly bigint[], done: (outcome: KeepAliveOutcome) => void): void {
+    this.#renewals.renew(urls, ids, done);
   }
 
   leaseTimeToLive(
     urls: readonly string[],
     id: bigint,
     withKeys: boolean,
-    timeoutMs: number,
-  ): Promise<TimeToLiveOutcome | Unreachable> {
-    const spec: RequestSpec = {
-      method: "POST",
-      path: ROUTES.leaseTimeToLive.path,
-      headers: PROTOBUF,
-      body: LeaseInternalRequest.encode({ LeaseTimeToLiveRequest: { ID: id, keys: withKeys } }),
-      timeoutMs,
-      limitBytes: LEASE_RESPONSE_BYTES,
-    };
-    return this.#http.request(urls, spec, ({ status, body }): TimeToLiveOutcome | null => {
-      const rejection = leaseRejection(status, body);
-      if (rejection !== null) return rejection;
-      const decoded = LeaseInternalResponse.decode(body).LeaseTimeToLiveResponse;
+    done: (outcome: TimeToLiveOutcome) => void,
+  ): void {
+    const body = LeaseInternalRequest.encode({ LeaseTimeToLiveRequest: { ID: id, keys: withKeys } });
+    const spec = { path: ROUTES.leaseTimeToLive.path, headers: PROTOBUF, body, limitBytes: LEASE_RESPONSE_BYTES };
+    void this.#post(urls, spec, (response): TimeToLiveOutcome | null => {
+      if (response.status !== 200) return decodeRejection(LEASE_REJECTIONS, response, leaseFailureOf);
+      const decoded = LeaseInternalResponse.decode(response.body).LeaseTimeToLiveResponse;
       if (decoded?.ID !== id) return null;
       return { kind: "found", ttlSeconds: decoded.TTL, grantedTtlSeconds: decoded.grantedTTL, keys: decoded.keys };
+    }).then(done);
+  }
+
+  #renew(urls: readonly string[], ids: readonly bigint[]): Promise<KeepAliveOutcome> {
+    const body = withExtraValues(LeaseKeepAliveRequest.encode({ ID: ids[0]! }), ids.slice(1));
+    const spec = { path: ROUTES.leaseKeepAlive.path, headers: PROTOBUF, body, isFrequent: true };
+    return this.#post(urls, spec, (response): KeepAliveOutcome | null => {
+      if (response.status !== 200) return decodeRejection(LEASE_REJECTIONS, response, leaseFailureOf);
+      const { ID, TTL: ttlSeconds } = LeaseKeepAliveResponse.decode(response.body);
+      if (ID !== ids[0]) return null;
+      return { kind: "renewed", ttlSeconds, furtherTtlsSeconds: extraValuesIn(response.body).map(Number) };
     });
+  }
+
+  /** An unreachable leader counts as a failure. */
+  async #post<Outcome extends { readonly kind: string }>(
+    urls: readonly string[],
+    spec: Omit<RequestSpec, "method" | "timeoutMs">,
+    read: (response: BufferedResponse) => Outcome | null,
+  ): Promise<Outcome | Failed> {
+    const outcome = await this.#http.request(urls, { ...spec, method: "POST", timeoutMs: this.#timeoutMs }, read);
+    return outcome.kind === "unreachable"
+      ? { kind: "failed", message: (outcome as Unreachable).message }
+      : (outcome as Outcome);
   }
 }
 
-/**
- * Returns the client with which a follower forwards requests that only the leader can serve. Each request times out
- * after `timeoutMs`. The services that use this client retry until their own caller's deadline.
- */
-export function leaderLinkOf(http: HttpClient, timeoutMs: number): LeaderLink {
-  const client = new LeaderClient(http);
-  const complete = <Outcome extends { readonly kind: string }>(
-    pending: Promise<Outcome | Unreachable>,
-    done: (outcome: Exclude<Outcome, Unreachable> | Failed) => void,
-  ): void => {
-    void pending.then((outcome) => {
-      const { kind, message } = outcome as Unreachable;
-      done(kind === "unreachable" ? { kind: "failed", message } : (outcome as Exclude<Outcome, Unreachable>));
-    });
-  };
-  const renewals = new LeaseRenewals(
-    (urls, ids) => new Promise((resolve) => complete(client.leaseKeepAlive(urls, ids, timeoutMs), resolve)),
-    http.timers,
-    timeoutMs,
-  );
-  return {
-    leaseKeepAlive: (urls, ids, done) => renewals.renew(urls, ids, done),
-    leaseTimeToLive: (urls, id, withKeys, done) =>
-      complete(client.leaseTimeToLive(urls, id, withKeys, timeoutMs), done),
-    promote: (urls, id, token, done) => complete(client.promote(urls, id, token, timeoutMs), done),
-  };
-}
-
-function leaseRejection(
-  status: number,
-  body: Buffer,
-): { readonly kind: "not found" } | { readonly kind: "timed out" } | { kind: "failed"; message: string } | null {
-  if (status === 408) return { kind: "timed out" };
-  if (status === 404) return { kind: "not found" };
-  return status === 200 ? null : { kind: "failed", message: `lease: unknown error(${textOf(body)})` };
+function leaseFailureOf(text: string): string {
+  return `lease: unknown error(${text})`;
 }

@@ -99,6 +99,8 @@ export const POSTED_BYTES: number = 4 * POSTED_MESSAGE_BYTES;
 export const SNAPSHOT_ENVELOPE_BYTES: number = 64 * 1024 * 1024;
 /** The maximum body size of a lease or hash request. This is etcd's limit. */
 export const SMALL_BODY_BYTES: number = 64 * 1024;
+/** The maximum size of a cluster's summary, which callers without a certificate may send. */
+export const SUMMARY_BYTES = 2048;
 
 /** The maximum number of concurrent outgoing snapshots, each to a different member. */
 export const OUTGOING_SNAPSHOTS = 16;

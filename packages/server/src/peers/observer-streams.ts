@@ -101,7 +101,8 @@ export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: Upstre
       const checkpoint = url === undefined ? null : fetchCheckpoint(http, url, requester, cancel.signal);
       const failed = (error: Error): void => {
         cancel.abort();
-        done(removed(path, error));
+        rmSync(path, { force: true });
+        done(error);
       };
       const database = fetchDatabase(http, { urls, local: requester, leastIndex, path, signal: cancel.signal });
       void Promise.all([database, checkpoint]).then(([{ metadata }, checkpoint]) => {
@@ -112,11 +113,6 @@ export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: Upstre
       return () => cancel.abort();
     },
   };
-}
-
-function removed(path: string, error: Error): Error {
-  rmSync(path, { force: true });
-  return error;
 }
 
 function rejectionReasonOf(status: number | undefined, body: Buffer | null): string {

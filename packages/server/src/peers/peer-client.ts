@@ -19,6 +19,7 @@ import {
   type InquiryOutcome,
   parseIdentityResponse,
   type Sender,
+  supersessionIn,
 } from "@quorate/lifecycle/identity/identity-protocol";
 import { type CallerSummary, type Summary, summaryIn } from "@quorate/lifecycle/identity/split-brain-detector";
 import type { VoterState } from "@quorate/lifecycle/stateful-set/stop-decision";
@@ -30,32 +31,20 @@ import {
   type FetchVersions,
   fanOut,
   type HashKvOutcome,
-  PEER_TEXTS,
   type Unreachable,
 } from "@quorate/member";
-import { decodeMembers, idText, type Member } from "@quorate/membership";
-import type { Timers } from "@quorate/platform";
+import { decodeMembers, idText, type Member, parseUrl } from "@quorate/membership";
+import { type Timers, throwIfBroken } from "@quorate/platform";
+import { MEMBER_NAME } from "../config/address-flag.ts";
 import type { Credentials } from "../tls/credentials.ts";
+import type { ServerCheck } from "../tls/dial.ts";
 import { databaseHeaders } from "./database-fetcher.ts";
 import { STATUS_LAGGING } from "./database-transfer.ts";
 import { Dialer, type DialerOptions, urlsOf } from "./dialer.ts";
-import { HttpClient, type RequestSpec, textOf } from "./http-client.ts";
+import { exchangeAnonymously, HttpClient, specOf, textOf } from "./http-client.ts";
+import { SUMMARY_BYTES } from "./limits.ts";
+import { decodeRejection, HASH_REJECTIONS } from "./rejections.ts";
 import { ROUTES } from "./routes.ts";
-
-/**
- * Parses a {@link Supersession} (a notice that a disaster recovery has replaced the cluster) from JSON. Returns null if
- * `text` is malformed.
- */
-export function supersessionIn(text: string): Supersession | null {
-  try {
-    const news = JSON.parse(text) as Supersession;
-    const isId = (id: unknown): boolean => typeof id === "string" && idOf(id) !== null;
-    const hasIds = isId(news.clusterId) && (news.memberId === null || isId(news.memberId));
-    return hasIds && !Number.isNaN(new Date(news.atMs).getTime()) ? news : null;
-  } catch {
-    return null;
-  }
-}
 
 export type MembersOutcome =
   | { readonly kind: "answered"; readonly clusterId: bigint; readonly members: readonly Member[] }
@@ -102,20 +91,16 @@ export class PeerClient {
 
   /** Fetches the member list. Uses the first URL that responds with a cluster ID and at least one member. */
   members(urls: readonly string[], timeoutMs: number): Promise<MembersOutcome> {
-    return this.http.request(
-      urls,
-      { method: "GET", path: ROUTES.members.path, timeoutMs },
-      ({ status, headers, body }) => {
-        const clusterId = idOf(headerOf(headers, "x-etcd-cluster-id"));
-        if (status !== 200 || clusterId === null) return null;
-        const members = decodeMembers(textOf(body));
-        return members === null || members.length === 0 ? null : { kind: "answered", clusterId, members };
-      },
-    );
+    return this.http.request(urls, specOf("members", timeoutMs), ({ status, headers, body }) => {
+      const clusterId = idOf(headerOf(headers, "x-etcd-cluster-id"));
+      if (status !== 200 || clusterId === null) return null;
+      const members = decodeMembers(textOf(body));
+      return members === null || members.length === 0 ? null : { kind: "answered", clusterId, members };
+    });
   }
 
   version(urls: readonly string[], timeoutMs: number): Promise<VersionOutcome> {
-    return this.http.request(urls, { method: "GET", path: ROUTES.version.path, timeoutMs }, ({ status, body }) => {
+    return this.http.request(urls, specOf("version", timeoutMs), ({ status, body }) => {
       const decoded = status === 200 ? objectIn(body) : null;
       if (typeof decoded?.etcdserver !== "string") return null;
       const version = (value: unknown, unknownText: string): string | null =>
@@ -152,7 +137,7 @@ export class PeerClient {
 
   /** Asks a member of a cluster with the built-in CA to renew its certificate immediately. */
   renew(urls: readonly string[], timeoutMs: number): Promise<{ readonly kind: "renewed" } | Unreachable> {
-    return this.http.request(urls, { method: "POST", path: ROUTES.renew.path, timeoutMs }, ({ status }) =>
+    return this.http.request(urls, specOf("renew", timeoutMs), ({ status }) =>
       status === 200 ? ({ kind: "renewed" } as const) : null,
     );
   }
@@ -165,11 +150,8 @@ export class PeerClient {
     timeoutMs: number,
   ): Promise<{ readonly kind: "left" } | Failed | Unreachable> {
     const headers = { "X-Server-From": idText(id), "X-Quorate-Replicas": replicas };
-    return this.http.request(
-      urls,
-      { method: "POST", path: ROUTES.leave.path, headers, timeoutMs },
-      ({ status, body }) =>
-        status === 200 ? ({ kind: "left" } as const) : ({ kind: "failed", message: textOf(body) } as const),
+    return this.http.request(urls, specOf("leave", timeoutMs, { headers }), ({ status, body }) =>
+      status === 200 ? ({ kind: "left" } as const) : ({ kind: "failed", message: textOf(body) } as const),
     );
   }
 
@@ -178,8 +160,7 @@ export class PeerClient {
    * different ID, counts as "down".
    */
   async stopState({ id, peerUrls }: Pick<Member, "id" | "peerUrls">, timeoutMs: number): Promise<VoterState> {
-    const spec: RequestSpec = { method: "GET", path: ROUTES.stopState.path, timeoutMs };
-    const outcome = await this.http.request(peerUrls, spec, ({ status, body }): VoterState | null => {
+    const outcome = await this.http.request(peerUrls, specOf("stopState", timeoutMs), ({ status, body }) => {
       if (status === 404) return "unguarded";
       const states = ["serving", "waiting", "stopping", "down"] as const;
       return states.find((state) => textOf(body) === `${idText(id)} ${state}`) ?? null;
@@ -200,13 +181,7 @@ export class PeerClient {
   ): Promise<{ readonly kind: "answered"; readonly news: Supersession } | Unreachable> {
     const own = caller && { "X-PeerURLs": caller.peerUrls.join(","), [POSITION_HEADER]: caller.position };
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId), ...own };
-    const spec: RequestSpec = {
-      method: "GET",
-      path: ROUTES.lineage.path,
-      headers,
-      timeoutMs,
-      limitBytes: REPORT_BYTES,
-    };
+    const spec = specOf("lineage", timeoutMs, { headers, limitBytes: REPORT_BYTES });
     return this.http.request(urls, spec, ({ status, body }) => {
       const news = status === 200 ? supersessionIn(body.toString("utf8")) : null;
       return news === null ? null : ({ kind: "answered", news } as const);
@@ -214,39 +189,41 @@ export class PeerClient {
   }
 
   /**
-   * Checks for a split brain: sends a short description of our cluster to the process at `own.claimedUrl`, and receives
-   * a description of that process's cluster. The result "unsupported" means that the process is etcd or an earlier
-   * release.
+   * Checks for a split brain: sends a short description of our cluster to the process at `own.claimedUrl`, and resolves
+   * with the description of its cluster, or with null if no cluster responds there. `timeoutMs` applies to each round trip.
    */
-  summary(
-    own: CallerSummary,
-    timeoutMs: number,
-  ): Promise<
-    { readonly kind: "answered"; readonly summary: Summary } | { readonly kind: "unsupported" } | Unreachable
-  > {
+  async summary(own: CallerSummary, timeoutMs: number): Promise<Summary | null> {
+    const spec = specOf("summary", timeoutMs, { body: Buffer.from(JSON.stringify(own)), limitBytes: SUMMARY_BYTES });
     // Send our cluster ID. If a disaster recovery has replaced our cluster with the receiver's, the receiver recognizes
     // the ID and rejects the request. Neither side then reports a split brain.
     const headers = { "X-Etcd-Cluster-ID": own.clusterId };
-    const spec: RequestSpec = {
-      method: "POST",
-      path: ROUTES.summary.path,
-      headers,
-      body: Buffer.from(JSON.stringify(own)),
-      timeoutMs,
-      limitBytes: REPORT_BYTES,
+    const answer = await this.http.request([own.claimedUrl], { ...spec, headers }, (response) => response);
+    if ("status" in answer) {
+      if (answer.status !== 404) return answer.status === 200 ? summaryIn(textOf(answer.body)) : null;
+      // The process is etcd or an earlier release.
+      const list = await this.members([own.claimedUrl], timeoutMs);
+      return list.kind === "answered" ? { clusterId: idText(list.clusterId), memberCount: list.members.length } : null;
+    }
+    if (!/signed by unknown authority|revoked/.test(answer.message)) return null;
+    const url = parseUrl(own.claimedUrl);
+    if (url.path !== "") return null;
+    // Retry without a certificate. Only members that use a built-in CA accept such callers, so the request is not sent to
+    // any other server. An earlier release sends no summary, but its certificate shows that it belongs to another cluster.
+    let fallback: Summary | null = null;
+    const check: ServerCheck = ([shown]) => {
+      if (!shown?.subject.endsWith(`CN=${MEMBER_NAME}`)) return { text: "no member", code: "CERT_REJECTED" };
+      fallback = { clusterId: "" };
+      return null;
     };
-    return this.http.request([own.claimedUrl], spec, ({ status, body }) => {
-      if (status === 404) return { kind: "unsupported" } as const;
-      const summary = status === 200 ? summaryIn(textOf(body)) : null;
-      return summary && ({ kind: "answered", summary } as const);
-    });
+    const again = await exchangeAnonymously(url, spec, check, this.http.timers).catch(throwIfBroken);
+    return (again ? summaryIn(textOf(again.body)) : null) ?? fallback;
   }
 
   /**
    * Asks the process at `url` to identify itself. Implements `Inquire` of lifecycle/src/identity/identity-protocol.ts.
    */
   async inquire(url: string, question: IdentityRequest, timeoutMs: number, sender?: Sender): Promise<InquiryOutcome> {
-    const limits = { timeoutMs, limitBytes: INQUIRY_BYTES_MAX };
+    const limitBytes = INQUIRY_BYTES_MAX;
     const body = Buffer.from(JSON.stringify(question));
     const headers = sender && {
       "X-Etcd-Cluster-ID": sender.clusterId,
@@ -254,7 +231,7 @@ export class PeerClient {
       "X-PeerURLs": sender.peerUrl,
       [POSITION_HEADER]: sender.position,
     };
-    const spec: RequestSpec = { method: "POST", path: ROUTES.identity.path, body, headers: headers ?? {}, ...limits };
+    const spec = specOf("identity", timeoutMs, { body, headers: headers ?? {}, limitBytes });
     const send = (http: HttpClient) =>
       http.request([url], spec, ({ status, headers, body }) => {
         const news = supersessionIn(headerOf(headers, SUPERSEDED_HEADER));
@@ -271,7 +248,7 @@ export class PeerClient {
     if (outcome.kind !== "earlierRelease") return outcome;
     const told = sender && (await this.supersession([url], idOf(sender.clusterId)!, idOf(sender.memberId)!, timeoutMs));
     if (told?.kind === "answered") return { kind: "superseded", news: told.news };
-    return this.http.request([url], { method: "GET", path: ROUTES.report.path, ...limits }, ({ status, body }) => {
+    return this.http.request([url], specOf("report", timeoutMs, { limitBytes }), ({ status, body }) => {
       const id = status === 200 ? objectIn(body)?.id : null;
       return { kind: "earlierRelease", memberId: typeof id === "string" ? id : null } as const;
     });
@@ -288,7 +265,7 @@ export class PeerClient {
     timeoutMs: number,
   ): Promise<LockAnswer> {
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-PeerURLs": holderUrl };
-    const spec: RequestSpec = { method: "POST", path: ROUTES.recoveryLock.path, headers, timeoutMs };
+    const spec = specOf("recoveryLock", timeoutMs, { headers });
     return this.http.request(peerUrls, spec, ({ status, body }): LockAnswer | null => {
       // A member of an earlier release has no recovery lock, and responds with 404.
       if (status === 200 || status === 404) return { kind: "granted" };
@@ -301,7 +278,7 @@ export class PeerClient {
 
   /**
    * Notifies a member that the member `memberId` holds Raft entries which the cluster has lost. With `isMerged`, it
-   * reports instead that an operator has copied those writes back into the cluster (recovery/diverged-member-route.ts).
+   * reports instead that an operator has copied those writes back into the cluster (identity-routes.ts).
    */
   async announceDivergence(
     urls: readonly string[],
@@ -310,7 +287,7 @@ export class PeerClient {
     timeoutMs: number,
   ): Promise<{ readonly isRemoved: boolean }> {
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId) };
-    const spec: RequestSpec = { method: isMerged ? "DELETE" : "POST", path: ROUTES.diverged.path, headers, timeoutMs };
+    const spec = specOf("diverged", timeoutMs, { method: isMerged ? "DELETE" : "POST", headers });
     return { isRemoved: (await this.http.request(urls, spec, ({ status }) => status)) === 410 };
   }
 
@@ -319,12 +296,7 @@ export class PeerClient {
    * `leastIndex` (database-transfer.ts).
    */
   databaseOffer(urls: readonly string[], local: LocalIdentity, leastIndex: number): Promise<DatabaseOffer> {
-    const spec: RequestSpec = {
-      method: "GET",
-      path: ROUTES.database.path,
-      headers: databaseHeaders(local, leastIndex),
-      timeoutMs: OFFER_MS,
-    };
+    const spec = specOf("database", OFFER_MS, { headers: databaseHeaders(local, leastIndex) });
     return this.http.request(urls, spec, ({ status, body }): DatabaseOffer => {
       if (status === 200) return { kind: "offered" };
       if (status === STATUS_LAGGING) return { kind: "behind" };
@@ -339,23 +311,12 @@ export class PeerClient {
     timeoutMs: number,
   ): Promise<ReportOutcome> {
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId) };
-    const spec: RequestSpec = {
-      method: "GET",
-      path: ROUTES.report.path,
-      headers,
-      timeoutMs: timeoutMs / peerUrls.length,
-      limitBytes: REPORT_BYTES,
-      isFrequent: true,
-    };
-    const outcome = await this.http.request(
-      peerUrls,
-      spec,
-      ({ status, body }): ReportOutcome | { readonly kind: "none" } | null => {
-        if (status === 404) return { kind: "none" };
-        const report = status === 200 ? (objectIn(body) as SelfReport | null) : null;
-        return report?.id === idText(id) ? { kind: "reported", report } : null;
-      },
-    );
+    const spec = specOf("report", timeoutMs / peerUrls.length, { headers, limitBytes: REPORT_BYTES, isFrequent: true });
+    const outcome = await this.http.request(peerUrls, spec, ({ status, body }) => {
+      if (status === 404) return { kind: "none" } as const;
+      const report = status === 200 ? (objectIn(body) as SelfReport | null) : null;
+      return report?.id === idText(id) ? ({ kind: "reported", report } as const) : null;
+    });
     if (outcome.kind !== "none") return outcome;
     const version = await this.version(peerUrls, timeoutMs);
     return version.kind === "answered" ? { kind: "foreign", etcdVersion: version.server } : version;
@@ -367,43 +328,29 @@ export class PeerClient {
     revision: number,
     timeoutMs: number,
   ): Promise<HashKvOutcome | { readonly kind: "cluster mismatch" } | Unreachable> {
-    const spec: RequestSpec = {
-      method: "GET",
-      path: ROUTES.hashKv.path,
-      headers: { "Content-Type": "application/json", "X-Etcd-Cluster-ID": idText(clusterId) },
-      body: Buffer.from(revision === 0 ? "{}" : JSON.stringify({ revision })),
-      timeoutMs,
-    };
-    return this.http.request(urls, spec, ({ status, body }): HashKvOutcome | { kind: "cluster mismatch" } | null => {
-      const text = textOf(body);
-      if (status === 400 && text.includes(PEER_TEXTS.compacted)) return { kind: "compacted" };
-      if (status === 400 && text.includes(PEER_TEXTS.futureRevision)) return { kind: "future revision" };
-      if (status === 412 && text.includes(PEER_TEXTS.clusterMismatch)) return { kind: "cluster mismatch" };
-      if (status !== 200) return { kind: "failed", message: `unknown error: ${text}` };
-      const decoded = objectIn(body);
+    const headers = { "Content-Type": "application/json", "X-Etcd-Cluster-ID": idText(clusterId) };
+    const body = Buffer.from(revision === 0 ? "{}" : JSON.stringify({ revision }));
+    return this.http.request(urls, specOf("hashKv", timeoutMs, { headers, body }), (response) => {
+      if (response.status !== 200)
+        return decodeRejection(HASH_REJECTIONS, response, (text) => `unknown error: ${text}`);
+      const decoded = objectIn(response.body);
       if (decoded === null) return null;
       const header = decoded.header as Record<string, unknown> | undefined;
-      return {
-        kind: "hashed",
-        hashed: {
-          revision: numberIn(header?.revision),
-          hash: numberIn(decoded.hash),
-          compactRevision: numberIn(decoded.compact_revision),
-          hashRevision: numberIn(decoded.hash_revision),
-        },
+      const hashed = {
+        revision: numberIn(header?.revision),
+        hash: numberIn(decoded.hash),
+        compactRevision: numberIn(decoded.compact_revision),
+        hashRevision: numberIn(decoded.hash_revision),
       };
+      return { kind: "hashed", hashed } as const;
     });
   }
 
   downgradeEnabled(urls: readonly string[], timeoutMs: number): Promise<DowngradeOutcome | Unreachable> {
-    return this.http.request(
-      urls,
-      { method: "GET", path: ROUTES.downgradeEnabled.path, timeoutMs },
-      ({ body }): DowngradeOutcome | null => {
-        const text = textOf(body);
-        return text === "true" || text === "false" ? { kind: "answered", isEnabled: text === "true" } : null;
-      },
-    );
+    return this.http.request(urls, specOf("downgradeEnabled", timeoutMs), ({ body }): DowngradeOutcome | null => {
+      const text = textOf(body);
+      return text === "true" || text === "false" ? { kind: "answered", isEnabled: text === "true" } : null;
+    });
   }
 }
 

@@ -10,6 +10,7 @@ import {
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
 import type { SelfReport } from "@quorate/health";
+import type { KeepAliveOutcome, PromoteOutcome, TimeToLiveOutcome } from "@quorate/member";
 import { BrokenInvariant } from "@quorate/platform";
 import { encodeMessage, type Index, Message, MessageType, type Term } from "@quorate/raft";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
@@ -429,7 +430,7 @@ const LIMIT_MS = 60_000;
 
 test("the peer client decodes the responses of the peer handler", async () => {
   const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new MachineTimers() });
-  const leader = new LeaderClient(client.http);
+  const leader = new LeaderClient(client.http, LIMIT_MS);
   const urls = ["http://127.0.0.1:1", node.url];
   const members = await client.members(urls, LIMIT_MS);
   assert.deepEqual(members, { kind: "answered", clusterId: CLUSTER_ID, members: requests.members() });
@@ -439,25 +440,44 @@ test("the peer client decodes the responses of the peer handler", async () => {
     cluster: null,
     storage: "3.7.0",
   });
-  assert.deepEqual(await leader.promote(urls, BIG_ID, null, LIMIT_MS), { kind: "promoted", members: [MEMBER] });
-  assert.deepEqual(await leader.promote(urls, 1n, null, LIMIT_MS), { kind: "not found" });
-  assert.deepEqual(await leader.promote(urls, 2n, null, LIMIT_MS), { kind: "not a learner" });
-  assert.deepEqual(await leader.promote(urls, 3n, null, LIMIT_MS), { kind: "not in sync" });
-  assert.equal((await leader.promote(urls, 4n, "token", LIMIT_MS)).kind, "failed");
+  assert.deepEqual(await new Promise<PromoteOutcome>((done) => leader.promote(urls, BIG_ID, null, done)), {
+    kind: "promoted",
+    members: [MEMBER],
+  });
+  assert.deepEqual(await new Promise<PromoteOutcome>((done) => leader.promote(urls, 1n, null, done)), {
+    kind: "not found",
+  });
+  assert.deepEqual(await new Promise<PromoteOutcome>((done) => leader.promote(urls, 2n, null, done)), {
+    kind: "not a learner",
+  });
+  assert.deepEqual(await new Promise<PromoteOutcome>((done) => leader.promote(urls, 3n, null, done)), {
+    kind: "not in sync",
+  });
+  assert.equal((await new Promise<PromoteOutcome>((done) => leader.promote(urls, 4n, "token", done))).kind, "failed");
   const hashed = { revision: 7, hash: 4084519789, compactRevision: -1, hashRevision: 5 };
   assert.deepEqual(await client.hashKv(urls, CLUSTER_ID, 5, LIMIT_MS), { kind: "hashed", hashed });
   assert.deepEqual(await client.hashKv(urls, CLUSTER_ID, 1, LIMIT_MS), { kind: "compacted" });
   assert.deepEqual(await client.hashKv(urls, CLUSTER_ID, 99, LIMIT_MS), { kind: "future revision" });
   assert.deepEqual(await client.hashKv(urls, 3n, 99, LIMIT_MS), { kind: "cluster mismatch" });
-  assert.deepEqual(await leader.leaseKeepAlive(urls, [8n, -9n, 8n, -7n], LIMIT_MS), {
-    kind: "renewed",
-    ttlSeconds: 60,
-    furtherTtlsSeconds: [9],
+  assert.deepEqual(
+    await new Promise<KeepAliveOutcome>((done) => leader.leaseKeepAlive(urls, [8n, -9n, 8n, -7n], done)),
+    {
+      kind: "renewed",
+      ttlSeconds: 60,
+      furtherTtlsSeconds: [9],
+    },
+  );
+  assert.deepEqual(await new Promise<KeepAliveOutcome>((done) => leader.leaseKeepAlive(urls, [404n], done)), {
+    kind: "not found",
   });
-  assert.deepEqual(await leader.leaseKeepAlive(urls, [404n], LIMIT_MS), { kind: "not found" });
-  assert.deepEqual(await leader.leaseKeepAlive(urls, [408n], LIMIT_MS), { kind: "timed out" });
-  assert.equal((await leader.leaseKeepAlive(urls, [400n], LIMIT_MS)).kind, "failed");
-  const found = await leader.leaseTimeToLive(urls, -8n, true, LIMIT_MS);
+  assert.deepEqual(await new Promise<KeepAliveOutcome>((done) => leader.leaseKeepAlive(urls, [408n], done)), {
+    kind: "timed out",
+  });
+  assert.equal(
+    (await new Promise<KeepAliveOutcome>((done) => leader.leaseKeepAlive(urls, [400n], done))).kind,
+    "failed",
+  );
+  const found = await new Promise<TimeToLiveOutcome>((done) => leader.leaseTimeToLive(urls, -8n, true, done));
   assert.ok(found.kind === "found" && found.keys.length === 2 && found.ttlSeconds === 9);
   assert.deepEqual(await client.downgradeEnabled(urls, LIMIT_MS), { kind: "answered", isEnabled: true });
   const report = await client.report({ id: 0xabn, peerUrls: urls }, CLUSTER_ID, LIMIT_MS);

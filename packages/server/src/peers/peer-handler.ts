@@ -4,7 +4,7 @@
  * texts match etcd. This file handles only HTTP: it passes messages and streams to the transport, and requests to the
  * member.
  */
-import type { IncomingMessage, ServerResponse } from "node:http";
+import type { IncomingMessage } from "node:http";
 import {
   LeaseInternalRequest,
   LeaseInternalResponse,
@@ -14,58 +14,36 @@ import {
 import { forPeerPort } from "@quorate/health";
 import { FEATURES, FEATURES_HEADER, headerOf, idOf, supportsWitness } from "@quorate/lifecycle/identity/compatibility";
 import { DUPLICATE_HEADER, IDENTITY_HEADER } from "@quorate/lifecycle/identity/identity-header";
-import { type HashKv, OBSERVERS_MAX, PEER_TEXTS, type PeerRequests, renewInOrder } from "@quorate/member";
+import { type HashKv, OBSERVERS_MAX, type PeerRequests, renewInOrder } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
+import type { LogFields } from "@quorate/platform";
 import { MalformedMessage as MalformedProto } from "@quorate/protobuf";
-import { decodeMessage, MalformedMessage, type Message, type NodeId } from "@quorate/raft";
+import { decodeMessage, MalformedMessage, type Message } from "@quorate/raft";
 import { type HttpResponse, json, text } from "../http/responses.ts";
 import { DatabaseDonor } from "./database-transfer.ts";
 import { readSmallBody } from "./dialer.ts";
 import { extraValuesIn, withExtraValues } from "./lease-renewals.ts";
 import { POSTED_BYTES, POSTED_MESSAGE_BYTES } from "./limits.ts";
 import { acceptObserverStream } from "./observer-streams.ts";
+import { encodeRejection, HASH_REJECTIONS, LEASE_REJECTIONS, PROMOTE_REJECTIONS } from "./rejections.ts";
 import type { PeerCall, RouteHandlers } from "./router.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
-import type { SnapshotReceiver } from "./snapshot-receiver.ts";
-import type { StreamKind } from "./stream-writer.ts";
-import type { Received, TransportDeps } from "./transport-deps.ts";
-
-/** The operations that the peer port handlers need from the transport. */
-export interface PeerStreams {
-  hasPeer(id: NodeId): boolean;
-  isRemoved(id: NodeId): boolean;
-  /**
-   * Registers a sender from the ID and URLs in its request headers. Ignored if the sender is already known or a URL is
-   * malformed.
-   */
-  introduce(id: NodeId, urls: readonly string[]): void;
-  /** Starts streaming messages for the peer into the response, whose headers have already been sent. */
-  attach(id: NodeId, kind: StreamKind, response: ServerResponse): void;
-}
-
-type Respond = PeerCall["respond"];
+import { SnapshotReceiver } from "./snapshot-receiver.ts";
+import { responseFor, type StreamKind, type TransportDeps } from "./transport-deps.ts";
 
 export class PeerHandler {
   readonly #deps: TransportDeps;
-  readonly #streams: PeerStreams;
   readonly #requests: PeerRequests;
   readonly #snapshots: SnapshotReceiver;
   readonly #donor: DatabaseDonor;
   /** The memory reserved for the POST /raft request bodies that are currently being read. */
   #reservedBytes = 0;
 
-  constructor(
-    deps: TransportDeps,
-    streams: PeerStreams,
-    requests: PeerRequests,
-    snapshots: SnapshotReceiver,
-    checkpointPath: string | null,
-  ) {
+  constructor(deps: TransportDeps, requests: PeerRequests) {
     this.#deps = deps;
-    this.#streams = streams;
     this.#requests = requests;
-    this.#snapshots = snapshots;
-    this.#donor = new DatabaseDonor(deps, requests, checkpointPath);
+    this.#snapshots = new SnapshotReceiver(deps);
+    this.#donor = new DatabaseDonor(deps, requests);
   }
 
   get handlers(): RouteHandlers {
@@ -79,19 +57,9 @@ export class PeerHandler {
       members: ({ respond }) => respond(membersJson(requests.members())),
       promote: (call) => this.#promote(call),
       hashKv: (call) => this.#hashKv(call),
-      leaseKeepAlive: (call) =>
-        this.#lease(
-          call,
-          (body) => [LeaseKeepAliveRequest.decode(body).ID, ...extraValuesIn(body)],
-          (ids) => this.#keepAlive(ids, call.respond),
-        ),
-      leaseTimeToLive: (call) =>
-        this.#lease(
-          call,
-          (body) => LeaseInternalRequest.decode(body),
-          (decodedRequest) => this.#timeToLive(decodedRequest, call.respond),
-        ),
-      downgradeEnabled: ({ respond }) => this.#downgrade(respond),
+      leaseKeepAlive: (call) => this.#keepAlive(call),
+      leaseTimeToLive: (call) => this.#timeToLive(call),
+      downgradeEnabled: (call) => this.#downgrade(call),
       filesFormat: ({ respond }) => respond(text(200, FILES_FORMAT)),
       filesSnapshot: (call) => this.#snapshot(call),
       report: ({ respond }) => respond(json(200, JSON.stringify(forPeerPort(requests.selfReport())))),
@@ -107,18 +75,17 @@ export class PeerHandler {
     const reserved = reservationOf(request);
     if (this.#reservedBytes + reserved > POSTED_BYTES) return respond(text(503, "too many requests\n"));
     this.#reservedBytes += reserved;
-    this.#introduceSender(request);
+    this.#introduce(request);
     const { log, local, metrics, events, timeouts } = this.#deps;
     const address = request.socket.remoteAddress;
-    const limits = { idleTimeoutMs: timeouts.readMs, sizeBytes: POSTED_MESSAGE_BYTES };
-    readSmallBody(request, limits, (body) => {
+    const failed = (logged: string, told: string, fields: LogFields = {}): void => {
+      log.warn(logged, { "local-member-id": idText(local.memberId), ...fields });
+      metrics.receiveFailures(address).add();
+      respond(text(400, told));
+    };
+    readSmallBody(request, { idleTimeoutMs: timeouts.readMs, sizeBytes: POSTED_MESSAGE_BYTES }, (body) => {
       this.#reservedBytes -= reserved;
-      if (body === null) {
-        log.warn("failed to read Raft message", { "local-member-id": idText(local.memberId) });
-        metrics.receiveFailures(address).add();
-        respond(text(400, "error reading raft message\n"));
-        return;
-      }
+      if (body === null) return failed("failed to read Raft message", "error reading raft message\n");
       let message: Message;
       try {
         // Copy the request body. Decoded entries keep views into the body, and a short body would keep a whole slab of
@@ -126,10 +93,7 @@ export class PeerHandler {
         message = decodeMessage(new Uint8Array(body));
       } catch (error) {
         if (!(error instanceof MalformedMessage)) throw error;
-        log.warn("failed to unmarshal Raft message", { "local-member-id": idText(local.memberId), error });
-        metrics.receiveFailures(address).add();
-        respond(text(400, "error unmarshalling raft message\n"));
-        return;
+        return failed("failed to unmarshal Raft message", "error unmarshalling raft message\n", { error });
       }
       metrics.receivedBytes(message.from).add(body.length);
       respond(responseFor(events.received(message, null)));
@@ -139,7 +103,7 @@ export class PeerHandler {
   #snapshot({ request, respond }: PeerCall): void {
     const rejection = this.#rejectionOf(request);
     if (rejection !== null) return respond(rejection);
-    this.#introduceSender(request);
+    this.#introduce(request);
     // The promise rejects only on a bug. It is left unhandled so that the process crashes.
     void this.#snapshots.receive(request).then(respond);
   }
@@ -151,7 +115,7 @@ export class PeerHandler {
   }
 
   #stream({ path, request, response, respond }: PeerCall): void {
-    const { gate, local, log } = this.#deps;
+    const { events, gate, local, log } = this.#deps;
     if (gate !== undefined) response.setHeader(IDENTITY_HEADER, gate.header);
     const reject = (status: number, body: string): void => respond(text(status, body));
     const slash = path.lastIndexOf("/");
@@ -166,12 +130,12 @@ export class PeerHandler {
       log.warn("failed to parse path into ID", fields);
       return reject(404, "invalid from\n");
     }
-    if (this.#streams.isRemoved(from)) {
+    if (events.isRemoved(from)) {
       log.warn("rejected stream from remote peer because it was removed", fields);
       return reject(410, "removed member\n");
     }
-    if (!this.#streams.hasPeer(from)) {
-      this.#introduce(from, request);
+    if (!events.hasPeer(from)) {
+      this.#introduce(request, from);
       log.warn("failed to find remote peer in cluster", { ...fields, "cluster-id": idText(local.clusterId) });
       return reject(404, "error sender not found\n");
     }
@@ -185,7 +149,7 @@ export class PeerHandler {
     if (supportsWitness(request.headers)) response.setHeader(FEATURES_HEADER, FEATURES);
     response.writeHead(200).flushHeaders();
     request.resume();
-    this.#streams.attach(from, kind, response);
+    events.attach(from, kind, response);
   }
 
   /**
@@ -193,8 +157,8 @@ export class PeerHandler {
    * rejection with status 409. etcd and earlier Quorate releases retry a request after a 409.
    */
   #rejectionOf({ headers }: IncomingMessage, from = idOf(headerOf(headers, "x-server-from"))): HttpResponse | null {
-    const { gate } = this.#deps;
-    if (gate === undefined || from === null || this.#streams.isRemoved(from)) return null;
+    const { events, gate } = this.#deps;
+    if (gate === undefined || from === null || events.isRemoved(from)) return null;
     const peerUrl = headerOf(headers, "x-peerurls").split(",")[0]!;
     const verdict = gate.judgeRequest(from, headerOf(headers, IDENTITY_HEADER), peerUrl);
     if (verdict.kind === "admitted") return null;
@@ -204,14 +168,11 @@ export class PeerHandler {
     return { ...response, headers: { ...response.headers, [DUPLICATE_HEADER]: encodeURIComponent(verdict.peerUrl) } };
   }
 
-  #introduceSender(request: IncomingMessage): void {
-    const from = idOf(headerOf(request.headers, "x-server-from"));
-    if (from !== null) this.#introduce(from, request);
-  }
-
-  #introduce(from: NodeId, request: IncomingMessage): void {
-    const urls = headerOf(request.headers, "x-peerurls");
-    if (urls !== "") this.#streams.introduce(from, urls.split(","));
+  /** Registers the ID and URLs that a sender has announced. */
+  #introduce({ headers }: IncomingMessage, from = idOf(headerOf(headers, "x-server-from"))): void {
+    const urls = headerOf(headers, "x-peerurls");
+    if (from !== null && from !== 0n && urls !== "" && !this.#deps.events.isRemoved(from))
+      this.#deps.events.addRemote(from, urls.split(","));
   }
 
   #probe(): HttpResponse {
@@ -229,24 +190,11 @@ export class PeerHandler {
     if (id === null || id >= 2n ** 64n) return respond(text(404, `member ${idText} not found in cluster\n`));
     const token = headerOf(request.headers, "authorization");
     this.#requests.promote(id, token === "" ? null : token, (outcome) => {
-      if (outcome.kind !== "promoted") {
-        const error = outcome.kind === "failed" ? outcome.message : outcome.kind;
-        this.#deps.log.warn("failed to promote a member", { "member-id": id.toString(16), error });
-      }
-      switch (outcome.kind) {
-        case "promoted":
-          return respond(membersJson(outcome.members));
-        case "not found":
-          return respond(text(404, `${PEER_TEXTS.memberNotFound}\n`));
-        case "not a learner":
-          return respond(text(412, `${PEER_TEXTS.notLearner}\n`));
-        case "not in sync":
-          return respond(text(412, `${PEER_TEXTS.learnerNotReady}\n`));
-        case "failed":
-          return respond(json(500, '{"message":"Internal Server Error"}'));
-        default:
-          return outcome satisfies never;
-      }
+      if (outcome.kind === "promoted") return respond(membersJson(outcome.members));
+      const error = outcome.kind === "failed" ? outcome.message : outcome.kind;
+      this.#deps.log.warn("failed to promote a member", { "member-id": id.toString(16), error });
+      if (outcome.kind === "failed") respond(json(500, '{"message":"Internal Server Error"}'));
+      else respond(encodeRejection(PROMOTE_REJECTIONS, outcome, 500));
     });
   }
 
@@ -256,120 +204,68 @@ export class PeerHandler {
       const revision = revisionIn(body.toString("utf8"));
       if (revision === null) return respond(text(400, "error unmarshalling request\n"));
       this.#requests.hashKv(revision, (outcome) => {
-        switch (outcome.kind) {
-          case "hashed":
-            response.setHeader("x-etcd-cluster-id", idText(this.#deps.local.clusterId));
-            return respond(json(200, hashJson(outcome.hashed)));
-          case "compacted":
-            return respond(text(400, `${PEER_TEXTS.compacted}\n`));
-          case "future revision":
-            return respond(text(400, `${PEER_TEXTS.futureRevision}\n`));
-          case "failed":
-            return respond(text(400, `${outcome.message}\n`));
-          default:
-            return outcome satisfies never;
-        }
+        if (outcome.kind !== "hashed") return respond(encodeRejection(HASH_REJECTIONS, outcome, 400));
+        response.setHeader("x-etcd-cluster-id", idText(this.#deps.local.clusterId));
+        respond(json(200, hashJson(outcome.hashed)));
       });
     });
   }
 
+  /** Reads the body of a lease request, and passes it to `serve` unless `decode` finds it malformed. */
   #lease<Decoded>(
     { request, respond }: PeerCall,
     decode: (body: Buffer) => Decoded,
-    serve: (decodedRequest: Decoded) => void,
+    serve: (asked: Decoded) => void,
   ): void {
     readSmallBody(request, { idleTimeoutMs: this.#deps.timeouts.readMs }, (body, problem) => {
       if (problem === "too large") return respond(text(413, "request body too large\n"));
       if (body === null) return respond(text(400, "error reading body\n"));
-      const decodedRequest = decoded(() => decode(body));
-      if (decodedRequest === null) respond(text(400, "error unmarshalling request\n"));
-      else serve(decodedRequest);
-    });
-  }
-
-  #keepAlive(ids: readonly bigint[], respond: Respond): void {
-    renewInOrder(this.#requests, ids, (outcome) => {
-      switch (outcome.kind) {
-        case "renewed": {
-          const first = LeaseKeepAliveResponse.encode({ ID: ids[0]!, TTL: outcome.ttlSeconds });
-          return respond(protobuf(withExtraValues(first, outcome.furtherTtlsSeconds?.map(BigInt) ?? [])));
-        }
-        case "not found":
-          return respond(text(404, `${PEER_TEXTS.leaseNotFound}\n`));
-        case "timed out":
-          return respond(text(408, `${PEER_TEXTS.notApplied}\n`));
-        case "failed":
-          return respond(text(400, `${outcome.message}\n`));
-        default:
-          return outcome satisfies never;
+      let asked: Decoded;
+      try {
+        asked = decode(body);
+      } catch (error) {
+        if (!(error instanceof MalformedProto)) throw error;
+        return respond(text(400, "error unmarshalling request\n"));
       }
+      serve(asked);
     });
   }
 
-  #timeToLive({ LeaseTimeToLiveRequest: decodedRequest }: LeaseInternalRequest, respond: Respond): void {
-    const id = decodedRequest?.ID ?? 0n;
-    this.#requests.leaseTimeToLive(id, decodedRequest?.keys ?? false, (outcome) => {
-      switch (outcome.kind) {
-        case "found": {
-          const { ttlSeconds: TTL, grantedTtlSeconds: grantedTTL, keys } = outcome;
-          const answer = { header: {}, ID: id, TTL, grantedTTL, keys };
-          return respond(protobuf(LeaseInternalResponse.encode({ LeaseTimeToLiveResponse: answer })));
-        }
-        case "not found":
-          return respond(text(404, `${PEER_TEXTS.leaseNotFound}\n`));
-        case "timed out":
-          return respond(text(408, `${PEER_TEXTS.notApplied}\n`));
-        case "failed":
-          return respond(text(500, `${outcome.message}\n`));
-        default:
-          return outcome satisfies never;
-      }
-    });
+  #keepAlive(call: PeerCall): void {
+    const idsIn = (body: Buffer): bigint[] => [LeaseKeepAliveRequest.decode(body).ID, ...extraValuesIn(body)];
+    this.#lease(call, idsIn, (ids) =>
+      renewInOrder(this.#requests, ids, (outcome) => {
+        if (outcome.kind !== "renewed") return call.respond(encodeRejection(LEASE_REJECTIONS, outcome, 400));
+        const first = LeaseKeepAliveResponse.encode({ ID: ids[0]!, TTL: outcome.ttlSeconds });
+        call.respond(protobuf(withExtraValues(first, outcome.furtherTtlsSeconds?.map(BigInt) ?? [])));
+      }),
+    );
   }
 
-  #downgrade(respond: Respond): void {
+  #timeToLive(call: PeerCall): void {
+    const askedIn = (body: Buffer) =>
+      LeaseInternalRequest.decode(body).LeaseTimeToLiveRequest ?? { ID: 0n, keys: false };
+    this.#lease(call, askedIn, ({ ID, keys: withKeys }) =>
+      this.#requests.leaseTimeToLive(ID, withKeys, (outcome) => {
+        if (outcome.kind !== "found") return call.respond(encodeRejection(LEASE_REJECTIONS, outcome, 500));
+        const { ttlSeconds: TTL, grantedTtlSeconds: grantedTTL, keys } = outcome;
+        const LeaseTimeToLiveResponse = { header: {}, ID, TTL, grantedTTL, keys };
+        call.respond(protobuf(LeaseInternalResponse.encode({ LeaseTimeToLiveResponse })));
+      }),
+    );
+  }
+
+  #downgrade({ respond }: PeerCall): void {
     this.#requests.downgradeEnabled((outcome) => {
-      const answer =
-        outcome.kind === "answered"
-          ? { status: 200, headers: { "content-type": "text/plain" }, body: String(outcome.isEnabled) }
-          : text(500, `failed linearized read: ${outcome.message}\n`);
-      respond(answer);
+      if (outcome.kind !== "answered") return respond(text(500, `failed linearized read: ${outcome.message}\n`));
+      respond({ status: 200, headers: { "content-type": "text/plain" }, body: String(outcome.isEnabled) });
     });
-  }
-}
-
-/**
- * Returns the response to a posted message or snapshot. An etcd member shuts down when it receives 403, which is
- * correct for a removed member. For a message addressed to another member, etcd's code intends 403 too but sends 500 by
- * mistake. We also send 500, because that sender should keep running.
- */
-export function responseFor(received: Received): HttpResponse {
-  switch (received) {
-    case "stepped":
-      return { status: 204, headers: {}, body: "" };
-    case "removed sender":
-      return json(403, '{"message":"cannot process message from removed member"}');
-    case "mismatched":
-    case "refused":
-      return text(500, "error processing raft message\n");
-    default:
-      return received satisfies never;
   }
 }
 
 function kindOf(path: string): StreamKind | null {
   if (path === "/raft/stream/msgapp") return "stream MsgApp v2";
   return path === "/raft/stream/message" ? "stream Message" : null;
-}
-
-/** Returns the result of `decode`, or null if the bytes are malformed. */
-function decoded<T>(decode: () => T): T | null {
-  try {
-    return decode();
-  } catch (error) {
-    if (error instanceof MalformedProto) return null;
-    throw error;
-  }
 }
 
 function protobuf(body: Uint8Array): HttpResponse {

@@ -13,8 +13,8 @@ import type { ClientRequest } from "node:http";
 import type { Link } from "@quorate/health";
 import { idText, type ServiceUrl } from "@quorate/membership";
 import type { Timer } from "@quorate/platform";
-import { type Message, MessageType, messageTypeName, type NodeId } from "@quorate/raft";
-import { readSmallBody } from "./dialer.ts";
+import { type Message, MessageType } from "@quorate/raft";
+import { whenAnswered } from "./dialer.ts";
 import { CLOCK_DRIFT_MS, PROBE_INTERVAL_MS, PROBE_WARN_MS } from "./limits.ts";
 import { AppendEncoder, type EncodedEntries, MessageEncoder } from "./message-frames.ts";
 import { Pipeline } from "./pipeline.ts";
@@ -22,36 +22,28 @@ import { ProbeResults } from "./probe-results.ts";
 import { ROUTES } from "./routes.ts";
 import { StreamReader } from "./stream-reader.ts";
 import { StreamWriter } from "./stream-writer.ts";
-import { PeerStatus, type TransportDeps, UrlPicker } from "./transport-deps.ts";
+import type { PeerLink } from "./transport-deps.ts";
 
 export class Peer {
-  readonly id: NodeId;
-  readonly status: PeerStatus;
-  readonly picker: UrlPicker;
-  readonly pipeline: Pipeline;
+  readonly link: PeerLink;
   readonly appendWriter: StreamWriter;
   readonly messageWriter: StreamWriter;
-  readonly #deps: TransportDeps;
-  readonly #appendReader: StreamReader;
-  readonly #messageReader: StreamReader;
+  readonly #pipeline: Pipeline;
+  readonly #readers: readonly StreamReader[];
   readonly #prober: Prober;
 
-  constructor(id: NodeId, urls: readonly ServiceUrl[], deps: TransportDeps, encoded: EncodedEntries) {
-    this.id = id;
-    this.#deps = deps;
-    this.status = new PeerStatus(id, deps);
-    this.picker = new UrlPicker(urls);
-    this.pipeline = new Pipeline(id, deps, this.status, this.picker);
-    this.appendWriter = new StreamWriter("stream MsgApp v2", id, deps, this.status, () => new AppendEncoder(encoded));
-    this.messageWriter = new StreamWriter("stream Message", id, deps, this.status, () => new MessageEncoder());
-    this.#appendReader = new StreamReader("stream MsgApp v2", id, deps, this.status, this.picker);
-    this.#messageReader = new StreamReader("stream Message", id, deps, this.status, this.picker);
-    this.#prober = new Prober(id, deps, this.picker);
+  constructor(link: PeerLink, encoded: EncodedEntries) {
+    this.link = link;
+    this.#pipeline = new Pipeline(link);
+    this.appendWriter = new StreamWriter("stream MsgApp v2", link, () => new AppendEncoder(encoded));
+    this.messageWriter = new StreamWriter("stream Message", link, () => new MessageEncoder());
+    this.#readers = [new StreamReader("stream MsgApp v2", link), new StreamReader("stream Message", link)];
+    this.#prober = new Prober(link);
   }
 
   /** The status of the connection to this peer, according to the latest probes. */
-  get link(): Link {
-    return this.#prober.results.link(idText(this.id), this.status.activeSinceMs !== null);
+  get status(): Link {
+    return this.#prober.results.link(idText(this.link.id), this.link.activeSinceMs !== null);
   }
 
   /**
@@ -59,13 +51,9 @@ export class Peer {
    * as unreachable.
    */
   send(message: Message): void {
-    const isTaken =
-      message.type === MessageType.App && this.appendWriter.checkAttached()
-        ? this.appendWriter.offer(message)
-        : this.messageWriter.checkAttached()
-          ? this.messageWriter.offer(message)
-          : this.pipeline.offer(message);
-    if (!isTaken) dropped(message, this.status, this.#deps);
+    const isAppend = message.type === MessageType.App && this.appendWriter.checkAttached();
+    if (!isAppend && !this.messageWriter.checkAttached()) this.#pipeline.send(message);
+    else if (!(isAppend ? this.appendWriter : this.messageWriter).offer(message)) this.link.dropped(message);
   }
 
   flush(): void {
@@ -85,63 +73,25 @@ export class Peer {
 
   /** Updates the peer's URLs. Returns false if they have not changed. */
   move(urls: readonly ServiceUrl[]): boolean {
-    if (!this.picker.update(urls)) return false;
-    this.#appendReader.follow();
-    this.#messageReader.follow();
+    if (!this.link.update(urls)) return false;
+    for (const reader of this.#readers) reader.follow();
     return true;
   }
 
   /** Closes the open streams in both directions. They will be redialed. */
   disconnect(): void {
-    this.#appendReader.disconnect();
-    this.#messageReader.disconnect();
+    for (const reader of this.#readers) reader.disconnect();
     this.appendWriter.close();
     this.messageWriter.close();
   }
 
   stop(): void {
     this.#prober.stop();
-    this.#appendReader.stop();
-    this.#messageReader.stop();
+    for (const reader of this.#readers) reader.stop();
     this.appendWriter.close();
     this.messageWriter.close();
-    this.pipeline.stop();
-    this.status.end();
-  }
-}
-
-/** A sender that is not (yet) in our member list. Messages to it are sent as individual requests. */
-export class Remote {
-  readonly #deps: TransportDeps;
-  readonly #status: PeerStatus;
-  readonly #pipeline: Pipeline;
-
-  constructor(id: NodeId, urls: readonly ServiceUrl[], deps: TransportDeps) {
-    this.#deps = deps;
-    this.#status = new PeerStatus(id, deps);
-    this.#pipeline = new Pipeline(id, deps, this.#status, new UrlPicker(urls));
-  }
-
-  send(message: Message): void {
-    if (!this.#pipeline.offer(message)) dropped(message, this.#status, this.#deps);
-  }
-
-  stop(): void {
     this.#pipeline.stop();
-    this.#status.end();
   }
-}
-
-function dropped(message: Message, status: PeerStatus, { local, log, metrics, events }: TransportDeps): void {
-  log.warn("dropped internal Raft message since sending buffer is full", {
-    "message-type": messageTypeName(message.type),
-    "local-member-id": idText(local.memberId),
-    from: idText(message.from),
-    "remote-peer-id": idText(message.to),
-    "remote-peer-active": status.activeSinceMs !== null,
-  });
-  metrics.of(message.to).sendFailures.add();
-  events.unreachable(message.to);
 }
 
 /**
@@ -150,20 +100,16 @@ function dropped(message: Message, status: PeerStatus, { local, log, metrics, ev
  */
 class Prober {
   readonly results: ProbeResults = new ProbeResults();
-  readonly #peer: NodeId;
-  readonly #deps: TransportDeps;
-  readonly #picker: UrlPicker;
+  readonly #link: PeerLink;
   #request: ClientRequest | null = null;
   #next: Timer;
   #warnedMs = Number.NEGATIVE_INFINITY;
   /** Why the previous probe failed, or null. Only the second failure in a row is logged. */
   #failure: string | null = null;
 
-  constructor(peer: NodeId, deps: TransportDeps, picker: UrlPicker) {
-    this.#peer = peer;
-    this.#deps = deps;
-    this.#picker = picker;
-    this.#next = deps.timers.after(PROBE_INTERVAL_MS, () => this.#probe());
+  constructor(link: PeerLink) {
+    this.#link = link;
+    this.#next = link.deps.timers.after(PROBE_INTERVAL_MS, () => this.#probe());
   }
 
   stop(): void {
@@ -174,19 +120,14 @@ class Prober {
   }
 
   #probe(): void {
-    const { clock, dialer, timeouts, timers } = this.#deps;
+    const { clock, dialer, timeouts, timers } = this.#link.deps;
     this.#next = timers.after(PROBE_INTERVAL_MS, () => {
       this.#request?.destroy(new Error("i/o timeout"));
       this.#probe();
     });
     let startedMs = clock.monotonicMs();
-    const request = dialer.request(this.#picker.pick(), { method: "GET", path: ROUTES.probe.path, headers: {} });
+    const request = dialer.request(this.#link.pick(), { method: "GET", path: ROUTES.probe.path, headers: {} });
     this.#request = request;
-    const finish = (failure: string | null, theirMs: number): void => {
-      if (this.#request !== request) return;
-      this.#request = null;
-      this.#finished(failure, theirMs, clock.monotonicMs() - startedMs);
-    };
     request.on("socket", (socket) => {
       const connected = (): void => {
         startedMs = clock.monotonicMs();
@@ -194,23 +135,22 @@ class Prober {
       socket.once("connect", connected);
       socket.once("secureConnect", connected);
     });
-    request.on("error", (error) => finish(error.message, Number.NaN));
-    request.on("close", () => finish("connection closed", Number.NaN));
-    request.on("response", (response) => {
-      readSmallBody(response, { idleTimeoutMs: timeouts.readMs }, (body) => {
-        if (response.statusCode !== 200) finish(`unexpected http status ${response.statusCode}`, Number.NaN);
-        else finish(null, timeIn(body?.toString("utf8") ?? ""));
-        if (body === null) response.destroy();
-      });
+    whenAnswered(request, timeouts.readMs, (response, text) => {
+      if (this.#request !== request) return;
+      this.#request = null;
+      const roundTripMs = clock.monotonicMs() - startedMs;
+      if (response instanceof Error) return this.#finished(response.message, Number.NaN, roundTripMs);
+      const failure = response.statusCode === 200 ? null : `unexpected http status ${response.statusCode}`;
+      this.#finished(failure, timeIn(text), roundTripMs);
     });
     request.end();
   }
 
   #finished(failure: string | null, theirMs: number, roundTripMs: number): void {
-    const { clock, log, metrics } = this.#deps;
+    const { clock, log } = this.#link.deps;
     const fields = {
       "round-tripper-name": "ROUND_TRIPPER_RAFT_MESSAGE",
-      "remote-peer-id": idText(this.#peer),
+      "remote-peer-id": idText(this.#link.id),
       rtt: `${roundTripMs.toFixed(3)}ms`,
     };
     const nowMs = clock.monotonicMs();
@@ -222,7 +162,7 @@ class Prober {
         log.warn("prober detected unhealthy status", { ...fields, error: failure });
       }
     } else {
-      metrics.of(this.#peer).roundTripSeconds.observe(roundTripMs / 1000);
+      this.#link.series.roundTripSeconds.observe(roundTripMs / 1000);
       const aheadMs = theirMs - (clock.wallMs() - roundTripMs / 2);
       this.results.answered(roundTripMs, aheadMs);
       const driftMs = Math.abs(aheadMs);

@@ -6,11 +6,9 @@
 
 import type { Agent, ClientRequest } from "node:http";
 import { headerOf, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
-import type { ServiceUrl } from "@quorate/membership";
-import { idText } from "@quorate/membership";
-import { encodeMessage, type Message, MessageType, type NodeId } from "@quorate/raft";
-import type { PeerSeries } from "../metrics/peer-metrics.ts";
-import { readSmallBody } from "./dialer.ts";
+import { idText, type ServiceUrl } from "@quorate/membership";
+import { encodeMessage, type Message, MessageType } from "@quorate/raft";
+import { whenAnswered } from "./dialer.ts";
 import { LACKED_FEATURES, lackedFeatures } from "./feature-negotiation.ts";
 import {
   PIPELINE_CONNECTIONS,
@@ -19,117 +17,60 @@ import {
   PIPELINE_RESPONSE_TIMEOUT_MS,
 } from "./limits.ts";
 import { ROUTES } from "./routes.ts";
-import type { PeerStatus, TransportDeps, UrlPicker } from "./transport-deps.ts";
+import type { PeerLink } from "./transport-deps.ts";
 
 export class Pipeline {
-  readonly #peer: NodeId;
-  readonly #deps: TransportDeps;
-  readonly #status: PeerStatus;
-  readonly #picker: UrlPicker;
-  readonly #series: PeerSeries;
+  readonly #link: PeerLink;
   readonly #queue: Message[] = [];
   readonly #inFlight = new Set<ClientRequest>();
   /** The connection pool for the current URL. It is replaced when another URL is selected. */
   #agent: { readonly url: ServiceUrl; readonly agent: Agent } | null = null;
 
-  constructor(peer: NodeId, deps: TransportDeps, status: PeerStatus, picker: UrlPicker) {
-    this.#peer = peer;
-    this.#deps = deps;
-    this.#status = status;
-    this.#picker = picker;
-    this.#series = deps.metrics.of(peer);
+  constructor(link: PeerLink) {
+    this.#link = link;
   }
 
-  /** Sends or queues the message. Returns false, without queuing it, if the queue is full. */
-  offer(message: Message): boolean {
+  /** Sends or queues the message. Drops it if the queue is full. */
+  send(message: Message): void {
     const isRequest = message.type === MessageType.Prop || message.type === MessageType.ReadIndex;
     if (this.#inFlight.size < PIPELINE_CONNECTIONS) this.#post(message);
     else if (this.#queue.length < (isRequest ? PIPELINE_QUEUE_REQUESTS : PIPELINE_QUEUE_MESSAGES))
       this.#queue.push(message);
-    else return false;
-    return true;
+    else this.#link.dropped(message);
   }
 
+  /** Also marks the link as inactive. */
   stop(): void {
     this.#queue.length = 0;
     const inFlight = [...this.#inFlight];
     this.#inFlight.clear();
     for (const request of inFlight) request.destroy();
     this.#agent?.agent.destroy();
+    this.#link.end();
   }
 
   #post(message: Message): void {
-    const { dialer, local, timeouts, timers } = this.#deps;
-    const url = this.#picker.pick();
+    const { dialer, local, timers } = this.#link.deps;
+    const url = this.#link.pick();
     const body = encodeMessage(message);
-    const request = dialer.request(url, {
-      method: "POST",
-      path: ROUTES.message.path,
-      headers: {
-        ...requestHeaders(local),
-        "Content-Type": "application/protobuf",
-        "Content-Length": body.length,
-      },
-      agent: this.#agentFor(url),
-    });
+    const headers = { ...requestHeaders(local), "Content-Type": "application/protobuf", "Content-Length": body.length };
+    const agent = this.#agentFor(url);
+    const request = dialer.request(url, { method: "POST", path: ROUTES.message.path, headers, agent });
     this.#inFlight.add(request);
     const tooLate = timers.after(PIPELINE_RESPONSE_TIMEOUT_MS, () => request.destroy(new Error("no answer in time")));
-    const finish = (problem: string | null): void => {
+    whenPosted(request, this.#link, (problem) => {
       tooLate.cancel();
       if (this.#inFlight.delete(request)) this.#finished(url, body.length, problem);
-    };
-    request.on("error", (error) => finish(error.message));
-    request.on("close", () => finish("connection closed"));
-    request.on("response", (response) => {
-      readSmallBody(response, { idleTimeoutMs: timeouts.readMs }, (answer) => {
-        const clusterId = headerOf(response.headers, "x-etcd-cluster-id");
-        if (lackedFeatures(request, response)) finish(LACKED_FEATURES);
-        else finish(this.problemOf(response.statusCode ?? 0, answer?.toString("utf8").trimEnd() ?? "", clusterId));
-        if (answer === null) response.destroy();
-      });
     });
     request.end(body);
   }
 
-  /**
-   * Interprets the peer's response to a posted message or snapshot. Returns a description of the error, or null if the
-   * peer accepted the request. Status 403 means that this member was removed from the cluster; this method also reports
-   * that removal to the transport.
-   */
-  problemOf(status: number, body: string, clusterId: string): string | null {
-    const { local, log, events } = this.#deps;
-    const fields = { "remote-peer-id": idText(this.#peer) };
-    switch (status) {
-      case 204:
-        return null;
-      case 403:
-        // Unlike the rejection of a stream, this response does not name the peer's history.
-        events.removedFromCluster(this.#peer, true);
-        return "the member has been permanently removed from the cluster";
-      case 412:
-        if (body === "incompatible version") log.error("request sent was ignored by peer", fields);
-        else if (body === "cluster ID mismatch") {
-          log.error("request sent was ignored due to cluster ID mismatch", {
-            ...fields,
-            "remote-peer-cluster-id": clusterId,
-            "local-member-cluster-id": idText(local.clusterId),
-          });
-        }
-        return body;
-      default:
-        return `unexpected http status ${status} while posting`;
-    }
-  }
-
   #finished(url: ServiceUrl, bodyBytes: number, problem: string | null): void {
     if (problem === null) {
-      this.#series.sentBytes.add(bodyBytes);
-      this.#status.activate();
+      this.#link.series.sentBytes.add(bodyBytes);
+      this.#link.activate();
     } else {
-      this.#series.sendFailures.add();
-      this.#picker.unreachable(url);
-      this.#status.deactivate("write pipeline", problem);
-      this.#deps.events.unreachable(this.#peer);
+      this.#link.postFailed(url, "write pipeline", problem);
     }
     const next = this.#queue.shift();
     if (next !== undefined) this.#post(next);
@@ -138,8 +79,38 @@ export class Pipeline {
   #agentFor(url: ServiceUrl): Agent {
     if (this.#agent?.url === url) return this.#agent.agent;
     // Replace the keep-alive agent. The old agent's connections are closed by their idle timeout.
-    const agent = this.#deps.dialer.keepAlive(url, PIPELINE_CONNECTIONS);
+    const agent = this.#link.deps.dialer.keepAlive(url, PIPELINE_CONNECTIONS);
     this.#agent = { url, agent };
     return agent;
   }
+}
+
+/**
+ * Calls `done` once with the outcome of posting a message or snapshot: null if the peer has accepted it, and otherwise a
+ * description of the error. Status 403 means that this member was removed from the cluster, which is also reported to the
+ * transport.
+ */
+export function whenPosted(request: ClientRequest, link: PeerLink, done: (problem: string | null) => void): void {
+  const { local, log, events, timeouts } = link.deps;
+  whenAnswered(request, timeouts.readMs, (response, text) => {
+    if (response instanceof Error) return done(response.message);
+    if (response.statusCode === 204) return done(null);
+    if (lackedFeatures(request, response)) return done(LACKED_FEATURES);
+    if (response.statusCode === 403) {
+      // Unlike the rejection of a stream, this response does not name the peer's history.
+      events.removedFromCluster(link.id, true);
+      return done("the member has been permanently removed from the cluster");
+    }
+    if (response.statusCode !== 412) return done(`unexpected http status ${response.statusCode} while posting`);
+    const fields = { "remote-peer-id": idText(link.id) };
+    if (text === "incompatible version") log.error("request sent was ignored by peer", fields);
+    else if (text === "cluster ID mismatch") {
+      log.error("request sent was ignored due to cluster ID mismatch", {
+        ...fields,
+        "remote-peer-cluster-id": headerOf(response.headers, "x-etcd-cluster-id"),
+        "local-member-cluster-id": idText(local.clusterId),
+      });
+    }
+    done(text);
+  });
 }

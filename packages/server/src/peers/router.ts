@@ -11,7 +11,8 @@ import { PEER_TEXTS } from "@quorate/member";
 import type { AuditFields, Outcome } from "@quorate/member/audit";
 import { idText } from "@quorate/membership";
 import { assert, type Log, type Timers } from "@quorate/platform";
-import { type HttpResponse, text } from "../http/responses.ts";
+import { type HttpResponse, json, text } from "../http/responses.ts";
+import { readSmallBody } from "./dialer.ts";
 import { allows, type Credential, type Match, ROUTES, type RouteName, routeNameOf } from "./routes.ts";
 import type { WitnessGate } from "./witness-gate.ts";
 
@@ -84,6 +85,7 @@ export interface AnonymousPort {
  * the connection is closed.
  */
 const LINGER_MS = 500;
+const BODY_IDLE_TIMEOUT_MS = 5000;
 export const NOT_FOUND: HttpResponse = text(404, "404 page not found\n");
 const FROM_PAGE: HttpResponse = text(403, "web pages may not ask members' ports\n");
 const METHOD_NOT_ALLOWED: HttpResponse = text(405, "Method Not Allowed\n");
@@ -153,6 +155,24 @@ export function formerPeerRouter(
     else if (request.method === "POST" && call.path === ROUTES.identity.path) port.identity(call);
     else response.destroy();
   };
+}
+
+/**
+ * Creates the handler of a route that takes JSON of at most `sizeBytes`, and responds with JSON. The status is 400 if
+ * `parse` returns null, and 503 if `answer` does.
+ */
+export function jsonHandler<Asked>(
+  parse: (text: string) => Asked | null,
+  sizeBytes: number,
+  answer: (asked: Asked, call: PeerCall) => Promise<object | null> | object | null,
+): (call: PeerCall) => void {
+  return (call) =>
+    readSmallBody(call.request, { idleTimeoutMs: BODY_IDLE_TIMEOUT_MS, sizeBytes }, async (body) => {
+      const asked = body && parse(body.toString("utf8"));
+      if (asked === null) return call.respond(text(400, "malformed question\n"));
+      const answered = await answer(asked, call);
+      call.respond(answered === null ? text(503, "no answer\n") : json(200, JSON.stringify(answered)));
+    });
 }
 
 function rejectionOf(name: RouteName, { request, response }: PeerCall, port: PeerPort): HttpResponse | null {

@@ -21,30 +21,17 @@ import { BrokenBody, IncomingBody } from "./file-transfer.ts";
 import { INCOMING_SNAPSHOTS, SNAPSHOT_ENVELOPE_BYTES } from "./limits.ts";
 import { MessageDecoder } from "./message-frames.ts";
 import { FrameTooLarge } from "./receive-buffer.ts";
-import type { TransportDeps } from "./transport-deps.ts";
-
-/** Validates the message that precedes the file. Returns null to accept it, or the response that rejects it. */
-export type SnapshotCheck = (message: Message) => HttpResponse | null;
-export type SnapshotInstaller = (message: Message, path: string, done: (error: Error | null) => void) => void;
-
-export interface SnapshotReceiverOptions {
-  /** The directory for received files. It must exist. */
-  readonly directory: string;
-  readonly check: SnapshotCheck;
-  readonly install: SnapshotInstaller;
-}
+import { responseFor, type TransportDeps } from "./transport-deps.ts";
 
 export class SnapshotReceiver {
   readonly #deps: TransportDeps;
-  readonly #options: SnapshotReceiverOptions;
   /** The Raft log indexes of the snapshots that are being received or installed. */
   readonly #indexes = new Set<number>();
   #count = 0;
   #files = 0;
 
-  constructor(deps: TransportDeps, options: SnapshotReceiverOptions) {
+  constructor(deps: TransportDeps) {
     this.#deps = deps;
-    this.#options = options;
   }
 
   /**
@@ -86,30 +73,35 @@ export class SnapshotReceiver {
     series.inFlight.value++;
     const answer = await this.#receiveFile(message, body, decoder);
     series.inFlight.value--;
-    if (answer.status === 204) {
-      series.successes.add();
-      series.seconds.observe((clock.monotonicMs() - startedMs) / 1000);
-    } else {
-      series.failures.add();
-    }
+    series[answer.status === 204 ? "successes" : "failures"].add();
+    if (answer.status === 204) series.seconds.observe((clock.monotonicMs() - startedMs) / 1000);
     return answer;
   }
 
   async #receiveFile(message: Message, body: IncomingBody, decoder: MessageDecoder): Promise<HttpResponse> {
-    const { log, metrics, clock } = this.#deps;
+    const { clock, events, local, log, metrics } = this.#deps;
     const startedMs = clock.monotonicMs();
     const { snapshot } = message;
     if (message.type !== MessageType.Snap || snapshot === null || snapshot.metadata.index === 0) {
       this.#warn("unexpected Raft message type", message, messageTypeName(message.type));
       return text(400, "wrong raft message type\n");
     }
-    const rejection = this.#options.check(message);
-    if (rejection !== null) return rejection;
-    const { index } = snapshot.metadata;
-    if (this.#indexes.has(index)) {
-      this.#warn("failed to save incoming database snapshot", message, "it is being received already");
-      return text(500, "failed to save KV snapshot (it is being received already)\n");
+    const ids = { "local-member-id": idText(local.memberId), "remote-snapshot-sender-id": idText(message.from) };
+    if (events.isRemoved(message.from)) {
+      log.warn("rejected Raft message from removed member", ids);
+      return responseFor("removed sender");
     }
+    if (message.to !== local.memberId) {
+      const error = "cannot process message to mismatch member";
+      log.warn("failed to process Raft message", { ...ids, error });
+      return text(500, `failed to process raft message (${error})\n`);
+    }
+    const { index } = snapshot.metadata;
+    const notSaved = (problem: string): HttpResponse => {
+      this.#warn("failed to save incoming database snapshot", message, problem);
+      return text(500, `failed to save KV snapshot (${problem})\n`);
+    };
+    if (this.#indexes.has(index)) return notSaved("it is being received already");
     this.#indexes.add(index);
     try {
       const fields = { "remote-snapshot-sender-id": idText(message.from), "incoming-snapshot-index": index };
@@ -120,19 +112,20 @@ export class SnapshotReceiver {
       } catch (error) {
         throwIfBroken(error);
         if (!(error instanceof Error)) throw error;
-        this.#warn("failed to save incoming database snapshot", message, error.message);
-        return text(500, `failed to save KV snapshot (${error.message})\n`);
+        return notSaved(error.message);
       }
       metrics.receivedBytes(message.from).add(saved.sizeBytes);
       const sizeFields = { ...fields, "incoming-snapshot-size-bytes": saved.sizeBytes };
       log.info("received and saved database snapshot", sizeFields);
       const savedMs = clock.monotonicMs();
-      const problem = await new Promise<Error | null>((resolve) => this.#options.install(message, saved.path, resolve));
+      const problem = await new Promise<Error | null>((resolve) =>
+        events.receiveSnapshot(message, saved.path, resolve),
+      );
       if (problem === null) {
         const endedMs = clock.monotonicMs();
         metrics.databaseMadeSeconds.observe((endedMs - savedMs) / 1000);
         metrics.databaseReceivedSeconds.observe((endedMs - startedMs) / 1000);
-        return { status: 204, headers: {}, body: "" };
+        return responseFor("stepped");
       }
       // This member stopped during the transfer and never took ownership of the snapshot file, so remove the file.
       await process.getBuiltinModule("node:fs/promises").rm(saved.path, { force: true });
@@ -159,7 +152,7 @@ export class SnapshotReceiver {
   ): Promise<{ readonly path: string; readonly sizeBytes: number }> {
     // A static import of this module would load node:readline at every startup.
     const { rename, rm } = process.getBuiltinModule("node:fs/promises");
-    const { directory } = this.#options;
+    const { snapshotDirectory: directory } = this.#deps;
     const temporary = `${directory}/tmp${process.pid}-${this.#files++}`;
     try {
       // The checksum is optional, because etcd sends none.

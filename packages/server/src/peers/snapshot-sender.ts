@@ -13,79 +13,48 @@
  * when that transfer finishes.
  */
 
-import type { ClientRequest } from "node:http";
-import { headerOf, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
+import { requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot } from "@quorate/member";
-import type { ServiceUrl } from "@quorate/membership";
 import { idText } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
 import { type Timer, throwIfBroken } from "@quorate/platform";
 import type { Message, NodeId } from "@quorate/raft";
-import type { PeerSeries } from "../metrics/peer-metrics.ts";
-import { readSmallBody } from "./dialer.ts";
 import { CHECKSUM_TRAILER, sendFile } from "./file-transfer.ts";
-import { HttpClient } from "./http-client.ts";
+import { HttpClient, specOf } from "./http-client.ts";
 import { OUTGOING_SNAPSHOTS, SNAPSHOT_RESPONSE_TIMEOUT_MS } from "./limits.ts";
 import { encodeFrame } from "./message-frames.ts";
-import type { Peer } from "./peer.ts";
+import { whenPosted } from "./pipeline.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
-import type { TransportDeps } from "./transport-deps.ts";
+import type { PeerLink } from "./transport-deps.ts";
 
 export class SnapshotSender {
-  readonly #deps: TransportDeps;
-  readonly #slots = new Map<NodeId, Slot>();
+  /** Each peer's slot, held from the request for the snapshot file until the transfer finishes. */
+  readonly #slots = new Map<NodeId, AbortController>();
 
-  constructor(deps: TransportDeps) {
-    this.#deps = deps;
-  }
-
-  send(message: Message, peer: Peer): void {
-    const { events, log, metrics } = this.#deps;
-    const { to } = message;
-    const { failures } = metrics.of(to).snapshots;
-    if (this.#slots.has(to)) {
-      log.debug("snapshot is being sent already", { "remote-peer-id": idText(to) });
-      return;
-    }
-    if (this.#slots.size >= OUTGOING_SNAPSHOTS) {
-      log.warn("too many snapshots are being sent", { "remote-peer-id": idText(to) });
-      failures.add();
-      events.snapshotEnded(to, "failed");
-      return;
-    }
-    const slot: Slot = { transfer: null };
-    this.#slots.set(to, slot);
-    const free = (): void => {
+  async send(message: Message, link: PeerLink): Promise<void> {
+    const { id: to, deps, series } = link;
+    const { events, log } = deps;
+    const fields = { "remote-peer-id": idText(to) };
+    if (this.#slots.has(to)) return log.debug("snapshot is being sent already", fields);
+    const slot = new AbortController();
+    const ended = (isSent: boolean): void => {
       if (this.#slots.get(to) === slot) this.#slots.delete(to);
+      series.snapshots[isSent ? "successes" : "failures"].add();
+      events.snapshotEnded(to, isSent ? "finished" : "failed");
     };
-    const opened = (form: SnapshotForm, error: Error | null, snapshot: OutgoingSnapshot | null): void => {
-      if (snapshot === null) {
-        failures.add();
-        log.warn("failed to open a database snapshot to send", { "remote-peer-id": idText(to), error });
-        if (this.#slots.get(to) === slot) events.snapshotEnded(to, "failed");
-        free();
-      } else if (this.#slots.get(to) === slot) {
-        slot.transfer = new Transfer(snapshot, form, peer, this.#deps, free);
-      } else {
-        snapshot.release();
-      }
+    if (this.#slots.size >= OUTGOING_SNAPSHOTS) {
+      log.warn("too many snapshots are being sent", fields);
+      return ended(false);
+    }
+    this.#slots.set(to, slot);
+    const form = await formFor(link);
+    const opened = (error: Error | null, snapshot: OutgoingSnapshot | null): void => {
+      if (slot.signal.aborted) return snapshot?.release();
+      if (snapshot !== null) return transfer(snapshot, form, link, slot.signal, ended);
+      log.warn("failed to open a database snapshot to send", { ...fields, error });
+      ended(false);
     };
-    void this.#formFor(peer).then((form) => {
-      if (this.#slots.get(to) !== slot) return;
-      events.openSnapshot(message, form, (error, snapshot) => opened(form, error, snapshot));
-    });
-  }
-
-  /**
-   * Asks the peer whether it accepts snapshots in Quorate's native storage format. Any other response, or a failure,
-   * selects etcd's bbolt format.
-   */
-  async #formFor(peer: Peer): Promise<SnapshotForm> {
-    const { dialer, local, timeouts } = this.#deps;
-    const headers = requestHeaders(local);
-    const spec = { method: "GET", path: ROUTES.filesFormat.path, headers, timeoutMs: timeouts.readMs } as const;
-    const answer = await new HttpClient(dialer).exchange(peer.picker.pick(), spec).catch(throwIfBroken);
-    return answer?.status === 200 && answer.body.toString() === FILES_FORMAT ? "files" : "bbolt";
+    if (!slot.signal.aborted) events.openSnapshot(message, opened, form);
   }
 
   /** Cancels the transfer to a removed member, or all transfers if `id` is null. */
@@ -93,123 +62,75 @@ export class SnapshotSender {
     for (const [each, slot] of [...this.#slots]) {
       if (id !== null && each !== id) continue;
       this.#slots.delete(each);
-      slot.transfer?.finish("stopped");
+      slot.abort();
     }
   }
 }
 
-/** A peer's transfer slot, held from the request for the snapshot file until the transfer finishes. */
-interface Slot {
-  /** Null while the snapshot file is still being written. */
-  transfer: Transfer | null;
+/**
+ * Asks the peer whether it accepts snapshots in Quorate's native storage format. Any other response, or a failure,
+ * selects etcd's bbolt format.
+ */
+async function formFor(link: PeerLink): Promise<SnapshotForm> {
+  const { dialer, local, timeouts } = link.deps;
+  const spec = specOf("filesFormat", timeouts.readMs, { headers: requestHeaders(local) });
+  const answer = await new HttpClient(dialer).exchange(link.pick(), spec).catch(throwIfBroken);
+  return answer?.status === 200 && answer.body.toString() === FILES_FORMAT ? "files" : "bbolt";
 }
 
-class Transfer {
-  readonly #snapshot: OutgoingSnapshot;
-  readonly #peer: Peer;
-  readonly #deps: TransportDeps;
-  readonly #ended: () => void;
-  readonly #series: PeerSeries;
-  readonly #envelope: Buffer;
-  readonly #startedMs: number;
-  readonly #url: ServiceUrl;
-  readonly #request: ClientRequest;
-  #isFinished = false;
-  #responseTimer: Timer | null = null;
-
-  constructor(snapshot: OutgoingSnapshot, form: SnapshotForm, peer: Peer, deps: TransportDeps, ended: () => void) {
-    this.#snapshot = snapshot;
-    this.#peer = peer;
-    this.#deps = deps;
-    this.#ended = ended;
-    this.#series = deps.metrics.of(snapshot.message.to);
-    this.#series.snapshots.inFlight.value++;
-    this.#envelope = encodeFrame(snapshot.message);
-    this.#startedMs = deps.clock.monotonicMs();
-    deps.log.info("sending database snapshot", { ...this.#fields(), form });
-    this.#url = peer.picker.pick();
-    this.#request = deps.dialer.request(this.#url, {
-      method: "POST",
-      path: ROUTES[form === "files" ? "filesSnapshot" : "snapshot"].path,
-      headers: {
-        ...requestHeaders(deps.local),
-        "Content-Type": "application/octet-stream",
-        "Transfer-Encoding": "chunked",
-        Trailer: CHECKSUM_TRAILER,
-      },
-    });
-    this.#request.on("error", (error) => this.finish(error.message));
-    this.#request.on("close", () => this.finish("connection closed"));
-    this.#request.on("response", (response) => {
-      readSmallBody(response, { idleTimeoutMs: deps.timeouts.readMs }, (body) => {
-        const clusterId = headerOf(response.headers, "x-etcd-cluster-id");
-        const text = body?.toString("utf8").trimEnd() ?? "";
-        this.finish(this.#peer.pipeline.problemOf(response.statusCode ?? 0, text, clusterId));
-      });
-    });
-    const { timers, timeouts } = deps;
-    const outgoing = {
-      file: snapshot.path,
-      sizeBytes: snapshot.sizeBytes,
-      prefix: this.#envelope,
-      timers,
-      stallMs: 6 * timeouts.writeMs,
-    };
-    sendFile(this.#request, outgoing).then(
-      () => {
-        if (!this.#isFinished)
-          this.#responseTimer = timers.after(SNAPSHOT_RESPONSE_TIMEOUT_MS, () => this.finish("i/o timeout"));
-      },
-      (error: Error) => this.finish(error.message),
-    );
-  }
-
-  /**
-   * Finishes the transfer. `problem` is null if the peer has installed the snapshot, and otherwise describes the error.
-   * Only the first call has an effect.
-   */
-  finish(problem: string | null): void {
-    if (this.#isFinished) return;
-    this.#isFinished = true;
-    this.#ended();
-    this.#count(problem === null);
-    const { log, events } = this.#deps;
-    const { to } = this.#snapshot.message;
-    this.#responseTimer?.cancel();
-    this.#request.destroy();
-    this.#snapshot.release();
-    if (problem === null) {
-      this.#peer.status.activate();
-      log.info("sent database snapshot", this.#fields());
-      events.snapshotEnded(to, "finished");
-    } else {
-      log.warn("failed to send database snapshot", { ...this.#fields(), error: problem });
-      this.#peer.picker.unreachable(this.#url);
-      this.#peer.status.deactivate("post sendMsgSnap", problem);
-      events.unreachable(to);
-      events.snapshotEnded(to, "failed");
-    }
-  }
-
-  #count(isSent: boolean): void {
-    const { snapshots, sentBytes, sendFailures } = this.#series;
+/** Sends the snapshot, releases its file and calls `ended`. If `signal` aborts the transfer, that happens at once. */
+function transfer(
+  snapshot: OutgoingSnapshot,
+  form: SnapshotForm,
+  link: PeerLink,
+  signal: AbortSignal,
+  ended: (isSent: boolean) => void,
+): void {
+  const { message, path: file, sizeBytes } = snapshot;
+  const { clock, dialer, local, log, timeouts, timers } = link.deps;
+  const { snapshots, sentBytes } = link.series;
+  const index = message.snapshot?.metadata.index ?? 0;
+  const fields = { "snapshot-index": index, "remote-peer-id": idText(link.id), bytes: sizeBytes };
+  const prefix = encodeFrame(message);
+  const startedMs = clock.monotonicMs();
+  const url = link.pick();
+  snapshots.inFlight.value++;
+  log.info("sending database snapshot", { ...fields, form });
+  const request = dialer.request(url, {
+    method: "POST",
+    path: ROUTES[form === "files" ? "filesSnapshot" : "snapshot"].path,
+    headers: {
+      ...requestHeaders(local),
+      "Content-Type": "application/octet-stream",
+      "Transfer-Encoding": "chunked",
+      Trailer: CHECKSUM_TRAILER,
+    },
+  });
+  let isFinished = false;
+  let responseTimer: Timer | null = null;
+  const finish = (problem: string | null): void => {
+    if (isFinished) return;
+    isFinished = true;
     snapshots.inFlight.value--;
-    if (isSent) {
-      snapshots.successes.add();
-      snapshots.seconds.observe((this.#deps.clock.monotonicMs() - this.#startedMs) / 1000);
-      sentBytes.add(this.#envelope.length + this.#snapshot.sizeBytes);
+    responseTimer?.cancel();
+    request.destroy();
+    snapshot.release();
+    if (problem === null) {
+      snapshots.seconds.observe((clock.monotonicMs() - startedMs) / 1000);
+      sentBytes.add(prefix.length + sizeBytes);
+      link.activate();
+      log.info("sent database snapshot", fields);
     } else {
-      snapshots.failures.add();
-      sendFailures.add();
+      log.warn("failed to send database snapshot", { ...fields, error: problem });
+      link.postFailed(url, "post sendMsgSnap", problem);
     }
-  }
-
-  #fields(): Record<string, unknown> {
-    const { message, sizeBytes } = this.#snapshot;
-    return {
-      "snapshot-index": message.snapshot?.metadata.index ?? 0,
-      "remote-peer-id": idText(message.to),
-      bytes: sizeBytes,
-    };
-  }
+    ended(problem === null);
+  };
+  const awaitResponse = (): void => {
+    if (!isFinished) responseTimer = timers.after(SNAPSHOT_RESPONSE_TIMEOUT_MS, () => finish("i/o timeout"));
+  };
+  signal.addEventListener("abort", () => finish("stopped"));
+  whenPosted(request, link, finish);
+  const outgoing = { file, sizeBytes, prefix, timers, stallMs: 6 * timeouts.writeMs };
+  sendFile(request, outgoing).then(awaitResponse, (error: Error) => finish(error.message));
 }

@@ -7,7 +7,7 @@ import { silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { REMOVED_INTERVAL_MS } from "./limits.ts";
 import { StreamReader } from "./stream-reader.ts";
-import type { PeerStatus, TransportDeps, UrlPicker } from "./transport-deps.ts";
+import type { PeerLink, TransportDeps } from "./transport-deps.ts";
 
 /** Rejects a reader's first dial with status 410, and returns how often it has dialed once the retry is due. */
 function dialsAfterRemoval(onRejected: (reader: StreamReader) => void): number {
@@ -28,9 +28,14 @@ function dialsAfterRemoval(onRejected: (reader: StreamReader) => void): number {
     metrics: { receivedBytes: () => null },
     events: { streamRejected: () => onRejected(reader), removedFromCluster: () => {} },
   } as unknown as TransportDeps;
-  const status = { deactivate: () => {} } as unknown as PeerStatus;
-  const picker = { pick: () => parseUrl("http://peer.invalid:2380"), unreachable: () => {} } as unknown as UrlPicker;
-  const reader: StreamReader = new StreamReader("stream Message", 2n, deps, status, picker);
+  const link = {
+    id: 2n,
+    deps,
+    pick: () => parseUrl("http://peer.invalid:2380"),
+    unreachable: () => {},
+    deactivate: () => {},
+  };
+  const reader: StreamReader = new StreamReader("stream Message", link as unknown as PeerLink);
   platform.pass(1);
   const response = Object.assign(new EventEmitter(), { statusCode: 410, headers: {}, socket: new Socket() });
   requests[0]!.emit("response", response);

@@ -13,18 +13,16 @@ import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-w
 import { headerOf, requestHeaders, SUPERSEDED_HEADER, servesStreams } from "@quorate/lifecycle/identity/compatibility";
 import { DUPLICATE_HEADER, decodeClaim, IDENTITY_HEADER, urlIn } from "@quorate/lifecycle/identity/identity-header";
 import type { Counter } from "@quorate/member";
-import type { ServiceUrl } from "@quorate/membership";
-import { idText } from "@quorate/membership";
-import type { Timer } from "@quorate/platform";
-import { MalformedMessage, type NodeId } from "@quorate/raft";
+import { idText, type ServiceUrl } from "@quorate/membership";
+import type { LogFields, Timer } from "@quorate/platform";
+import { MalformedMessage } from "@quorate/raft";
 import { readSmallBody } from "./dialer.ts";
 import { LACKED_FEATURES, lackedFeatures } from "./feature-negotiation.ts";
 import { DIAL_INTERVAL_MS, REMOVED_INTERVAL_MS } from "./limits.ts";
 import { AppendDecoder, type FrameDecoder, isLinkHeartbeat, MalformedFrame, MessageDecoder } from "./message-frames.ts";
 import { FrameTooLarge } from "./receive-buffer.ts";
 import type { ResponseSocket } from "./response-socket.ts";
-import type { StreamKind } from "./stream-writer.ts";
-import type { PeerStatus, TransportDeps, UrlPicker } from "./transport-deps.ts";
+import type { PeerLink, StreamKind, TransportDeps } from "./transport-deps.ts";
 
 const PATHS: Readonly<Record<StreamKind, string>> = {
   "stream MsgApp v2": "/raft/stream/msgapp/",
@@ -33,10 +31,8 @@ const PATHS: Readonly<Record<StreamKind, string>> = {
 
 export class StreamReader {
   readonly #kind: StreamKind;
-  readonly #peer: NodeId;
   readonly #deps: TransportDeps;
-  readonly #status: PeerStatus;
-  readonly #picker: UrlPicker;
+  readonly #link: PeerLink;
   readonly #receivedBytes: Counter;
   #request: ClientRequest | null = null;
   /** The URL of the current request, or null before the first dial. */
@@ -54,13 +50,11 @@ export class StreamReader {
   #isOpen = false;
   #isStopped = false;
 
-  constructor(kind: StreamKind, peer: NodeId, deps: TransportDeps, status: PeerStatus, picker: UrlPicker) {
+  constructor(kind: StreamKind, link: PeerLink) {
     this.#kind = kind;
-    this.#peer = peer;
-    this.#deps = deps;
-    this.#status = status;
-    this.#picker = picker;
-    this.#receivedBytes = deps.metrics.receivedBytes(peer);
+    this.#link = link;
+    this.#deps = link.deps;
+    this.#receivedBytes = link.deps.metrics.receivedBytes(link.id);
     this.#retryLater();
   }
 
@@ -81,7 +75,7 @@ export class StreamReader {
   /** Call when the peer's URLs have changed. Closes and redials the stream if its URL is not one of them. */
   follow(): void {
     const request = this.#request;
-    if (request === null || this.#picker.has(this.#dialled!)) return;
+    if (request === null || this.#link.has(this.#dialled!)) return;
     this.#ended(request);
     request.destroy();
   }
@@ -94,18 +88,18 @@ export class StreamReader {
 
   #dial(): void {
     const { clock, dialer, gate, local, log, position } = this.#deps;
-    const url = this.#picker.pick();
+    const url = this.#link.pick();
     this.#dialled = url;
     this.#dialledMs = clock.monotonicMs();
     if (log.isEnabled("debug")) {
-      log.debug("dial stream reader", { from: idText(local.memberId), to: idText(this.#peer), address: url.text });
+      log.debug("dial stream reader", { from: idText(local.memberId), to: idText(this.#link.id), address: url.text });
     }
     const { request, answer } = dialer.stream(url, {
       method: "GET",
       path: PATHS[this.#kind] + idText(local.memberId),
       headers: {
         ...requestHeaders(local),
-        "X-Raft-To": idText(this.#peer),
+        "X-Raft-To": idText(this.#link.id),
         ...(position && { [POSITION_HEADER]: position() }),
       },
     });
@@ -116,7 +110,7 @@ export class StreamReader {
     request.on("error", (error: NodeJS.ErrnoException) => {
       if (error.code === "ECONNREFUSED" && this.#wasRead) {
         this.#wasRead = false;
-        this.#deps.events.gone(this.#peer);
+        this.#deps.events.gone(this.#link.id);
       }
       this.#endOf(request, error.message);
     });
@@ -134,17 +128,14 @@ export class StreamReader {
       const claim = headerOf(response.headers, IDENTITY_HEADER);
       if (lackedFeatures(request, response)) {
         this.#failed(request, url, LACKED_FEATURES);
-        request.destroy();
       } else if (response.statusCode !== 200 || !servesStreams(response.headers) || !isChunked(response)) {
         gate?.dialRejected(url.text, claim, urlIn(headerOf(response.headers, DUPLICATE_HEADER)) ?? "");
         answer.leaveBody();
         this.#rejected(request, url, response);
-      } else if (this.#deps.witnessGate?.admits(response, idText(this.#peer)) === false) {
+      } else if (!this.#deps.witnessGate.admits(response, idText(this.#link.id))) {
         this.#failed(request, url, "the peer does not support a witness");
-        request.destroy();
-      } else if (gate?.acceptsStream(this.#peer, claim, url.text) === false) {
+      } else if (gate?.acceptsStream(this.#link.id, claim, url.text) === false) {
         this.#failed(request, url, "a clone of the member responds, or a member with another history ID");
-        request.destroy();
       } else {
         this.#isOpen = true;
         // While verifying the peer's identity, we may have learned a new URL for the peer, which cancels this request.
@@ -183,15 +174,15 @@ export class StreamReader {
   #read(request: ClientRequest, response: IncomingMessage, answer: ResponseSocket): void {
     const { clock, local, log } = this.#deps;
     const decoder: FrameDecoder =
-      this.#kind === "stream Message" ? new MessageDecoder() : new AppendDecoder(local.memberId, this.#peer);
-    this.#status.activate();
+      this.#kind === "stream Message" ? new MessageDecoder() : new AppendDecoder(local.memberId, this.#link.id);
+    this.#link.activate();
     this.#wasRead = true;
     log.info("established TCP streaming connection with remote peer", this.#fields());
     this.#onEnd = (error) => {
       if (!this.#ended(request)) return;
       log.warn("lost TCP streaming connection with remote peer", { ...this.#fields(), error });
       // A peer that closes the response cleanly is still alive.
-      if (error !== "EOF") this.#status.deactivate(`read ${this.#kind}`, error);
+      if (error !== "EOF") this.#link.deactivate(`read ${this.#kind}`, error);
       request.destroy();
     };
     response.on("error", (error) => this.#endOf(request, error.message));
@@ -224,58 +215,49 @@ export class StreamReader {
         throw error;
       }
       if (message === null) return null;
-      if (!isLinkHeartbeat(message)) this.#deps.events.received(message, this.#peer);
+      if (!isLinkHeartbeat(message)) this.#deps.events.received(message, this.#link.id);
     }
     return null;
   }
 
   #rejected(request: ClientRequest, url: ServiceUrl, response: IncomingMessage): void {
-    const { gate, local, log, events } = this.#deps;
-    const claim = decodeClaim(headerOf(response.headers, IDENTITY_HEADER), url.text);
-    readSmallBody(response, { idleTimeoutMs: this.#deps.timeouts.readMs }, (body) => {
-      const text = body?.toString("utf8").trimEnd() ?? "";
+    const { gate, events, timeouts } = this.#deps;
+    readSmallBody(response, { idleTimeoutMs: timeouts.readMs }, (body) => {
       if (this.#request !== request) return;
-      switch (response.statusCode) {
-        case 200:
-          this.#failed(request, url, "unsupported stream type");
-          break;
-        case 410:
-          this.#failed(request, url, "the member has been permanently removed from the cluster");
-          events.streamRejected(this.#peer, headerOf(response.headers, SUPERSEDED_HEADER));
-          events.removedFromCluster(this.#peer, gate?.isOtherHistory(claim) === true);
-          this.#retryAfter(REMOVED_INTERVAL_MS);
-          break;
-        case 404:
-          this.#failed(request, url, `peer ${idText(this.#peer)} failed to find local node ${idText(local.memberId)}`);
-          break;
-        case 412:
-          if (text === "incompatible version") {
-            const message = "request sent was ignored by remote peer due to server version incompatibility";
-            log.warn(message, { ...this.#fields(), error: text });
-          } else if (text === "cluster ID mismatch") {
-            log.warn("request sent was ignored by remote peer due to cluster ID mismatch", {
-              ...this.#fields(),
-              "remote-peer-cluster-id": headerOf(response.headers, "x-etcd-cluster-id"),
-              "local-member-cluster-id": idText(local.clusterId),
-              error: text,
-            });
-          }
-          this.#failed(request, url, text);
-          break;
-        case 409:
-          this.#failed(request, url, text);
-          break;
-        default:
-          this.#failed(request, url, `unhandled http status ${response.statusCode}`);
-      }
-      request.destroy();
+      this.#failed(request, url, this.#reasonOf(response, body?.toString("utf8").trimEnd() ?? ""));
+      if (response.statusCode !== 410) return;
+      const claim = decodeClaim(headerOf(response.headers, IDENTITY_HEADER), url.text);
+      events.streamRejected(this.#link.id, headerOf(response.headers, SUPERSEDED_HEADER));
+      events.removedFromCluster(this.#link.id, gate?.isOtherHistory(claim) === true);
+      this.#retryAfter(REMOVED_INTERVAL_MS);
     });
+  }
+
+  /** Describes the rejection of a dial, and logs one that shows a misconfiguration. */
+  #reasonOf({ statusCode: status, headers }: IncomingMessage, text: string): string {
+    const { local, log } = this.#deps;
+    if (status === 412 && text === "incompatible version") {
+      const message = "request sent was ignored by remote peer due to server version incompatibility";
+      log.warn(message, { ...this.#fields(), error: text });
+    } else if (status === 412 && text === "cluster ID mismatch") {
+      log.warn("request sent was ignored by remote peer due to cluster ID mismatch", {
+        ...this.#fields(),
+        "remote-peer-cluster-id": headerOf(headers, "x-etcd-cluster-id"),
+        "local-member-cluster-id": idText(local.clusterId),
+        error: text,
+      });
+    }
+    if (status === 200) return "unsupported stream type";
+    if (status === 404) return `peer ${idText(this.#link.id)} failed to find local node ${idText(local.memberId)}`;
+    if (status === 410) return "the member has been permanently removed from the cluster";
+    return status === 409 || status === 412 ? text : `unhandled http status ${status}`;
   }
 
   #failed(request: ClientRequest, url: ServiceUrl, reason: string): void {
     if (!this.#ended(request)) return;
-    this.#picker.unreachable(url);
-    this.#status.deactivate(`dial ${this.#kind}`, reason);
+    this.#link.unreachable(url);
+    this.#link.deactivate(`dial ${this.#kind}`, reason);
+    request.destroy();
   }
 
   #endOf(request: ClientRequest, reason: string): void {
@@ -293,7 +275,7 @@ export class StreamReader {
   }
 
   #noteClosed(): void {
-    if (this.#isOpen) this.#deps.gate?.streamClosed(this.#peer);
+    if (this.#isOpen) this.#deps.gate?.streamClosed(this.#link.id);
     this.#isOpen = false;
   }
 
@@ -308,12 +290,8 @@ export class StreamReader {
     this.#retry = this.#deps.timers.after(waitMs, () => this.#dial());
   }
 
-  #fields(): Record<string, string> {
-    return {
-      "stream-reader-type": this.#kind,
-      "local-member-id": idText(this.#deps.local.memberId),
-      "remote-peer-id": idText(this.#peer),
-    };
+  #fields(): LogFields {
+    return { "stream-reader-type": this.#kind, ...this.#link.fields };
   }
 }
 

@@ -12,9 +12,8 @@
  * `offer` runs once per message and `flush` once per turn, so neither allocates a closure or a promise.
  */
 import type { ServerResponse } from "node:http";
-import { idText } from "@quorate/membership";
-import { type Message, MessageType, messageSizeBytes, type NodeId } from "@quorate/raft";
-import type { PeerSeries } from "../metrics/peer-metrics.ts";
+import type { LogFields } from "@quorate/platform";
+import { type Message, MessageType, messageSizeBytes } from "@quorate/raft";
 import {
   LARGE_ENTRY_BYTES,
   linkPauseMs,
@@ -24,16 +23,12 @@ import {
   STREAM_WRITE_BYTES,
 } from "./limits.ts";
 import type { FrameEncoder } from "./message-frames.ts";
-import type { PeerStatus, TransportDeps } from "./transport-deps.ts";
-
-export type StreamKind = "stream MsgApp v2" | "stream Message";
+import type { PeerLink, StreamKind, TransportDeps } from "./transport-deps.ts";
 
 export class StreamWriter {
   readonly #kind: StreamKind;
-  readonly #peer: NodeId;
   readonly #deps: TransportDeps;
-  readonly #status: PeerStatus;
-  readonly #series: PeerSeries;
+  readonly #link: PeerLink;
   readonly #makeEncoder: () => FrameEncoder;
   #response: ServerResponse | null = null;
   #encoder: FrameEncoder;
@@ -56,18 +51,10 @@ export class StreamWriter {
   #lastSentMs = 0;
   #onWritten: (error?: Error | null) => void = () => {};
 
-  constructor(
-    kind: StreamKind,
-    peer: NodeId,
-    deps: TransportDeps,
-    status: PeerStatus,
-    makeEncoder: () => FrameEncoder,
-  ) {
+  constructor(kind: StreamKind, link: PeerLink, makeEncoder: () => FrameEncoder) {
     this.#kind = kind;
-    this.#peer = peer;
-    this.#deps = deps;
-    this.#status = status;
-    this.#series = deps.metrics.of(peer);
+    this.#link = link;
+    this.#deps = link.deps;
     this.#makeEncoder = makeEncoder;
     this.#encoder = makeEncoder();
   }
@@ -88,10 +75,7 @@ export class StreamWriter {
 
   /** Switches the stream to this response, whose headers have been sent. Closes the previous connection, if any. */
   attach(response: ServerResponse): void {
-    if (this.#response !== null) {
-      this.#deps.log.warn("closed TCP streaming connection with remote peer", this.#fields());
-      this.#detach(this.#response);
-    }
+    this.close();
     this.#response = response;
     this.#encoder = this.#makeEncoder();
     this.#lastProgressMs = this.#deps.clock.monotonicMs();
@@ -101,7 +85,7 @@ export class StreamWriter {
     };
     response.on("error", (error) => this.#lost(response, error.message));
     response.on("close", () => this.#lost(response, "connection closed"));
-    this.#status.activate();
+    this.#link.activate();
     this.#deps.log.info("established TCP streaming connection with remote peer", this.#fields());
   }
 
@@ -238,15 +222,15 @@ export class StreamWriter {
   #written(): void {
     const chunkBytes = this.#pending.shift()!;
     this.#pendingBytes -= chunkBytes;
-    this.#series.sentBytes.add(chunkBytes - CHUNK_HEAD_BYTES - CHUNK_END_BYTES);
+    this.#link.series.sentBytes.add(chunkBytes - CHUNK_HEAD_BYTES - CHUNK_END_BYTES);
     this.#lastProgressMs = this.#deps.clock.monotonicMs();
     if (this.#head < this.#messages.length) this.flush();
   }
 
   #lost(response: ServerResponse, reason: string): void {
     if (this.#response !== response) return;
-    this.#series.sendFailures.add();
-    this.#status.deactivate(`write ${this.#kind}`, reason);
+    this.#link.series.sendFailures.add();
+    this.#link.deactivate(`write ${this.#kind}`, reason);
     this.#deps.log.warn("lost TCP streaming connection with remote peer", { ...this.#fields(), error: reason });
     this.#detach(response);
   }
@@ -264,15 +248,11 @@ export class StreamWriter {
     this.#pending.length = 0;
     this.#pendingBytes = 0;
     response.destroy();
-    this.#deps.events.unreachable(this.#peer);
+    this.#deps.events.unreachable(this.#link.id);
   }
 
-  #fields(): Record<string, string> {
-    return {
-      "stream-writer-type": this.#kind,
-      "local-member-id": idText(this.#deps.local.memberId),
-      "remote-peer-id": idText(this.#peer),
-    };
+  #fields(): LogFields {
+    return { "stream-writer-type": this.#kind, ...this.#link.fields };
   }
 }
 

@@ -3,13 +3,14 @@
  * metrics, and the {@link PeerEvents} listener for received messages and peer reachability.
  */
 
+import type { ServerResponse } from "node:http";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import type { PeerGate } from "@quorate/lifecycle/identity/peer-gate";
-import type { OutgoingSnapshot } from "@quorate/member";
+import type { PeerNetwork, PeerNetworkCallbacks } from "@quorate/member";
 import { idText, type ServiceUrl } from "@quorate/membership";
-import type { SnapshotForm } from "@quorate/mvcc";
-import type { Clock, Log, Timers } from "@quorate/platform";
-import type { Message, NodeId } from "@quorate/raft";
+import type { Clock, Log, LogFields, Timers } from "@quorate/platform";
+import { type Message, messageTypeName, type NodeId } from "@quorate/raft";
+import { type HttpResponse, json, text } from "../http/responses.ts";
 import type { PeerMetrics, PeerSeries } from "../metrics/peer-metrics.ts";
 import type { Dialer } from "./dialer.ts";
 import type { LinkTimeouts } from "./limits.ts";
@@ -29,8 +30,11 @@ export interface TransportDeps {
    * member it claims to be.
    */
   readonly gate?: PeerGate | undefined;
-  /** Default: no peer is rejected for lack of witness support. */
-  readonly witnessGate?: WitnessGate;
+  readonly witnessGate: WitnessGate;
+  /** The directory for incoming snapshots. It must exist by the time the first one arrives. */
+  readonly snapshotDirectory: string;
+  /** The file with the saved copy of the in-memory key index, which new observers download. Default: none. */
+  readonly checkpointPath?: string;
   /**
    * Returns how far this member's data has advanced, as text to send to peers. If a disaster recovery has replaced this
    * cluster, the new cluster can tell from it whether this member holds writes that were lost (unmerged-writes.ts).
@@ -46,10 +50,15 @@ export interface TransportDeps {
 export type Received = "stepped" | "removed sender" | "mismatched" | "refused";
 
 /**
- * The events that streams and requests report to the transport. The transport forwards them to the member, but never
+ * The transport, as its streams and requests see it. It forwards their events to the member, but never
  * reentrantly while the member is calling the transport, and never after the transport has stopped.
  */
-export interface PeerEvents {
+export interface PeerEvents
+  extends Pick<PeerNetwork, "addRemote">,
+    Pick<PeerNetworkCallbacks, "isRemoved" | "openSnapshot" | "receiveSnapshot"> {
+  hasPeer(id: NodeId): boolean;
+  /** Starts streaming messages for the peer into the response, whose headers have already been sent. */
+  attach(id: NodeId, kind: StreamKind, response: ServerResponse): void;
   /**
    * Validates the message and passes it to Raft. `via` is the peer whose stream delivered it, or null if that is
    * unknown.
@@ -61,12 +70,6 @@ export interface PeerEvents {
   gone(id: NodeId): void;
   /** A snapshot transfer to the peer `id` has finished or failed. */
   snapshotEnded(id: NodeId, status: "finished" | "failed"): void;
-  /** Asks the local member for the snapshot file to send with a MsgSnap. */
-  openSnapshot(
-    message: Message,
-    form: SnapshotForm,
-    done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void,
-  ): void;
   /**
    * The peer `by` rejected our Raft stream with status 410 (Gone). If a disaster recovery has replaced our cluster,
    * `supersession` is the response header that identifies the new cluster. Otherwise it is "".
@@ -76,29 +79,42 @@ export interface PeerEvents {
   removedFromCluster(by: NodeId, mayBeForced: boolean): void;
 }
 
-type PeerAction =
-  | "dial stream MsgApp v2"
-  | "dial stream Message"
-  | "read stream MsgApp v2"
-  | "read stream Message"
-  | "write stream MsgApp v2"
-  | "write stream Message"
-  | "write pipeline"
-  | "post sendMsgSnap";
+/**
+ * Returns the response to a posted message or snapshot. An etcd member shuts down when it receives 403, which is
+ * correct for a removed member. For a message addressed to another member, etcd's code intends 403 too but sends 500 by
+ * mistake. We also send 500, because that sender should keep running.
+ */
+export function responseFor(received: Received): HttpResponse {
+  if (received === "stepped") return { status: 204, headers: {}, body: "" };
+  if (received === "removed sender") return json(403, '{"message":"cannot process message from removed member"}');
+  return text(500, "error processing raft message\n");
+}
 
-/** Tracks whether a peer is reachable, based on the last dial, read or write. Like etcd, it logs only changes. */
-export class PeerStatus {
-  readonly #id: bigint;
-  readonly #clock: Clock;
-  readonly #log: Log;
-  readonly #series: PeerSeries;
+export type StreamKind = "stream MsgApp v2" | "stream Message";
+
+type PeerAction = `${"dial" | "read" | "write"} ${StreamKind}` | "write pipeline" | "post sendMsgSnap";
+
+/**
+ * What all connections to one peer share. The link tracks whether the peer is reachable, based on the last dial, read or
+ * write; like etcd, it logs only changes. It sticks with one of the peer's URLs until that proves unreachable.
+ */
+export class PeerLink {
+  readonly id: NodeId;
+  readonly deps: TransportDeps;
+  readonly series: PeerSeries;
+  /** The fields of a log line about this peer. */
+  readonly fields: LogFields;
   #activeSinceMs: number | null = null;
+  #urls: readonly ServiceUrl[];
+  #picked = 0;
 
-  constructor(id: bigint, { clock, log, metrics }: TransportDeps) {
-    this.#id = id;
-    this.#clock = clock;
-    this.#log = log;
-    this.#series = metrics.of(id);
+  /** `urls` must not be empty. */
+  constructor(id: NodeId, urls: readonly ServiceUrl[], deps: TransportDeps) {
+    this.id = id;
+    this.deps = deps;
+    this.series = deps.metrics.of(id);
+    this.fields = { "local-member-id": idText(deps.local.memberId), "remote-peer-id": idText(id) };
+    this.#urls = urls;
   }
 
   /** The monotonic time since which the peer has been continuously reachable, or null if it is unreachable. */
@@ -108,9 +124,9 @@ export class PeerStatus {
 
   activate(): void {
     if (this.#activeSinceMs !== null) return;
-    this.#activeSinceMs = this.#clock.monotonicMs();
-    this.#series.active.set(1);
-    this.#log.info("peer became active", { "peer-id": idText(this.#id) });
+    this.#activeSinceMs = this.deps.clock.monotonicMs();
+    this.series.active.set(1);
+    this.deps.log.info("peer became active", { "peer-id": idText(this.id) });
   }
 
   /**
@@ -118,33 +134,40 @@ export class PeerStatus {
    */
   end(): void {
     this.#activeSinceMs = null;
-    this.#series.active.set(0);
+    this.series.active.set(0);
   }
 
   deactivate(action: PeerAction, reason: string): void {
     const wasActive = this.#activeSinceMs !== null;
-    this.#activeSinceMs = null;
-    this.#series.active.set(0);
-    if (wasActive) this.#series.disconnections.add();
-    if (!wasActive && !this.#log.isEnabled("debug")) return;
+    this.end();
+    if (wasActive) this.series.disconnections.add();
+    if (!wasActive && !this.deps.log.isEnabled("debug")) return;
     const [verb, ...source] = action.split(" ");
     const fields = {
-      "peer-id": idText(this.#id),
-      error: `failed to ${verb} ${idText(this.#id)} on ${source.join(" ")} (${reason})`,
+      "peer-id": idText(this.id),
+      error: `failed to ${verb} ${idText(this.id)} on ${source.join(" ")} (${reason})`,
     };
-    if (wasActive) this.#log.warn("peer became inactive (message send to peer failed)", fields);
-    else this.#log.debug("peer deactivated again", fields);
+    if (wasActive) this.deps.log.warn("peer became inactive (message send to peer failed)", fields);
+    else this.deps.log.debug("peer deactivated again", fields);
   }
-}
 
-/** Selects one of a peer's URLs. It sticks with a URL until that proves unreachable, and then moves to the next. */
-export class UrlPicker {
-  #urls: readonly ServiceUrl[];
-  #picked = 0;
+  postFailed(url: ServiceUrl, action: PeerAction, reason: string): void {
+    this.series.sendFailures.add();
+    this.unreachable(url);
+    this.deactivate(action, reason);
+    this.deps.events.unreachable(this.id);
+  }
 
-  /** `urls` must not be empty. */
-  constructor(urls: readonly ServiceUrl[]) {
-    this.#urls = urls;
+  /** Call with a message for which no queue has room. The peer is reported to Raft as unreachable. */
+  dropped(message: Message): void {
+    this.deps.log.warn("dropped internal Raft message since sending buffer is full", {
+      "message-type": messageTypeName(message.type),
+      ...this.fields,
+      from: idText(message.from),
+      "remote-peer-active": this.#activeSinceMs !== null,
+    });
+    this.series.sendFailures.add();
+    this.deps.events.unreachable(this.id);
   }
 
   /**

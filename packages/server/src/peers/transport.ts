@@ -20,8 +20,7 @@ import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkCallbacks, PeerRequests } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
-import type { Clock, Log, Timers } from "@quorate/platform";
-import { Intervals } from "@quorate/platform";
+import { Intervals, type LogFields } from "@quorate/platform";
 import {
   FollowerAhead,
   isLocalType,
@@ -35,62 +34,37 @@ import {
   ProposalDropped,
   UnknownPeer,
 } from "@quorate/raft";
-import { type PeerMetrics, UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
+import { UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
 import type { Credentials } from "../tls/credentials.ts";
-import { Dialer, urlsOf } from "./dialer.ts";
-import type { FeatureNegotiation } from "./feature-negotiation.ts";
-import { type LinkTimeouts, linkHeartbeatMs, REMOTES } from "./limits.ts";
+import { Dialer, type DialerOptions, urlsOf } from "./dialer.ts";
+import { linkHeartbeatMs, REMOTES } from "./limits.ts";
 import { EncodedEntries } from "./message-frames.ts";
-import { Peer, Remote } from "./peer.ts";
-import { PeerHandler, responseFor } from "./peer-handler.ts";
-import type { RequestTracker } from "./request-hooks.ts";
+import { Peer } from "./peer.ts";
+import { PeerHandler } from "./peer-handler.ts";
+import { Pipeline } from "./pipeline.ts";
 import type { PeerPort } from "./router.ts";
-import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
-import type { StreamKind } from "./stream-writer.ts";
-import type { PeerEvents, Received, TransportDeps } from "./transport-deps.ts";
+import { type PeerEvents, PeerLink, type Received, type StreamKind, type TransportDeps } from "./transport-deps.ts";
 import { WitnessGate } from "./witness-gate.ts";
 
-export interface PeerTransportOptions extends LocalIdentity {
+export interface PeerTransportOptions
+  extends LocalIdentity,
+    DialerOptions,
+    Omit<TransportDeps, "local" | "dialer" | "events" | "witnessGate"> {
   readonly owner: PeerNetworkCallbacks;
-  readonly timers: Timers;
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly metrics: PeerMetrics;
   readonly electionTimeoutMs: number;
-  readonly timeouts: LinkTimeouts;
   /** The TLS credentials for peers with https URLs. */
   readonly tls: Credentials;
-  /** The directory for incoming snapshots. It must exist by the time the first one arrives. */
-  readonly snapshotDirectory: string;
-  /**
-   * The file with the saved copy of the in-memory key index, which new observers (read replicas) download. Default:
-   * none.
-   */
-  readonly checkpointPath?: string;
-  /** The tracker that is notified of every peer request. Default: requests are not tracked. */
-  readonly followed?: RequestTracker;
   /**
    * Called when a peer rejects our Raft stream with status 410; see {@link PeerEvents.streamRejected}. Default: the
    * event is ignored.
    */
   readonly streamRejected?: PeerEvents["streamRejected"];
-  /** Verifies the identity of the process behind each peer request and stream; see {@link TransportDeps.gate}. */
-  readonly gate?: TransportDeps["gate"];
-  /** Decides whether witness support is declared to peers, and required of them ({@link WitnessGate}). */
-  readonly features?: FeatureNegotiation;
-  /** Returns how far this member's data has advanced, which is sent to peers; see {@link TransportDeps.position}. */
-  readonly position?: () => string;
   /**
    * Called for a follower whose commit index is beyond this leader's Raft log. Default: the follower's message is
    * logged as rejected.
    */
   readonly followerAhead?: (id: NodeId) => void;
-  /**
-   * The source address of outgoing connections; see {@link Dialer}. Default: null, which lets the operating system
-   * choose.
-   */
-  readonly localAddress?: string | null;
 }
 
 /** The message types that a leader or a candidate sends. */
@@ -103,20 +77,18 @@ const SENT_BY_LEADERS: ReadonlySet<MessageType> = new Set([
 ]);
 
 export class PeerTransport implements PeerNetwork, PeerEvents {
-  /** Returns the routes that the transport serves, for `peerRouter`. `requests` handles all but Raft's messages. */
-  readonly portWith: (requests: PeerRequests) => PeerPort;
   readonly #owner: PeerNetworkCallbacks;
-  readonly #streamRejected: PeerEvents["streamRejected"] | undefined;
-  readonly #followerAhead: ((id: NodeId) => void) | undefined;
+  readonly #options: PeerTransportOptions;
   readonly #deps: TransportDeps;
-  readonly #snapshots: SnapshotSender;
+  readonly #snapshots = new SnapshotSender();
   readonly #encoded = new EncodedEntries();
   readonly #peers = new Map<NodeId, Peer>();
   /** The peers' URLs in the member list. */
   readonly #listedUrls = new Map<NodeId, readonly string[]>();
   /** The peers as an array, because every event-loop turn iterates over them. */
   #peerList: readonly Peer[] = [];
-  readonly #remotes = new Map<NodeId, Remote>();
+  /** The senders that are not (yet) in our member list. Messages to them are sent as individual requests. */
+  readonly #remotes = new Map<NodeId, Pipeline>();
   readonly #intervals: Intervals;
   #isStopped = false;
   /** The peers that have reported this member as removed, each with `mayBeForced` of its most certain report. */
@@ -130,56 +102,17 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
   #isNotifyScheduled = false;
 
   constructor(options: PeerTransportOptions) {
-    const { owner, timers, clock, log, metrics, electionTimeoutMs, timeouts, tls, snapshotDirectory } = options;
-    this.#owner = owner;
-    this.#streamRejected = options.streamRejected;
-    this.#followerAhead = options.followerAhead;
+    const { timers, clock, log, electionTimeoutMs, timeouts, tls } = options;
+    this.#owner = options.owner;
+    this.#options = options;
     const witnessGate = new WitnessGate(() => options.features?.isRequiredLocally() === true, clock, log);
-    this.#deps = {
-      timers,
-      clock,
-      log,
-      local: options,
-      dialer: new Dialer(tls, electionTimeoutMs, timers, options),
-      timeouts,
-      metrics,
-      events: this,
-      gate: options.gate,
-      witnessGate,
-      position: options.position,
-    };
+    const dialer = new Dialer(tls, electionTimeoutMs, timers, options);
+    this.#deps = { ...options, local: options, dialer, events: this, witnessGate };
     options.gate?.attach({
       disconnect: (id) => this.#peers.get(id)?.disconnect(),
       moved: (id) => {
         const listed = this.#listedUrls.get(id);
         if (listed !== undefined) this.addPeer(id, listed);
-      },
-    });
-    this.#snapshots = new SnapshotSender(this.#deps);
-    const receiver = new SnapshotReceiver(this.#deps, {
-      directory: snapshotDirectory,
-      check: (message) => this.#snapshotRejection(message),
-      install: (message, path, done) => this.#installSnapshot(message, path, done),
-    });
-    const streams = {
-      hasPeer: (id: NodeId) => this.#peers.has(id),
-      isRemoved: (id: NodeId) => owner.isRemoved(id),
-      introduce: (id: NodeId, urls: readonly string[]) => this.#introduce(id, urls),
-      attach: (id: NodeId, kind: StreamKind, response: ServerResponse) => this.#attach(id, kind, response),
-    };
-    this.portWith = (requests) => ({
-      handlers: new PeerHandler(this.#deps, streams, requests, receiver, options.checkpointPath ?? null).handlers,
-      local: options,
-      timers,
-      log,
-      witnessGate,
-      accepts: (request, response) => {
-        if (!this.#isStopped) options.followed?.incoming(request, response);
-        return !this.#isStopped;
-      },
-      rejected: (name) => {
-        if (name === "snapshot" || name === "filesSnapshot")
-          metrics.snapshotsFrom(UNKNOWN_SNAPSHOT_SENDER).failures.add();
       },
     });
     this.#intervals = new Intervals(timers);
@@ -191,11 +124,27 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     });
   }
 
+  /** Returns the routes that the transport serves, for `peerRouter`. `requests` handles all but Raft's messages. */
+  portWith(requests: PeerRequests): PeerPort {
+    return {
+      ...this.#deps,
+      handlers: new PeerHandler(this.#deps, requests).handlers,
+      accepts: (request, response) => {
+        if (!this.#isStopped) this.#options.followed?.incoming(request, response);
+        return !this.#isStopped;
+      },
+      rejected: (name) => {
+        if (name === "snapshot" || name === "filesSnapshot")
+          this.#deps.metrics.snapshotsFrom(UNKNOWN_SNAPSHOT_SENDER).failures.add();
+      },
+    };
+  }
+
   send(message: Message): void {
     if (this.#isStopped) return;
     const peer = this.#peers.get(message.to);
     if (peer !== undefined) {
-      if (message.type === MessageType.Snap) this.#snapshots.send(message, peer);
+      if (message.type === MessageType.Snap) void this.#snapshots.send(message, peer.link);
       else peer.send(message);
       return;
     }
@@ -221,15 +170,8 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     const parsed = urlsOf(gate?.urlsOf(id, urls) ?? urls) ?? urlsOf(urls);
     if (this.#isStopped || id === local.memberId) return;
     this.#listedUrls.set(id, urls);
-    const fields = {
-      "local-member-id": idText(local.memberId),
-      "remote-peer-id": idText(id),
-      "remote-peer-urls": urls,
-    };
-    if (parsed === null) {
-      log.error("cannot use the URLs of a member", fields);
-      return;
-    }
+    const fields = this.#fieldsOf(id, urls);
+    if (parsed === null) return log.error("cannot use the URLs of a member", fields);
     const known = this.#peers.get(id);
     if (known !== undefined) {
       // Adding a known peer only updates its URLs. Known peers are added again at every start, after every snapshot,
@@ -239,7 +181,7 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     }
     this.#remotes.get(id)?.stop();
     this.#remotes.delete(id);
-    this.#peers.set(id, new Peer(id, parsed, this.#deps, this.#encoded));
+    this.#peers.set(id, new Peer(new PeerLink(id, parsed, this.#deps), this.#encoded));
     this.#peerList = [...this.#peers.values()];
     log.info("added remote peer", fields);
   }
@@ -248,16 +190,9 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     const { local, log } = this.#deps;
     if (this.#isStopped || id === local.memberId || this.#peers.has(id) || this.#remotes.has(id)) return;
     const parsed = urlsOf(urls);
-    const fields = {
-      "local-member-id": idText(local.memberId),
-      "remote-peer-id": idText(id),
-      "remote-peer-urls": urls,
-    };
-    if (parsed === null || this.#remotes.size >= REMOTES) {
-      log.warn("ignored remote peer", fields);
-      return;
-    }
-    this.#remotes.set(id, new Remote(id, parsed, this.#deps));
+    const fields = this.#fieldsOf(id, urls);
+    if (parsed === null || this.#remotes.size >= REMOTES) return log.warn("ignored remote peer", fields);
+    this.#remotes.set(id, new Pipeline(new PeerLink(id, parsed, this.#deps)));
     log.info("added new remote peer", fields);
   }
 
@@ -267,10 +202,7 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     this.#remotes.get(id)?.stop();
     this.#remotes.delete(id);
     const peer = this.#peers.get(id);
-    if (peer === undefined) {
-      log.warn("skipped removing already removed peer", fields);
-      return;
-    }
+    if (peer === undefined) return log.warn("skipped removing already removed peer", fields);
     this.#peers.delete(id);
     this.#listedUrls.delete(id);
     this.#peerList = [...this.#peers.values()];
@@ -281,11 +213,11 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
 
   /** The link status of each peer, according to the latest probes. */
   get links(): Link[] {
-    return this.#peerList.map(({ link }) => link);
+    return this.#peerList.map(({ status }) => status);
   }
 
   activeSinceMs(id: NodeId): number | null {
-    return this.#peers.get(id)?.status.activeSinceMs ?? null;
+    return this.#peers.get(id)?.link.activeSinceMs ?? null;
   }
 
   stop(): void {
@@ -367,18 +299,15 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
   /** @internal */
   openSnapshot(
     message: Message,
-    form: SnapshotForm,
     done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void,
+    form?: SnapshotForm,
   ): void {
-    this.#deps.timers.nextTurn(() => {
-      if (this.#isStopped) return;
-      this.#owner.openSnapshot(message, done, form);
-    });
+    this.#later(() => this.#owner.openSnapshot(message, done, form));
   }
 
   /** @internal */
   streamRejected(by: NodeId, supersession: string): void {
-    if (!this.#isStopped) this.#streamRejected?.(by, supersession);
+    if (!this.#isStopped) this.#options.streamRejected?.(by, supersession);
   }
 
   /** @internal */
@@ -386,9 +315,7 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     const last = this.#removers.get(by);
     if (last === false || last === mayBeForced) return;
     this.#removers.set(by, mayBeForced);
-    this.#deps.timers.nextTurn(() => {
-      if (!this.#isStopped) this.#owner.removedFromCluster(by, mayBeForced);
-    });
+    this.#later(() => this.#owner.removedFromCluster(by, mayBeForced));
   }
 
   /**
@@ -400,8 +327,8 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
       this.#owner.step(message);
       return null;
     } catch (error) {
-      if (error instanceof FollowerAhead && this.#followerAhead !== undefined) {
-        this.#followerAhead(message.from);
+      if (error instanceof FollowerAhead && this.#options.followerAhead !== undefined) {
+        this.#options.followerAhead(message.from);
         return null;
       }
       if (
@@ -414,6 +341,10 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
       }
       throw error;
     }
+  }
+
+  #later(notify: () => void): void {
+    this.#deps.timers.nextTurn(() => this.#isStopped || notify());
   }
 
   #notifyLater(): void {
@@ -429,33 +360,29 @@ export class PeerTransport implements PeerNetwork, PeerEvents {
     });
   }
 
-  #snapshotRejection(message: Message): ReturnType<typeof responseFor> | null {
-    const { local, log } = this.#deps;
-    const fields = { "local-member-id": idText(local.memberId), "remote-snapshot-sender-id": idText(message.from) };
-    if (this.#owner.isRemoved(message.from)) {
-      log.warn("rejected Raft message from removed member", fields);
-      return responseFor("removed sender");
-    }
-    if (message.to === local.memberId) return null;
-    const error = "cannot process message to mismatch member";
-    log.warn("failed to process Raft message", { ...fields, error });
-    return { ...responseFor("mismatched"), body: `failed to process raft message (${error})\n` };
-  }
-
-  #installSnapshot(message: Message, path: string, done: (error: Error | null) => void): void {
+  /** @internal */
+  receiveSnapshot(message: Message, path: string, done: (error: Error | null) => void): void {
     if (this.#isStopped) done(new Error("server stopped"));
     else this.#owner.receiveSnapshot(message, path, done);
   }
 
-  /**
-   * Registers the ID and URLs that a sender has announced. Invalid values are ignored, because anyone who knows the
-   * cluster ID can send an ID and URLs.
-   */
-  #introduce(id: NodeId, urls: readonly string[]): void {
-    if (id !== 0n && !this.#owner.isRemoved(id)) this.addRemote(id, urls);
+  #fieldsOf(id: NodeId, urls: readonly string[]): LogFields {
+    const localId = idText(this.#deps.local.memberId);
+    return { "local-member-id": localId, "remote-peer-id": idText(id), "remote-peer-urls": urls };
   }
 
-  #attach(id: NodeId, kind: StreamKind, response: ServerResponse): void {
+  /** @internal */
+  hasPeer(id: NodeId): boolean {
+    return this.#peers.has(id);
+  }
+
+  /** @internal */
+  isRemoved(id: NodeId): boolean {
+    return this.#owner.isRemoved(id);
+  }
+
+  /** @internal */
+  attach(id: NodeId, kind: StreamKind, response: ServerResponse): void {
     const peer = this.#peers.get(id)!;
     if (kind === "stream Message") {
       peer.messageWriter.attach(response);

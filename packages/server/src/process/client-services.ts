@@ -26,7 +26,7 @@ import { Endpoints } from "../http/monitoring-endpoints.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { diagnosisMetrics } from "../metrics/diagnosis-metrics.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
-import { leaderLinkOf } from "../peers/leader-client.ts";
+import { LeaderClient } from "../peers/leader-client.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import type { RegistryController } from "../pki/registry-controller.ts";
 import type { UnmergedWritesFile } from "../recovery/unmerged-writes-file.ts";
@@ -72,7 +72,7 @@ export function servicesOf(deps: ServiceDeps): Services {
   const { clock } = platform;
   const { clusterId } = member.state.membership;
   const counting: AdmissionOptions = { clientRequests: metrics.clientRequests };
-  const leaderLink = leaderLinkOf(client.http, member.requestTimeoutMs);
+  const leaderLink = new LeaderClient(client.http, member.requestTimeoutMs);
   const access = new Access(config);
   const rollout = guard && (() => guard.rolloutProblem());
   const endpoints = new Endpoints(

@@ -60,18 +60,15 @@ import { auditMetrics, backupMetrics, registryMetrics } from "../metrics/feature
 import { ServerMetrics } from "../metrics/server-metrics.ts";
 import type { ObserverController } from "../observer/observer-controller.ts";
 import { FeatureNegotiation } from "../peers/feature-negotiation.ts";
-import { identityRoute } from "../peers/identity-route.ts";
+import { identityHandlers, supersededResponse } from "../peers/identity-routes.ts";
 import { upstreamLinkOf } from "../peers/observer-streams.ts";
 import { hashFetcherOf, PeerClient, versionFetcherOf } from "../peers/peer-client.ts";
 import { RequestTracker } from "../peers/request-hooks.ts";
 import { peerRouter } from "../peers/router.ts";
-import { exchangeSummary, handleSummary } from "../peers/split-brain-probe.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import type { ProcessRotation } from "../pki/process-rotation.ts";
 import type { RegistryController } from "../pki/registry-controller.ts";
 import { recordCorruption, restoreCorruptionState } from "../recovery/corruption-marker.ts";
-import { handleDiverged } from "../recovery/diverged-member-route.ts";
-import { supersededResponse } from "../recovery/old-member-fencing.ts";
 import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
 import { UnmergedWritesFile } from "../recovery/unmerged-writes-file.ts";
 import type { DirectoryLock } from "../system/directory-lock.ts";
@@ -358,7 +355,7 @@ function coreOf(
   const splits = new SplitDetector({
     own: () => ownClusterOf(member),
     disconnected: () => disconnectedFrom(member),
-    exchange: (summary) => exchangeSummary(client, summary, electionTimeoutMs),
+    exchange: (summary) => client.summary(summary, electionTimeoutMs),
     electionTimeoutMs,
     clock,
     log: log.for("recovery"),
@@ -388,7 +385,11 @@ function coreOf(
   const checkpointPath = parts.indexCheckpoint.path;
   const seeds = (): readonly string[] => observerController?.seeds ?? [];
   const witnessStorage = { log: log.for("witness"), backups: config.backups?.settings };
-  const witness = new WitnessLoader(() => member, client.http, witnessStorage, registry?.service);
+  const witness = new WitnessLoader(() => member, {
+    ...witnessStorage,
+    http: client.http,
+    registry: registry?.service,
+  });
   const member: Member = new Member(
     parts,
     {
@@ -481,11 +482,9 @@ function peerListenerOf(components: Components, ofProcess: () => ProcessReport):
       ...(guard && {
         stopState: ({ respond }) => guard.report((state) => respond(text(200, `${idText(member.id)} ${state}`))),
       }),
-      diverged: (call) => handleDiverged(diverged, call),
+      ...identityHandlers(identityMonitor, splits, diverged),
       recoveryLock: recoveryLockRoute(member, platform.clock),
       witness: (call) => witness.handleProbe(call),
-      summary: (call) => handleSummary(splits, call),
-      identity: identityRoute((question) => (member.isStopping ? null : identityMonitor.answer(question))),
     },
     hasOwnKey: (request) => joinController?.hasOwnKey(request) === true,
     audit: audit?.peers,

@@ -10,6 +10,7 @@
 
 import { type Interruption, interruptionOf, type ResyncCause } from "@quorate/lifecycle";
 import type { Move } from "@quorate/lifecycle/address/address-change";
+import { supersessionIn } from "@quorate/lifecycle/identity/identity-protocol";
 import { CHECK_EVERY_MS } from "@quorate/lifecycle/identity/split-brain-detector";
 import { checkBeforeServing } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
@@ -17,10 +18,8 @@ import { Intervals, sleep, throwIfBroken } from "@quorate/platform";
 import type { AuditLog } from "../audit/audit-log.ts";
 import type { Config } from "../config/config.ts";
 import { logInsecureSettings } from "../diagnosis/security-report.ts";
-
 import type { ZapLog } from "../log/zap-log.ts";
-import { supersessionIn } from "../peers/peer-client.ts";
-import { formerPeerAcceptor } from "../recovery/old-member-fencing.ts";
+import { formerPeerAcceptor } from "../peers/identity-routes.ts";
 import { RecoveryMonitor } from "../recovery/recovery-monitor.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { watchDescriptors } from "../system/process-stats.ts";
@@ -263,8 +262,8 @@ export class RunningServer {
 
   #openToJoiners(): void {
     const { member, listeners, joinController, client, splits, registry, audit } = this.#opened;
-    const joinService = joinController?.createJoinListener(member, client, splits, registry!, audit?.peers);
-    if (joinService !== undefined) listeners.openToJoiners((socket) => joinService.accept(socket));
+    if (joinController !== null)
+      listeners.openToJoiners(joinController.acceptor(member, client, splits, registry!, audit?.peers));
   }
 
   /**

@@ -1,15 +1,10 @@
 /** Loads the {@link WitnessController} at its first use, so that a cluster without a witness never does. */
-import type { RegistryService } from "@quorate/lifecycle/pki/registry-service";
 import type { MemberView, WitnessOperations } from "@quorate/member";
 import type { Witness } from "@quorate/membership";
 import type { WitnessStorage } from "@quorate/raft";
 import { text } from "../http/responses.ts";
-import type { HttpClient } from "../peers/http-client.ts";
 import type { PeerCall } from "../peers/router.ts";
-import type { WitnessController } from "./witness-controller.ts";
-import type { WitnessStoresOptions } from "./witness-stores.ts";
-
-type StorageOptions = Omit<WitnessStoresOptions, "timers">;
+import type { WitnessController, WitnessDeps } from "./witness-controller.ts";
 
 export class WitnessLoader {
   readonly operations: WitnessOperations = {
@@ -17,18 +12,14 @@ export class WitnessLoader {
     remove: async () => (await this.#load()).admin.remove(),
   };
   readonly #member: () => MemberView;
-  readonly #http: HttpClient;
-  readonly #storage: StorageOptions;
-  readonly #registry: RegistryService | undefined;
+  readonly #deps: WitnessDeps;
   #controller: WitnessController | null = null;
   #isStopped = false;
 
   /** `member` is first called after the member's constructor has returned. */
-  constructor(member: () => MemberView, http: HttpClient, storage: StorageOptions, registry?: RegistryService) {
+  constructor(member: () => MemberView, deps: WitnessDeps) {
     this.#member = member;
-    this.#http = http;
-    this.#storage = storage;
-    this.#registry = registry;
+    this.#deps = deps;
   }
 
   /** Returns the storage through which Raft uses a witness of the cluster `clusterId`. */
@@ -49,7 +40,7 @@ export class WitnessLoader {
   /** Deletes a retired record, with which an old copy of a member could otherwise still lead. Logs a failure. */
   async deleteRetired(location: string): Promise<void> {
     for (const warning of (await this.#controller?.admin.deleteRemovedRecords(location)) ?? []) {
-      this.#storage.log.warn("failed to delete the record of the retired witness", { error: warning });
+      this.#deps.log.warn("failed to delete the record of the retired witness", { error: warning });
     }
   }
 
@@ -67,9 +58,9 @@ export class WitnessLoader {
 
   async #load(): Promise<WitnessController> {
     if (this.#controller !== null) return this.#controller;
-    const { WitnessController } = await import("./witness-controller.ts");
+    const { witnessControllerOf } = await import("./witness-controller.ts");
     if (this.#isStopped) throw new Error("this member is stopping");
-    this.#controller ??= new WitnessController(this.#member(), this.#http, this.#storage, this.#registry);
+    this.#controller ??= witnessControllerOf(this.#member(), this.#deps);
     return this.#controller;
   }
 }

@@ -5,7 +5,7 @@
  */
 
 import { discoverAgain, discoverCluster } from "@quorate/lifecycle/bootstrap/discover-cluster";
-import type { DiscoveryDeps } from "@quorate/lifecycle/bootstrap/discovery-deps";
+import type { DiscoveryDeps, MemberList } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import { BootstrapError, type WalIdentity } from "@quorate/member";
 import type { Bootstrap, PeerRequests } from "@quorate/member/testing";
 import { silentLog } from "@quorate/platform";
@@ -81,12 +81,12 @@ function discoveryDepsOf(cluster: Cluster, node: SimNode, unanswered: (url: stri
     url: string,
     timeoutMs: number,
     request: (requests: PeerRequests, asked: SimNode, answer: (answer: Response) => void) => void,
-  ): Promise<Response> =>
-    new Promise((resolve, reject) => {
+  ): Promise<Response | null> =>
+    new Promise((resolve) => {
       const asked = cluster.runningMembers().find((each) => peerUrlOf(each.name) === url && each.id !== node.id);
       const limit = process.after(asked === undefined ? network.conditions.delayMs : timeoutMs, () => {
         unanswered(url);
-        reject(new Error("no response"));
+        resolve(null);
       });
       if (asked === undefined || !network.isConnected(node.id, asked.id)) return;
       const answer = (value: Response): void => {
@@ -98,26 +98,29 @@ function discoveryDepsOf(cluster: Cluster, node: SimNode, unanswered: (url: stri
       };
       time.after(network.conditions.delayMs, () => request(asked.requests!, asked, answer), asked.process);
     });
+  const query =
+    <Response>(request: Parameters<typeof ask<Response>>[2]) =>
+    async (urls: readonly string[], timeoutMs: number) => {
+      for (const url of urls) {
+        const response = await ask(url, timeoutMs, request);
+        if (response !== null) return { kind: "answered", ...response } as const;
+      }
+      return { kind: "unreachable", message: "no response" } as const;
+    };
   const absent = (): never => {
     throw new Error("simulated machines are named by --initial-cluster");
   };
   return {
     peers: {
-      members: (url, timeoutMs) =>
-        ask(url, timeoutMs, (requests, { member }, answer) =>
-          answer({ clusterId: member.state.membership.clusterId, members: requests.members() }),
-        ),
-      version: (url, timeoutMs) =>
-        ask(url, timeoutMs, (_requests, { member }, answer) => {
-          const cluster = member.state.membership.clusterVersion ?? "not_decided";
-          answer({ server: member.options.serverVersion, cluster });
-        }),
-      downgradeEnabled: (url, timeoutMs) =>
-        ask(url, timeoutMs, (requests, _asked, answer) =>
-          requests.downgradeEnabled((outcome) => {
-            if (outcome.kind === "answered") answer(outcome.isEnabled);
-          }),
-        ),
+      members: query<MemberList>((requests, { member }, answer) =>
+        answer({ clusterId: member.state.membership.clusterId, members: requests.members() }),
+      ),
+      version: query<{ cluster: string | null }>((_requests, { member }, answer) =>
+        answer({ cluster: member.state.membership.clusterVersion }),
+      ),
+      downgradeEnabled: query<{ isEnabled: boolean }>((requests, _asked, answer) =>
+        requests.downgradeEnabled((outcome) => outcome.kind === "answered" && answer(outcome)),
+      ),
     },
     names: { services: absent, addresses: (host) => Promise.resolve([`10.0.0.${host.slice(1)}`]) },
     openRegistry: absent,

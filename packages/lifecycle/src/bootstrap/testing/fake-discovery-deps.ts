@@ -49,21 +49,16 @@ export class FakeDiscoveryDeps implements DiscoveryDeps {
   };
 
   readonly peers: PeerQueries = {
-    members: async (url, timeoutMs) => {
-      const { clusterId, members } = this.#peer("members", url, timeoutMs);
-      if (clusterId === undefined || members === undefined) throw new Error("404 page not found");
-      return { clusterId, members };
-    },
-    version: async (url, timeoutMs) => {
-      const { cluster } = this.#peer("version", url, timeoutMs);
-      if (cluster === undefined) throw new Error("404 page not found");
-      return { server: "3.7.1", cluster };
-    },
-    downgradeEnabled: async (url, timeoutMs) => {
-      const { downgrade } = this.#peer("downgrade", url, timeoutMs);
-      if (downgrade === undefined) throw new Error("404 page not found");
-      return downgrade;
-    },
+    members: async (urls, timeoutMs) =>
+      this.#ask("members", urls, timeoutMs, ({ clusterId, members }) =>
+        clusterId === undefined || members === undefined ? null : { clusterId, members },
+      ),
+    version: async (urls, timeoutMs) =>
+      this.#ask("version", urls, timeoutMs, ({ cluster }) => (cluster === undefined ? null : { cluster })),
+    downgradeEnabled: async (urls, timeoutMs) =>
+      this.#ask("downgrade", urls, timeoutMs, ({ downgrade }) =>
+        downgrade === undefined ? null : { isEnabled: downgrade },
+      ),
   };
 
   readonly names: NameService = {
@@ -99,11 +94,13 @@ export class FakeDiscoveryDeps implements DiscoveryDeps {
     }
   }
 
-  #peer(path: string, url: string, timeoutMs: number): FakePeer {
-    this.asked.push(`${path} ${url} ${timeoutMs}`);
-    const peer = this.fakePeers.get(url);
-    if (peer === undefined) throw new Error("connect ECONNREFUSED");
-    return peer;
+  #ask<Answer>(path: string, urls: readonly string[], timeoutMs: number, answerOf: (peer: FakePeer) => Answer | null) {
+    for (const url of urls) {
+      this.asked.push(`${path} ${url} ${timeoutMs}`);
+      const answer = answerOf(this.fakePeers.get(url) ?? {});
+      if (answer !== null) return { kind: "answered", ...answer } as const;
+    }
+    return { kind: "unreachable", message: "connect ECONNREFUSED" } as const;
   }
 }
 

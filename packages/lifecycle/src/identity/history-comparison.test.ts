@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { rivalAmong } from "./history-comparison.ts";
 import type { InquiryOutcome, Profile } from "./identity-protocol.ts";
-import { rivalAmong } from "./stranded-member.ts";
 
 const URL = "https://m1:2380";
 const EMPTY = { clusterId: "a", replaces: [] };
