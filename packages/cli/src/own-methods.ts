@@ -1,5 +1,6 @@
 /** Describes the RPC methods that only Quorate has. Those of etcd are in the client's `methods`. */
 import { type MessageType, ReportRequest, ReportResponse } from "@quorate/api/messages";
+import { StoreError } from "@quorate/client";
 import type { Method } from "@quorate/client/cluster";
 
 /**
@@ -21,3 +22,9 @@ export const REPORT: Method<ReportRequest, ReportResponse> = ownMethod(
   ReportResponse,
   { isLocal: true },
 );
+
+/** A `catch` handler that returns null if the member lacks the method, as etcd and earlier releases do. */
+export function nullIfUnimplemented(error: unknown): null {
+  if (error instanceof StoreError && error.code === "UNIMPLEMENTED") return null;
+  throw error;
+}

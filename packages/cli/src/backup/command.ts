@@ -42,10 +42,9 @@ quorate backup list s3://backups/quorate -w json`,
         if (operands.length > 1) throw badArguments("backup list takes at most one destination");
         const { environment, err, out } = session.io;
         const [place] = operands;
+        if (place === undefined) await session.connect();
         const printer =
-          place === undefined
-            ? (await session.connect()).printer
-            : new Printer(session.values.text("write-out"), false, out);
+          place === undefined ? session.printer : new Printer(session.values.text("write-out"), false, out);
         const inventory = await (place === undefined
           ? inventoryOfMembers(session)
           : inventoryOfDestination(sourceOf(place, environment), environment));

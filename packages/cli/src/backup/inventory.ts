@@ -73,15 +73,15 @@ export async function inventoryOfDestination(text: string, environment: NodeJS.P
  * member list.
  */
 export async function inventoryOfMembers(session: Session): Promise<Inventory> {
-  const connection = await session.connect();
-  const { header, members } = await connection.call({ ...methods.memberList, isLocal: true }, {});
+  const cluster = await session.connect();
+  const { header, members } = await session.call({ ...methods.memberList, isLocal: true }, {});
   const ask = async (name: string, id: bigint, clientUrls: readonly string[]): Promise<MemberListing> => {
     // If this member responded at the user's endpoint, keep using that endpoint. The member's advertised URLs may be
     // unreachable, for example if the endpoint is a forwarded port.
-    const endpoints = id === header!.memberId && connection.cluster.endpointCount === 1 ? null : clientUrls.join();
+    const endpoints = id === header!.memberId && cluster.endpointCount === 1 ? null : clientUrls.join();
     const own = endpoints === null ? null : await session.connectTo(endpoints);
     try {
-      const response = await (own ?? connection).call(BACKUP_LIST, {});
+      const response = await (own ?? cluster).call(BACKUP_LIST, {});
       return {
         member: name,
         response: response.header?.memberId === id ? response : "another member answers at its address",
@@ -90,7 +90,7 @@ export async function inventoryOfMembers(session: Session): Promise<Inventory> {
       if (!(error instanceof StoreError)) throw error;
       return { member: name, response: ERROR_EXPLANATIONS[error.code] ?? error.message };
     } finally {
-      own?.cluster.close();
+      own?.close();
     }
   };
   const started = members.filter(({ clientURLs }) => clientURLs.length > 0);

@@ -94,9 +94,9 @@ export function readFlags(
       operands.push(arg);
       continue;
     }
-    const { flag, written, value } = parseFlagArgument(flags, arg);
+    const { flag, value } = parseFlagArgument(flags, arg);
     const text = value ?? (flag.type === "bool" ? "true" : args[++i]);
-    if (text !== undefined) given.set(flag.name, mergedValue(given.get(flag.name), flag, checked(flag, written, text)));
+    if (text !== undefined) given.set(flag.name, mergedValue(given.get(flag.name), flag, checked(flag, text)));
     else throw new FlagError(`flag needs an argument: ${arg.startsWith("--") ? arg : `'${flag.short}' in ${arg}`}`);
   }
   return { values: new FlagValues(flags, given), operands, dashAt };
@@ -108,8 +108,8 @@ function mergedValue(before: string | undefined, { type }: Flag, value: string):
   return [before, value].filter((each) => each !== "").join(",");
 }
 
-/** Parses one flag argument into the flag, its name for error messages, and its inline value, if any. */
-function parseFlagArgument(flags: readonly Flag[], arg: string): { flag: Flag; written: string; value: string | null } {
+/** Parses one flag argument into the flag and its inline value, if any. */
+function parseFlagArgument(flags: readonly Flag[], arg: string): { flag: Flag; value: string | null } {
   if (arg.startsWith("--")) {
     // Reject an argument such as "-----BEGIN CERTIFICATE-----", which looks like a malformed flag. Such a value must be
     // preceded by `--`.
@@ -118,23 +118,20 @@ function parseFlagArgument(flags: readonly Flag[], arg: string): { flag: Flag; w
     const name = arg.slice(2, equals < 0 ? undefined : equals);
     const flag = flags.find((each) => each.name === name);
     if (flag === undefined) throw new FlagError(`unknown flag: --${name}`);
-    return { flag, written: displayNameOf(flag), value: equals < 0 ? null : arg.slice(equals + 1) };
+    return { flag, value: equals < 0 ? null : arg.slice(equals + 1) };
   }
   const short = arg[1]!;
   const flag = flags.find((each) => each.short === short);
   if (flag === undefined) throw new FlagError(`unknown shorthand flag: '${short}' in ${arg}`);
   const rest = arg.slice(2);
   const value = rest === "" ? null : rest.startsWith("=") ? rest.slice(1) : rest;
-  return { flag, written: displayNameOf(flag), value };
+  return { flag, value };
 }
 
-function displayNameOf({ name, short }: Flag): string {
-  return short === undefined ? `--${name}` : `-${short}, --${name}`;
-}
-
-function checked(flag: Flag, written: string, value: string): string {
+function checked(flag: Flag, value: string): string {
   const problem = problemOf(flag, value);
   if (problem === null) return value;
+  const written = flag.short === undefined ? `--${flag.name}` : `-${flag.short}, --${flag.name}`;
   throw new FlagError(`invalid argument ${JSON.stringify(value)} for "${written}" flag: ${problem}`);
 }
 

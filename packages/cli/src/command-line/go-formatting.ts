@@ -5,9 +5,12 @@ import type { Field, MessageType } from "@quorate/api/messages";
 
 export { escaped, losslessText, quoted } from "@quorate/platform";
 
-/** Parses a signed 64-bit integer like Go's strconv.ParseInt. Throws an Error with Go's message. */
-export function parseInt64(text: string, radix: 10 | 16): bigint {
-  return parse("ParseInt", text, radix, /^[+-]/, (value) => BigInt.asIntN(64, value) === value);
+/** Creates the error to throw from Go's message. */
+type ErrorOf = (message: string) => Error;
+
+/** Parses a signed 64-bit integer like Go's strconv.ParseInt. */
+export function parseInt64(text: string, radix: 10 | 16, errorOf: ErrorOf = Error): bigint {
+  return parse("Int", text, radix, errorOf);
 }
 
 /**
@@ -19,24 +22,19 @@ export function saturated(value: bigint): number {
   return Number(value > most ? most : value < -most ? -most : value);
 }
 
-/** Parses an unsigned 64-bit integer like Go's strconv.ParseUint. Throws an Error with Go's message. */
-export function parseUint64(text: string, radix: 10 | 16): bigint {
-  return parse("ParseUint", text, radix, null, (value) => value < 2n ** 64n);
+/** Parses an unsigned 64-bit integer like Go's strconv.ParseUint. */
+export function parseUint64(text: string, radix: 10 | 16, errorOf: ErrorOf): bigint {
+  return parse("Uint", text, radix, errorOf);
 }
 
-function parse(
-  name: string,
-  text: string,
-  radix: 10 | 16,
-  sign: RegExp | null,
-  fits: (value: bigint) => boolean,
-): bigint {
-  const digits = sign === null ? text : text.replace(sign, "");
+function parse(type: "Int" | "Uint", text: string, radix: 10 | 16, errorOf: ErrorOf): bigint {
+  const digits = type === "Int" ? text.replace(/^[+-]/, "") : text;
   const isWritten = radix === 16 ? /^[0-9a-f]+$/i.test(digits) : /^\d+$/.test(digits);
-  if (!isWritten) throw new Error(`strconv.${name}: parsing ${JSON.stringify(text)}: invalid syntax`);
+  if (!isWritten) throw errorOf(`strconv.Parse${type}: parsing ${JSON.stringify(text)}: invalid syntax`);
   const magnitude = BigInt(radix === 16 ? `0x${digits}` : digits);
   const value = text.startsWith("-") ? -magnitude : magnitude;
-  if (!fits(value)) throw new Error(`strconv.${name}: parsing ${JSON.stringify(text)}: value out of range`);
+  const fits = value === BigInt[`as${type}N`](64, value);
+  if (!fits) throw errorOf(`strconv.Parse${type}: parsing ${JSON.stringify(text)}: value out of range`);
   return value;
 }
 

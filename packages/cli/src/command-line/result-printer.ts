@@ -84,13 +84,16 @@ export class Printer {
   }
 }
 
-/** Builds the result for a single protobuf message, adding the JSON and protobuf formats to `texts`. */
-export function messageResult<T extends object>(
-  type: MessageType<T>,
-  message: T,
-  texts: Pick<Result, "simple" | "fields">,
-): Result {
-  return { ...texts, json: () => messageJson(type, message), protobuf: () => type.encode(message as never) };
+/** Builds the result for a single protobuf message, adding the JSON and protobuf formats unless `texts` has them. */
+export function messageResult<T extends object>(type: MessageType<T>, message: T, texts: Result): Result {
+  return { json: () => messageJson(type, message), protobuf: () => type.encode(message as never), ...texts };
+}
+
+/** Formats values for the "fields" format, one line each. */
+export function fieldLines(fields: Readonly<Record<string, unknown>>): string {
+  return Object.entries(fields)
+    .map(([name, value]) => `"${name}" : ${value}\n`)
+    .join("");
 }
 
 /**
@@ -105,10 +108,7 @@ export function rowResult(
   const texts = Object.values(cells);
   return {
     simple: () => [`${texts.join(", ")}\n`],
-    fields: () =>
-      Object.entries(fields)
-        .map(([name, value]) => `"${name}" : ${value}\n`)
-        .join(""),
+    fields: () => fieldLines(fields),
     json: () => JSON.stringify(json),
     table: () => [Object.keys(cells), [texts]],
   };

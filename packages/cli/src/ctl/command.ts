@@ -2,6 +2,7 @@
  * Shared code for the commands of `quorate ctl`. It gives each command a session (its flags, connection and output),
  * and words the command's errors like etcdctl's.
  */
+import type { ErrorKind } from "@quorate/api";
 import { StoreError, TimeoutError, UnavailableError } from "@quorate/client";
 import { isBehind, kindOf } from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
@@ -40,9 +41,7 @@ export function inSession(
       try {
         await command.run(session, operands, dashAt);
       } catch (error) {
-        throw error instanceof StoreError
-          ? new CommandError(exitCodeOf(error), textOf(error), { cause: error })
-          : error;
+        throw failureOf(error, exitCodeOf(error));
       } finally {
         session.close();
       }
@@ -53,12 +52,30 @@ export function inSession(
 /** etcdctl's error text for any request that timed out, whatever the cause. */
 export const DEADLINE_EXCEEDED = "context deadline exceeded";
 
+/** Returns the kind of an etcd server error, or undefined for any other error. */
+export function errorKindOf(error: unknown): ErrorKind | undefined {
+  return error instanceof StoreError && error.cause instanceof RpcError ? kindOf(error.cause) : undefined;
+}
+
+/** Converts a StoreError to a CommandError with the text of {@link textOf}. Rethrows any other error. */
+export function failureOf(error: unknown, code: number = EXIT.error, needsLeader = false): CommandError {
+  if (!(error instanceof StoreError)) throw error;
+  return new CommandError(code, textOf(error, needsLeader), { cause: error });
+}
+
+/** Returns a `catch` handler that throws like {@link failureOf} returns, with the error's text put into `wording`. */
+export function explained(wording: (text: string) => string): (error: unknown) => never {
+  return (cause) => {
+    throw new CommandError(EXIT.error, wording(failureOf(cause).message), { cause });
+  };
+}
+
 /**
  * Returns etcdctl's exit code for an error. etcdctl logs in before it runs a command, and treats a failed login as a
  * bad connection.
  */
-export function exitCodeOf({ cause }: StoreError): number {
-  const kind = cause instanceof RpcError ? kindOf(cause) : undefined;
+export function exitCodeOf(error: unknown): number {
+  const kind = errorKindOf(error);
   return kind === "AuthFailed" || kind === "NoPasswordUser" ? EXIT.badConnection : EXIT.error;
 }
 
@@ -69,7 +86,7 @@ export function exitCodeOf({ cause }: StoreError): number {
  */
 export function textOf(error: StoreError, needsLeader = false): string {
   const { cause } = error;
-  const kind = cause instanceof RpcError ? kindOf(cause) : undefined;
+  const kind = errorKindOf(error);
   if (kind !== undefined && (needsLeader || kind !== "NoLeader")) return (cause as RpcError).message;
   // If the member's data is staler than the user allows (--max-age or --min-revision), keep Quorate's own message.
   // etcdctl has no such limits, and so no text for that error.

@@ -71,15 +71,13 @@ function limitOf(values: FlagValues, name: string): number | undefined {
 
 function endpointsIn(text: string, scheme: "http" | "https"): Endpoint[] {
   const addresses = text.split(",").map((each) => addressIn(each.trim()));
+  // An invalid address is treated like a member that is down: the other addresses are used.
+  const usable = addresses.filter((each) => isUsable(each, scheme));
   try {
-    return readEndpoints(addresses, scheme);
+    return readEndpoints(usable.length > 0 ? usable : addresses, scheme);
   } catch (error) {
     if (!(error instanceof InvalidEndpoint)) throw error;
-    // An invalid address is treated like a member that is down: the other addresses are used.
-    const usable = addresses.filter((each) => isUsable(each, scheme));
-    if (usable.length > 0 && usable.length < addresses.length) return readEndpoints(usable, scheme);
-    const isNone = text === "";
-    throw isNone
+    throw text === ""
       ? new CommandError(EXIT.badConnection, "etcdclient: no available endpoints", { cause: error })
       : new CommandError(EXIT.error, "context deadline exceeded", { cause: error });
   }

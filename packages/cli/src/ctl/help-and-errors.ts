@@ -5,9 +5,6 @@
  * cause, as "context deadline exceeded" does, an extra line states the cause.
  */
 import type { ErrorKind } from "@quorate/api";
-import { StoreError } from "@quorate/client";
-import { kindOf } from "@quorate/client/cluster";
-import { RpcError } from "@quorate/rpc";
 import {
   type Command,
   CommandError,
@@ -20,7 +17,7 @@ import {
 } from "../command-line/command-tree.ts";
 import { type Flag, FlagError, flagUsages } from "../command-line/flags.ts";
 import { isSimilar, suggestionFor } from "../typo-suggestions.ts";
-import { DEADLINE_EXCEEDED } from "./command.ts";
+import { DEADLINE_EXCEEDED, errorKindOf } from "./command.ts";
 import { withFlagNames } from "./connection-options.ts";
 
 /** A titled group of top-level commands, in the order of the help page. */
@@ -159,7 +156,7 @@ export function hintFor(error: unknown, path: string, flags: readonly Flag[]): s
   }
   // A system call error needs no hint, because the error message already describes it.
   if (!(reason instanceof Error) || "syscall" in reason) return "";
-  const kind = reason instanceof StoreError && reason.cause instanceof RpcError ? kindOf(reason.cause) : undefined;
+  const kind = errorKindOf(reason);
   const hints = flags.some(({ name }) => name === "rev") ? { ...HINTS, ...REVISION_HINTS } : HINTS;
   const hint = kind === undefined ? withFlagNames(reason.message) : (hints[kind] ?? "");
   // Skip the hint if the error message already ends with the same text, after gRPC's prefix.

@@ -8,6 +8,7 @@
  */
 import { readFileSync } from "node:fs";
 import type { Readable } from "node:stream";
+import { prefixEnd } from "@quorate/api";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { losslessText } from "../command-line/go-formatting.ts";
 
@@ -43,71 +44,51 @@ export function bytesOf(argument: Word): Uint8Array {
   );
 }
 
+/** A key range as in etcd's requests: an empty `rangeEnd` means the single key `key`. */
+export interface KeyRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
+
+/** Returns the range of the keys that begin with `prefix`. The empty prefix means all keys. */
+export function rangeOfPrefix(prefix: Uint8Array): KeyRange {
+  return { key: prefix.length === 0 ? Buffer.of(0) : prefix, rangeEnd: prefixEnd(prefix) };
+}
+
 /** The UTF-8 byte order mark, which some editors put at the start of a file. */
 const BYTE_ORDER_MARK = Buffer.from("\ufeff").toString("latin1");
 
 /** The maximum line length. A longer line would exceed the request size that members accept. */
 const LINE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Reads lines from stdin, typed or piped. */
-export class InputLines {
-  readonly #stream: Readable;
-  readonly #chunks: AsyncIterator<Uint8Array | string>;
-  #text = "";
-  /** The offset up to which the buffer is known to contain no newline. */
-  #searched = 0;
-  #isBegun = false;
-
-  constructor(stream: Readable) {
-    this.#stream = stream;
-    this.#chunks = stream[Symbol.asyncIterator]() as AsyncIterator<Uint8Array | string>;
-  }
-
-  /** Returns the next line without its newline, or null at EOF. The last line need not end with a newline. */
-  async next(): Promise<string | null> {
-    for (;;) {
-      const end = this.#text.indexOf("\n", this.#searched);
-      if (end >= 0) {
-        const line = this.#text.slice(0, end);
-        this.#text = this.#text.slice(end + 1);
-        this.#searched = 0;
-        return this.#withoutByteOrderMark(line);
-      }
-      this.#searched = this.#text.length;
-      if (await this.#readMore()) continue;
-      const last = this.#text;
-      this.#text = "";
-      this.#searched = 0;
-      return last === "" ? null : this.#withoutByteOrderMark(last);
-    }
-  }
-
-  /** Closes the input, which would otherwise keep the process alive. */
-  close(): void {
-    this.#stream.destroy();
-  }
-
-  #withoutByteOrderMark(line: string): string {
-    const isMarked = !this.#isBegun && line.startsWith(BYTE_ORDER_MARK);
-    this.#isBegun = true;
-    return isMarked ? line.slice(BYTE_ORDER_MARK.length) : line;
-  }
-
-  /** Appends the next chunk to the buffer. Returns false at EOF. */
-  async #readMore(): Promise<boolean> {
-    if (this.#text.length > LINE_BYTES_MAX) {
+/**
+ * Yields the lines of stdin, typed or piped, without their newlines. The last line need not end with one. Throws
+ * CommandError for a line that is too long.
+ */
+export async function* linesOf(stdin: Readable): AsyncGenerator<string, undefined> {
+  let count = 0;
+  const unmarked = (line: string): string =>
+    count++ === 0 && line.startsWith(BYTE_ORDER_MARK) ? line.slice(BYTE_ORDER_MARK.length) : line;
+  let unfinished = "";
+  for await (const chunk of stdin) {
+    const lines = Buffer.from(chunk).toString("latin1").split("\n");
+    lines[0] = unfinished + lines[0];
+    unfinished = lines.pop()!;
+    yield* lines.map(unmarked);
+    if (unfinished.length > LINE_BYTES_MAX)
       throw new CommandError(EXIT.badInput, `a line is longer than ${LINE_BYTES_MAX / 2 ** 20} MiB`);
-    }
-    const { done, value } = await this.#chunks.next();
-    if (done === true) return false;
-    this.#text += Buffer.from(value as string).toString("latin1");
-    return true;
   }
+  if (unfinished !== "") yield unmarked(unfinished);
+}
+
+/** Returns the bytes of a Latin-1 input line, or part of one. */
+export function latin1Bytes(latin1: string): Buffer {
+  return Buffer.from(latin1, "latin1");
 }
 
 /** Decodes a Latin-1 input line, or part of one, as UTF-8 for display. */
 export function readable(latin1: string): string {
-  return Buffer.from(latin1, "latin1").toString();
+  return latin1Bytes(latin1).toString();
 }
 
 const WORD = /"(?:[^"\\]|\\[^\n])*"|'[^']*'|[^'"\t\n\f\r ][^\t\n\f\r ]*/g;

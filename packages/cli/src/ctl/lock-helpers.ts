@@ -1,4 +1,6 @@
 /** Helpers for commands that hold a lock or leadership: reporting waits, handling stop signals, and releasing. */
+
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Ahead, Hold } from "@quorate/client/recipes";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 
@@ -54,24 +56,16 @@ const RELEASE_TIMEOUT_MS = 3_000;
 
 /** Releases a lock or leadership. The next waiter gets it immediately, provided that a member is reachable. */
 export async function releaseHold(held: Hold): Promise<void> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, RELEASE_TIMEOUT_MS);
-  });
-  try {
-    await Promise.race([held.close(), late]);
-  } finally {
-    clearTimeout(timer);
-  }
+  await Promise.race([held.close(), sleep(RELEASE_TIMEOUT_MS)]);
 }
 
 /**
  * Returns an AbortSignal that aborts on SIGINT or SIGTERM, with the signal name as its reason. The caller must then
  * release its lock or leadership, if any, and exit.
  */
-export function stopSignal(signals: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM"]): AbortSignal {
+export function stopSignal(): AbortSignal {
   const controller = new AbortController();
-  for (const signal of signals) process.on(signal, () => controller.abort(signal));
+  for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => controller.abort(signal));
   return controller.signal;
 }
 

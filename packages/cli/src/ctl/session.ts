@@ -4,10 +4,8 @@
  */
 import type { Readable } from "node:stream";
 import type { Init, ResponseHeader } from "@quorate/api/messages";
-import type { Store } from "@quorate/client";
 import type { ClientFileSource } from "@quorate/client/client-file";
 import type { CallLimits, Cluster, IssuedToken, Method, User } from "@quorate/client/cluster";
-import { storeOn } from "@quorate/client/on-cluster";
 import { parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT, type Output } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, readFlags } from "../command-line/flags.ts";
@@ -68,7 +66,8 @@ export class Session {
   #values: FlagValues;
   #user: User | IssuedToken | null = null;
   #clientFile: ClientFileSource | null = null;
-  #connection: Connection | null = null;
+  #cluster: Cluster | null = null;
+  #printer: Printer | null = null;
   #stopOutageReports: () => void = () => {};
 
   constructor(values: FlagValues, io: CommandIo, variables: readonly string[] = [], words = "ctl") {
@@ -88,38 +87,47 @@ export class Session {
     return this.#clientFile;
   }
 
+  /** The printer for the format of --write-out. Valid only after `connect`. */
+  get printer(): Printer {
+    return this.#printer!;
+  }
+
   /**
-   * Returns the session's connection, creating it on the first call. `timeoutMs` is the timeout for calls that do not
+   * Returns the session's client, creating it on the first call. `timeoutMs` is the timeout for calls that do not
    * set their own, and Infinity means no limit. If `timeoutMs` is omitted, --command-timeout applies. Throws
    * CommandError for invalid flags or environment variables.
    */
-  async connect(timeoutMs?: number): Promise<Connection> {
-    if (this.#connection !== null) return this.#connection;
+  async connect(timeoutMs?: number): Promise<Cluster> {
+    if (this.#cluster !== null) return this.#cluster;
     const { err, out } = this.io;
     this.#readSettings();
     await this.#useLocalCluster();
     if (this.#values.isTrue("debug")) err(variablesOf(SHARED_FLAGS, this.#values));
-    const printer = new Printer(this.#values.text("write-out"), this.#values.isTrue("hex"), out);
+    this.#printer = new Printer(this.#values.text("write-out"), this.#values.isTrue("hex"), out);
     this.#user = await this.#askUser();
-    const cluster = await this.#clusterAt(this.#values.text("endpoints"), timeoutMs);
-    this.#stopOutageReports = reportOutages(
-      cluster,
-      parseDurationMs(this.#values.text("command-timeout"))! + TIMEOUT_MARGIN_MS,
-      err,
-    );
-    this.#connection = new Connection(cluster, printer);
-    return this.#connection;
+    this.#cluster = await this.connectTo(this.#values.text("endpoints"), timeoutMs);
+    this.#stopOutageReports = reportOutages(this.#cluster, this.#commandTimeoutMs + TIMEOUT_MARGIN_MS, err);
+    return this.#cluster;
+  }
+
+  /** Connects if necessary, and sends a unary request. Rejects with StoreError, or like {@link connect}. */
+  async call<Request extends object, Response extends object>(
+    method: Method<Request, Response>,
+    request: Init<Request>,
+    limits?: CallLimits,
+  ): Promise<Response> {
+    return (await this.connect()).call(method, request, limits);
   }
 
   /** Sends a request and prints the response, using `textsOf` for the text formats. Rejects with StoreError. */
   async show<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     request: Init<Request>,
-    textsOf: (response: Response) => Pick<Result, "simple" | "fields">,
+    textsOf: (response: Response) => Result,
+    limits?: CallLimits,
   ): Promise<void> {
-    const connection = await this.connect();
-    const response = await connection.call(method, request);
-    connection.print(messageResult(method.response, response, textsOf(response)));
+    const response = await this.call(method, request, limits);
+    this.print(messageResult(method.response, response, textsOf(response)));
   }
 
   /** Sends a write request and prints the confirmation `done`. Rejects with StoreError. */
@@ -134,15 +142,34 @@ export class Session {
     }));
   }
 
+  /** Prints a result in the format of --write-out. Call only after `connect`. */
+  print(result: Result): void {
+    this.printer.print(result);
+  }
+
+  /** Prints a line to stdout, in any output format. */
+  printLine(text: string): void {
+    this.io.out(Buffer.from(`${text}\n`));
+  }
+
   /** Prints an informational message to stderr, but only in an interactive terminal. */
   notice(text: string): void {
     if (this.io.isInteractive) this.io.err(`${text}\n`);
   }
 
-  /** Opens a separate connection to one endpoint, which the caller must close. Call only after `connect`. */
-  async connectTo(endpoint: string): Promise<Connection> {
-    const { printer } = await this.connect();
-    return new Connection(await this.#clusterAt(endpoint), printer);
+  /** Creates a separate client of `endpoints`, which the caller must close. Call only after `connect`. */
+  async connectTo(endpoints: string, timeoutMs: number = this.#commandTimeoutMs): Promise<Cluster> {
+    return clusterAt(endpoints, await this.#valuesFor(endpoints), {
+      flagPrefix: "",
+      user: this.#user,
+      timeoutMs,
+      clientFile: this.#clientFile,
+      program: programNameOf(this.#words),
+    });
+  }
+
+  get #commandTimeoutMs(): number {
+    return parseDurationMs(this.#values.text("command-timeout"))!;
   }
 
   /**
@@ -179,22 +206,9 @@ export class Session {
     return values.withDefaults(readFlags(SHARED_FLAGS, await certificatesFor(urls)).values);
   }
 
-  async #clusterAt(
-    endpoints: string,
-    timeoutMs: number = parseDurationMs(this.#values.text("command-timeout"))!,
-  ): Promise<Cluster> {
-    return clusterAt(endpoints, await this.#valuesFor(endpoints), {
-      flagPrefix: "",
-      user: this.#user,
-      timeoutMs,
-      clientFile: this.#clientFile,
-      program: programNameOf(this.#words),
-    });
-  }
-
   close(): void {
     this.#stopOutageReports();
-    this.#connection?.cluster.close();
+    this.#cluster?.close();
   }
 
   async #askUser(): Promise<User | IssuedToken | null> {
@@ -217,35 +231,6 @@ export async function userOf(user: string, password: string, ask: () => Promise<
   const name = colon < 0 ? user : user.slice(0, colon);
   const found = colon < 0 ? await ask() : user.slice(colon + 1);
   return name === "" || found === "" ? null : { name, password: found };
-}
-
-/** A command's connection to a cluster, together with the printer for its results. */
-export class Connection {
-  readonly cluster: Cluster;
-  readonly printer: Printer;
-
-  constructor(cluster: Cluster, printer: Printer) {
-    this.cluster = cluster;
-    this.printer = printer;
-  }
-
-  /** Sends a unary request. Rejects with StoreError. */
-  call<Request extends object, Response extends object>(
-    method: Method<Request, Response>,
-    request: Init<Request>,
-    limits?: CallLimits,
-  ): Promise<Response> {
-    return this.cluster.call(method, request, limits);
-  }
-
-  /** Returns the high-level client, for the lock and election recipes. It closes together with the connection. */
-  store(): Store {
-    return storeOn(this.cluster);
-  }
-
-  print(result: Result): void {
-    this.printer.print(result);
-  }
 }
 
 /** The prefix of the environment variables that correspond to global flags. */

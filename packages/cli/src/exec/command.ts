@@ -3,13 +3,14 @@
 import { hostname } from "node:os";
 import { type Store, StoreError, TimeoutError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
+import { storeOn } from "@quorate/client/on-cluster";
 import { type Lock, type LockOptions, lock, oncePer } from "@quorate/client/recipes";
 import { parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand } from "../ctl/command.ts";
 import { releaseHold, WaitNotifier } from "../ctl/lock-helpers.ts";
-import type { Connection, Session } from "../ctl/session.ts";
+import type { Session } from "../ctl/session.ts";
 import { ChildProgram, codeOfSignal } from "./child-process.ts";
 
 const DESCRIPTION = `Runs a command while it holds a lock, and exits with the command's exit code.
@@ -73,7 +74,7 @@ export const exec: CtlCommand = {
     }
     const { values, io } = session;
     const killAfterMs = durationOf(session, "kill-after");
-    const connection = await session.connect(Number.POSITIVE_INFINITY);
+    const store = storeOn(await session.connect(Number.POSITIVE_INFINITY));
     const program = new ChildProgram(command, killAfterMs);
     const report = (text: string): void => io.err(`quorate exec: ${text}`);
     const period = values.isSet("once-per") ? values.text("once-per") : null;
@@ -90,9 +91,9 @@ export const exec: CtlCommand = {
       onWait: waitNotifier.onWait,
       standsAgain: true,
     };
-    const job = { store: connection.store(), name: values.text("lock"), program, waitNotifier, report };
+    const job = { store, name: values.text("lock"), program, waitNotifier, report };
     const run = period === null ? runLocked(job, options) : runOncePer(job, period, options, isVerbose);
-    await run.catch((error: unknown) => notHeld(error, program.stopped, connection)).finally(() => waitNotifier.end());
+    await run.catch((error: unknown) => notHeld(error, program.stopped, session)).finally(() => waitNotifier.end());
   },
 };
 
@@ -107,11 +108,7 @@ interface Job {
 
 async function runLocked(job: Job, options: LockOptions): Promise<void> {
   const held = await lock(job.store, job.name, options);
-  try {
-    await runWith(held, job);
-  } finally {
-    await releaseHold(held);
-  }
+  await runWith(held, job).finally(() => releaseHold(held));
 }
 
 async function runOncePer(job: Job, period: string, options: LockOptions, isVerbose: boolean): Promise<void> {
@@ -152,12 +149,12 @@ async function runWith(held: Lock, { program, waitNotifier, report }: Job): Prom
 /** The time allowed for one round trip to a member. */
 const RESPONSE_TIMEOUT_MS = 1_000;
 
-async function notHeld(error: unknown, stopped: AbortSignal, connection: Connection): Promise<never> {
+async function notHeld(error: unknown, stopped: AbortSignal, session: Session): Promise<never> {
   if (stopped.aborted) throw new CommandError(codeOfSignal(stopped.reason), "stopped while waiting for the lock");
   if (error instanceof TimeoutError) {
     // The timeout may mean that no member was reachable, rather than that another process held the lock. Send a probe
     // request to tell the two cases apart.
-    await connection
+    await session
       .call(methods.range, { key: Buffer.alloc(1) }, { timeoutMs: RESPONSE_TIMEOUT_MS })
       .catch((problem: unknown) => {
         if (!(problem instanceof StoreError) || problem.code === "PERMISSION_DENIED") return;

@@ -18,8 +18,9 @@ import { ownAmong } from "../backup/clone-detection.ts";
 import { inventoryOfDestination, inventoryOfMembers, type ListedBackup, sourceOf } from "../backup/inventory.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { reasonOf } from "../command-line/go-formatting.ts";
+import type { KeyRange } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
-import type { HistoryBounds, KeyRange } from "./history-reader.ts";
+import type { HistoryBounds } from "./history-reader.ts";
 import { counted, type Output } from "./output-format.ts";
 import type { Period } from "./time-range.ts";
 

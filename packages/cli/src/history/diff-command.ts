@@ -7,11 +7,11 @@ import { CompactedError } from "@quorate/client";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
 import { type CtlCommand, onlyOperand } from "../ctl/command.ts";
-import { bytesOf } from "../ctl/input-parsing.ts";
+import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import { changesOf, type RevisionRange } from "./change-stream.ts";
 import { byKeyAndRevision, ExternalSorter, foldedByKey, type Row } from "./external-sort.ts";
-import { type HistoryReader, rangeOfPrefix, withHistoryReader } from "./history-reader.ts";
-import { bytesJson, Columns, counted, displayText, Output, STAMP_HEADINGS, stampJson } from "./output-format.ts";
+import { type HistoryReader, withHistoryReader } from "./history-reader.ts";
+import { bytesJson, Columns, counted, displayText, type Output, STAMP_HEADINGS, stampJson } from "./output-format.ts";
 import { type Boundaries, boundariesOf, PERIOD_FLAGS, periodOf, periodText } from "./time-range.ts";
 
 export const diff: CtlCommand = {
@@ -30,8 +30,7 @@ quorate diff app/ --since 1h -w json   # a line of JSON for each key`,
   async run(session, operands) {
     const prefix = bytesOf(onlyOperand(operands, 'diff takes one prefix; "" means all keys'));
     const boundaries = boundariesOf(session.values, Date.now());
-    await withHistoryReader(session, rangeOfPrefix(prefix), async (reader, isJson) => {
-      const output = new Output(session.io, isJson);
+    await withHistoryReader(session, rangeOfPrefix(prefix), async (reader, output) => {
       try {
         await show(
           reader,

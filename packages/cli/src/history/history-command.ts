@@ -11,7 +11,15 @@ import { bytesOf } from "../ctl/input-parsing.ts";
 import { changesOf } from "./change-stream.ts";
 import { ExternalSorter } from "./external-sort.ts";
 import { type HistoryBounds, type HistoryReader, withHistoryReader } from "./history-reader.ts";
-import { bytesJson, Columns, displayText, Output, STAMP_HEADINGS, stampJson, valuePreview } from "./output-format.ts";
+import {
+  bytesJson,
+  Columns,
+  displayText,
+  type Output,
+  STAMP_HEADINGS,
+  stampJson,
+  valuePreview,
+} from "./output-format.ts";
 
 export const history: CtlCommand = {
   name: "history",
@@ -34,8 +42,7 @@ quorate history app/config -w json              # a line of JSON for each versio
     if (key.length === 0) throw badArguments("the key is empty");
     const limit = Number(session.values.integer("limit")) || Number.POSITIVE_INFINITY;
     const valueText = session.values.isTrue("values") ? displayText : valuePreview;
-    await withHistoryReader(session, { key, rangeEnd: Buffer.alloc(0) }, async (reader, isJson) => {
-      const output = new Output(session.io, isJson);
+    await withHistoryReader(session, { key, rangeEnd: Buffer.alloc(0) }, async (reader, output) => {
       const bounds = await reader.bounds();
       const columns = new Columns(["REVISION", ...STAMP_HEADINGS, "CHANGE", "VALUE"]);
       let count = 0;
@@ -55,7 +62,7 @@ quorate history app/config -w json              # a line of JSON for each versio
           changeOf(version),
           version.createRevision === 0 ? "" : valueText(version.value),
         ];
-        if (isJson) output.json(versions.map(asJson));
+        if (output.isJson) output.json(versions.map(asJson));
         else output.lines(columns.lines(versions.map(asCells)));
         count += versions.length;
         if (count === limit) break;

@@ -1,12 +1,3 @@
-/**
- * Reads the MVCC history of a key range: which revisions are readable, the keys at past revisions, and each revision's
- * metadata (time, user and address; called a "stamp").
- *
- * Three features need Quorate's own gRPC service quorate.History: revision metadata, finding the revision at a given
- * time, and listing a key's versions. etcd and earlier Quorate releases lack that service, but support everything else
- * here.
- */
-import { type ErrorKind, prefixEnd } from "@quorate/api";
 import {
   type KeyValue,
   MomentRequest,
@@ -20,21 +11,14 @@ import {
   VersionsResponse,
 } from "@quorate/api/messages";
 import { CompactedError, StoreError } from "@quorate/client";
-import { type Cluster, kindOf, methods } from "@quorate/client/cluster";
+import { type Cluster, methods } from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { errorKindOf } from "../ctl/command.ts";
+import type { KeyRange } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
-import { ownMethod } from "../own-methods.ts";
-
-/** A key range as in etcd's requests: an empty `rangeEnd` means the single key `key`. */
-export interface KeyRange {
-  readonly key: Uint8Array;
-  readonly rangeEnd: Uint8Array;
-}
-
-export function rangeOfPrefix(prefix: Uint8Array): KeyRange {
-  return { key: prefix.length === 0 ? Buffer.of(0) : prefix, rangeEnd: prefixEnd(prefix) };
-}
+import { nullIfUnimplemented, ownMethod } from "../own-methods.ts";
+import { Output } from "./output-format.ts";
 
 /** The range of revisions that can be read. */
 export interface HistoryBounds {
@@ -103,7 +87,7 @@ export class HistoryReader {
 
   /** Looks up the revisions around a Unix time (ms). Returns null if the member does not record revision times. */
   moment(timeMs: number): Promise<MomentResponse | null> {
-    return unlessUnimplemented(this.cluster.call(MOMENT, { timeMs }));
+    return this.cluster.call(MOMENT, { timeMs }).catch(nullIfUnimplemented);
   }
 
   /**
@@ -111,7 +95,7 @@ export class HistoryReader {
    * support this call.
    */
   versions(revision: number, limit: number): Promise<VersionsResponse | null> {
-    return unlessUnimplemented(this.cluster.call(VERSIONS, { key: this.range.key, revision, limit }));
+    return this.cluster.call(VERSIONS, { key: this.range.key, revision, limit }).catch(nullIfUnimplemented);
   }
 
   /** Returns the metadata of the given revisions, by revision. Revisions without metadata are omitted. */
@@ -120,7 +104,7 @@ export class HistoryReader {
     const found = new Map<number, Stamp>();
     for (let at = 0; at < wanted.length; at += STAMPS_MAX) {
       const asked = this.cluster.call(STAMPS, { revisions: wanted.slice(at, at + STAMPS_MAX) });
-      for (const stamp of (await unlessUnimplemented(asked))?.stamps ?? []) found.set(stamp.revision, stamp);
+      for (const stamp of (await asked.catch(nullIfUnimplemented))?.stamps ?? []) found.set(stamp.revision, stamp);
     }
     return found;
   }
@@ -192,33 +176,29 @@ export class HistoryReader {
 export async function withHistoryReader(
   session: Session,
   range: KeyRange,
-  work: (reader: HistoryReader, isJson: boolean) => Promise<void>,
+  work: (reader: HistoryReader, output: Output) => Promise<void>,
 ): Promise<void> {
-  const { cluster, printer } = await session.connect();
-  const isJson = printer.format === "json";
-  if (!isJson && printer.format !== "simple") {
+  const cluster = await session.connect();
+  const { printer } = session;
+  const output = new Output(session.io, printer.format === "json");
+  if (!output.isJson && printer.format !== "simple") {
     const cause = new Error("--write-out takes simple, json here");
     throw new CommandError(EXIT.badFeature, `${printer.format} not supported as output format`, { cause });
   }
   await cluster.call(methods.range, { ...range, countOnly: true });
   const reader = new HistoryReader(cluster, range);
   const endpoints = session.values.text("endpoints").split(",");
-  if (endpoints.length === 1 || (await reader.moment(1)) !== null) return work(reader, isJson);
+  if (endpoints.length === 1 || (await reader.moment(1)) !== null) return work(reader, output);
   for (const endpoint of endpoints) {
-    const other = new HistoryReader((await session.connectTo(endpoint)).cluster, range);
+    const other = new HistoryReader(await session.connectTo(endpoint), range);
     try {
       // Use this member only if it responds and records the time and user of each revision.
-      if ((await other.moment(1).catch(() => null)) !== null) return await work(other, isJson);
+      if ((await other.moment(1).catch(() => null)) !== null) return await work(other, output);
     } finally {
       other.cluster.close();
     }
   }
-  return work(reader, isJson);
-}
-
-/** Returns the kind of an etcd server error, or undefined for any other error. */
-export function errorKindOf(error: unknown): ErrorKind | undefined {
-  return error instanceof StoreError && error.cause instanceof RpcError ? kindOf(error.cause) : undefined;
+  return work(reader, output);
 }
 
 /** True if the member or gRPC rejected a transaction because it has too many operations or too many bytes. */
@@ -226,13 +206,4 @@ export function isTxnTooLarge(error: unknown): boolean {
   const kind = errorKindOf(error);
   if (kind !== undefined) return kind === "TooManyOperations" || kind === "RequestTooLarge";
   return error instanceof StoreError && error.cause instanceof RpcError && /larger than max/.test(error.cause.message);
-}
-
-async function unlessUnimplemented<Response>(call: Promise<Response>): Promise<Response | null> {
-  try {
-    return await call;
-  } catch (error) {
-    if (error instanceof StoreError && error.code === "UNIMPLEMENTED") return null;
-    throw error;
-  }
 }

@@ -10,13 +10,13 @@ import { shellQuote } from "../cluster/suggested-commands.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type FlagValues, flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../ctl/command.ts";
-import { bytesOf } from "../ctl/input-parsing.ts";
+import { bytesOf, rangeOfPrefix } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { unambiguousTimeText } from "../time/time-arguments.ts";
 import { readBackups } from "./backup-reader.ts";
 import type { Row } from "./external-sort.ts";
-import { type HistoryReader, rangeOfPrefix, withHistoryReader } from "./history-reader.ts";
-import { counted, displayText, Output } from "./output-format.ts";
+import { type HistoryReader, withHistoryReader } from "./history-reader.ts";
+import { counted, displayText, type Output } from "./output-format.ts";
 import { boundariesOf, PERIOD_FLAGS } from "./time-range.ts";
 import { LEASED, type Plan, planOf, Tallies, type UndeleteOptions } from "./undelete-plan.ts";
 import { listKeys, reportJson, showPlan, showSkipped } from "./undelete-report.ts";
@@ -63,8 +63,7 @@ quorate undelete app/ --since yesterday --from snapshot.db`,
     const prefix = prefixOf(session.values, operands);
     const options = optionsOf(session.values);
     const identities = await identitiesOf(session.values);
-    await withHistoryReader(session, rangeOfPrefix(prefix), async (reader, isJson) => {
-      const output = new Output(session.io, isJson);
+    await withHistoryReader(session, rangeOfPrefix(prefix), async (reader, output) => {
       const plan = await planWithRetries(
         reader,
         { ...options, readBackups: (gap, take) => readBackups(session, gap, take, output, identities) },
@@ -75,7 +74,7 @@ quorate undelete app/ --since yesterday --from snapshot.db`,
           output.notice("the history reaches back far enough: no backup is read");
         const subject = `${prefix.length === 0 ? "in the store" : `under ${displayText(prefix)}`}${options.by === null ? "" : ` by ${displayText(options.by)}`}`;
         if (session.values.isTrue("list")) listKeys(plan, output);
-        if (!isJson) await showPlan(reader, plan, subject, output);
+        if (!output.isJson) await showPlan(reader, plan, subject, output);
         await finish(session, reader, plan, output);
       } finally {
         plan.keys.close();

@@ -246,7 +246,7 @@ async function decide(
   output: Output,
 ): Promise<void> {
   const { keys, tallies, sums, period, bounds } = plan;
-  const leases = new Leases(reader);
+  const leases = new Map<bigint, boolean>();
   const readsOf = ({ key, tag, modRevision }: Row<Found>): KeyAt[] => {
     const now = { key, revision: bounds.revision };
     return tag === "chosen" ? [now, { key, revision: modRevision - 1 }] : [now];
@@ -257,7 +257,8 @@ async function decide(
   };
   let count = 0;
   for await (const batch of reader.read(candidates, readsOf)) {
-    await leases.lookUp(batch.flatMap(([row, [now, before = row]]) => (now === undefined ? [before.lease] : [])));
+    const ids = batch.flatMap(([row, [now, before = row]]) => (now === undefined ? [before.lease] : []));
+    await lookUpLeases(reader, ids, leases);
     for (const [row, [now, before = row]] of batch) {
       if (row.tag === "passed") skip("written-since", now ?? row);
       // Nothing to restore: the key was created and deleted in one transaction, or the key from the backup was never
@@ -265,7 +266,7 @@ async function decide(
       else if (before.createRevision === 0 || now?.createRevision === before.createRevision) continue;
       else if (now !== undefined) skip(outcomeOfExistingKey(now, before), now);
       else {
-        const isAlive = leases.isAlive(before.lease);
+        const isAlive = leases.get(before.lease) === true;
         const outcome = outcomeOfMissingKey(before, isAlive, options.leased);
         if (outcome !== "put-back") {
           skip(outcome, before);
@@ -308,23 +309,14 @@ function outcomeOfMissingKey(
 
 const LEASES_REMEMBERED = 10_000;
 
-class Leases {
-  readonly #reader: HistoryReader;
-  readonly #isAlive = new Map<bigint, boolean>();
-
-  constructor(reader: HistoryReader) {
-    this.#reader = reader;
-  }
-
-  async lookUp(ids: readonly bigint[]): Promise<void> {
-    if (this.#isAlive.size > LEASES_REMEMBERED) this.#isAlive.clear();
-    const unknown = [...new Set(ids)].filter((id) => id !== 0n && !this.#isAlive.has(id));
-    const answers = await Promise.all(unknown.map((ID) => this.#reader.cluster.call(methods.leaseTimeToLive, { ID })));
-    for (const [i, { TTL }] of answers.entries()) this.#isAlive.set(unknown[i]!, TTL >= 0);
-  }
-
-  /** True if the lease exists. Valid only for the IDs of the latest `lookUp` call. */
-  isAlive(id: bigint): boolean {
-    return this.#isAlive.get(id) === true;
-  }
+/** Records in `isAlive` whether each of the leases exists. Earlier entries may be evicted. */
+async function lookUpLeases(
+  { cluster }: HistoryReader,
+  ids: readonly bigint[],
+  isAlive: Map<bigint, boolean>,
+): Promise<void> {
+  if (isAlive.size > LEASES_REMEMBERED) isAlive.clear();
+  const unknown = [...new Set(ids)].filter((id) => id !== 0n && !isAlive.has(id));
+  const answers = await Promise.all(unknown.map((ID) => cluster.call(methods.leaseTimeToLive, { ID })));
+  for (const [i, { TTL }] of answers.entries()) isAlive.set(unknown[i]!, TTL >= 0);
 }

@@ -18,8 +18,9 @@
 import { CompareResult, CompareTarget } from "@quorate/api";
 import type { Compare, Init, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { StoreError, UnknownOutcomeError } from "@quorate/client";
+import { errorKindOf } from "../ctl/command.ts";
 import type { Row } from "./external-sort.ts";
-import { errorKindOf, isTxnTooLarge, TXN_OPERATIONS } from "./history-reader.ts";
+import { isTxnTooLarge, TXN_OPERATIONS } from "./history-reader.ts";
 import { type KeyOutcome, outcomeOfExistingKey } from "./undelete-plan.ts";
 
 export interface Target {

@@ -83,7 +83,6 @@ function explainRootOnly(error: unknown): never {
 }
 
 async function show(session: Session, prefix: Uint8Array, sinceMs: number): Promise<void> {
-  const connection = await session.connect();
   const report = await usageByPrefix(session, prefix, sinceMs);
   if (report === null) {
     const lines = (await votersOf(session)).map((voter) => `${voterText(voter)}\n`);
@@ -91,6 +90,9 @@ async function show(session: Session, prefix: Uint8Array, sinceMs: number): Prom
     const problem = "no reachable member reports usage by prefix: they run etcd or an earlier release";
     throw new CommandError(EXIT.badFeature, `${problem}. "quorate space free" works with them all the same`);
   }
-  connection.print({ simple: () => [reportText(report, sinceMs)], json: () => JSON.stringify(reportJson(report)) });
+  session.print({
+    simple: () => [reportText(report, sinceMs)],
+    json: () => JSON.stringify(reportJson(report)),
+  });
   session.notice('\n"quorate space PREFIX" shows more detail, and "quorate space --help" says how to free space.');
 }

@@ -7,16 +7,17 @@
  */
 
 import { AlarmAction, AlarmType, CompareResult, CompareTarget, prefixEnd } from "@quorate/api";
-import { CompactedError, NoSpaceError, StoreError } from "@quorate/client";
-import { methods } from "@quorate/client/cluster";
+import { CompactedError, NoSpaceError } from "@quorate/client";
+import { type Cluster, methods } from "@quorate/client/cluster";
 import { corruptionIn } from "@quorate/health";
 import { NO_BYTES, parseDurationMs } from "@quorate/platform";
 import { sizeText } from "@quorate/platform/formats";
 import { confirmInSession, sleep, stepsText } from "../cluster/confirmation-prompt.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { textOf } from "../ctl/command.ts";
+import { explained } from "../ctl/command.ts";
 import { withEndpoint } from "../ctl/commands/endpoint.ts";
-import type { Connection, Session } from "../ctl/session.ts";
+import type { Session } from "../ctl/session.ts";
+import { counted } from "../history/output-format.ts";
 import {
   longCallLimits,
   usageByPrefix,
@@ -25,7 +26,7 @@ import {
   voterStatusAt,
   votersOf,
 } from "./member-usage.ts";
-import { keysText, nameText, reportText, tableText, voterJson, voterText } from "./usage-report.ts";
+import { nameText, reportText, tableText, voterJson, voterText } from "./usage-report.ts";
 
 const POLL_MS = 100;
 /**
@@ -46,24 +47,23 @@ const RESUME_HINT = '"quorate space free --history" continues without deleting k
  * show the growth since the Unix time `sinceMs`.
  */
 export async function free(session: Session, prefix: Uint8Array | null, sinceMs: number): Promise<void> {
-  const connection = await session.connect();
+  await session.connect();
   const { out, err } = session.io;
   // Print an empty result, so that an unsupported output format fails before anything is changed.
-  if (connection.printer.format !== "json") connection.print({ simple: () => [], json: () => "" });
+  if (session.printer.format !== "json") session.print({ simple: () => [], json: () => "" });
   const printLine = (text: string): void =>
-    connection.printer.format === "json" ? err(`${text}\n`) : out(Buffer.from(`${text}\n`));
-  const end = (result: object): void => connection.print({ simple: () => [], json: () => JSON.stringify(result) });
+    session.printer.format === "json" ? err(`${text}\n`) : out(Buffer.from(`${text}\n`));
+  const end = (result: object): void => session.print({ simple: () => [], json: () => JSON.stringify(result) });
 
   const plan = await planOf(session, prefix, sinceMs);
   printLine(plan.text);
   if (!(await confirmInSession(session))) return end({ isDone: false, keyCount: plan.keyCount });
 
   const { keyCount, revision } = await deleteKeys(session, prefix);
-  if (prefix !== null) printLine(`Deleted ${keysText(keyCount)}.`);
-  const { voters, writesWork } = await reclaimSpace(session, revision, printLine).catch((error: unknown) => {
-    if (!(error instanceof StoreError)) throw error;
-    throw new CommandError(EXIT.error, `${textOf(error)}. ${RESUME_HINT}`, { cause: error });
-  });
+  if (prefix !== null) printLine(`Deleted ${counted(keyCount)}.`);
+  const { voters, writesWork } = await reclaimSpace(session, revision, printLine).catch(
+    explained((text) => `${text}. ${RESUME_HINT}`),
+  );
   for (const voter of voters) printLine(`  ${voterText(voter)}`);
   end({ isDone: true, keyCount, compactRevision: revision, writesWork, members: voters.map(voterJson) });
   if (writesWork) return printLine("Writes work.");
@@ -89,11 +89,10 @@ async function planOf(
   prefix: Uint8Array | null,
   sinceMs: number,
 ): Promise<{ text: string; keyCount: number }> {
-  const connection = await session.connect();
   const report = await usageByPrefix(session, prefix ?? NO_BYTES, sinceMs);
   // If the members return no usage report, use UserList to check that the user is root. A user other than root might
   // delete the keys and then be denied the compaction.
-  if (report === null) await connection.call(methods.userList, {});
+  if (report === null) await session.call(methods.userList, {});
   const history = report === null ? "" : ` (${sizeText(report.usage!.historyBytes)})`;
   const steps = [
     `Compact. That permanently removes ALL history${history} of all keys:\n` +
@@ -103,10 +102,10 @@ async function planOf(
   if (prefix === null) return { text: `No key is deleted.\n${stepsText(steps)}`, keyCount: 0 };
   const counting = { key: prefix, rangeEnd: prefixEnd(prefix), countOnly: true };
   const keyCount =
-    report?.total?.keyCount ?? (await connection.call(methods.range, counting, longCallLimits(session))).count;
+    report?.total?.keyCount ?? (await session.call(methods.range, counting, longCallLimits(session))).count;
   if (keyCount === 0) throw new CommandError(EXIT.error, `no key begins with ${nameText(prefix)}. ${RESUME_HINT}`);
   const size = report === null ? "" : `, ${sizeText(report.total!.liveBytes)}`;
-  const deletion = `Delete all keys that begin with ${nameText(prefix)}: ${keysText(keyCount)}${size}.`;
+  const deletion = `Delete all keys that begin with ${nameText(prefix)}: ${counted(keyCount)}${size}.`;
   return { text: `${report === null ? "" : `${tableText(report)}\n`}${stepsText([deletion, ...steps])}`, keyCount };
 }
 
@@ -115,13 +114,12 @@ async function deleteKeys(
   session: Session,
   prefix: Uint8Array | null,
 ): Promise<{ keyCount: number; revision: number }> {
-  const connection = await session.connect();
   if (prefix === null) {
-    const { header } = await connection.call(methods.range, { key: PROBED_KEY, countOnly: true });
+    const { header } = await session.call(methods.range, { key: PROBED_KEY, countOnly: true });
     return { keyCount: 0, revision: header!.revision };
   }
   const request = { key: prefix, rangeEnd: prefixEnd(prefix) };
-  const { deleted, header } = await connection.call(methods.deleteRange, request, longCallLimits(session));
+  const { deleted, header } = await session.call(methods.deleteRange, request, longCallLimits(session));
   return { keyCount: deleted, revision: header!.revision };
 }
 
@@ -131,26 +129,26 @@ async function reclaimSpace(
   revision: number,
   printLine: (text: string) => void,
 ): Promise<{ voters: Voter[]; writesWork: boolean }> {
-  const connection = await session.connect();
+  const cluster = await session.connect();
   // Do not request a physical compaction if a voter is low on disk space. Such a compaction waits for a database
   // commit, and a full volume may have no space for that commit. The loop below waits for the voters instead.
   const isLowOnDisk = (await votersOf(session)).some(({ state }) => (state?.usage?.volumeMissingBytes ?? 0) > 0);
-  await compact(session, connection, revision, !isLowOnDisk);
+  await compact(session, cluster, revision, !isLowOnDisk);
   printLine(`Compacted at revision ${revision}.`);
   const voters: Voter[] = [];
   // One voter at a time, because an etcd member serves no requests while it is being defragmented.
   for (const voter of await votersOf(session)) voters.push(await awaitReclaim(session, voter, revision, printLine));
   const reachable = voters.flatMap(({ state }) => state ?? []);
-  const { alarms } = await connection.call(methods.alarm, { action: AlarmAction.GET });
+  const { alarms } = await session.call(methods.alarm, { action: AlarmAction.GET });
   const raised = alarms.filter(({ alarm }) => alarm === AlarmType.NOSPACE);
   if (raised.length > 0 && reachable.some(({ usage }) => usage?.hasRoom === false))
     return { voters, writesWork: false };
   // A member that is still full raises its alarm again on the next write.
   for (const { memberID, alarm } of raised)
-    await connection.call(methods.alarm, { action: AlarmAction.DEACTIVATE, memberID, alarm });
+    await session.call(methods.alarm, { action: AlarmAction.DEACTIVATE, memberID, alarm });
   const untilMs = performance.now() + SETTLING_MS;
   for (;;) {
-    let writesWork = await acceptsWrites(connection);
+    let writesWork = await acceptsWrites(cluster);
     for (const { endpoint } of reachable) writesWork &&= await withEndpoint(session, endpoint, acceptsWrites);
     if (writesWork || performance.now() > untilMs) return { voters, writesWork };
     await sleep(POLL_MS);
@@ -161,7 +159,7 @@ async function reclaimSpace(
  * Compacts at `revision`. If `physical`, resolves once the member has removed the compacted records, even if another
  * client requested that compaction first.
  */
-async function compact(session: Session, member: Connection, revision: number, physical: boolean): Promise<void> {
+async function compact(session: Session, member: Cluster, revision: number, physical: boolean): Promise<void> {
   await member.call(methods.compact, { revision, physical }, longCallLimits(session)).catch((error: unknown) => {
     if (!(error instanceof CompactedError)) throw error;
   });
@@ -222,7 +220,7 @@ const PROBED_KEY = Buffer.from("health");
  * Tests whether a member accepts writes, without changing a key. It sends a transaction with a put whose condition
  * (version below 0) can never hold. The member's quota and alarm checks still apply to that put.
  */
-async function acceptsWrites(member: Connection): Promise<boolean> {
+async function acceptsWrites(member: Cluster): Promise<boolean> {
   const never = { key: PROBED_KEY, target: CompareTarget.VERSION, result: CompareResult.LESS, version: 0 };
   try {
     await member.call(methods.txn, { compare: [never], success: [{ requestPut: { key: PROBED_KEY } }] });

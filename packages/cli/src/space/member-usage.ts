@@ -7,10 +7,10 @@ import {
   type StatusResponse,
 } from "@quorate/api/messages";
 import { AccessError, StoreError } from "@quorate/client";
-import { type CallLimits, methods } from "@quorate/client/cluster";
+import { type CallLimits, type Cluster, methods } from "@quorate/client/cluster";
 import { endpointsOf, withEndpoint } from "../ctl/commands/endpoint.ts";
-import type { Connection, Session } from "../ctl/session.ts";
-import { ownMethod } from "../own-methods.ts";
+import type { Session } from "../ctl/session.ts";
+import { nullIfUnimplemented, ownMethod } from "../own-methods.ts";
 
 const USAGE = ownMethod("Space/SpaceUsage", SpaceUsageRequest, SpaceUsageResponse, { isLocal: true });
 
@@ -47,8 +47,7 @@ export interface VoterStatus {
  * Rejects with StoreError.
  */
 export async function votersOf(session: Session): Promise<Voter[]> {
-  const connection = await session.connect();
-  const voters = (await connection.call(methods.memberList, {})).members.filter(({ isLearner }) => !isLearner);
+  const voters = (await session.call(methods.memberList, {})).members.filter(({ isLearner }) => !isLearner);
   const endpoints = new Set([
     ...voters.flatMap(({ clientURLs }) => clientURLs),
     ...(await endpointsOf(session, false)),
@@ -66,7 +65,7 @@ export function voterStatusAt(session: Session, endpoint: string): Promise<Voter
   return withEndpoint(session, endpoint, async (member) => ({
     endpoint,
     status: await member.call(methods.status, {}),
-    usage: await usageOf(member),
+    usage: await member.call(USAGE, {}).catch(nullIfUnimplemented),
   })).catch((error: unknown) => {
     if (error instanceof StoreError && !(error instanceof AccessError && error.code === "PERMISSION_DENIED"))
       return null;
@@ -83,12 +82,11 @@ export async function usageByPrefix(
   prefix: Uint8Array,
   sinceMs: number,
 ): Promise<SpaceByPrefixResponse | null> {
-  const usageAt = (member: Connection): Promise<SpaceByPrefixResponse | null> =>
+  const usageAt = (member: Cluster): Promise<SpaceByPrefixResponse | null> =>
     member.call(BY_PREFIX, { prefix, sinceMs }, longCallLimits(session)).catch(nullIfUnimplemented);
-  const connection = await session.connect();
   // Make a call with the normal timeout first, so that an unavailable cluster fails fast.
-  const { members } = await connection.call(methods.memberList, { linearizable: true });
-  const report = await usageAt(connection);
+  const { members } = await session.call(methods.memberList, { linearizable: true });
+  const report = await usageAt(await session.connect());
   const isOfMember = members.some(({ ID }) => ID === report?.header?.memberId);
   if (report !== null) return isOfMember ? report : withVotersLimits(session, report);
   const able = (await votersOf(session)).find(({ state }) => state !== null && state.usage !== null);
@@ -104,13 +102,4 @@ async function withVotersLimits(session: Session, report: SpaceByPrefixResponse)
   if (usage !== undefined) return { ...report, usage };
   session.io.err("The limits are unknown: an observer has none of its own, and no voter answers from here.\n");
   return report;
-}
-
-function usageOf(member: Connection): Promise<SpaceUsageResponse | null> {
-  return member.call(USAGE, {}).catch(nullIfUnimplemented);
-}
-
-function nullIfUnimplemented(error: unknown): null {
-  if (error instanceof StoreError && error.code === "UNIMPLEMENTED") return null;
-  throw error;
 }

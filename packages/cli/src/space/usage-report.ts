@@ -114,10 +114,6 @@ export function nameText(name: Uint8Array): string {
   return /^[^\s"\\]+$/.test(text) ? text : quoted(name);
 }
 
-export function keysText(count: number): string {
-  return count === 1 ? "1 key" : `${count.toLocaleString("en-US")} keys`;
-}
-
 function shareText(bytes: number, limitBytes: number): string {
   if (limitBytes < 0) return `${sizeText(bytes)}, no limit`;
   return `${sizeText(bytes)} of ${sizeText(limitBytes)} (${Math.round((100 * bytes) / limitBytes)} %)`;

@@ -53,7 +53,8 @@ export const topCommand: CtlCommand = {
     if (options.limit < 0) throw badArguments("--limit takes a number of rows");
     const nowMs = Date.now();
     const sinceMs = values.isSet("since") ? pastTimeOf("since", values.text("since"), nowMs) : null;
-    const { printer, cluster } = await session.connect();
+    const cluster = await session.connect();
+    const { printer } = session;
     const collector = new TrafficCollector(session);
     try {
       const isLive = io.isInteractive && sinceMs === null && !values.isTrue("once");

@@ -4,13 +4,13 @@
  */
 import { type Member, TopRequest, TopResponse } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
-import { kindOf, methods } from "@quorate/client/cluster";
+import { type Cluster, methods } from "@quorate/client/cluster";
 import { type ClusterReport, observersOf, type SelfReport, shortened } from "@quorate/health";
 import { quoted } from "@quorate/platform";
-import { RpcError } from "@quorate/rpc";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { errorKindOf } from "../ctl/command.ts";
 import { withFlagNames } from "../ctl/connection-options.ts";
-import type { Connection, Session } from "../ctl/session.ts";
+import type { Session } from "../ctl/session.ts";
 import { ownMethod, REPORT } from "../own-methods.ts";
 
 const TOP = ownMethod("Traffic/Top", TopRequest, TopResponse, { isLocal: true });
@@ -37,7 +37,7 @@ export interface TrafficReports {
 export class TrafficCollector {
   readonly #session: Session;
   /** The open connections, keyed by the member's client URLs. */
-  readonly #connections = new Map<string, Connection>();
+  readonly #connections = new Map<string, Cluster>();
   #members: readonly Member[] = [];
   #observers: readonly Target[] = [];
 
@@ -76,14 +76,14 @@ export class TrafficCollector {
   }
 
   close(): void {
-    for (const { cluster } of this.#connections.values()) cluster.close();
+    for (const cluster of this.#connections.values()) cluster.close();
   }
 
   /**
    * Returns the cluster's observers (read replicas); etcd has none. Every member knows all observers, but an observer
    * knows only itself. So if `given` is connected to an observer, the members are queried.
    */
-  async #observersKnownTo(given: Connection, timeoutMs: number): Promise<Target[]> {
+  async #observersKnownTo(given: Cluster, timeoutMs: number): Promise<Target[]> {
     const reportOf = async <Report>(ofCluster: boolean): Promise<Report> =>
       JSON.parse((await given.call(REPORT, { ofCluster }, { timeoutMs })).json);
     try {
@@ -109,7 +109,7 @@ export class TrafficCollector {
    */
   async #collectFrom(
     { ID, clientURLs }: Target,
-    given: Connection | null,
+    given: Cluster | null,
     lastMs: number,
     timeoutMs: number,
   ): Promise<{ top: TopResponse } | { why: string; hasNoStatistics: boolean }> {
@@ -121,7 +121,7 @@ export class TrafficCollector {
       return { why: "cannot be reached: another member answers at its address", hasNoStatistics: false };
     } catch (error) {
       if (!(error instanceof StoreError || error instanceof CommandError)) throw error;
-      if (error.cause instanceof RpcError && kindOf(error.cause) === "PermissionDenied") {
+      if (errorKindOf(error) === "PermissionDenied") {
         const text = "only root may see what all clients do: ask with --user root, or as a user with the role root";
         throw new CommandError(EXIT.error, text);
       }
@@ -131,7 +131,7 @@ export class TrafficCollector {
     }
   }
 
-  async #to(urls: readonly string[]): Promise<Connection> {
+  async #to(urls: readonly string[]): Promise<Cluster> {
     const endpoints = urls.join();
     const connection = this.#connections.get(endpoints) ?? (await this.#session.connectTo(endpoints));
     this.#connections.set(endpoints, connection);

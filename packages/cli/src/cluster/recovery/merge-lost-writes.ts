@@ -18,9 +18,11 @@ import { type Choices, type Fork, forkAt, isChosen } from "@quorate/lifecycle/di
 import { NO_BYTES } from "@quorate/platform";
 import { outlineOfSnapshot } from "@quorate/server/offline-tools";
 import type { Copy } from "@quorate/server/recovery";
+import { errorKindOf } from "../../ctl/command.ts";
 import { saveSnapshot } from "../../ctl/commands/snapshot.ts";
+import { rangeOfPrefix } from "../../ctl/input-parsing.ts";
 import { changesOf } from "../../history/change-stream.ts";
-import { errorKindOf, HistoryReader, isTxnTooLarge, rangeOfPrefix } from "../../history/history-reader.ts";
+import { HistoryReader, isTxnTooLarge } from "../../history/history-reader.ts";
 import { counted, displayText, valuePreview } from "../../history/output-format.ts";
 import { CommandFailure, printLine } from "../confirmation-prompt.ts";
 import { onlyAt } from "../connection/address-choice.ts";

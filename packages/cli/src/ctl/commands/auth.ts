@@ -1,15 +1,13 @@
 /** The authentication and RBAC commands: `quorate ctl auth`, `user` and `role`. */
 import { PermissionType, prefixEnd } from "@quorate/api";
 import { AuthRoleGetResponse, type Permission } from "@quorate/api/messages";
-import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
-import { type FlagValues, flag } from "../../command-line/flags.ts";
+import { type Flag, type FlagValues, flag } from "../../command-line/flags.ts";
 import { quoted } from "../../command-line/go-formatting.ts";
 import { messageResult, type OutputChunks, type Result } from "../../command-line/result-printer.ts";
-import { badArguments, type CtlGroup, onlyOperand, textOf } from "../command.ts";
-import { bytesOf } from "../input-parsing.ts";
-import type { CommandIo, Connection } from "../session.ts";
-import type { Range } from "./key-value.ts";
+import { badArguments, type CtlGroup, failureOf, onlyOperand } from "../command.ts";
+import { bytesOf, type KeyRange } from "../input-parsing.ts";
+import type { CommandIo, Session } from "../session.ts";
 
 export const auth: CtlGroup = {
   name: "auth",
@@ -21,9 +19,8 @@ export const auth: CtlGroup = {
       summary: "Enables authentication",
       async run(session, operands) {
         if (operands.length > 0) throw badArguments("auth enable command does not accept any arguments");
-        const connection = await session.connect();
-        await enable(connection);
-        session.io.out(Buffer.from("Authentication Enabled\n"));
+        await enable(session);
+        session.printLine("Authentication Enabled");
       },
     },
     {
@@ -31,9 +28,8 @@ export const auth: CtlGroup = {
       summary: "Disables authentication",
       async run(session, operands) {
         if (operands.length > 0) throw badArguments("auth disable command does not accept any arguments");
-        const connection = await session.connect();
-        await connection.call(methods.authDisable, {});
-        session.io.out(Buffer.from("Authentication Disabled\n"));
+        await session.call(methods.authDisable, {});
+        session.printLine("Authentication Disabled");
       },
     },
     {
@@ -54,15 +50,14 @@ const ROOT = "root";
 /**
  * Enables authentication, which requires a user root with the role root. If the role is missing, creates and grants it.
  */
-async function enable(connection: Connection): Promise<void> {
+async function enable(session: Session): Promise<void> {
   try {
-    await connection.call(methods.authEnable, {});
+    await session.call(methods.authEnable, {});
   } catch (error) {
-    const isRoleMissing = error instanceof StoreError && textOf(error).endsWith("root user does not have root role");
-    if (!isRoleMissing) throw error;
-    await connection.call(methods.roleAdd, { name: ROOT });
-    await connection.call(methods.userGrantRole, { user: ROOT, role: ROOT });
-    await connection.call(methods.authEnable, {});
+    if (!failureOf(error).message.endsWith("root user does not have root role")) throw error;
+    await session.call(methods.roleAdd, { name: ROOT });
+    await session.call(methods.userGrantRole, { user: ROOT, role: ROOT });
+    await session.call(methods.authEnable, {});
   }
 }
 
@@ -117,13 +112,11 @@ export const user: CtlGroup = {
           }));
           return;
         }
-        const { out } = session.io;
-        const connection = await session.connect();
-        const { roles } = await connection.call(methods.userGet, { name });
-        out(Buffer.from(`User: ${name}\n`));
+        const { roles } = await session.call(methods.userGet, { name });
+        session.printLine(`User: ${name}`);
         for (const role of roles) {
-          out(Buffer.from("\n"));
-          connection.print(roleResult(role, await connection.call(methods.roleGet, { role })));
+          session.printLine("");
+          session.print(roleResult(role, await session.call(methods.roleGet, { role })));
         }
       },
     },
@@ -230,8 +223,7 @@ export const role: CtlGroup = {
       summary: "Gets detailed information of a role",
       async run(session, operands) {
         const name = onlyOperand(operands, "role get command requires role name as its argument");
-        const connection = await session.connect();
-        connection.print(roleResult(name, await connection.call(methods.roleGet, { role: name })));
+        session.print(roleResult(name, await session.call(methods.roleGet, { role: name })));
       },
     },
     {
@@ -250,14 +242,7 @@ export const role: CtlGroup = {
       name: "grant-permission",
       operands: "[options] <role name> <permission type> <key> [endkey]",
       summary: "Grants a key to a role",
-      flags: [
-        flag("prefix", "bool", "grant a prefix permission"),
-        flag(
-          "from-key",
-          "bool",
-          "grant a permission of keys that are greater than or equal to the given key using byte compare",
-        ),
-      ],
+      flags: rangeFlags("grant"),
       async run(session, operands) {
         if (operands.length < 3) {
           throw badArguments(
@@ -275,14 +260,7 @@ export const role: CtlGroup = {
       name: "revoke-permission",
       operands: "<role name> <key> [endkey]",
       summary: "Revokes a key from a role",
-      flags: [
-        flag("prefix", "bool", "revoke a prefix permission"),
-        flag(
-          "from-key",
-          "bool",
-          "revoke a permission of keys that are greater than or equal to the given key using byte compare",
-        ),
-      ],
+      flags: rangeFlags("revoke"),
       async run(session, operands) {
         if (operands.length < 2) {
           throw badArguments("role revoke-permission command requires role name and key [endkey] as its argument");
@@ -290,21 +268,18 @@ export const role: CtlGroup = {
         const [name = "", ...keys] = operands;
         const range = permittedRange(session.values, keys);
         const end = Buffer.from(range.rangeEnd).toString();
-        const what =
-          end === ""
-            ? `key ${keys[0]}`
-            : end === "\0"
-              ? `range [${keys[0]}, <open ended>`
-              : `range [${keys[0]}, ${end})`;
-        await session.change(
-          methods.roleRevokePermission,
-          { role: name, ...range },
-          `Permission of ${what} is revoked from role ${name}`,
-        );
+        const bounded = end === "\0" ? "<open ended>" : `${end})`;
+        const done = `Permission of ${end === "" ? `key ${keys[0]}` : `range [${keys[0]}, ${bounded}`} is revoked from role ${name}`;
+        await session.change(methods.roleRevokePermission, { role: name, ...range }, done);
       },
     },
   ],
 };
+
+function rangeFlags(verb: "grant" | "revoke"): Flag[] {
+  const fromKey = "a permission of keys that are greater than or equal to the given key using byte compare";
+  return [flag("prefix", "bool", `${verb} a prefix permission`), flag("from-key", "bool", `${verb} ${fromKey}`)];
+}
 
 function roleResult(name: string, response: AuthRoleGetResponse): Result {
   const { header, perm } = response;
@@ -338,7 +313,7 @@ function permissionLine({ key, rangeEnd }: Permission): OutputChunks {
 }
 
 /** Returns the key range of a permission. Throws CommandError if the flags contradict each other or the arguments. */
-function permittedRange(values: FlagValues, [key = "", end]: readonly string[]): Range {
+function permittedRange(values: FlagValues, [key = "", end]: readonly string[]): KeyRange {
   const [isPrefix, isFromKey] = [values.isTrue("prefix"), values.isTrue("from-key")];
   if (isPrefix && isFromKey && (key === "" || end === undefined)) {
     throw badArguments("--from-key and --prefix flags are mutually exclusive");

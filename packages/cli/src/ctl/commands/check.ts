@@ -1,12 +1,12 @@
 /** `quorate ctl check`: tests a cluster's write performance and measures its members' memory use. */
 import type { Socket } from "node:net";
-import { StoreError } from "@quorate/client";
+import type { Readable } from "node:stream";
 import { methods, readEndpoints } from "@quorate/client/cluster";
 import { TlsDialer } from "@quorate/client/machine";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { type Flag, flag } from "../../command-line/flags.ts";
 import { quoted } from "../../command-line/go-formatting.ts";
-import { type CtlCommand, type CtlGroup, textOf } from "../command.ts";
+import { type CtlCommand, type CtlGroup, failureOf } from "../command.ts";
 import { tlsOf } from "../connection-options.ts";
 import type { Session } from "../session.ts";
 import { AlreadyReportedError, endpointsOf, withEndpoint } from "./endpoint.ts";
@@ -54,7 +54,7 @@ const perf: CtlCommand = {
       await clean(session, load);
       await defragmentIfRequested(session);
       const { lines, passes } = verdictOn(load.measurements, tookMs, perSecond);
-      for (const line of lines) printLine(session, line);
+      for (const line of lines) session.printLine(line);
       if (!passes) throw new AlreadyReportedError();
     } finally {
       load.close();
@@ -63,7 +63,7 @@ const perf: CtlCommand = {
 };
 
 async function runRateLimited(session: Session, load: Load, perSecond: number, clientCount: number): Promise<number> {
-  const { platform } = (await session.connect()).cluster;
+  const { platform } = await session.connect();
   const seconds = Math.max(1, Math.round(SECONDS * shareOf(session)));
   const startedMs = platform.clock.monotonicMs();
   const passed = (): number => Math.min(Math.floor((platform.clock.monotonicMs() - startedMs) / 1000), seconds);
@@ -81,9 +81,7 @@ async function clean(session: Session, load: Load): Promise<void> {
   try {
     revision = await load.clean();
   } catch (error) {
-    if (!(error instanceof StoreError)) throw error;
-    printLine(session, `FAIL: Cleanup failed during key deletion: ERROR(${textOf(error)})`);
-    return;
+    return session.printLine(`FAIL: Cleanup failed during key deletion: ERROR(${failureOf(error).message})`);
   }
   await compactIfRequested(session, revision);
 }
@@ -147,11 +145,10 @@ const datascale: CtlCommand = {
     try {
       const bytesBefore = await memoryOf(session, "before");
       const count = Math.ceil(keyCount * shareOf(session));
-      printLine(
-        session,
+      session.printLine(
         `Start data scale check for work load [${count} key-value pairs, ${KEY_BYTES + VALUE_BYTES} bytes per key-value, ${clientCount} concurrent clients].`,
       );
-      const { platform } = (await session.connect()).cluster;
+      const { platform } = await session.connect();
       const bar = new ProgressBar(count, () => load.completedCount, session.io.progress, platform);
       const { isInterrupted } = await load.run(new CountLimiter(count));
       bar.finish();
@@ -163,10 +160,10 @@ const datascale: CtlCommand = {
       await compactIfRequested(session, revision);
       await defragmentIfRequested(session);
       const { errors } = load.measurements;
-      for (const line of errorLines(errors)) printLine(session, line);
+      for (const line of errorLines(errors)) session.printLine(line);
       if (errors.size > 0) throw new AlreadyReportedError();
       const megabytes = ((after.value - bytesBefore) / (1024 * 1024)).toFixed(2);
-      printLine(session, `PASS: Approximate system memory used : ${megabytes} MB.`);
+      session.printLine(`PASS: Approximate system memory used : ${megabytes} MB.`);
     } finally {
       load.close();
     }
@@ -179,8 +176,8 @@ async function memoryOf(session: Session, when: "before" | "after"): Promise<num
   try {
     return await residentBytes(endpoint!, session);
   } catch (error) {
-    printLine(session, (error as Error).message);
-    printLine(session, `FAIL: Could not read process_resident_memory_bytes ${when} the put operations.`);
+    session.printLine((error as Error).message);
+    session.printLine(`FAIL: Could not read process_resident_memory_bytes ${when} the put operations.`);
     throw new AlreadyReportedError();
   }
 }
@@ -219,23 +216,17 @@ export function valueIn(metrics: string): number {
  * Fetches `url` and resolves with the response body. `connection` supplies a custom socket, for TLS; the default is
  * plain TCP.
  */
-function fetched(url: string, connection: { readonly createConnection?: () => Socket }): Promise<string> {
+async function fetched(url: string, connection: { readonly createConnection?: () => Socket }): Promise<string> {
   const { get } = process.getBuiltinModule("node:http");
-  return new Promise((resolve, reject) => {
-    const options = { ...connection, signal: AbortSignal.timeout(TIMEOUT_MS) };
-    const request = get(url, options, (response) => {
-      const chunks: Buffer[] = [];
-      let sizeBytes = 0;
-      response.on("data", (chunk: Buffer) => {
-        chunks.push(chunk);
-        sizeBytes += chunk.length;
-        if (sizeBytes > RESPONSE_BYTES_MAX) response.destroy(new Error(`${url} does not end`));
-      });
-      response.on("error", reject);
-      response.on("end", () => resolve(Buffer.concat(chunks).toString()));
-    });
-    request.on("error", reject);
+  const response = await new Promise<Readable>((resolve, reject) => {
+    get(url, { ...connection, signal: AbortSignal.timeout(TIMEOUT_MS) }, resolve).on("error", reject);
   });
+  let text = "";
+  for await (const piece of response.setEncoding("latin1")) {
+    text += piece;
+    if (text.length > RESPONSE_BYTES_MAX) throw new Error(`${url} does not end`);
+  }
+  return text;
 }
 
 const LIMIT = { timeoutMs: 30_000 };
@@ -243,24 +234,19 @@ const LIMIT = { timeoutMs: 30_000 };
 /** Compacts at `revision` if --auto-compact is set. Rejects with StoreError. */
 async function compactIfRequested(session: Session, revision: number): Promise<void> {
   if (!session.values.isTrue("auto-compact")) return;
-  const connection = await session.connect();
-  printLine(session, `Compacting with revision ${revision}`);
-  await connection.call(methods.compact, { revision, physical: true }, LIMIT);
-  printLine(session, `Compacted with revision ${revision}`);
+  session.printLine(`Compacting with revision ${revision}`);
+  await session.call(methods.compact, { revision, physical: true }, LIMIT);
+  session.printLine(`Compacted with revision ${revision}`);
 }
 
 /** Defragments every endpoint if --auto-defrag is set. Rejects with StoreError. */
 async function defragmentIfRequested(session: Session): Promise<void> {
   if (!session.values.isTrue("auto-defrag")) return;
   for (const endpoint of await endpointsOf(session, false)) {
-    printLine(session, `Defragmenting ${quoted(endpoint)}`);
-    await withEndpoint(session, endpoint, (connection) => connection.call(methods.defragment, {}, LIMIT));
-    printLine(session, `Defragmented ${quoted(endpoint)}`);
+    session.printLine(`Defragmenting ${quoted(endpoint)}`);
+    await withEndpoint(session, endpoint, (member) => member.call(methods.defragment, {}, LIMIT));
+    session.printLine(`Defragmented ${quoted(endpoint)}`);
   }
-}
-
-export function printLine(session: Session, line: string): void {
-  session.io.out(Buffer.from(`${line}\n`));
 }
 
 export const CHECK: CtlGroup = {

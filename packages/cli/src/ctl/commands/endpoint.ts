@@ -1,16 +1,17 @@
 /** `quorate ctl endpoint`, and helpers for other commands that call each endpoint separately. */
 
 import { AlarmAction, AlarmType } from "@quorate/api";
-import { HashKVResponse, StatusResponse } from "@quorate/api/messages";
+import type { AlarmResponse, HashKVResponse, Init, ResponseHeader, StatusResponse } from "@quorate/api/messages";
 import { AccessError, StoreError, UnavailableError } from "@quorate/client";
-import { InvalidEndpoint, methods } from "@quorate/client/cluster";
+import { type Cluster, InvalidEndpoint, type Method, methods } from "@quorate/client/cluster";
 import { formatDuration } from "@quorate/platform";
 import { sizeText } from "@quorate/platform/formats";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { type Flag, flag } from "../../command-line/flags.ts";
 import { messageJson, quoted, RawJson, valueJson } from "../../command-line/go-formatting.ts";
-import { type CtlGroup, textOf } from "../command.ts";
-import type { Connection, Session } from "../session.ts";
+import { fieldLines } from "../../command-line/result-printer.ts";
+import { type CtlGroup, explained, failureOf } from "../command.ts";
+import type { Session } from "../session.ts";
 
 export const CLUSTER_FLAG: Flag = flag("cluster", "bool", "use all endpoints from the cluster member list");
 
@@ -24,36 +25,30 @@ export const endpoint: CtlGroup = {
       name: "health",
       summary: "Checks the healthiness of endpoints specified in `--endpoints` flag",
       async run(session) {
-        const { io } = session;
         const found: Health[] = [];
         const failures: CommandError[] = [];
         const call = async (each: string): Promise<void> => void found.push(await healthOf(session, each, failures));
         await Promise.all((await endpointsOf(session)).map(call));
-        const connection = await session.connect();
+        const healthy = found.filter(({ health }) => health);
         for (const { endpoint: name, error } of found) {
-          if (error === undefined || connection.printer.format !== "simple") continue;
-          io.err(`${name} is unhealthy: failed to commit proposal: ${error}\n`);
+          if (error === undefined || session.printer.format !== "simple") continue;
+          session.io.err(`${name} is unhealthy: failed to commit proposal: ${error}\n`);
         }
-        connection.print({
+        const fieldsOf = ({ endpoint: name, health, took, error = "" }: Health): string =>
+          `${fieldLines({ Endpoint: quoted(name), Health: health, Took: took, Error: error })}\n`;
+        session.print({
           simple: () =>
-            found
-              .filter(({ error }) => error === undefined)
-              .map(
-                ({ endpoint: name, took }) => `${name} is healthy: successfully committed proposal: took = ${took}\n`,
-              ),
-          fields: () =>
-            found
-              .map(({ endpoint: name, health, took, error = "" }) => {
-                return `"Endpoint" : ${quoted(name)}\n"Health" : ${health}\n"Took" : ${took}\n"Error" : ${error}\n\n`;
-              })
-              .join(""),
+            healthy.map(
+              (each) => `${each.endpoint} is healthy: successfully committed proposal: took = ${each.took}\n`,
+            ),
+          fields: () => found.map(fieldsOf).join(""),
           json: () => valueJson(found),
           table: () => [
             ["endpoint", "health", "took", "error"],
             found.map(({ endpoint: name, health, took, error = "" }) => [name, String(health), took, error]),
           ],
         });
-        if (found.some(({ error }) => error !== undefined)) {
+        if (healthy.length < found.length) {
           throw new CommandError(EXIT.error, "unhealthy cluster", { cause: new AggregateError(failures) });
         }
       },
@@ -65,26 +60,8 @@ export const endpoint: CtlGroup = {
 The items in the lists are endpoint, ID, version, db size, is leader, is learner, raft term, raft index, raft applied index, errors.
 `,
       async run(session) {
-        const found = await callEachEndpoint(session, "status", (connection) => connection.call(methods.status, {}));
-        const rows = found.map(({ endpoint: name, response }) => statusRow(name, response));
-        (await session.connect()).print({
-          simple: () => rows.map((row) => `${row.join(", ")}\n`),
-          table: () => [STATUS_HEADINGS, rows],
-          json: () =>
-            valueJson(
-              found.map(({ endpoint: name, response }) => ({
-                Endpoint: name,
-                Status: new RawJson(messageJson(StatusResponse, response)),
-              })),
-            ),
-          fields: (printer) =>
-            found
-              .map(
-                ({ endpoint: name, response }) => printer.headerFields(response.header) + statusFields(name, response),
-              )
-              .join(""),
-        });
-        if (found.failures.length > 0) throw new AlreadyReportedError(found.failures);
+        const failures = await showEach(session, methods.status, {}, STATUS_LAYOUT);
+        if (failures.length > 0) throw new AlreadyReportedError(failures);
       },
     },
     {
@@ -93,34 +70,8 @@ The items in the lists are endpoint, ID, version, db size, is leader, is learner
       flags: [flag("rev", "int", "maximum revision to hash (default: latest revision)", "0")],
       async run(session) {
         const revision = Number(session.values.integer("rev"));
-        const found = await callEachEndpoint(session, "hash", (connection) =>
-          connection.call(methods.hashKV, { revision }),
-        );
-        const rows = found.map(({ endpoint: name, response }) => [
-          name,
-          String(response.hash),
-          String(response.hashRevision),
-        ]);
-        (await session.connect()).print({
-          simple: () => rows.map((row) => `${row.join(", ")}\n`),
-          table: () => [["endpoint", "hash", "hash revision"], rows],
-          json: () =>
-            valueJson(
-              found.map(({ endpoint: name, response }) => ({
-                Endpoint: name,
-                HashKV: new RawJson(messageJson(HashKVResponse, response)),
-              })),
-            ),
-          fields: (printer) =>
-            found
-              .map(({ endpoint: name, response }) => {
-                const hash = `"Hash" : ${response.hash}\n"HashRevision" : ${response.hashRevision}\n\n`;
-                return `${printer.headerFields(response.header)}"Endpoint" : ${quoted(name)}\n${hash}`;
-              })
-              .join(""),
-        });
-        const [failure] = found.failures.slice(-1);
-        if (failure !== undefined) throw failure;
+        const failures = await showEach(session, methods.hashKV, { revision }, HASH_LAYOUT);
+        if (failures.length > 0) throw failures.at(-1);
       },
     },
   ],
@@ -140,119 +91,119 @@ interface Health {
 async function healthOf(session: Session, name: string, failures: CommandError[]): Promise<Health> {
   const startedMs = performance.now();
   const took = (): string => formatDuration(performance.now() - startedMs);
-  const call = async (connection: Connection): Promise<Health> => {
-    await connection.call(methods.range, { key: Buffer.from("health") }).catch((error: unknown) => {
+  const call = async (member: Cluster): Promise<Health> => {
+    await member.call(methods.range, { key: Buffer.from("health") }).catch((error: unknown) => {
       // A permission error still counts as healthy, because it proves that the read went through consensus.
       if (!(error instanceof AccessError && error.code === "PERMISSION_DENIED")) throw error;
     });
     const tookText = took();
-    try {
-      const { alarms } = await connection.call(methods.alarm, { action: AlarmAction.GET });
-      const names = alarms.map(({ alarm }) => `${ALARMS[alarm] ?? "UNKNOWN"} `);
-      const error = names.length === 0 ? undefined : `Active Alarm(s): ${names.join("")}`;
-      return { endpoint: name, health: error === undefined, took: tookText, error };
-    } catch (error) {
+    const problem = await member.call(methods.alarm, { action: AlarmAction.GET }).then(alarmsText, (error: unknown) => {
       if (!(error instanceof StoreError)) throw error;
-      return { endpoint: name, health: false, took: tookText, error: "Unable to fetch the alarm list" };
-    }
+      return "Unable to fetch the alarm list";
+    });
+    return { endpoint: name, health: problem === undefined, took: tookText, error: problem };
   };
-  try {
-    return await withEndpoint(session, name, call);
-  } catch (error) {
-    if (!(error instanceof StoreError)) throw error;
-    const text = textOf(error);
-    failures.push(new CommandError(EXIT.error, text, { cause: error }));
-    return { endpoint: name, health: false, took: took(), error: text };
-  }
+  return withEndpoint(session, name, call).catch((error: unknown) => {
+    failures.push(failureOf(error));
+    return { endpoint: name, health: false, took: took(), error: failures.at(-1)!.message };
+  });
+}
+
+function alarmsText({ alarms }: AlarmResponse): string | undefined {
+  const names = alarms.map(({ alarm }) => `${ALARMS[alarm] ?? "UNKNOWN"} `);
+  return names.length === 0 ? undefined : `Active Alarm(s): ${names.join("")}`;
 }
 
 const ALARMS: Readonly<Record<number, string>> = { [AlarmType.NOSPACE]: "NOSPACE", [AlarmType.CORRUPT]: "CORRUPT" };
 
-type EndpointResponses<Response> = { readonly endpoint: string; readonly response: Response }[] & {
-  failures: CommandError[];
-};
+/** How the responses of the endpoints are printed. */
+interface Layout<Response> {
+  /** What is requested, for error messages. */
+  readonly what: string;
+  /** The JSON field that holds the response. */
+  readonly jsonName: string;
+  readonly headings: readonly string[];
+  rowOf(endpoint: string, response: Response): string[];
+  fieldsOf(endpoint: string, response: Response): Readonly<Record<string, unknown>>;
+}
 
-/** Calls the endpoints one after another, and reports each failure on stderr. */
-async function callEachEndpoint<Response>(
+/** Calls the endpoints one after another, and prints the responses. Returns the failures, which it reports on stderr. */
+async function showEach<Request extends object, Response extends { readonly header: ResponseHeader | undefined }>(
   session: Session,
-  what: string,
-  call: Parameters<typeof withEndpoint<Response>>[2],
-): Promise<EndpointResponses<Response>> {
-  const responses = Object.assign([], { failures: [] }) as EndpointResponses<Response>;
+  method: Method<Request, Response>,
+  request: Init<Request>,
+  { what, jsonName, headings, rowOf, fieldsOf }: Layout<Response>,
+): Promise<CommandError[]> {
+  const found: [string, Response][] = [];
+  const failures: CommandError[] = [];
   for (const name of await endpointsOf(session)) {
     try {
-      responses.push({ endpoint: name, response: await withEndpoint(session, name, call) });
+      found.push([name, await withEndpoint(session, name, (member) => member.call(method, request))]);
     } catch (error) {
-      if (!(error instanceof StoreError)) throw error;
-      const text = textOf(error);
-      session.io.err(`Failed to get the ${what} of endpoint ${name} (${text})\n`);
-      responses.failures.push(new CommandError(EXIT.error, text, { cause: error }));
+      failures.push(failureOf(error));
+      session.io.err(`Failed to get the ${what} of endpoint ${name} (${failures.at(-1)!.message})\n`);
     }
   }
-  return responses;
+  const rows = found.map((each) => rowOf(...each));
+  const jsonOf = (response: Response): RawJson => new RawJson(messageJson(method.response, response));
+  session.print({
+    simple: () => rows.map((row) => `${row.join(", ")}\n`),
+    table: () => [headings, rows],
+    json: () => valueJson(found.map(([name, response]) => ({ Endpoint: name, [jsonName]: jsonOf(response) }))),
+    fields: (printer) =>
+      found.map(([name, each]) => `${printer.headerFields(each.header)}${fieldLines(fieldsOf(name, each))}\n`).join(""),
+  });
+  return failures;
 }
 
-const STATUS_HEADINGS: readonly string[] = [
-  "endpoint",
-  "ID",
-  "version",
-  "storage version",
-  "db size",
-  "in use",
-  "percentage not in use",
-  "quota",
-  "is leader",
-  "is learner",
-  "raft term",
-  "raft index",
-  "raft applied index",
-  "errors",
-  "downgrade target version",
-  "downgrade enabled",
-];
+const HASH_LAYOUT: Layout<HashKVResponse> = {
+  what: "hash",
+  jsonName: "HashKV",
+  headings: ["endpoint", "hash", "hash revision"],
+  rowOf: (name, { hash, hashRevision }) => [name, String(hash), String(hashRevision)],
+  fieldsOf: (name, { hash, hashRevision }) => ({ Endpoint: quoted(name), Hash: hash, HashRevision: hashRevision }),
+};
 
-function statusRow(name: string, status: StatusResponse): string[] {
-  const { header, dbSize, dbSizeInUse, downgradeInfo } = status;
-  const memberId = header?.memberId ?? 0n;
-  return [
-    name,
-    memberId.toString(16),
-    status.version,
-    status.storageVersion,
-    sizeText(dbSize),
-    sizeText(dbSizeInUse),
-    `${100 - Math.trunc((dbSizeInUse * 100) / dbSize)}%`,
-    sizeText(status.dbSizeQuota),
-    String(status.leader === memberId),
-    String(status.isLearner),
-    String(status.raftTerm),
-    String(status.raftIndex),
-    String(status.raftAppliedIndex),
-    status.errors.join(", "),
-    downgradeInfo?.targetVersion ?? "",
-    String(downgradeInfo?.enabled ?? false),
-  ];
-}
+/** The columns of `endpoint status` that follow the endpoint, by heading. */
+const STATUS_COLUMNS: Readonly<Record<string, (status: StatusResponse) => unknown>> = {
+  ID: ({ header }) => (header?.memberId ?? 0n).toString(16),
+  version: ({ version }) => version,
+  "storage version": ({ storageVersion }) => storageVersion,
+  "db size": ({ dbSize }) => sizeText(dbSize),
+  "in use": ({ dbSizeInUse }) => sizeText(dbSizeInUse),
+  "percentage not in use": ({ dbSize, dbSizeInUse }) => `${100 - Math.trunc((dbSizeInUse * 100) / dbSize)}%`,
+  quota: ({ dbSizeQuota }) => sizeText(dbSizeQuota),
+  "is leader": ({ leader, header }) => leader === (header?.memberId ?? 0n),
+  "is learner": ({ isLearner }) => isLearner,
+  "raft term": ({ raftTerm }) => raftTerm,
+  "raft index": ({ raftIndex }) => raftIndex,
+  "raft applied index": ({ raftAppliedIndex }) => raftAppliedIndex,
+  errors: ({ errors }) => errors.join(", "),
+  "downgrade target version": ({ downgradeInfo }) => downgradeInfo?.targetVersion ?? "",
+  "downgrade enabled": ({ downgradeInfo }) => downgradeInfo?.enabled ?? false,
+};
 
-function statusFields(name: string, status: StatusResponse): string {
-  const { downgradeInfo } = status;
-  const fields: readonly (readonly [string, unknown])[] = [
-    ["Version", quoted(status.version)],
-    ["StorageVersion", quoted(status.storageVersion)],
-    ["DBSize", status.dbSize],
-    ["DBSizeInUse", status.dbSizeInUse],
-    ["DBSizeQuota", status.dbSizeQuota],
-    ["Leader", status.leader],
-    ["IsLearner", status.isLearner],
-    ["RaftIndex", status.raftIndex],
-    ["RaftAppliedIndex", status.raftAppliedIndex],
-    ["Errors", `[${status.errors.join(" ")}]`],
-    ["Endpoint", quoted(name)],
-    ["DowngradeTargetVersion", quoted(downgradeInfo?.targetVersion ?? "")],
-    ["DowngradeEnabled", downgradeInfo?.enabled ?? false],
-  ];
-  return `${fields.map(([field, value]) => `"${field}" : ${value}\n`).join("")}\n`;
-}
+const STATUS_LAYOUT: Layout<StatusResponse> = {
+  what: "status",
+  jsonName: "Status",
+  headings: ["endpoint", ...Object.keys(STATUS_COLUMNS)],
+  rowOf: (name, status) => [name, ...Object.values(STATUS_COLUMNS).map((cellOf) => String(cellOf(status)))],
+  fieldsOf: (name, status) => ({
+    Version: quoted(status.version),
+    StorageVersion: quoted(status.storageVersion),
+    DBSize: status.dbSize,
+    DBSizeInUse: status.dbSizeInUse,
+    DBSizeQuota: status.dbSizeQuota,
+    Leader: status.leader,
+    IsLearner: status.isLearner,
+    RaftIndex: status.raftIndex,
+    RaftAppliedIndex: status.raftAppliedIndex,
+    Errors: `[${status.errors.join(" ")}]`,
+    Endpoint: quoted(name),
+    DowngradeTargetVersion: quoted(status.downgradeInfo?.targetVersion ?? ""),
+    DowngradeEnabled: status.downgradeInfo?.enabled ?? false,
+  }),
+};
 
 /** A failure whose reasons the command has already printed, so its message is empty. */
 export class AlreadyReportedError extends CommandError {
@@ -266,38 +217,30 @@ export class AlreadyReportedError extends CommandError {
  * advertise.
  */
 export async function endpointsOf(session: Session, hasClusterFlag = true): Promise<readonly string[]> {
-  const connection = await session.connect();
+  await session.connect();
   if (!hasClusterFlag || !session.values.isTrue("cluster")) {
     return session.values
       .text("endpoints")
       .split(",")
       .map((endpoint) => endpoint.trim());
   }
-  try {
-    const { members } = await connection.call(methods.memberList, { linearizable: true });
-    return members.flatMap(({ clientURLs }) => clientURLs);
-  } catch (error) {
-    if (!(error instanceof StoreError)) throw error;
-    const text = `failed to fetch endpoints from etcd cluster member list: ${textOf(error)}`;
-    throw new CommandError(EXIT.error, text, { cause: error });
-  }
+  const { members } = await session
+    .call(methods.memberList, { linearizable: true })
+    .catch(explained((text) => `failed to fetch endpoints from etcd cluster member list: ${text}`));
+  return members.flatMap(({ clientURLs }) => clientURLs);
 }
 
 /** Runs `call` on a dedicated connection to one endpoint. Rejects with UnavailableError if the address is invalid. */
 export async function withEndpoint<Response>(
   session: Session,
   endpoint: string,
-  call: (connection: Connection) => Promise<Response>,
+  call: (member: Cluster) => Promise<Response>,
 ): Promise<Response> {
-  const connection = await session.connectTo(endpoint).catch((error: unknown) => {
+  const member = await session.connectTo(endpoint).catch((error: unknown) => {
     const { cause } = error as Error;
     throw cause instanceof InvalidEndpoint
       ? new UnavailableError(cause.message, { code: "UNAVAILABLE", endpoint, cause })
       : error;
   });
-  try {
-    return await call(connection);
-  } finally {
-    connection.cluster.close();
-  }
+  return call(member).finally(() => member.close());
 }

@@ -13,15 +13,12 @@ async function remarks(
   given: readonly string[] = [],
 ): Promise<string> {
   const said: string[] = [];
-  const connection = {
-    call: async () => ({ kvs: [], count: 0 }),
-    print: () => {},
-    printer: { format: "simple" },
-  };
   const session = {
     values: new FlagValues(command.flags!, new Map(given.map((name) => [name, "true"]))),
     io: { stdin: Readable.from([Buffer.from("typed")]) },
-    connect: async () => connection,
+    call: async () => ({ kvs: [], count: 0 }),
+    print: () => {},
+    printer: { format: "simple" },
     notice: (text: string) => void said.push(text),
   };
   await command.run(session as unknown as Session, operands, null);

@@ -1,5 +1,5 @@
 /** `quorate ctl get`, `put`, `del` and `compaction`. */
-import { prefixEnd, SortOrder, SortTarget } from "@quorate/api";
+import { SortOrder, SortTarget } from "@quorate/api";
 import {
   type DeleteRangeRequest,
   DeleteRangeResponse,
@@ -11,16 +11,15 @@ import {
   RangeResponse,
   RangeStreamResponse,
 } from "@quorate/api/messages";
-import { methods } from "@quorate/client/cluster";
+import { type Cluster, methods } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { type FlagValues, flag } from "../../command-line/flags.ts";
 import { parseInt64, quoted, saturated } from "../../command-line/go-formatting.ts";
 import { messageResult, type Result } from "../../command-line/result-printer.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../command.ts";
-import { bytesOf, type Word } from "../input-parsing.ts";
-import type { Connection } from "../session.ts";
+import { bytesOf, type KeyRange, rangeOfPrefix, type Word } from "../input-parsing.ts";
 import { leaseIdOf } from "./lease.ts";
-import { BOUND_FLAGS, boundOf, revisionWithin } from "./staleness-flags.ts";
+import { BOUND_FLAGS, boundOf, isLinearizable, revisionWithin } from "./staleness-flags.ts";
 
 export const get: CtlCommand = {
   name: "get",
@@ -55,21 +54,22 @@ export const get: CtlCommand = {
     const request = getRequest(values, operands);
     const bound = boundOf(values);
     if (bound !== undefined && !values.isSet("consistency")) request.serializable = true;
-    const connection = await session.connect();
     const isPinned = bound !== undefined && values.isTrue("stream");
-    const within = isPinned ? await revisionWithin(connection, bound, request.key!) : 0;
+    const within = isPinned ? await revisionWithin(session, bound, request.key!) : 0;
     const response = values.isTrue("stream")
-      ? await streamed(connection, { ...request, revision: request.revision || (request.serializable ? within : 0) })
-      : await connection.call(methods.range, request, { isSerializable: request.serializable, bound });
-    if (values.isTrue("count-only") && connection.printer.format !== "fields") {
+      ? await streamed(await session.connect(), {
+          ...request,
+          revision: request.revision || (request.serializable ? within : 0),
+        })
+      : await session.call(methods.range, request, { isSerializable: request.serializable, bound });
+    if (values.isTrue("count-only") && session.printer.format !== "fields") {
       throw badArguments("--count-only is only for `--write-out=fields`");
     }
     if (values.isTrue("print-value-only")) {
-      if (connection.printer.format !== "simple")
-        throw badArguments("print-value-only is only for `--write-out=simple`");
-      connection.printer.isValueOnly = true;
+      if (session.printer.format !== "simple") throw badArguments("print-value-only is only for `--write-out=simple`");
+      session.printer.isValueOnly = true;
     }
-    connection.print(getResult(response));
+    session.print(getResult(response));
     if (response.count === 0 && !values.isTrue("count-only")) session.notice(nothingAt(values, operands));
   },
 };
@@ -104,15 +104,12 @@ export function getRequest(
   }
   rejectBoth(values, "prefix", "from-key");
   rejectBoth(values, "keys-only", "count-only");
-  const consistency = values.text("consistency");
-  if (consistency !== "l" && consistency !== "s") {
-    throw new CommandError(EXIT.badFeature, `unknown consistency flag "${consistency}"`);
-  }
+  const serializable = !isLinearizable(values);
   const whole = (name: string): number => saturated(values.integer(name));
   const range = rangeOf(values, operands);
   const sortOrder = ORDERS[values.text("order").toUpperCase()];
   if (sortOrder === undefined) throw new CommandError(EXIT.badFeature, `bad sort order ${values.text("order")}`);
-  let sortTarget = TARGETS[values.text("sort-by").toUpperCase()];
+  const sortTarget = TARGETS[values.text("sort-by").toUpperCase()];
   if (sortTarget === undefined) throw new CommandError(EXIT.badFeature, `bad sort target ${values.text("sort-by")}`);
   for (const [minimum, maximum, name] of [
     ["min-create-rev", "max-create-rev", "CreateRev"],
@@ -125,14 +122,13 @@ export function getRequest(
   }
   // Like etcd's Go client, omit the sort options for ascending key order, which is the store's natural order.
   const isSorted = sortTarget !== SortTarget.KEY || sortOrder !== SortOrder.ASCEND;
-  if (!isSorted) sortTarget = SortTarget.KEY;
   return {
     ...range,
     limit: whole("limit"),
     revision: Math.max(0, whole("rev")),
     sortTarget,
     sortOrder: isSorted ? sortOrder : SortOrder.NONE,
-    serializable: consistency === "s",
+    serializable,
     keysOnly: values.isTrue("keys-only"),
     countOnly: values.isTrue("count-only"),
     minCreateRevision: Math.max(0, whole("min-create-rev")),
@@ -143,7 +139,7 @@ export function getRequest(
 }
 
 /** Runs a RangeStream call and merges its chunks into one response. */
-function streamed({ cluster }: Connection, request: Init<RangeRequest>): Promise<RangeResponse> {
+function streamed(cluster: Cluster, request: Init<RangeRequest>): Promise<RangeResponse> {
   return new Promise((resolve, reject) => {
     const kvs: KeyValue[] = [];
     let last: RangeResponse | undefined;
@@ -197,10 +193,9 @@ export const put: CtlCommand = {
     const { stdin } = session.io;
     const request = await putRequest(session.values, operands, () => {
       session.notice("type the value and end it with Ctrl-D, or use put KEY VALUE");
-      return allOf(stdin);
+      return process.getBuiltinModule("node:stream/consumers").buffer(stdin);
     });
-    const connection = await session.connect();
-    connection.print(putResult(await connection.call(methods.put, request)));
+    session.print(putResult(await session.call(methods.put, request)));
     const [, value, ...more] = operands;
     if (more.length > 0) session.notice(`the value is "${value}" alone: several words need quotes around them`);
   },
@@ -233,12 +228,6 @@ export async function putRequest(
   };
 }
 
-async function allOf(stream: NodeJS.ReadableStream): Promise<Uint8Array> {
-  const chunks: Buffer[] = [];
-  for await (const chunk of stream) chunks.push(Buffer.from(chunk as Buffer));
-  return Buffer.concat(chunks);
-}
-
 /** The delay before deleting a range that may be unintended, so that the user can press Ctrl-C. */
 const GRACE_MS = 2000;
 
@@ -253,34 +242,31 @@ export const del: CtlCommand = {
     flag("range", "bool", "delete range of keys"),
   ],
   async run(session, operands) {
-    const { values, io } = session;
-    const request = deleteRequest(values, operands);
-    await warnBeforeRangeDelete(values, operands, io.err);
-    const connection = await session.connect();
-    connection.print(deleteResult(await connection.call(methods.deleteRange, request)));
+    const request = await deleteRequest(session.values, operands, session.io.err);
+    session.print(deleteResult(await session.call(methods.deleteRange, request)));
   },
 };
 
-/** Builds the request for the arguments of `del`. Also used by `txn`. Throws CommandError. */
-export function deleteRequest(values: FlagValues, operands: readonly Word[]): Init<DeleteRangeRequest> {
+/**
+ * Builds the request for the arguments of `del`. Also used by `txn`. Prints a warning and waits if a range is to be
+ * deleted without --range. Rejects with CommandError.
+ */
+export async function deleteRequest(
+  values: FlagValues,
+  operands: readonly Word[],
+  err: (text: string) => void,
+): Promise<Init<DeleteRangeRequest>> {
   if (operands.length === 0 || operands.length > 2) {
     throw badArguments("del command needs one argument as key and an optional argument as range_end");
   }
   rejectBoth(values, "prefix", "from-key");
-  return { ...rangeOf(values, operands), prevKv: values.isTrue("prev-kv") };
-}
-
-/** Prints a warning and waits if a range is to be deleted without --range. */
-export async function warnBeforeRangeDelete(
-  values: FlagValues,
-  [first, end]: readonly Word[],
-  err: (text: string) => void,
-): Promise<void> {
-  if (end === undefined || values.isTrue("range")) return;
+  const request = { ...rangeOf(values, operands), prevKv: values.isTrue("prev-kv") };
+  const [first, end] = operands;
+  if (end === undefined || values.isTrue("range")) return request;
   err(
     `Warning: Keys between ${quoted(first!)} and ${quoted(end)} will be deleted. Please interrupt the command within next 2 seconds to cancel. You can provide \`--range\` flag to avoid the delay.\n`,
   );
-  await new Promise((resolve) => setTimeout(resolve, GRACE_MS));
+  return new Promise((resolve) => setTimeout(resolve, GRACE_MS, request));
 }
 
 export const compaction: CtlCommand = {
@@ -290,25 +276,11 @@ export const compaction: CtlCommand = {
   flags: [flag("physical", "bool", "'true' to wait for compaction to physically remove all old revisions")],
   async run(session, operands) {
     const text = onlyOperand(operands, "compaction command needs 1 argument");
-    const revision = saturated(revisionOf(text));
-    const connection = await session.connect();
-    await connection.call(methods.compact, { revision, physical: session.values.isTrue("physical") });
-    session.io.out(Buffer.from(`compacted revision ${revision}\n`));
+    const revision = saturated(parseInt64(text, 10, (problem) => new CommandError(EXIT.error, problem)));
+    await session.call(methods.compact, { revision, physical: session.values.isTrue("physical") });
+    session.printLine(`compacted revision ${revision}`);
   },
 };
-
-function revisionOf(text: string): bigint {
-  try {
-    return parseInt64(text, 10);
-  } catch (error) {
-    throw new CommandError(EXIT.error, (error as Error).message);
-  }
-}
-
-export interface Range {
-  readonly key: Uint8Array;
-  readonly rangeEnd: Uint8Array;
-}
 
 const ZERO = Buffer.from([0]);
 const NOTHING = Buffer.alloc(0);
@@ -316,15 +288,14 @@ const NOTHING = Buffer.alloc(0);
 /**
  * Returns the key range for `get` and `del`. Throws CommandError if the flags contradict each other or the arguments.
  */
-export function rangeOf(values: FlagValues, [first = "", end]: readonly Word[]): Range {
+export function rangeOf(values: FlagValues, [first = "", end]: readonly Word[]): KeyRange {
   const [isPrefix, isFromKey] = [values.isTrue("prefix"), values.isTrue("from-key")];
   if (end !== undefined && (isPrefix || isFromKey)) {
     throw badArguments("too many arguments, only accept one argument when `--prefix` or `--from-key` is set");
   }
-  const isEmpty = first.length === 0;
-  const key = isEmpty && (isPrefix || isFromKey) ? ZERO : bytesOf(first);
-  if (isFromKey || (isPrefix && isEmpty)) return { key, rangeEnd: ZERO };
-  if (isPrefix) return { key, rangeEnd: prefixEnd(key) };
+  const key = bytesOf(first);
+  if (isFromKey) return { key: key.length === 0 ? ZERO : key, rangeEnd: ZERO };
+  if (isPrefix) return rangeOfPrefix(key);
   return { key, rangeEnd: end === undefined ? NOTHING : bytesOf(end) };
 }
 

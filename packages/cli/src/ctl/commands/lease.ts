@@ -1,15 +1,15 @@
 /** `quorate ctl lease` */
 
-import { LeaseKeepAliveResponse, LeaseRevokeResponse, ResponseHeader } from "@quorate/api/messages";
+import { setTimeout as sleep } from "node:timers/promises";
+import { LeaseKeepAliveResponse, ResponseHeader } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
-import { methods } from "@quorate/client/cluster";
+import { type Cluster, methods } from "@quorate/client/cluster";
 import { parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { flag } from "../../command-line/flags.ts";
 import { parseInt64, quoted, saturated, valueJson } from "../../command-line/go-formatting.ts";
-import { messageResult, type Printer, type Result } from "../../command-line/result-printer.ts";
-import { badArguments, type CtlGroup, onlyOperand, textOf } from "../command.ts";
-import type { Connection } from "../session.ts";
+import type { Printer, Result } from "../../command-line/result-printer.ts";
+import { badArguments, type CtlGroup, explained, failureOf, onlyOperand } from "../command.ts";
 
 /** The fraction of a lease's TTL after which the lease is renewed. */
 const RENEWED_AFTER = 1 / 3;
@@ -20,6 +20,7 @@ const RETRY_MS = 250;
  * etcd's client.
  */
 const FIRST_RENEWAL_EXTRA_MS = 1000;
+const TTL_HINT = "it is a number of seconds, such as 60";
 
 export const lease: CtlGroup = {
   name: "lease",
@@ -31,15 +32,13 @@ export const lease: CtlGroup = {
       operands: "<ttl>",
       summary: "Creates leases",
       async run(session, operands) {
-        const TTL = saturated(ttlOf(onlyOperand(operands, "lease grant command needs TTL argument")));
-        const connection = await session.connect();
-        const response = await connection.call(methods.leaseGrant, { TTL }).catch(explain("failed to grant lease"));
-        connection.print({
-          simple: () => [`lease ${leaseText(response.ID)} granted with TTL(${response.TTL}s)\n`],
-          fields: (printer) => `${idFields(printer, response)}"TTL" : ${response.TTL}\n`,
-          json: () => flatJson(response.header, { ID: response.ID, TTL: response.TTL, Error: response.error }),
-          protobuf: () => headerBytes(response.header),
-        });
+        const typed = onlyOperand(operands, "lease grant command needs TTL argument");
+        const TTL = saturated(parseInt64(typed, 10, (problem) => badArguments(`bad TTL (${problem})`, TTL_HINT)));
+        const response = await session
+          .call(methods.leaseGrant, { TTL })
+          .catch(explained((text) => `failed to grant lease (${text})`));
+        const line = `lease ${leaseText(response.ID)} granted with TTL(${response.TTL}s)\n`;
+        session.print(ttlResult(response, line, { Error: response.error }));
       },
     },
     {
@@ -47,15 +46,10 @@ export const lease: CtlGroup = {
       operands: "<leaseID>",
       summary: "Revokes leases",
       async run(session, operands) {
-        const ID = leaseIdOf(onlyOperand(operands, "lease revoke command needs 1 argument"), "lease ID arg");
-        const connection = await session.connect();
-        const response = await connection.call(methods.leaseRevoke, { ID }).catch(explain("failed to revoke lease"));
-        connection.print(
-          messageResult(LeaseRevokeResponse, response, {
-            simple: () => [`lease ${leaseText(ID)} revoked\n`],
-            fields: (printer) => printer.headerFields(response.header),
-          }),
-        );
+        const ID = operandId(operands, "lease revoke command needs 1 argument");
+        await session
+          .change(methods.leaseRevoke, { ID }, `lease ${leaseText(ID)} revoked`)
+          .catch(explained((text) => `failed to revoke lease (${text})`));
       },
     },
     {
@@ -64,15 +58,11 @@ export const lease: CtlGroup = {
       summary: "Get lease information",
       flags: [flag("keys", "bool", "Get keys attached to this lease")],
       async run(session, operands) {
-        const ID = leaseIdOf(
-          onlyOperand(operands, "lease timetolive command needs lease ID as argument"),
-          "lease ID arg",
-        );
+        const ID = operandId(operands, "lease timetolive command needs lease ID as argument");
         const keys = session.values.isTrue("keys");
-        const connection = await session.connect();
-        const response = await connection.call(methods.leaseTimeToLive, { ID, keys }).catch(disconnected);
+        const response = await session.call(methods.leaseTimeToLive, { ID, keys }).catch(disconnected);
         const { header, TTL, grantedTTL } = response;
-        connection.print({
+        session.print({
           simple() {
             if (grantedTTL === 0 && TTL === -1) return [`lease ${leaseText(ID)} already expired\n`];
             const attached = keys ? [", attached keys([", ...spaced(response.keys), "])"] : [];
@@ -94,11 +84,10 @@ export const lease: CtlGroup = {
       name: "list",
       summary: "List all active leases",
       async run(session) {
-        const connection = await session.connect();
-        const { header, leases } = await connection
+        const { header, leases } = await session
           .call(methods.leaseLeases, {}, { mayLackLeader: true })
           .catch(disconnected);
-        connection.print({
+        session.print({
           simple: () => [`found ${leases.length} leases\n`, ...leases.map(({ ID }) => `${leaseText(ID)}\n`)],
           fields: (printer) =>
             printer.headerFields(header) + leases.map(({ ID }) => `"ID" : ${idText(printer, ID)}\n`).join(""),
@@ -113,30 +102,23 @@ export const lease: CtlGroup = {
       summary: "Keeps leases alive (renew)",
       flags: [flag("once", "bool", "Resets the keep-alive time to its original value and cobrautl.Exits immediately")],
       async run(session, operands) {
-        const ID = leaseIdOf(
-          onlyOperand(operands, "lease keep-alive command needs lease ID as argument"),
-          "lease ID arg",
-        );
-        const connection = await session.connect();
-        const isOnce = session.values.isTrue("once");
-        if (isOnce) {
-          const answer = await renewed(connection, ID).catch(keepAliveFailed);
+        const ID = operandId(operands, "lease keep-alive command needs lease ID as argument");
+        const cluster = await session.connect();
+        if (session.values.isTrue("once")) {
+          const answer = await renewed(cluster, ID).catch(keepAliveFailed);
           if (answer.TTL <= 0) throw new CommandError(EXIT.badConnection, "etcdserver: requested lease not found");
-          connection.print(keepAliveResult(answer));
-          return;
+          return session.print(keepAliveResult(answer));
         }
         const firstMs = parseDurationMs(session.values.text("dial-timeout"))! + FIRST_RENEWAL_EXTRA_MS;
-        let response = await renewedBefore(performance.now() + firstMs, connection, ID);
+        let response = await renewedBefore(performance.now() + firstMs, cluster, ID);
         while (response !== null && response.TTL > 0) {
-          connection.print(keepAliveResult(response));
+          session.print(keepAliveResult(response));
           const leaseMs = response.TTL * 1000;
           const expiresMs = performance.now() + leaseMs;
-          await pause(leaseMs * RENEWED_AFTER);
-          response = await renewedBefore(expiresMs, connection, ID);
+          await sleep(leaseMs * RENEWED_AFTER);
+          response = await renewedBefore(expiresMs, cluster, ID);
         }
-        if (connection.printer.format === "simple") {
-          session.io.out(Buffer.from(`lease ${leaseText(ID)} expired or revoked.\n`));
-        }
+        if (session.printer.format === "simple") session.printLine(`lease ${leaseText(ID)} expired or revoked.`);
       },
     },
   ],
@@ -146,17 +128,13 @@ export const lease: CtlGroup = {
  * Renews the lease on any available member, with retries. Returns null if no renewal succeeds by `expiresMs`; the lease
  * then counts as expired.
  */
-async function renewedBefore(
-  expiresMs: number,
-  connection: Connection,
-  ID: bigint,
-): Promise<LeaseKeepAliveResponse | null> {
+async function renewedBefore(expiresMs: number, cluster: Cluster, ID: bigint): Promise<LeaseKeepAliveResponse | null> {
   for (let leftMs = expiresMs - performance.now(); leftMs > 0; leftMs = expiresMs - performance.now()) {
     try {
-      return await renewed(connection, ID, leftMs);
+      return await renewed(cluster, ID, leftMs);
     } catch (error) {
       if (error instanceof StoreError && !error.retryable) keepAliveFailed(error);
-      await pause(RETRY_MS);
+      await sleep(RETRY_MS);
     }
   }
   return null;
@@ -165,7 +143,7 @@ async function renewedBefore(
 /**
  * Sends one keep-alive request. Rejects with StoreError, or with CommandError if no response arrives within `withinMs`.
  */
-function renewed({ cluster }: Connection, ID: bigint, withinMs?: number): Promise<LeaseKeepAliveResponse> {
+function renewed(cluster: Cluster, ID: bigint, withinMs?: number): Promise<LeaseKeepAliveResponse> {
   return new Promise((resolve, reject) => {
     const end = (): void => {
       clearTimeout(timer);
@@ -190,32 +168,22 @@ function renewed({ cluster }: Connection, ID: bigint, withinMs?: number): Promis
   });
 }
 
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
+function keepAliveResult(response: LeaseKeepAliveResponse): Result {
+  return ttlResult(response, `lease ${leaseText(response.ID)} keepalived with TTL(${response.TTL})\n`);
 }
 
-function keepAliveResult(response: LeaseKeepAliveResponse): Result {
+/** The result of a grant or a renewal. `line` is for the "simple" format, and `more` are further JSON fields. */
+function ttlResult(response: LeaseKeepAliveResponse, line: string, more: object = {}): Result {
   const { header, ID, TTL } = response;
   return {
-    simple: () => [`lease ${leaseText(ID)} keepalived with TTL(${TTL})\n`],
+    simple: () => [line],
     fields: (printer) => `${idFields(printer, response)}"TTL" : ${TTL}\n`,
-    json: () => flatJson(header, { ID, TTL }),
+    json: () => flatJson(header, { ID, TTL, ...more }),
     protobuf: () => headerBytes(header),
   };
 }
 
-function ttlOf(text: string): bigint {
-  try {
-    return parseInt64(text, 10);
-  } catch (error) {
-    throw badArguments(`bad TTL (${(error as Error).message})`, "it is a number of seconds, such as 60");
-  }
-}
-
-function idFields(
-  printer: Printer,
-  { header, ID }: { readonly header: ResponseHeader | undefined; readonly ID: bigint },
-): string {
+function idFields(printer: Printer, { header, ID }: LeaseKeepAliveResponse): string {
   return `${printer.headerFields(header)}"ID" : ${idText(printer, ID)}\n`;
 }
 
@@ -250,19 +218,11 @@ function spaced(keys: readonly Uint8Array[]): (string | Uint8Array)[] {
   return keys.flatMap((key, i) => (i === 0 ? [key] : [" ", key]));
 }
 
-function explain(what: string): (error: unknown) => never {
-  return (error) => {
-    if (error instanceof StoreError) throw new CommandError(EXIT.error, `${what} (${textOf(error)})`, { cause: error });
-    throw error;
-  };
-}
-
 /**
  * Rethrows an error with the "bad connection" exit code, for the commands where etcdctl uses that code for every error.
  */
 function disconnected(error: unknown, needsLeader = false): never {
-  if (!(error instanceof StoreError)) throw error;
-  throw new CommandError(EXIT.badConnection, textOf(error, needsLeader), { cause: error });
+  throw failureOf(error, EXIT.badConnection, needsLeader);
 }
 
 /** Rethrows the error of a keep-alive stream that failed or could not be opened. */
@@ -279,11 +239,13 @@ const LEASE_ID_HINT =
  * Throws CommandError.
  */
 export function leaseIdOf(text: string, what = "lease ID"): bigint {
-  try {
-    return parseInt64(text, 16);
-  } catch (error) {
-    throw badArguments(`bad ${what} (${(error as Error).message}), expecting ID in Hex`, LEASE_ID_HINT);
-  }
+  return parseInt64(text, 16, (problem) =>
+    badArguments(`bad ${what} (${problem}), expecting ID in Hex`, LEASE_ID_HINT),
+  );
+}
+
+function operandId(operands: readonly string[], errorMessage: string): bigint {
+  return leaseIdOf(onlyOperand(operands, errorMessage), "lease ID arg");
 }
 
 /** Formats a lease ID as 16 hexadecimal digits. */

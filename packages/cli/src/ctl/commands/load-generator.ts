@@ -1,16 +1,10 @@
-/**
- * The load generator of `quorate ctl check`: clients that each write one key at a time on their own connection,
- * limiters that decide when a request may be sent, and latency statistics.
- */
-import { prefixEnd } from "@quorate/api";
-import { StoreError } from "@quorate/client";
-import { methods } from "@quorate/client/cluster";
+import { type Cluster, methods } from "@quorate/client/cluster";
 import type { Clock, Timers } from "@quorate/platform";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { quoted } from "../../command-line/go-formatting.ts";
-import { textOf } from "../command.ts";
-import type { Connection, Session } from "../session.ts";
-import type { Range } from "./key-value.ts";
+import { failureOf } from "../command.ts";
+import { rangeOfPrefix } from "../input-parsing.ts";
+import type { Session } from "../session.ts";
 
 /**
  * An environment variable that scales down the load of `quorate ctl check`. Tests set it to a fraction, such as 0.05,
@@ -42,13 +36,13 @@ export interface KeyShape {
 }
 
 export class Load {
-  readonly #connections: readonly Connection[];
+  readonly #connections: readonly Cluster[];
   readonly #shape: KeyShape;
   readonly measurements: Measurements = new Measurements();
   /** The number of requests that have succeeded or failed. */
   completedCount = 0;
 
-  private constructor(connections: readonly Connection[], shape: KeyShape) {
+  private constructor(connections: readonly Cluster[], shape: KeyShape) {
     this.#connections = connections;
     this.#shape = shape;
   }
@@ -69,7 +63,7 @@ export class Load {
     const connections = await Promise.all(Array.from({ length: clientCount }, () => session.connectTo(endpoints)));
     const load = new Load(connections, shape);
     try {
-      const request = { ...prefixRange(prefix), limit: 1, keysOnly: true };
+      const request = { ...rangeOfPrefix(Buffer.from(prefix)), limit: 1, keysOnly: true };
       const answers = await Promise.all(connections.map((each) => each.call(methods.range, request)));
       if (answers[0]!.kvs.length > 0) {
         // Name the program "etcdctl" when the output goes to a script, so that the script gets etcdctl's exact text.
@@ -104,7 +98,7 @@ export class Load {
     return { tookMs: performance.now() - startedMs, isInterrupted };
   }
 
-  async #writeOn(connection: Connection, limiter: RequestLimiter): Promise<void> {
+  async #writeOn(connection: Cluster, limiter: RequestLimiter): Promise<void> {
     const { randomBytes } = process.getBuiltinModule("node:crypto");
     const { prefix, keyBytes, valueBytes } = this.#shape;
     const start = Buffer.from(prefix);
@@ -116,8 +110,7 @@ export class Load {
         await connection.call(methods.put, { key, value }, { timeoutMs: REQUEST_MS });
         this.measurements.add(performance.now() - sentMs);
       } catch (error) {
-        if (!(error instanceof StoreError)) throw error;
-        this.measurements.addError(textOf(error));
+        this.measurements.addError(failureOf(error).message);
       }
       this.completedCount++;
     }
@@ -125,19 +118,14 @@ export class Load {
 
   /** Deletes all keys that were written, and returns the revision of the deletion. Rejects with StoreError. */
   async clean(): Promise<number> {
-    const request = prefixRange(this.#shape.prefix);
+    const request = rangeOfPrefix(Buffer.from(this.#shape.prefix));
     const { header } = await this.#connections[0]!.call(methods.deleteRange, request, { timeoutMs: REQUEST_MS });
     return header!.revision;
   }
 
   close(): void {
-    for (const { cluster } of this.#connections) cluster.close();
+    for (const cluster of this.#connections) cluster.close();
   }
-}
-
-function prefixRange(prefix: string): Range {
-  const key = Buffer.from(prefix);
-  return { key: key.length === 0 ? Buffer.alloc(1) : key, rangeEnd: prefixEnd(key) };
 }
 
 /** Decides when each request of a check may be sent. */

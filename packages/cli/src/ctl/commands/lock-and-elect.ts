@@ -1,7 +1,7 @@
 /** `quorate ctl lock` and `elect`, which hold a lock or leadership until the process receives a signal. */
 
-import type { RangeResponse, ResponseHeader } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
+import { storeOn } from "@quorate/client/on-cluster";
 import { type Election, election, lock as takeLock } from "@quorate/client/recipes";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { flag } from "../../command-line/flags.ts";
@@ -15,7 +15,7 @@ import {
   ttlOf,
   WaitNotifier,
 } from "../lock-helpers.ts";
-import type { Connection } from "../session.ts";
+import type { Session } from "../session.ts";
 import { runToCompletion } from "./child-process.ts";
 import { getResult } from "./key-value.ts";
 
@@ -28,28 +28,23 @@ export const lock: CtlCommand = {
     if (name === undefined) {
       throw badArguments("lock takes a lock name argument and an optional command to execute");
     }
-    const connection = await session.connect(Number.POSITIVE_INFINITY);
+    const store = storeOn(await session.connect(Number.POSITIVE_INFINITY));
     const stop = stopSignal();
     const ttl = ttlOf(session.values.integer("ttl"));
     const waitNotifier = new WaitNotifier(session.io.err);
-    const held = await takeLock(connection.store(), name, { ttl, signal: stop, onWait: waitNotifier.onWait })
+    const held = await takeLock(store, name, { ttl, signal: stop, onWait: waitNotifier.onWait })
       .catch(canceled(stop))
       .finally(() => waitNotifier.end());
     // Read the lock key to get a revision for this lock holder. However long this process has waited for the lock, that
     // revision is greater than the revision of any earlier holder.
-    const response = await connection.call(methods.range, { key: Buffer.from(held.key) });
+    const response = await session.call(methods.range, { key: Buffer.from(held.key) });
     if (command.length > 0) {
       const variables = { ETCD_LOCK_KEY: held.key, ETCD_LOCK_REV: String(response.header!.revision) };
-      try {
-        // The user's command keeps running if the lock is lost. `quorate exec`, in contrast, terminates the command.
-        await runToCompletion(command, { ...variables, ...process.env });
-      } finally {
-        await releaseHold(held);
-      }
-      return;
+      // The user's command keeps running if the lock is lost. `quorate exec`, in contrast, terminates the command.
+      return runToCompletion(command, { ...variables, ...process.env }).finally(() => releaseHold(held));
     }
     if (response.kvs.length === 0) throw new CommandError(EXIT.error, "lock lost on init");
-    connection.print(getResult(response));
+    session.print(getResult(response));
     if ((await firstOf(stop, held.signal)) !== stop) throw new CommandError(EXIT.error, "session expired");
     await releaseHold(held);
   },
@@ -68,69 +63,40 @@ export const elect: CtlCommand = {
     const isListening = session.values.isTrue("listen");
     if (proposal === undefined && !isListening) throw badArguments("no proposal argument but -l not set");
     if (proposal !== undefined && isListening) throw badArguments("proposal given but -l is set");
-    const connection = await session.connect(Number.POSITIVE_INFINITY);
-    if (proposal === undefined) await observe(connection, name);
-    else await campaign(connection, name, proposal, session.io.err);
+    const joined = election(storeOn(await session.connect(Number.POSITIVE_INFINITY)), name);
+    await (proposal === undefined ? observe(session, joined, name) : campaign(session, joined, proposal));
   },
 };
 
 /** Prints each leader and each change of its proposal, until the process receives SIGINT or SIGTERM. */
-async function observe(connection: Connection, name: string): Promise<void> {
+async function observe(session: Session, joined: Election, name: string): Promise<void> {
   const stop = stopSignal();
   // The observed leaders come without a response header, so fetch one to print with them.
-  const range = connection.call(methods.range, { key: Buffer.from(name) }, { signal: stop });
+  const range = session.call(methods.range, { key: Buffer.from(name) }, { signal: stop });
   const { header } = await range.catch(canceled(stop));
   try {
-    for await (const leader of electionOf(connection, name).observeKeys({ signal: stop })) {
+    for await (const leader of joined.observeKeys({ signal: stop })) {
       if (leader === undefined) continue;
-      const {
-        keyBytes: key,
-        bytes: value,
-        createRevision,
-        revision: modRevision,
-        version,
-        lease,
-        readRevision,
-      } = leader;
-      connection.print(
-        getResult(
-          answerOf(
-            { ...header!, revision: readRevision },
-            {
-              ...{ key, value, createRevision, modRevision, version, lease },
-            },
-          ),
-        ),
-      );
+      const { keyBytes, bytes, createRevision, revision, version, lease } = leader;
+      const kv = { key: keyBytes, value: bytes, createRevision, modRevision: revision, version, lease };
+      const readAt = { ...header!, revision: leader.readRevision };
+      session.print(getResult({ header: readAt, kvs: [kv], more: false, count: 0 }));
     }
   } catch (error) {
     if (!stop.aborted) throw error;
   }
 }
 
-function answerOf(header: ResponseHeader, kv: RangeResponse["kvs"][number]): RangeResponse {
-  return { header, kvs: [kv], more: false, count: 0 };
-}
-
 /** Campaigns, and stays the leader until the process receives SIGINT or SIGTERM. */
-async function campaign(
-  connection: Connection,
-  name: string,
-  proposal: string,
-  report: (text: string) => void,
-): Promise<void> {
+async function campaign(session: Session, joined: Election, proposal: string): Promise<void> {
   const stop = stopSignal();
-  const waitNotifier = new WaitNotifier(report);
+  const waitNotifier = new WaitNotifier(session.io.err);
   const options = { ttl: 1000 * SESSION_TTL_SECONDS, signal: stop, onWait: waitNotifier.onWait };
-  const leadership = await electionOf(connection, name)
+  const leadership = await joined
     .campaign(proposal, options)
     .catch(canceled(stop))
     .finally(() => waitNotifier.end());
-  connection.print(getResult(await connection.call(methods.range, { key: Buffer.from(leadership.key) })));
+  session.print(getResult(await session.call(methods.range, { key: Buffer.from(leadership.key) })));
   if ((await firstOf(stop, leadership.signal)) !== stop) throw new CommandError(EXIT.error, "elect: session expired");
   await releaseHold(leadership);
-}
-
-function electionOf(connection: Connection, name: string): Election {
-  return election(connection.store(), name);
 }

@@ -1,13 +1,12 @@
 /** `quorate ctl alarm`, `defrag`, `downgrade` and `move-leader`. */
 import { AlarmAction, AlarmType, DowngradeAction } from "@quorate/api";
-import { AlarmResponse, DowngradeResponse, MoveLeaderResponse } from "@quorate/api/messages";
-import { StoreError } from "@quorate/client";
+import { type AlarmMember, AlarmResponse, DowngradeResponse, MoveLeaderResponse } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
 import { formatDuration } from "@quorate/platform";
-import { CommandError, EXIT } from "../../command-line/command-tree.ts";
+import type { CommandError } from "../../command-line/command-tree.ts";
 import { parseUint64 } from "../../command-line/go-formatting.ts";
-import { messageResult } from "../../command-line/result-printer.ts";
-import { badArguments, type CtlCommand, type CtlGroup, onlyOperand, textOf } from "../command.ts";
+import { fieldLines, messageResult } from "../../command-line/result-printer.ts";
+import { badArguments, type CtlCommand, type CtlGroup, failureOf, onlyOperand } from "../command.ts";
 import type { Session } from "../session.ts";
 import { AlreadyReportedError, CLUSTER_FLAG, endpointsOf, withEndpoint } from "./endpoint.ts";
 
@@ -21,15 +20,14 @@ export const alarm: CtlGroup = {
       summary: "Disarms all alarms",
       async run(session, operands) {
         if (operands.length > 0) throw badArguments("alarm disarm command accepts no arguments");
-        const connection = await session.connect();
-        const active = await connection.call(methods.alarm, { action: AlarmAction.GET });
+        const active = await session.call(methods.alarm, { action: AlarmAction.GET });
         const alarms = [];
         for (const { memberID, alarm: type } of active.alarms) {
           const request = { action: AlarmAction.DEACTIVATE, memberID, alarm: type };
-          alarms.push(...(await connection.call(methods.alarm, request)).alarms);
+          alarms.push(...(await session.call(methods.alarm, request)).alarms);
         }
         // The printed result merges zero or more Alarm responses, so it has no response header.
-        await print(session, { ...active, header: undefined, alarms });
+        print(session, { ...active, header: undefined, alarms });
       },
     },
     {
@@ -37,8 +35,7 @@ export const alarm: CtlGroup = {
       summary: "Lists all alarms",
       async run(session, operands) {
         if (operands.length > 0) throw badArguments("alarm list command accepts no arguments");
-        const connection = await session.connect();
-        await print(session, await connection.call(methods.alarm, { action: AlarmAction.GET }));
+        print(session, await session.call(methods.alarm, { action: AlarmAction.GET }));
       },
     },
   ],
@@ -46,19 +43,14 @@ export const alarm: CtlGroup = {
 
 const NAMES: readonly string[] = Object.keys(AlarmType);
 
-async function print(session: Session, response: AlarmResponse): Promise<void> {
-  const connection = await session.connect();
+function print(session: Session, response: AlarmResponse): void {
   const { header, alarms } = response;
-  connection.print(
+  const fieldsOf = ({ memberID, alarm: type }: AlarmMember): string =>
+    `${fieldLines({ MemberID: session.printer.id(memberID), AlarmType: NAMES[type] ?? type })}\n`;
+  session.print(
     messageResult(AlarmResponse, response, {
       simple: () => alarms.map(({ memberID, alarm: type }) => `memberID:${memberID} alarm:${NAMES[type] ?? type}\n`),
-      fields: (printer) =>
-        printer.headerFields(header) +
-        alarms
-          .map(({ memberID, alarm: type }) => {
-            return `"MemberID" : ${printer.id(memberID)}\n"AlarmType" : ${NAMES[type] ?? type}\n\n`;
-          })
-          .join(""),
+      fields: (printer) => printer.headerFields(header) + alarms.map(fieldsOf).join(""),
     }),
   );
 }
@@ -68,19 +60,16 @@ export const defrag: CtlCommand = {
   summary: "Defragments the storage of the etcd members with given endpoints",
   flags: [CLUSTER_FLAG],
   async run(session) {
-    const { out, err } = session.io;
     const failures: CommandError[] = [];
     for (const name of await endpointsOf(session)) {
       const startedMs = performance.now();
       const took = (): string => `took ${formatDuration(performance.now() - startedMs)}`;
       try {
-        await withEndpoint(session, name, (connection) => connection.call(methods.defragment, {}));
-        out(Buffer.from(`Finished defragmenting etcd member[${name}]. ${took()}\n`));
+        await withEndpoint(session, name, (member) => member.call(methods.defragment, {}));
+        session.printLine(`Finished defragmenting etcd member[${name}]. ${took()}`);
       } catch (error) {
-        if (!(error instanceof StoreError)) throw error;
-        const text = textOf(error);
-        err(`Failed to defragment etcd member[${name}]. ${took()}. (${text})\n`);
-        failures.push(new CommandError(EXIT.error, text, { cause: error }));
+        failures.push(failureOf(error));
+        session.io.err(`Failed to defragment etcd member[${name}]. ${took()}. (${failures.at(-1)!.message})\n`);
       }
     }
     if (failures.length > 0) throw new AlreadyReportedError(failures);
@@ -109,10 +98,9 @@ function command(name: string, action: number, summary: string): CtlCommand {
       if (version === undefined) throw badArguments("TARGET_VERSION not provided");
       if (takesVersion && operands.length > 1) throw badArguments("too many arguments");
       if (takesVersion && version === "") throw badArguments("target version not provided");
-      const connection = await session.connect();
-      const response = await connection.call(methods.downgrade, { action, version }, { mayLackLeader: true });
+      const response = await session.call(methods.downgrade, { action, version }, { mayLackLeader: true });
       const done = `Downgrade ${name} success, cluster version ${response.version}\n`;
-      connection.print(messageResult(DowngradeResponse, response, { simple: () => [done] }));
+      session.print(messageResult(DowngradeResponse, response, { simple: () => [done] }));
     },
   };
 }
@@ -122,15 +110,15 @@ export const moveLeader: CtlCommand = {
   operands: "<transferee-member-id>",
   summary: "Transfers leadership to another etcd cluster member.",
   async run(session, operands) {
-    const targetID = idOf(onlyOperand(operands, "move-leader command needs 1 argument"));
+    const targetID = parseUint64(onlyOperand(operands, "move-leader command needs 1 argument"), 16, badArguments);
     const endpoints = await endpointsOf(session, false);
     for (const name of endpoints) {
-      const isDone = await withEndpoint(session, name, async (connection) => {
-        const { header, leader } = await connection.call(methods.status, {});
+      const isDone = await withEndpoint(session, name, async (member) => {
+        const { header, leader } = await member.call(methods.status, {});
         if (header!.memberId !== leader) return false;
-        const response = await connection.call(methods.moveLeader, { targetID });
+        const response = await member.call(methods.moveLeader, { targetID });
         const done = `Leadership transferred from ${leader.toString(16)} to ${targetID.toString(16)}\n`;
-        connection.print(messageResult(MoveLeaderResponse, response, { simple: () => [done] }));
+        session.print(messageResult(MoveLeaderResponse, response, { simple: () => [done] }));
         return true;
       });
       if (isDone) return;
@@ -138,11 +126,3 @@ export const moveLeader: CtlCommand = {
     throw badArguments(`no leader endpoint given at [${endpoints.join(" ")}]`);
   },
 };
-
-function idOf(text: string): bigint {
-  try {
-    return parseUint64(text, 16);
-  } catch (error) {
-    throw badArguments((error as Error).message);
-  }
-}

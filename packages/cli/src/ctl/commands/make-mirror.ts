@@ -17,6 +17,10 @@ const REPORT_MS = 30_000;
 /** The prefix of each cluster's connection flags. */
 const PREFIXES: Readonly<Record<Side, FlagPrefix>> = { source: "", destination: "dest-" };
 
+const SAME_CLUSTER =
+  "the destination is the source itself, where every copy would be copied again, without end: " +
+  "within one cluster --dest-prefix must not begin with --prefix";
+
 export const makeMirror: CtlCommand = {
   name: "make-mirror",
   operands: "[options] <destination>",
@@ -63,7 +67,7 @@ export const makeMirror: CtlCommand = {
       timeoutMs,
       program: "quorate make-mirror",
     });
-    const { cluster } = await session.connect();
+    const cluster = await session.connect();
     const [prefix, given] = [values.text("prefix"), values.text("dest-prefix")];
     const isAtRoot = values.isTrue("no-dest-prefix");
     if (isAtRoot && given !== "") {
@@ -79,7 +83,12 @@ export const makeMirror: CtlCommand = {
     });
     const report = setInterval(() => io.out(Buffer.from(`${mirror.count}\n`)), REPORT_MS);
     try {
-      if (destinationPrefix.startsWith(prefix)) await rejectIfSameCluster(cluster, destination, mirror);
+      // etcdctl would mirror its own copies in a loop until the store is full.
+      if (
+        destinationPrefix.startsWith(prefix) &&
+        (await isSameCluster(cluster, destination, mirror.retry.bind(mirror)))
+      )
+        throw badArguments(SAME_CLUSTER);
       await mirror.run(Number(values.integer("rev")));
     } catch (error) {
       if (error instanceof CompactedError) {
@@ -97,18 +106,6 @@ export const makeMirror: CtlCommand = {
     }
   },
 };
-
-/**
- * Throws CommandError if source and destination are the same cluster. etcdctl would mirror its own copies in a loop
- * until the store is full.
- */
-async function rejectIfSameCluster(source: Cluster, destination: Cluster, mirror: Mirror): Promise<void> {
-  if (!(await isSameCluster(source, destination, (side, act) => mirror.retry(side, act)))) return;
-  throw badArguments(
-    "the destination is the source itself, where every copy would be copied again, without end: " +
-      "within one cluster --dest-prefix must not begin with --prefix",
-  );
-}
 
 /**
  * The TTL of the lease that tests whether two connections lead to the same cluster. Long enough to survive a temporary

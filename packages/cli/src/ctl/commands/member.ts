@@ -14,6 +14,7 @@ import { messageJson, parseUint64, quoted, valueJson } from "../../command-line/
 import type { Result } from "../../command-line/result-printer.ts";
 import { badArguments, type CtlGroup } from "../command.ts";
 import type { Session } from "../session.ts";
+import { isLinearizable } from "./staleness-flags.ts";
 
 export const member: CtlGroup = {
   name: "member",
@@ -36,18 +37,17 @@ export const member: CtlGroup = {
           throw badArguments(`too many arguments${urls.map((url) => `, did you mean --peer-urls=${url}`).join("")}`);
         }
         const urls = urlsOf(session.values.text("peer-urls"));
-        const connection = await session.connect();
         const request = { peerURLs: urls, isLearner: session.values.isTrue("learner") };
-        const response = await connection.call(methods.memberAdd, request, { mayLackLeader: true });
+        const response = await session.call(methods.memberAdd, request, { mayLackLeader: true });
         const added = response.member!;
         const { header } = response;
-        connection.print({
+        session.print({
           ...membersResult(MemberAddResponse, response),
           simple: () => [
             `Member ${wide(added.ID)} added${added.isLearner ? " as learner " : " "}to cluster ${wide(header!.clusterId)}\n`,
           ],
         });
-        if (connection.printer.format !== "simple") return;
+        if (session.printer.format !== "simple") return;
         const cluster = response.members.flatMap((each) =>
           each.peerURLs.map((url) => `${each.ID === added.ID ? name : each.name}=${url}`),
         );
@@ -58,7 +58,7 @@ export const member: CtlGroup = {
           `ETCD_INITIAL_ADVERTISE_PEER_URLS=${quoted(urls.join(","))}`,
           'ETCD_INITIAL_CLUSTER_STATE="existing"',
         ];
-        session.io.out(Buffer.from(`${lines.join("\n")}\n`));
+        session.printLine(`${lines.join("\n")}`);
       },
     },
     {
@@ -97,15 +97,10 @@ The items in the lists are ID, Status, Name, Peer Addrs, Client Addrs, Is Learne
 `,
       flags: [flag("consistency", "string", "Linearizable(l) or Serializable(s)", "l")],
       async run(session) {
-        const consistency = session.values.text("consistency");
-        if (consistency !== "l" && consistency !== "s") {
-          throw new CommandError(EXIT.badFeature, `unknown consistency flag "${consistency}"`);
-        }
-        const connection = await session.connect();
-        const linearizable = consistency === "l";
-        const response = await connection.call(methods.memberList, { linearizable }, { isSerializable: !linearizable });
+        const linearizable = isLinearizable(session.values);
+        const response = await session.call(methods.memberList, { linearizable }, { isSerializable: !linearizable });
         const rows = response.members.map(rowOf);
-        connection.print({
+        session.print({
           ...membersResult(MemberListResponse, response),
           simple: () => rows.map((row) => `${row.join(", ")}\n`),
           table: () => [["ID", "Status", "Name", "Peer Addrs", "Client Addrs", "Is Learner"], rows],
@@ -141,9 +136,8 @@ async function change<Request extends { readonly ID: bigint }, Response extends 
   done: string,
   limits?: CallLimits,
 ): Promise<void> {
-  const connection = await session.connect();
-  const response = await connection.call(method, request as Init<Request>, limits);
-  connection.print({
+  const response = await session.call(method, request as Init<Request>, limits);
+  session.print({
     ...membersResult(method.response, response),
     simple: () => [`Member ${wide(request.ID)} ${done} cluster ${wide(response.header!.clusterId)}\n`],
   });
@@ -188,12 +182,10 @@ function rowOf({ ID, name, peerURLs, clientURLs, isLearner }: Member): string[] 
 
 function idOf(operands: readonly string[]): bigint {
   if (operands.length !== 1) throw badArguments("member ID is not provided");
-  try {
-    return parseUint64(operands[0]!, 16);
-  } catch (error) {
-    const hint = "`quorate ctl member list` shows the members, each with its ID first";
-    throw badArguments(`bad member ID arg (${(error as Error).message}), expecting ID in Hex`, hint);
-  }
+  const hint = "`quorate ctl member list` shows the members, each with its ID first";
+  return parseUint64(operands[0]!, 16, (problem) =>
+    badArguments(`bad member ID arg (${problem}), expecting ID in Hex`, hint),
+  );
 }
 
 function urlsOf(text: string): string[] {

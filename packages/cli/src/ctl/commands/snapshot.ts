@@ -9,8 +9,8 @@ import { type Cluster, methods, readEndpoints } from "@quorate/client/cluster";
 import { ipsOf } from "@quorate/client/machine";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { reasonOf } from "../../command-line/go-formatting.ts";
-import { badArguments, type CtlGroup, DEADLINE_EXCEEDED, streamText } from "../command.ts";
-import type { Connection, Session } from "../session.ts";
+import { type CtlGroup, DEADLINE_EXCEEDED, onlyOperand, streamText } from "../command.ts";
+import type { Session } from "../session.ts";
 
 const EXAMPLES = `# Save snapshot to a given file
 quorate ctl snapshot save /backup/etcd-snapshot.db
@@ -41,9 +41,7 @@ export const snapshot: CtlGroup = {
       summary: "Stores an etcd node backend snapshot to a given file",
       examples: EXAMPLES,
       async run(session, operands) {
-        const [path] = operands;
-        if (path === undefined || operands.length > 1)
-          throw badArguments("snapshot save expects one argument <filename>");
+        const path = onlyOperand(operands, "snapshot save expects one argument <filename>");
         const version = await saveFromAny(session, path);
         const server = version === "" ? "" : `Server version ${version}\n`;
         session.io.out(Buffer.from(`Snapshot saved at ${path}\n${server}`));
@@ -57,7 +55,7 @@ export const snapshot: CtlGroup = {
  * given, covers all attempts together. Resolves and rejects like {@link saveSnapshot}, with the last member's error.
  */
 async function saveFromAny(session: Session, path: string): Promise<string> {
-  const { cluster } = await session.connect();
+  const cluster = await session.connect();
   const limitMs = session.values.isSet("command-timeout") ? cluster.timeoutMs : Number.POSITIVE_INFINITY;
   const deadlineMs = performance.now() + limitMs;
   const left = session.values.text("endpoints").split(",");
@@ -74,13 +72,13 @@ async function saveFromAny(session: Session, path: string): Promise<string> {
     left.splice(left.indexOf(endpoint), 1);
     if (!hasLeader) session.io.err(`${endpoint} has no leader or is not a voter, so its data may be stale\n`);
     try {
-      return await saveSnapshot(connection.cluster, path, deadlineMs - performance.now());
+      return await saveSnapshot(connection, path, deadlineMs - performance.now());
     } catch (error) {
       if (!(error instanceof MemberFailure)) throw error;
       failure = error;
       if (left.length > 0) session.io.err(`no snapshot from ${endpoint}: ${error.message}\n`);
     } finally {
-      connection.cluster.close();
+      connection.close();
     }
   }
   if (failure !== null) throw failure;
@@ -108,7 +106,7 @@ async function statusOfBest(cluster: Cluster, timeoutMs?: number): Promise<Statu
 interface Choice {
   readonly endpoint: string;
   /** The connection to the chosen member, which the caller must close. */
-  readonly connection: Connection;
+  readonly connection: Cluster;
   /**
    * True if the member is a voter and has a leader. Such a member is preferred, because a partitioned member might have
    * stale data.
@@ -125,7 +123,7 @@ async function bestOf(session: Session, endpoints: readonly string[]): Promise<C
   const others: (Choice & { readonly appliedIndex: number })[] = [];
   const asked = connections.map(async (connection, at): Promise<Choice> => {
     if (connection === null) throw new Error("it is no address");
-    const { leader, isLearner, raftAppliedIndex } = await statusOfBest(connection.cluster);
+    const { leader, isLearner, raftAppliedIndex } = await statusOfBest(connection);
     const choice = { endpoint: endpoints[at]!, connection, hasLeader: leader !== 0n && !isLearner };
     if (choice.hasLeader) return choice;
     others.push({ ...choice, appliedIndex: raftAppliedIndex });
@@ -134,7 +132,7 @@ async function bestOf(session: Session, endpoints: readonly string[]): Promise<C
   const chosen = await Promise.any(asked).catch(
     () => others.sort((a, b) => b.appliedIndex - a.appliedIndex)[0] ?? null,
   );
-  for (const each of connections) if (each !== chosen?.connection) each?.cluster.close();
+  for (const each of connections) if (each !== chosen?.connection) each?.close();
   return chosen;
 }
 

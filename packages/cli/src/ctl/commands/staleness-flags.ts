@@ -1,10 +1,19 @@
-/** The bounded-staleness flags of `get` and `watch`. etcdctl does not have them. */
+/** The flags that allow stale reads. */
 import { type Bound, parseMaxAge, parseMinRevision } from "@quorate/api";
 import { methods } from "@quorate/client/cluster";
+import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../../command-line/flags.ts";
 import { badArguments } from "../command.ts";
-import type { Connection } from "../session.ts";
+import type { Session } from "../session.ts";
 
+/** Reads --consistency. Throws CommandError. */
+export function isLinearizable(values: FlagValues): boolean {
+  const consistency = values.text("consistency");
+  if (consistency === "l" || consistency === "s") return consistency === "l";
+  throw new CommandError(EXIT.badFeature, `unknown consistency flag "${consistency}"`);
+}
+
+/** The bounded-staleness flags of `get` and `watch`. etcdctl does not have them. */
 export const BOUND_FLAGS: readonly Flag[] = [
   flag("max-age", "string", "Bounded staleness: read the member's local data if it is at most this old, such as 2s"),
   flag("min-revision", "string", "Read the member's local data if it has reached this revision"),
@@ -28,7 +37,7 @@ export function boundOf(values: FlagValues): Bound | undefined {
  * Finds a member whose data is as fresh as `bound` requires, and returns that member's revision. Call it before opening
  * a stream. Rejects with StoreError.
  */
-export async function revisionWithin(connection: Connection, bound: Bound, key: Uint8Array): Promise<number> {
-  const { header } = await connection.call(methods.range, { key, countOnly: true, serializable: true }, { bound });
+export async function revisionWithin(session: Session, bound: Bound, key: Uint8Array): Promise<number> {
+  const { header } = await session.call(methods.range, { key, countOnly: true, serializable: true }, { bound });
   return header!.revision;
 }

@@ -8,17 +8,15 @@ import { comparisonOf, txn } from "./txn.ts";
 /** Returns how many compares, success requests and failure requests the command parses from `input`. */
 async function countsOf(input: string): Promise<readonly number[]> {
   let counts: readonly number[] = [];
-  const connection = {
+  const session = {
     call: async (_: unknown, { compare, success, failure }: Record<string, readonly unknown[]>) => {
       counts = [compare!.length, success!.length, failure!.length];
       return { succeeded: true, responses: [] };
     },
     print: () => {},
-  };
-  const session = {
     values: new FlagValues(txn.flags!, new Map()),
     io: { stdin: Readable.from([Buffer.from(input)]), err: () => {} },
-    connect: async () => connection,
+    connect: async () => {},
     notice: () => {},
   };
   await txn.run(session as unknown as Session, [], null);

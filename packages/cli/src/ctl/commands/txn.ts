@@ -3,15 +3,22 @@
  * each of the three lists.
  */
 import { CompareResult, CompareTarget } from "@quorate/api";
-import { type Compare, type Init, type RequestOp, type ResponseOp, TxnResponse } from "@quorate/api/messages";
+import {
+  type Compare,
+  type Init,
+  type RequestOp,
+  ResponseHeader,
+  ResponseOp,
+  TxnResponse,
+} from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
 import { type Command, CommandError, EXIT, runCommand } from "../../command-line/command-tree.ts";
 import { type FlagValues, flag } from "../../command-line/flags.ts";
 import { messageJson, parseInt64, quoted, RawJson, saturated, valueJson } from "../../command-line/go-formatting.ts";
-import type { OutputChunks, Printer, Result } from "../../command-line/result-printer.ts";
+import type { Result } from "../../command-line/result-printer.ts";
 import { badArguments, type CtlCommand } from "../command.ts";
 import { ctlFormatter } from "../help-and-errors.ts";
-import { InputLines, quotedStart, readable, wordsOf } from "../input-parsing.ts";
+import { latin1Bytes, linesOf, quotedStart, readable, type Word, wordsOf } from "../input-parsing.ts";
 import {
   del,
   deleteRequest,
@@ -22,7 +29,6 @@ import {
   put,
   putRequest,
   putResult,
-  warnBeforeRangeDelete,
 } from "./key-value.ts";
 
 const DESCRIPTION = `Txn reads multiple etcd requests from standard input and applies them as a single atomic transaction.
@@ -58,9 +64,9 @@ export const txn: CtlCommand = {
   async run(session, operands) {
     if (operands.length > 0) throw badArguments("txn command does not accept argument");
     const { io, values } = session;
-    const connection = await session.connect();
+    await session.connect();
     if (!values.isTrue("interactive")) session.notice("type the transaction; txn --interactive asks for its parts");
-    const lines = new InputLines(io.stdin);
+    const lines = linesOf(io.stdin);
     const ask = (what: string): void => {
       if (values.isTrue("interactive")) io.out(Buffer.from(`${what}\n`));
     };
@@ -72,22 +78,25 @@ export const txn: CtlCommand = {
       const success = await listOf(lines, "success requests", request);
       ask("failure requests (get, put, del):");
       const failure = await listOf(lines, null, request);
-      connection.print(txnResult(await connection.call(methods.txn, { compare, success, failure })));
+      session.print(txnResult(await session.call(methods.txn, { compare, success, failure })));
     } finally {
-      lines.close();
+      // Open input would keep the process alive.
+      io.stdin.destroy();
     }
   },
 };
+
+type Lines = ReturnType<typeof linesOf>;
 
 /**
  * Parses lines up to the next empty line. The last list, whose `name` is null, may also end at EOF, as in a file
  * without a trailing blank line. An earlier EOF is an error: the input may be truncated, and a partial transaction must
  * not be executed.
  */
-async function listOf<T>(lines: InputLines, name: string | null, read: (line: string) => T | Promise<T>): Promise<T[]> {
+async function listOf<T>(lines: Lines, name: string | null, read: (line: string) => T | Promise<T>): Promise<T[]> {
   const list: T[] = [];
   for (;;) {
-    const line = (await lines.next())?.replace(/^[\t-\r ]+|[\t-\r ]+$/g, "");
+    const line = (await lines.next()).value?.replace(/^[\t-\r ]+|[\t-\r ]+$/g, "");
     if (line === undefined && name !== null) {
       throw new CommandError(EXIT.badInput, `EOF: an empty line has to end the ${name}, and there is none`);
     }
@@ -103,19 +112,12 @@ async function requestOf(line: string, err: (text: string) => void): Promise<Ini
   const words = wordsOf(line);
   if (words.length < 2) throw new CommandError(EXIT.badInput, `invalid txn compare request: ${readable(line)}`);
   let request: Init<RequestOp> | null = null;
-  const commands = [
-    inTxn(put, async (values, operands) => {
-      request = { requestPut: await putRequest(values, operands, noInput) };
-    }),
-    inTxn(get, (values, operands) => {
-      request = { requestRange: getRequest(values, operands) };
-    }),
-    inTxn(del, async (values, operands) => {
-      const requestDeleteRange = deleteRequest(values, operands);
-      await warnBeforeRangeDelete(values, operands, err);
-      request = { requestDeleteRange };
-    }),
-  ];
+  const commands = REQUESTS.map(([{ name, operands = "", summary, flags = [] }, read]): Command => {
+    const run = async (values: FlagValues, typed: readonly string[]): Promise<void> => {
+      request = await read(values, typed.map(latin1Bytes), err);
+    };
+    return { name, operands, summary, flags, run };
+  });
   const root = { name: "", summary: "", commands };
   const code = await runCommand({ root, path: "", globalFlags: [], formatter: FORMATTER }, words, {
     stdout: err,
@@ -127,27 +129,14 @@ async function requestOf(line: string, err: (text: string) => void): Promise<Ini
   throw new CommandError(EXIT.badInput, `invalid txn request: ${readable(line)}`);
 }
 
-function inTxn(
-  { name, operands = "", summary, flags = [] }: CtlCommand,
-  run: (values: FlagValues, operands: readonly Uint8Array[]) => Promise<void> | void,
-): Command {
-  return {
-    name,
-    operands,
-    summary,
-    flags,
-    run: (values, words) =>
-      run(
-        values,
-        words.map((word) => Buffer.from(word, "latin1")),
-      ),
-  };
-}
+type RequestOf = (values: FlagValues, words: readonly Word[], err: (text: string) => void) => Promise<Init<RequestOp>>;
 
-/** Inside a transaction, `put` must have its value on the line, and cannot read it from stdin. */
-function noInput(): Promise<Uint8Array> {
-  return Promise.resolve(Buffer.alloc(0));
-}
+const REQUESTS: readonly (readonly [CtlCommand, RequestOf])[] = [
+  // Inside a transaction, `put` must have its value on the line, and cannot read it from stdin.
+  [put, async (values, words) => ({ requestPut: await putRequest(values, words, async () => Buffer.alloc(0)) })],
+  [get, async (values, words) => ({ requestRange: getRequest(values, words) })],
+  [del, async (values, words, err) => ({ requestDeleteRange: await deleteRequest(values, words, err) })],
+];
 
 const PLAIN = ctlFormatter([], "", [], false);
 /**
@@ -175,14 +164,14 @@ const RESULTS: ReadonlyMap<string, number> = new Map([
  * number.
  */
 type UnionOf = (value: string) => Init<Compare>;
-const TARGETS: ReadonlyMap<string, UnionOf> = new Map<string, UnionOf>([
-  ...named(["ver", "version"], (value) => ({ target: CompareTarget.VERSION, version: integerOf(value) })),
-  ...named(["c", "create"], (value) => ({ target: CompareTarget.CREATE, createRevision: integerOf(value) })),
-  ...named(["m", "mod"], (value) => ({ target: CompareTarget.MOD, modRevision: integerOf(value) })),
-  ...named(["val", "value"], (value) => ({ target: CompareTarget.VALUE, value: Buffer.from(value, "latin1") })),
+const TARGETS: readonly (readonly [names: readonly string[], UnionOf])[] = [
+  [["ver", "version"], (value) => ({ target: CompareTarget.VERSION, version: integerOf(value) })],
+  [["c", "create"], (value) => ({ target: CompareTarget.CREATE, createRevision: integerOf(value) })],
+  [["m", "mod"], (value) => ({ target: CompareTarget.MOD, modRevision: integerOf(value) })],
+  [["val", "value"], (value) => ({ target: CompareTarget.VALUE, value: latin1Bytes(value) })],
   // etcdctl accepts the target "lease" and then crashes. Lease IDs are hexadecimal.
-  ...named(["lease"], (value) => ({ target: CompareTarget.LEASE, lease: parseInt64(value, 16) })),
-]);
+  [["lease"], (value) => ({ target: CompareTarget.LEASE, lease: parseInt64(value, 16) })],
+];
 
 /** Parses a compare line. `line` is Latin-1, one character per byte. Throws CommandError. */
 export function comparisonOf(line: string): Init<Compare> {
@@ -192,10 +181,10 @@ export function comparisonOf(line: string): Init<Compare> {
   const target = line.slice(0, parenthesis);
   const { key, operator, value } = partsOf(line.slice(parenthesis + 1));
   if (value === null) {
-    const [name, got] = [readable(target), quoted(Buffer.from(key, "latin1"))];
+    const [name, got] = [readable(target), quoted(latin1Bytes(key))];
     throw badInput(`malformed comparison: ${shown}; got ${name}(${got}) ${readable(operator)} ""`);
   }
-  const unionOf = TARGETS.get(target);
+  const unionOf = TARGETS.find(([names]) => names.includes(target))?.[1];
   if (unionOf === undefined) throw badInput(`malformed comparison: ${shown} (unknown target ${readable(target)})`);
   let union: Init<Compare>;
   try {
@@ -205,7 +194,7 @@ export function comparisonOf(line: string): Init<Compare> {
   }
   const result = RESULTS.get(operator);
   if (result === undefined) throw badInput(`malformed comparison: ${shown} (unknown operator ${readable(operator)})`);
-  return { ...union, result, key: Buffer.from(key, "latin1") };
+  return { ...union, result, key: latin1Bytes(key) };
 }
 
 /** Parses as much as possible of `"key") = "value"`. The value is null if it, or anything before it, is malformed. */
@@ -217,10 +206,6 @@ function partsOf(text: string): { readonly key: string; readonly operator: strin
   const rest = key.rest.slice(operator[0].length);
   const value = quotedStart(rest.trimStart());
   return { key: key.text, operator: operator[1]!, value: value?.text ?? null };
-}
-
-function named(names: readonly string[], unionOf: UnionOf): [string, UnionOf][] {
-  return names.map((name) => [name, unionOf]);
 }
 
 function integerOf(text: string): number {
@@ -235,16 +220,15 @@ function txnResult(response: TxnResponse): Result {
   const { header, succeeded, responses } = response;
   const parts = responses.map(partResult);
   return {
-    simple: (printer) => [succeeded ? "SUCCESS\n" : "FAILURE\n", ...parts.flatMap((part) => partLines(part, printer))],
+    simple: (printer) => [
+      succeeded ? "SUCCESS\n" : "FAILURE\n",
+      ...parts.flatMap((part) => ["\n", ...(part?.simple(printer) ?? [])]),
+    ],
     fields: (printer) =>
       `${printer.headerFields(header)}"Succeeded" : ${succeeded}\n${parts.map((part) => part?.fields?.(printer) ?? "").join("")}`,
     json: () => txnJson(response),
     protobuf: () => TxnResponse.encode(response as never),
   };
-}
-
-function partLines(part: Result | null, printer: Printer): OutputChunks {
-  return part === null ? ["\n"] : ["\n", ...part.simple(printer)];
 }
 
 function partResult({ responseRange, responsePut, responseDeleteRange }: ResponseOp): Result | null {
@@ -255,23 +239,13 @@ function partResult({ responseRange, responsePut, responseDeleteRange }: Respons
 
 /** Formats a transaction response as JSON. Go wraps each `oneof` member in an extra object. */
 function txnJson({ header, succeeded, responses }: TxnResponse): string {
-  const [, , responsesField] = TxnResponse.fields;
-  const type = responsesField!.message!();
+  const jsonOf = (each: ResponseOp): object =>
+    each.responseTxn === undefined
+      ? new RawJson(messageJson(ResponseOp, each))
+      : { response_txn: new RawJson(txnJson(each.responseTxn)) };
   return valueJson({
-    header: header === undefined ? undefined : new RawJson(messageJson(headerType(), header)),
+    header: header === undefined ? undefined : new RawJson(messageJson(ResponseHeader, header)),
     succeeded: succeeded || undefined,
-    responses:
-      responses.length === 0
-        ? undefined
-        : responses.map((each) => ({
-            Response:
-              each.responseTxn === undefined
-                ? new RawJson(messageJson(type, each))
-                : { response_txn: new RawJson(txnJson(each.responseTxn)) },
-          })),
+    responses: responses.length === 0 ? undefined : responses.map((each) => ({ Response: jsonOf(each) })),
   });
-}
-
-function headerType(): ReturnType<NonNullable<(typeof TxnResponse.fields)[number]["message"]>> {
-  return TxnResponse.fields[0]!.message!();
 }

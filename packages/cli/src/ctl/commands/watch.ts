@@ -2,16 +2,16 @@
  * `quorate ctl watch`: prints events until it is interrupted. With -i, it reads watch requests from stdin, one per
  * line.
  */
-import { EventType, prefixEnd, watchedKeyOf } from "@quorate/api";
+import { EventType, watchedKeyOf } from "@quorate/api";
 import { Event, type Init, ResponseHeader, type WatchCreateRequest, WatchResponse } from "@quorate/api/messages";
 import type { StoreError } from "@quorate/client";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { FlagError, type FlagValues, flag, readFlags } from "../../command-line/flags.ts";
 import { messageJson, quoted, RawJson, saturated, valueJson } from "../../command-line/go-formatting.ts";
-import type { Printer, Result } from "../../command-line/result-printer.ts";
+import type { Result } from "../../command-line/result-printer.ts";
 import { badArguments, type CtlCommand, exitCodeOf, textOf } from "../command.ts";
-import { bytesOf, InputLines, readable, type Word, wordsOf } from "../input-parsing.ts";
-import type { CommandIo } from "../session.ts";
+import { bytesOf, latin1Bytes, linesOf, rangeOfPrefix, readable, type Word, wordsOf } from "../input-parsing.ts";
+import type { Session } from "../session.ts";
 import { runToCompletion } from "./child-process.ts";
 import { BOUND_FLAGS, boundOf, revisionWithin } from "./staleness-flags.ts";
 import { type WatchListener, WatchStream } from "./watch-stream.ts";
@@ -19,7 +19,6 @@ import { type WatchListener, WatchStream } from "./watch-stream.ts";
 /** Environment variables that may supply the key and the range end. */
 const WATCH_KEY = "ETCDCTL_WATCH_KEY";
 const WATCH_RANGE_END = "ETCDCTL_WATCH_RANGE_END";
-const ZERO = Buffer.from([0]);
 /** The maximum number of responses that are queued while the user's command runs for earlier events. */
 const WAITING_MAX = 1000;
 
@@ -42,16 +41,13 @@ export const watch: CtlCommand = {
     const bound = boundOf(values);
     if (values.isTrue("interactive")) {
       if (bound !== undefined) throw badArguments("--max-age and --min-revision are not for interactive mode");
-      const { cluster, printer } = await session.connect();
-      await interactive(new WatchStream(cluster), printer, io, preset);
-      return;
+      return interactive(session, new WatchStream(await session.connect()), preset);
     }
     const { keys, command } = splitArguments(operands, dashAt, preset);
     const request = watchRequest(values, keys);
-    const connection = await session.connect();
-    const { cluster, printer } = connection;
+    const cluster = await session.connect();
     const key = watchedKeyOf(request.key!);
-    const within = bound === undefined ? null : await revisionWithin(connection, bound, key);
+    const within = bound === undefined ? null : await revisionWithin(session, bound, key);
     const startRevision = request.startRevision || (within === null ? 0 : within + 1);
     const stream = new WatchStream(
       cluster,
@@ -59,7 +55,7 @@ export const watch: CtlCommand = {
     );
     try {
       const cause = await new Promise<StoreError | null>((resolve, reject) => {
-        stream.watch({ ...request, startRevision }, new EventPrinter(stream, printer, io, command, resolve, reject));
+        stream.watch({ ...request, startRevision }, eventPrinter(session, stream, command, resolve, reject));
       });
       throw new CommandError(EXIT.interrupted, "watch is canceled by the server", cause === null ? {} : { cause });
     } finally {
@@ -69,24 +65,18 @@ export const watch: CtlCommand = {
 };
 
 /** Runs interactive mode until stdin ends or an error occurs. */
-async function interactive(
-  stream: WatchStream,
-  printer: Printer,
-  io: CommandIo,
-  preset: readonly string[],
-): Promise<void> {
-  const lines = new InputLines(io.stdin);
+async function interactive(session: Session, stream: WatchStream, preset: readonly string[]): Promise<void> {
+  const { io } = session;
   let fail: (error: unknown) => void = () => {};
   const failed = new Promise<never>((_, reject) => {
     fail = reject;
   });
   const readAll = async (): Promise<never> => {
-    for (;;) {
-      const line = await lines.next();
-      if (line === null) throw new CommandError(EXIT.badInput, "error reading watch request line: EOF");
+    for await (const line of linesOf(io.stdin)) {
       const errorMessage = handleLine(line);
       if (errorMessage !== null) io.err(`Invalid command${errorMessage}\n`);
     }
+    throw new CommandError(EXIT.badInput, "error reading watch request line: EOF");
   };
   /** Executes one input line. Returns an error text if the line is invalid, or else null. */
   const handleLine = (line: string): string | null => {
@@ -100,8 +90,7 @@ async function interactive(
     if (verb !== "watch") return ` ${shown} (only support watch)`;
     if (words.length === 0 && preset.length === 0) return ` ${shown} (command type or key is not provided)`;
     const { values, operands, dashAt } = flagsOf(words);
-    const typed = operands.map((word) => Buffer.from(word, "latin1"));
-    const { keys, command } = splitArguments(typed, dashAt, preset);
+    const { keys, command } = splitArguments(operands.map(latin1Bytes), dashAt, preset);
     if (keys.length === 0 && command === null) throw badArguments("bad number of arguments");
     let request: ReturnType<typeof watchRequest>;
     try {
@@ -111,13 +100,16 @@ async function interactive(
       throw error;
     }
     const texts = command?.map(String) ?? null;
-    stream.watch(request, new EventPrinter(stream, printer, io, texts, () => {}, fail));
+    stream.watch(
+      request,
+      eventPrinter(session, stream, texts, () => {}, fail),
+    );
     return null;
   };
   try {
     await Promise.race([failed, readAll()]);
   } finally {
-    lines.close();
+    io.stdin.destroy();
     stream.close();
   }
 }
@@ -133,78 +125,57 @@ function flagsOf(words: readonly string[]): ReturnType<typeof readFlags> {
   }
 }
 
-/** Prints the responses of one watch, and runs the user's command for each event, sequentially. */
-class EventPrinter implements WatchListener {
-  readonly #stream: WatchStream;
-  readonly #printer: Printer;
-  readonly #io: CommandIo;
-  readonly #command: readonly string[] | null;
-  readonly #over: (error: StoreError | null) => void;
-  readonly #fail: (error: unknown) => void;
+/**
+ * Returns a listener that prints the responses of one watch, and runs the user's command for each event, sequentially.
+ * `over` is called when the watch has ended, and `fail` with an error that ends the whole command.
+ */
+function eventPrinter(
+  session: Session,
+  stream: WatchStream,
+  command: readonly string[] | null,
+  over: (error: StoreError | null) => void,
+  fail: (error: unknown) => void,
+): WatchListener {
   /** Settles when all responses received so far have been printed. */
-  #printed: Promise<void> = Promise.resolve();
-  #waitingCount = 0;
+  let printed = Promise.resolve();
+  let waitingCount = 0;
+  const enqueue = (next: () => Promise<void> | void): void => {
+    printed = printed.then(next);
+    printed.catch(fail);
+  };
+  return {
+    received(response) {
+      if (++waitingCount === WAITING_MAX) stream.pause();
+      enqueue(() => {
+        if (waitingCount-- === WAITING_MAX) stream.resume();
+        return report(session, response, command);
+      });
+    },
+    ended: () => enqueue(() => over(null)),
+    failed: (error) =>
+      enqueue(() => {
+        if (exitCodeOf(error) !== EXIT.error) throw error;
+        session.io.err(`watch was canceled (${textOf(error, true)})\n`);
+        over(error);
+      }),
+  };
+}
 
-  constructor(
-    stream: WatchStream,
-    printer: Printer,
-    io: CommandIo,
-    command: readonly string[] | null,
-    over: (error: StoreError | null) => void,
-    fail: (error: unknown) => void,
-  ) {
-    this.#stream = stream;
-    this.#printer = printer;
-    this.#io = io;
-    this.#command = command;
-    this.#over = over;
-    this.#fail = fail;
-  }
-
-  received(response: WatchResponse): void {
-    if (++this.#waitingCount === WAITING_MAX) this.#stream.pause();
-    this.#then(async () => {
-      if (this.#waitingCount-- === WAITING_MAX) this.#stream.resume();
-      await this.#report(response);
+async function report(session: Session, response: WatchResponse, command: readonly string[] | null): Promise<void> {
+  const { header, events, canceled, compactRevision, cancelReason } = response;
+  const { err, environment } = session.io;
+  const revision = header?.revision ?? 0;
+  if (canceled) {
+    const reason = compactRevision === 0 ? cancelReason : "etcdserver: mvcc: required revision has been compacted";
+    err(`watch was canceled (${reason})\n`);
+  } else if (events.length === 0) session.printLine(`progress notify: ${revision}`);
+  session.print(watchResult(response));
+  if (command === null) return;
+  for (const event of events) {
+    await runToCompletion(command, { ...environment, ...variablesOf(event, revision) }).catch((error: CommandError) => {
+      err(`command [${command.map((word) => quoted(word)).join(" ")}] error (${error.message})\n`);
+      throw new CommandError(EXIT.error, "");
     });
-  }
-
-  ended(): void {
-    this.#then(() => this.#over(null));
-  }
-
-  failed(error: StoreError): void {
-    this.#then(() => {
-      if (exitCodeOf(error) !== EXIT.error) throw error;
-      this.#io.err(`watch was canceled (${textOf(error, true)})\n`);
-      this.#over(error);
-    });
-  }
-
-  #then(next: () => Promise<void> | void): void {
-    this.#printed = this.#printed.then(next);
-    this.#printed.catch(this.#fail);
-  }
-
-  async #report(response: WatchResponse): Promise<void> {
-    const { header, events, canceled, compactRevision, cancelReason } = response;
-    const { err, out, environment } = this.#io;
-    const revision = header?.revision ?? 0;
-    if (canceled) {
-      const reason = compactRevision === 0 ? cancelReason : "etcdserver: mvcc: required revision has been compacted";
-      err(`watch was canceled (${reason})\n`);
-    } else if (events.length === 0) out(Buffer.from(`progress notify: ${revision}\n`));
-    this.#printer.print(watchResult(response));
-    if (this.#command === null) return;
-    for (const event of events) {
-      try {
-        await runToCompletion(this.#command, { ...environment, ...variablesOf(event, revision) });
-      } catch (error) {
-        if (!(error instanceof CommandError)) throw error;
-        err(`command [${this.#command.map((word) => quoted(word)).join(" ")}] error (${error.message})\n`);
-        throw new CommandError(EXIT.error, "");
-      }
-    }
   }
 }
 
@@ -247,8 +218,7 @@ function watchRequest(values: FlagValues, keys: readonly Word[]): Init<WatchCrea
   const isPrefix = values.isTrue("prefix");
   if (keys.length === 2 && isPrefix) throw badArguments("`range_end` and `--prefix` are mutually exclusive");
   return {
-    key: isPrefix && key.length === 0 ? ZERO : key,
-    rangeEnd: isPrefix ? prefixEnd(key) : keys.length === 2 ? end : undefined,
+    ...(isPrefix ? rangeOfPrefix(key) : { key, rangeEnd: keys.length === 2 ? end : undefined }),
     startRevision: saturated(values.integer("rev")),
     prevKv: values.isTrue("prev-kv"),
     progressNotify: values.isTrue("progress-notify"),
