@@ -90,25 +90,35 @@ export async function startMember(options: MemberOptions = {}): Promise<Member> 
   const dataDir = isTemporary ? await temporaryDirectory(callSite) : settings.get("data-dir");
   if (dataDir !== undefined) settings.set("data-dir", resolve(dataDir));
   return new Promise((started, refused) => {
-    let member: ThreadMember | null = null;
+    /** Settles the member's `closed`; null until the member serves. */
+    let settle: ((error: Error | null) => void) | null = null;
+    let isGone = false;
     const thread = new MemberThread(
       { settings, isTemporary, forwardsLog: log !== undefined },
       {
         logged: (line) => log?.(entryOf(line)),
-        serving: (addresses) => {
+        serving: ({ clientUrls, localUrl, peerUrls, dataDir }) => {
           // The thread has been asked to stop already, so `ended` follows.
           if (signal?.aborted) return;
           signal?.removeEventListener("abort", giveUp);
-          member = new ThreadMember(thread, addresses);
-          started(member);
+          const closed = new Promise<void>((resolve, reject) => {
+            settle = (error) => (error === null ? resolve() : reject(error));
+          });
+          const close = async (): Promise<void> => {
+            if (isGone) return;
+            thread.stop();
+            return closed;
+          };
+          started({ clientUrls, localUrl, peerUrls, dataDir, closed, close, [Symbol.asyncDispose]: close });
         },
         ended: async (failure) => {
           signal?.removeEventListener("abort", giveUp);
           // Failing to remove the directory must not keep the caller from being notified.
           if (isTemporary) await rm(dataDir!, { recursive: true, force: true }).catch(() => {});
           const error = failure === null ? null : errorAt(callSite, withFieldNames(failure.reason), causeOf(failure));
-          if (member === null) refused(error ?? signal?.reason);
-          else member.ended(error);
+          isGone = true;
+          if (settle === null) refused(error ?? signal?.reason);
+          else settle(error);
         },
       },
     );
@@ -125,47 +135,6 @@ async function temporaryDirectory(callSite: Error): Promise<string> {
   } catch (error) {
     const advice = "without dataDir, a member needs a temporary directory; set TMPDIR to a writable one";
     throw errorAt(callSite, `${advice} (${(error as Error).message})`, error as Error);
-  }
-}
-
-class ThreadMember implements Member {
-  readonly clientUrls: readonly string[];
-  readonly localUrl: string;
-  readonly peerUrls: readonly string[];
-  readonly dataDir: string;
-  readonly closed: Promise<void>;
-  readonly #thread: MemberThread;
-  #settle: (error: Error | null) => void = () => {};
-  #isGone = false;
-
-  constructor(
-    thread: MemberThread,
-    { clientUrls, localUrl, peerUrls, dataDir }: Pick<Member, "clientUrls" | "localUrl" | "peerUrls" | "dataDir">,
-  ) {
-    this.clientUrls = clientUrls;
-    this.localUrl = localUrl;
-    this.peerUrls = peerUrls;
-    this.dataDir = dataDir;
-    this.#thread = thread;
-    this.closed = new Promise((resolve, reject) => {
-      this.#settle = (error) => (error === null ? resolve() : reject(error));
-    });
-  }
-
-  /** Called when the member's thread has exited. */
-  ended(error: Error | null): void {
-    this.#isGone = true;
-    this.#settle(error);
-  }
-
-  async close(): Promise<void> {
-    if (this.#isGone) return;
-    this.#thread.stop();
-    return this.closed;
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
   }
 }
 

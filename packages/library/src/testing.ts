@@ -56,7 +56,7 @@ export class TestCluster implements AsyncDisposable {
 
   private constructor(supervisor: SupervisorClient, started: readonly MemberAddress[], memberCount: number) {
     this.#supervisor = supervisor;
-    const all = started.map((member) => new RemoteMember(supervisor, member));
+    const all = started.map((member) => remoteMember(supervisor, member));
     this.members = all.slice(0, memberCount);
     this.observers = all.slice(memberCount);
   }
@@ -85,11 +85,8 @@ export class TestCluster implements AsyncDisposable {
     if (process.platform === "win32") throw new Error(NOT_ON_WINDOWS);
     const supervisor = new SupervisorClient();
     try {
-      const started = await supervisor.request({
-        kind: "start",
-        plan: { memberCount, observerCount, flags, startLimitMs },
-      });
-      return new TestCluster(supervisor, started as readonly MemberAddress[], memberCount);
+      const started = await supervisor.request("start", { memberCount, observerCount, flags, startLimitMs });
+      return new TestCluster(supervisor, started, memberCount);
     } catch (error) {
       await supervisor.close();
       throw error;
@@ -106,7 +103,7 @@ export class TestCluster implements AsyncDisposable {
    * running or connected for a quorum.
    */
   async leader(): Promise<TestMember> {
-    const name = await this.#supervisor.request({ kind: "leader" });
+    const name = await this.#supervisor.request("leader");
     return this.members.find((member) => member.name === name)!;
   }
 
@@ -120,7 +117,8 @@ export class TestCluster implements AsyncDisposable {
     if (!groups.every((group) => Array.isArray(group) && group.every((member) => all.includes(member)))) {
       throw new TypeError("partition takes lists of this cluster's members, such as partition([cluster.members[0]])");
     }
-    await this.#supervisor.request({ kind: "partition", groups: groups.map((group) => group.map(({ name }) => name)) });
+    const names = groups.map((group) => group.map(({ name }) => name));
+    await this.#supervisor.request("partition", names);
   }
 
   /**
@@ -128,7 +126,7 @@ export class TestCluster implements AsyncDisposable {
    * a quorum.
    */
   async heal(): Promise<void> {
-    await this.#supervisor.request({ kind: "heal" });
+    await this.#supervisor.request("heal");
   }
 
   /** Kills all members and deletes their data. Resolves when no process or file is left. */
@@ -147,18 +145,13 @@ export class TestCluster implements AsyncDisposable {
  * them.
  */
 function rejectUnknownOptions(options: TestClusterOptions): void {
-  const known: Readonly<Record<keyof TestClusterOptions, true>> = {
-    members: true,
-    flags: true,
-    startLimitMs: true,
-    observers: true,
-  };
+  const known: readonly string[] = ["members", "flags", "startLimitMs", "observers"] satisfies (keyof typeof options)[];
   if (typeof options !== "object" || options === null) {
     throw new TypeError("TestCluster.start takes an object with options, such as { members: 3 }");
   }
-  const unknown = Object.keys(options).find((name) => !Object.hasOwn(known, name));
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown === undefined) return;
-  throw new TypeError(`there is no option ${unknown}; a test cluster has ${Object.keys(known).join(", ")}`);
+  throw new TypeError(`there is no option ${unknown}; a test cluster has ${known.join(", ")}`);
 }
 
 /** A member of a {@link TestCluster}, which runs in its own process. */
@@ -189,37 +182,15 @@ export interface TestMember {
   log(): Promise<string>;
 }
 
-class RemoteMember implements TestMember {
-  readonly name: string;
-  readonly clientUrl: string;
-  readonly #supervisor: SupervisorClient;
-
-  constructor(supervisor: SupervisorClient, { name, clientUrl }: MemberAddress) {
-    this.#supervisor = supervisor;
-    this.name = name;
-    this.clientUrl = clientUrl;
-  }
-
-  pause(): Promise<void> {
-    return this.#do("pause");
-  }
-  resume(): Promise<void> {
-    return this.#do("resume");
-  }
-  kill(): Promise<void> {
-    return this.#do("kill");
-  }
-  stop(): Promise<void> {
-    return this.#do("stop");
-  }
-  restart(): Promise<void> {
-    return this.#do("restart");
-  }
-  async log(): Promise<string> {
-    return (await this.#supervisor.request({ kind: "log", member: this.name })) as string;
-  }
-
-  async #do(kind: "pause" | "resume" | "kill" | "stop" | "restart"): Promise<void> {
-    await this.#supervisor.request({ kind, member: this.name });
-  }
+function remoteMember(supervisor: SupervisorClient, { name, clientUrl }: MemberAddress): TestMember {
+  return {
+    name,
+    clientUrl,
+    pause: () => supervisor.request("pause", name),
+    resume: () => supervisor.request("resume", name),
+    kill: () => supervisor.request("kill", name),
+    stop: () => supervisor.request("stop", name),
+    restart: () => supervisor.request("restart", name),
+    log: () => supervisor.request("log", name),
+  };
 }

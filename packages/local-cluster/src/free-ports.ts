@@ -16,52 +16,30 @@ const END = 32_000;
 const BLOCK_PORTS = 50;
 const BLOCK_COUNT = (END - FIRST) / BLOCK_PORTS;
 
-/** Allocates ports from the blocks that this process owns, and claims a new block when one is used up. */
-class PortAllocator {
-  /**
-   * The next block of ports to try. The first block is random, so that processes that start together seldom collide.
-   */
-  #block = Math.floor(Math.random() * BLOCK_COUNT);
-  /** The unused ports of the current block range from `#next` up to, but not including, `#end`. */
-  #next = 0;
-  #end = 0;
-  /** Settles when a new block of ports has been claimed. Concurrent callers all wait for this promise. */
-  #taking: Promise<void> | null = null;
-
-  async take(): Promise<number> {
-    for (let tried = 0; tried < END - FIRST; tried++) {
-      while (this.#next === this.#end) {
-        this.#taking ??= this.#takeBlock().finally(() => {
-          this.#taking = null;
-        });
-        await this.#taking;
-      }
-      const port = this.#next++;
-      if ((await portProblem(port)) === null) return port;
+/** Yields the free ports of one block after another. Yields null each time it has tried all blocks in vain. */
+async function* freePorts(): AsyncGenerator<number | null, never> {
+  // The first block is random, so that processes that start together seldom collide.
+  for (let block = Math.floor(Math.random() * BLOCK_COUNT), failures = 0; ; block++) {
+    const first = FIRST + (block % BLOCK_COUNT) * BLOCK_PORTS;
+    const holder = await listenOn(first);
+    if (typeof holder === "string") {
+      if (++failures % BLOCK_COUNT === 0) yield null;
+      continue;
     }
-    throw new Error(`no free port from ${FIRST} to ${END}`);
-  }
-
-  async #takeBlock(): Promise<void> {
-    for (let tried = 0; tried < BLOCK_COUNT; tried++) {
-      const first = FIRST + this.#block * BLOCK_PORTS;
-      this.#block = (this.#block + 1) % BLOCK_COUNT;
-      const holder = await listenOn(first);
-      if (typeof holder === "string") continue;
-      holder.unref();
-      this.#next = first + 1;
-      this.#end = first + BLOCK_PORTS;
-      return;
-    }
-    throw new Error(`other processes hold all ports from ${FIRST} to ${END}`);
+    failures = 0;
+    holder.unref();
+    for (let port = first + 1; port < first + BLOCK_PORTS; port++) if ((await portProblem(port)) === null) yield port;
   }
 }
 
-const allocator = new PortAllocator();
+/** A generator queues concurrent callers, so each gets a port of its own. */
+const allocator = freePorts();
 
 /** Resolves with a free port on 127.0.0.1. */
-export function freePort(): Promise<number> {
-  return allocator.take();
+export async function freePort(): Promise<number> {
+  const { value } = await allocator.next();
+  if (value !== null) return value;
+  throw new Error(`other processes hold all ports from ${FIRST} to ${END}`);
 }
 
 /**

@@ -1,5 +1,6 @@
 /** HTTP probes of a member: whether it is serving, which leader it follows, and its member list. */
 import { get } from "node:http";
+import { text } from "node:stream/consumers";
 
 /** The timeout of an HTTP probe. A member that takes longer to respond is overloaded or about to be killed. */
 const RESPONSE_TIMEOUT_MS = 2000;
@@ -8,7 +9,7 @@ const RESPONSE_TIMEOUT_MS = 2000;
  * Resolves with true if the member has a leader and serves reads. `query` can exclude checks, as in `?exclude=NOSPACE`.
  */
 export async function isServing(clientUrl: string, query = ""): Promise<boolean> {
-  return (await httpGet(`${clientUrl}/health${query}`))?.status === 200;
+  return (await httpGet(`${clientUrl}/health${query}`)) !== null;
 }
 
 /** A member's view of who the Raft leader is. */
@@ -24,16 +25,10 @@ export interface RaftStatus {
  * Fetches a member's view of who the Raft leader is. Resolves with null if the member does not respond in time. A
  * member that is starting delays its response until it is ready.
  */
-export async function raftStatusOf({
-  name,
-  clientUrl,
-}: {
-  name: string;
-  clientUrl: string;
-}): Promise<RaftStatus | null> {
-  const response = await httpGet(`${clientUrl}/debug/vars`);
-  if (response?.status !== 200) return null;
-  const { id, lead, term } = JSON.parse(response.text)["raft.status"];
+export async function raftStatusOf(name: string, clientUrl: string): Promise<RaftStatus | null> {
+  const body = await httpGet(`${clientUrl}/debug/vars`);
+  if (body === null) return null;
+  const { id, lead, term } = JSON.parse(body)["raft.status"];
   return { name, id, leader: lead, term };
 }
 
@@ -70,26 +65,22 @@ export interface ListedMember {
  * there is no response.
  */
 export async function membersAt(peerUrl: string): Promise<readonly ListedMember[] | null> {
-  const response = peerUrl.startsWith("http://") ? await httpGet(`${peerUrl}/members`) : null;
-  if (response?.status !== 200) return null;
+  const body = peerUrl.startsWith("http://") ? await httpGet(`${peerUrl}/members`) : null;
+  if (body === null) return null;
   try {
-    const members: { name?: string; peerURLs: string[]; isLearner?: boolean }[] = JSON.parse(response.text);
+    const members: { name?: string; peerURLs: string[]; isLearner?: boolean }[] = JSON.parse(body);
     return members.map(({ name = "", peerURLs, isLearner = false }) => ({ name, peerUrls: [...peerURLs], isLearner }));
   } catch {
     return null;
   }
 }
 
-/** Sends an HTTP GET. Resolves with null if the request fails or times out. */
-function httpGet(url: string): Promise<{ readonly status: number | undefined; readonly text: string } | null> {
+/** Sends an HTTP GET, and resolves with the body. Resolves with null unless the status is 200, or after a timeout. */
+function httpGet(url: string): Promise<string | null> {
   return new Promise((resolve) => {
     const request = get(url, { agent: false, timeout: RESPONSE_TIMEOUT_MS }, (response) => {
-      let text = "";
-      response.setEncoding("utf8");
-      response.on("data", (chunk: string) => {
-        text += chunk;
-      });
-      response.on("end", () => resolve({ status: response.statusCode, text }));
+      const body = text(response).catch(() => null);
+      resolve(response.statusCode === 200 ? body : null);
     });
     request.on("timeout", () => request.destroy());
     request.on("close", () => resolve(null));

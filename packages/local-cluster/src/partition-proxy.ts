@@ -8,6 +8,8 @@
  * in its own directory. The socket's path thus tells the proxy both the source and the target of the connection. Client
  * traffic does not pass through the proxy.
  */
+
+import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 
 export class PartitionProxy {
@@ -26,21 +28,13 @@ export class PartitionProxy {
 
   /** Creates the proxy's sockets in the members' directories, which must be in the working directory. */
   async listen(): Promise<void> {
-    const listening: Promise<void>[] = [];
     for (const from of this.#names) {
-      for (const to of this.#names) {
-        if (from === to) continue;
+      for (const to of this.#names.filter((name) => name !== from)) {
         const server = createServer({ allowHalfOpen: true }, (socket) => this.#accept(from, to, socket));
         this.#servers.push(server);
-        listening.push(
-          new Promise((resolve, reject) => {
-            server.once("error", reject);
-            server.listen(`${from}/${to}.peers`, resolve);
-          }),
-        );
+        await once(server.listen(`${from}/${to}.peers`), "listening");
       }
     }
-    await Promise.all(listening);
   }
 
   get isPartitioned(): boolean {
@@ -55,27 +49,55 @@ export class PartitionProxy {
   partition(groups: readonly (readonly string[])[]): void {
     const named = new Set(groups.flat());
     this.#groups = [...groups, this.#names.filter((name) => !named.has(name))].map((group) => new Set(group));
-    this.#apply();
+    for (const connection of this.#connections) this.#apply(connection);
   }
 
   heal(): void {
     this.#groups = null;
-    this.#apply();
+    for (const connection of this.#connections) this.#apply(connection);
   }
 
   close(): void {
     for (const server of this.#servers) server.close();
-    for (const connection of this.#connections) connection.destroy();
+    for (const { sockets } of this.#connections) for (const socket of sockets) socket.destroy();
   }
 
-  #apply(): void {
-    for (const connection of this.#connections) connection.isBlocked = !this.connects(connection.from, connection.to);
-  }
-
-  #accept(from: string, to: string, socket: Socket): void {
-    const connection = new Connection(from, to, socket, () => this.#connections.delete(connection));
+  #accept(from: string, to: string, inbound: Socket): void {
+    const connection: Connection = { from, to, sockets: [inbound] };
     this.#connections.add(connection);
-    connection.isBlocked = !this.connects(from, to);
+    inbound.pause();
+    inbound.on("error", ignore);
+    inbound.on("close", () => {
+      if (connection.sockets.length === 1) this.#connections.delete(connection);
+    });
+    this.#apply(connection);
+  }
+
+  /** Blocks or unblocks the connection, as the partition requires. */
+  #apply(connection: Connection): void {
+    const { from, to, sockets } = connection;
+    const isBlocked = !this.connects(from, to);
+    if (!isBlocked && sockets.length === 1) {
+      const outbound = connect({ path: `${to}/own.peers`, allowHalfOpen: true });
+      outbound.on("error", ignore);
+      outbound.on("close", () => this.#connections.delete(connection));
+      this.#pipe(connection, sockets[0]!, outbound);
+      this.#pipe(connection, outbound, sockets[0]!);
+      sockets.push(outbound);
+    }
+    for (const socket of sockets) socket[isBlocked ? "pause" : "resume"]();
+  }
+
+  #pipe({ from, to }: Connection, source: Socket, sink: Socket): void {
+    source.on("data", (chunk) => {
+      if (!sink.write(chunk)) source.pause();
+    });
+    sink.on("drain", () => {
+      if (this.connects(from, to)) source.resume();
+    });
+    source.on("end", () => sink.end());
+    // `destroySoon` first flushes the data that was already read from the source.
+    source.on("close", () => sink.destroySoon());
   }
 }
 
@@ -83,65 +105,11 @@ export class PartitionProxy {
  * One proxied connection between two members. While a partition blocks the connection, nothing passes, not even a
  * close. Data sent in the meantime is delivered afterwards, as with TCP retransmission.
  */
-class Connection {
+interface Connection {
   readonly from: string;
   readonly to: string;
-  readonly #inbound: Socket;
-  readonly #closed: () => void;
-  /** The connection to the target member. Null until the connection is unblocked for the first time. */
-  #outbound: Socket | null = null;
-  #isBlocked = true;
-
-  constructor(from: string, to: string, inbound: Socket, closed: () => void) {
-    this.from = from;
-    this.to = to;
-    this.#inbound = inbound;
-    this.#closed = closed;
-    inbound.pause();
-    inbound.on("error", ignore);
-    inbound.on("close", () => {
-      if (this.#outbound === null) closed();
-    });
-  }
-
-  set isBlocked(isBlocked: boolean) {
-    if (isBlocked === this.#isBlocked) return;
-    this.#isBlocked = isBlocked;
-    if (isBlocked) {
-      this.#inbound.pause();
-      this.#outbound?.pause();
-    } else {
-      this.#outbound ??= this.#connectOutbound();
-      this.#inbound.resume();
-      this.#outbound.resume();
-    }
-  }
-
-  destroy(): void {
-    this.#inbound.destroy();
-    this.#outbound?.destroy();
-  }
-
-  #connectOutbound(): Socket {
-    const outbound = connect({ path: `${this.to}/own.peers`, allowHalfOpen: true });
-    outbound.on("error", ignore);
-    outbound.on("close", this.#closed);
-    this.#pipe(this.#inbound, outbound);
-    this.#pipe(outbound, this.#inbound);
-    return outbound;
-  }
-
-  #pipe(source: Socket, sink: Socket): void {
-    source.on("data", (chunk) => {
-      if (!sink.write(chunk)) source.pause();
-    });
-    sink.on("drain", () => {
-      if (!this.#isBlocked) source.resume();
-    });
-    source.on("end", () => sink.end());
-    // `destroySoon` first flushes the data that was already read from the source.
-    source.on("close", () => sink.destroySoon());
-  }
+  /** The socket of the source and, once the connection has been unblocked, that of the target. */
+  readonly sockets: Socket[];
 }
 
 /** Socket errors need no handling, because a "close" event follows. */

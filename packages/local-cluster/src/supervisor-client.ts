@@ -7,6 +7,7 @@
  * cluster still exits. If the supervisor exits unexpectedly, this client kills the members and removes their directory.
  */
 import { type ChildProcess, fork } from "node:child_process";
+import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 
@@ -24,16 +25,23 @@ export interface TestClusterSpec {
   readonly startLimitMs: number;
 }
 
-export type Request =
-  | { readonly kind: "start"; readonly plan: TestClusterSpec }
-  | { readonly kind: "pause" | "resume" | "kill" | "stop" | "restart" | "log"; readonly member: string }
-  /** Partitions the network. Two members can communicate if some group contains both. */
-  | { readonly kind: "partition"; readonly groups: readonly (readonly string[])[] }
-  | { readonly kind: "heal" | "leader" | "close" };
+/** What a test can request. The docstrings of `TestCluster` and `TestMember` (library/src/testing.ts) describe each. */
+export interface Operations
+  extends Record<"pause" | "resume" | "kill" | "stop" | "restart", (member: string) => Promise<void>> {
+  /** Resolves with the addresses of the members, then of the observers (read replicas). */
+  start(spec: TestClusterSpec): Promise<readonly MemberAddress[]>;
+  /** Resolves with the leader's name. */
+  leader(): Promise<string>;
+  log(member: string): Promise<string>;
+  partition(groups: readonly (readonly string[])[]): Promise<void>;
+  heal(): Promise<void>;
+  close(): Promise<void>;
+}
 
 export interface RequestMessage {
   readonly id: number;
-  readonly request: Request;
+  readonly operation: keyof Operations;
+  readonly argument: unknown;
 }
 
 export interface MemberAddress {
@@ -41,16 +49,11 @@ export interface MemberAddress {
   readonly clientUrl: string;
 }
 
-/**
- * The supervisor's response to a request. For "start": the addresses of the members, then of the observers (read
- * replicas). For "leader": the leader's name. For "log": the log output. For other requests: null.
- */
-export type Result = readonly MemberAddress[] | string | null;
+/** `error` is a user-facing message. */
+type Outcome = { readonly result: unknown } | { readonly error: string };
 
 export type SupervisorMessage =
-  | { readonly id: number; readonly result: Result }
-  /** `error` is a user-facing message. */
-  | { readonly id: number; readonly error: string }
+  | ({ readonly id: number } & Outcome)
   /**
    * The processes and the directory that the test's process must clean up if the supervisor exits now, or null for
    * nothing. Sent whenever they change.
@@ -61,8 +64,6 @@ export interface Leftovers {
   readonly directory: string;
   readonly pids: readonly number[];
 }
-
-type Outcome = { readonly result: Result } | { readonly error: string };
 
 export class SupervisorClient {
   readonly #child: ChildProcess;
@@ -88,39 +89,36 @@ export class SupervisorClient {
     child.unref();
     child.channel?.unref();
     child.on("message", (response: SupervisorMessage) => this.#onMessage(response));
-    this.#ended = new Promise((resolve) => {
-      child.once("error", (error) => {
-        this.#onExit(`the test cluster cannot be started: ${error.message}`);
-        resolve();
-      });
-      child.once("exit", (code, signal) => {
-        this.#onExit(
-          this.#closing === null
-            ? `the process that runs the test cluster has exited (${signal ?? `exit code ${code}`}), and the cluster with it`
-            : "the test cluster is closed",
-        );
-        resolve();
-      });
-    });
+    const exited = once(child, "exit").then(
+      ([code, signal]) =>
+        this.#closing === null
+          ? `the process that runs the test cluster has exited (${signal ?? `exit code ${code}`}), and the cluster with it`
+          : "the test cluster is closed",
+      (error: Error) => `the test cluster cannot be started: ${error.message}`,
+    );
+    this.#ended = exited.then((reason) => this.#onExit(reason));
   }
 
   /**
    * Sends a request and resolves with its result. Rejects with a user-facing Error that has the caller's stack trace.
    */
-  async request(request: Request): Promise<Result> {
-    const outcome = await this.#outcomeOf(request);
+  async request<Name extends keyof Operations>(
+    operation: Name,
+    ...[argument]: Parameters<Operations[Name]>
+  ): Promise<Awaited<ReturnType<Operations[Name]>>> {
+    const outcome = await this.#outcomeOf(operation, argument);
     if ("error" in outcome) throw new Error(outcome.error);
-    return outcome.result;
+    return outcome.result as Awaited<ReturnType<Operations[Name]>>;
   }
 
-  #outcomeOf(request: Request): Promise<Outcome> {
+  #outcomeOf(operation: keyof Operations, argument: unknown): Promise<Outcome> {
     if (this.#end !== null) return Promise.resolve({ error: this.#end });
     const id = ++this.#lastId;
     return new Promise((resolve) => {
       if (this.#waiting.size === 0) this.#child.channel?.ref();
       this.#waiting.set(id, resolve);
       // Send errors are ignored, because the supervisor's exit fails all pending requests.
-      this.#child.send({ id, request } satisfies RequestMessage, () => {});
+      this.#child.send({ id, operation, argument } satisfies RequestMessage, () => {});
     });
   }
 
@@ -132,7 +130,7 @@ export class SupervisorClient {
 
   async #close(): Promise<void> {
     if (this.#end !== null) return;
-    const closed = this.request({ kind: "close" }).catch(() => {});
+    const closed = this.request("close").catch(() => {});
     this.#child.ref();
     await closed;
     await this.#ended;

@@ -13,17 +13,17 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { freePort } from "./free-ports.ts";
 import { flagAmong, initialClusterOf, memberFlags, PER_MEMBER_FLAGS } from "./member-flags.ts";
 import { follows, leaderOf, type RaftStatus, raftStatusOf } from "./member-probes.ts";
 import { MemberProcess } from "./member-process.ts";
 import { PartitionProxy } from "./partition-proxy.ts";
+import { Supervisor } from "./supervisor.ts";
 import type {
-  Leftovers,
   MemberAddress,
-  Request,
+  Operations,
   RequestMessage,
-  Result,
   SupervisorMessage,
   TestClusterSpec,
 } from "./supervisor-client.ts";
@@ -59,27 +59,16 @@ class Member extends MemberProcess {
   }
 }
 
-class SupervisedCluster {
-  readonly #plan: TestClusterSpec;
-  readonly #reportLeftovers: (leftovers: Leftovers | null) => void;
-  readonly #members: Member[] = [];
-  readonly #observers: Member[] = [];
+class TestClusterSupervisor extends Supervisor<Member> implements Operations {
   #directory: string | null = null;
   #proxy: PartitionProxy | null = null;
-  #disposed: Promise<void> | null = null;
-
-  /** `reportLeftovers` is called with the processes and the directory that must be cleaned up if this process exits. */
-  constructor(plan: TestClusterSpec, reportLeftovers: (leftovers: Leftovers | null) => void) {
-    this.#plan = plan;
-    this.#reportLeftovers = reportLeftovers;
-  }
+  #closed: Promise<void> | null = null;
 
   /**
-   * Resolves when all members are serving. Rejects with a user-facing Error. The caller must call {@link dispose} in
+   * Resolves when all members are serving. Rejects with a user-facing Error. The caller must call {@link close} in
    * either case.
    */
-  async start(): Promise<readonly MemberAddress[]> {
-    const { memberCount, observerCount, flags, startLimitMs } = this.#plan;
+  async start({ memberCount, observerCount, flags, startLimitMs }: TestClusterSpec): Promise<readonly MemberAddress[]> {
     const refused = flagAmong(OWN_FLAGS, flags);
     if (refused !== undefined) throw new Error(`a test cluster chooses --${refused} itself; leave it out of the flags`);
     const names = Array.from({ length: memberCount }, (_, i) => `m${i + 1}`);
@@ -91,7 +80,7 @@ class SupervisedCluster {
     this.#proxy = new PartitionProxy([...names, ...observerNames]);
     await this.#proxy.listen();
     const initialCluster = initialClusterOf(names.map((name) => ({ name, peerUrl: `unix://${name}.peers` })));
-    const launch = async (name: string, among: Member[], ownFlags: readonly string[]): Promise<void> => {
+    const launch = async (name: string, among: Member[]): Promise<void> => {
       const location = {
         name,
         dataDirectory: join(directory, name, "data"),
@@ -99,38 +88,45 @@ class SupervisedCluster {
         peerUrl: `unix://${name}.peers`,
         peerListenUrl: "unix://own.peers",
       };
-      const member = new Member(location, [
-        ...memberFlags(location, initialCluster),
-        ...ownFlags,
-        ...TEST_FLAGS,
-        ...flags,
-      ]);
+      const member = new Member(location, [...memberFlags(location, initialCluster), ...TEST_FLAGS, ...flags]);
       among.push(member);
       this.#launch(member);
     };
-    for (const name of names) await launch(name, this.#members, []);
-    await this.#untilServing(startLimitMs, this.#members);
-    for (const name of observerNames) await launch(name, this.#observers, ["--observer"]);
-    if (observerCount > 0) await this.#untilServing(startLimitMs, this.#observers);
-    return this.#all.map(({ name, clientUrl }) => ({ name, clientUrl }));
+    for (const name of names) await launch(name, this.members);
+    await this.#untilServing(startLimitMs, this.members);
+    for (const name of observerNames) await launch(name, this.observers);
+    if (observerCount > 0) await this.#untilServing(startLimitMs, this.observers);
+    return this.all.map(({ name, clientUrl }) => ({ name, clientUrl }));
   }
 
-  member(name: string): Member {
-    return this.#all.find((member) => member.name === name)!;
+  async log(name: string): Promise<string> {
+    return this.#named(name).log;
   }
 
-  async resume(member: Member): Promise<void> {
-    member.resume();
+  async pause(name: string): Promise<void> {
+    this.#named(name).pause();
+  }
+
+  async resume(name: string): Promise<void> {
+    this.#named(name).resume();
     await this.#untilServing(RECOVERY_TIMEOUT_MS);
   }
 
-  async restart(member: Member): Promise<void> {
-    await member.end("SIGKILL");
-    this.#launch(member);
-    await this.#untilServing(RECOVERY_TIMEOUT_MS, [member]);
+  async kill(name: string): Promise<void> {
+    await this.#named(name).end("SIGKILL");
   }
 
-  partition(groups: readonly (readonly string[])[]): void {
+  stop(name: string): Promise<void> {
+    return this.#named(name).stop();
+  }
+
+  async restart(name: string): Promise<void> {
+    await this.kill(name);
+    this.#launch(this.#named(name));
+    await this.#untilServing(RECOVERY_TIMEOUT_MS, [this.#named(name)]);
+  }
+
+  async partition(groups: readonly (readonly string[])[]): Promise<void> {
     this.#proxy!.partition(groups);
   }
 
@@ -153,49 +149,40 @@ class SupervisedCluster {
   }
 
   /** Kills all members, including paused ones, and removes the cluster's directory. */
-  dispose(): Promise<void> {
-    this.#disposed ??= this.#dispose();
-    return this.#disposed;
-  }
-
-  async #dispose(): Promise<void> {
-    await Promise.all(this.#all.map((member) => member.end("SIGKILL")));
-    this.#proxy?.close();
-    if (this.#directory !== null) {
+  close(): Promise<void> {
+    this.#closed ??= this.killAll().then(() => {
+      this.#proxy?.close();
       process.chdir("/");
-      rmSync(this.#directory, { recursive: true, force: true, maxRetries: 10 });
-    }
-    this.#reportLeftovers(null);
+      if (this.#directory !== null) rmSync(this.#directory, { recursive: true, force: true, maxRetries: 10 });
+      send({ leftovers: null });
+    });
+    return this.#closed;
   }
 
   #launch(member: Member): void {
-    if (this.#disposed !== null) throw new Error("the test cluster is closed");
-    // `cluster member` exits when its standard input closes, so the member does not outlive a killed supervisor.
-    const args = [QUORATE, "cluster", "member", ...member.flags];
-    member.launch({ program: process.execPath, args, directory: join(this.#directory!, member.name) });
-    const pids = this.#all.flatMap(({ pid }) => (pid === undefined ? [] : [pid]));
-    this.#reportLeftovers({ directory: this.#directory!, pids });
+    if (this.#closed !== null) throw new Error("the test cluster is closed");
+    this.launch(member, member.flags, { directory: join(this.#directory!, member.name) });
+    send({ leftovers: { directory: this.#directory!, pids: this.all.flatMap(({ pid }) => pid ?? []) } });
   }
 
-  get #all(): readonly Member[] {
-    return [...this.#members, ...this.#observers];
+  #named(name: string): Member {
+    return this.all.find((member) => member.name === name)!;
   }
 
   get #majority(): number {
-    return Math.floor(this.#members.length / 2) + 1;
+    return Math.floor(this.members.length / 2) + 1;
   }
 
   readonly #connects = (a: string, b: string): boolean => this.#proxy!.connects(a, b);
 
   /** The members that are running and not paused. */
   get #running(): readonly Member[] {
-    return this.#members.filter((member) => member.state === "running");
+    return this.members.filter((member) => member.state === "running");
   }
 
   /** Queries every running member for its leader. Members that do not respond are omitted. */
   async #pollRaftStatus(): Promise<readonly RaftStatus[]> {
-    const all = await Promise.all(this.#running.map(raftStatusOf));
-    return all.filter((status) => status !== null);
+    return (await raftStatusesOf(this.#running)).filter((status) => status !== null);
   }
 
   /** Returns the running members that can reach a quorum, and can therefore take part in an election. */
@@ -216,7 +203,7 @@ class SupervisedCluster {
       const crashed = launched.find((member) => member.state === "fallen");
       if (crashed !== undefined) throw new Error(`${crashed.name} exited: ${crashed.exitReason}\n${logOf(crashed)}`);
       const electors = this.#electors();
-      if (electors.length === 0 || this.#disposed !== null) return;
+      if (electors.length === 0 || this.#closed !== null) return;
       const seen = await this.#pollRaftStatus();
       const leader = leaderOf(seen, this.#majority, this.#connects);
       const followers = leader === undefined ? [] : seen.filter((each) => follows(each, leader));
@@ -233,15 +220,15 @@ class SupervisedCluster {
    * one of `followers` are checked.
    */
   async #areObserving(leader: RaftStatus, followers: readonly RaftStatus[]): Promise<boolean> {
-    const able = this.#observers.filter(
+    const able = this.observers.filter(
       ({ name, state }) => state === "running" && followers.some((each) => this.#connects(name, each.name)),
     );
-    return (await Promise.all(able.map(raftStatusOf))).every((each) => each !== null && follows(each, leader));
+    return (await raftStatusesOf(able)).every((each) => each !== null && follows(each, leader));
   }
 
   #requireQuorum(): void {
     if (this.#electors().length > 0) return;
-    const states = this.#members.map(
+    const states = this.members.map(
       ({ name, state }) => `${name} ${state === "fallen" ? "exited unexpectedly" : state}`,
     );
     const isCut = this.#proxy!.isPartitioned ? ", and there is a partition" : "";
@@ -251,73 +238,12 @@ class SupervisedCluster {
   }
 
   #timeoutText(problem: string, timeoutMs: number): string {
-    return [`${problem} within ${timeoutMs / 1000} s`, ...this.#all.map(logOf)].join("\n");
+    return [`${problem} within ${timeoutMs / 1000} s`, ...this.all.map(logOf)].join("\n");
   }
 }
 
-class Supervisor {
-  /** Null until the first request, which starts the cluster. */
-  #cluster: SupervisedCluster | null = null;
-
-  listen(): void {
-    process.on("message", (message: RequestMessage) => void this.#reply(message));
-    process.on("disconnect", () => this.#end());
-    for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => this.#end());
-  }
-
-  async #reply({ id, request }: RequestMessage): Promise<void> {
-    try {
-      const result = await this.#handle(request);
-      send({ id, result }, () => {
-        if (request.kind === "close") process.exit();
-      });
-    } catch (error) {
-      send({ id, error: (error as Error).message });
-    }
-  }
-
-  async #handle(request: Request): Promise<Result> {
-    if (request.kind === "start") {
-      this.#cluster = new SupervisedCluster(request.plan, (leftovers) => send({ leftovers }));
-      return this.#cluster.start();
-    }
-    const cluster = this.#cluster!;
-    switch (request.kind) {
-      case "leader":
-        return cluster.leader();
-      case "log":
-        return cluster.member(request.member).log;
-      case "pause":
-        cluster.member(request.member).pause();
-        return null;
-      case "kill":
-        await cluster.member(request.member).end("SIGKILL");
-        return null;
-      case "stop":
-        await cluster.member(request.member).stop();
-        return null;
-      case "resume":
-      case "restart":
-        await cluster[request.kind](cluster.member(request.member));
-        return null;
-      case "partition":
-        cluster.partition(request.groups);
-        return null;
-      case "heal":
-        await cluster.heal();
-        return null;
-      case "close":
-        await cluster.dispose();
-        return null;
-      default:
-        return request satisfies never;
-    }
-  }
-
-  async #end(): Promise<void> {
-    await this.#cluster?.dispose();
-    process.exit();
-  }
+function raftStatusesOf(members: readonly Member[]): Promise<(RaftStatus | null)[]> {
+  return Promise.all(members.map(({ name, clientUrl }) => raftStatusOf(name, clientUrl)));
 }
 
 /**
@@ -344,8 +270,18 @@ function logOf({ name, log }: Member): string {
   return `--- the log of ${name} ends:\n${log.slice(-SHOWN_LOG_CHARACTERS)}`;
 }
 
-function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
+// `cluster member` exits when its standard input closes, so a member does not outlive a killed supervisor.
+const supervisor = new TestClusterSupervisor([process.execPath, QUORATE, "cluster", "member"]);
+process.on("message", async ({ id, operation, argument }: RequestMessage) => {
+  try {
+    const result = await supervisor[operation](argument as never);
+    send({ id, result }, () => {
+      if (operation === "close") process.exit();
+    });
+  } catch (error) {
+    send({ id, error: (error as Error).message });
+  }
+});
+for (const event of ["disconnect", "SIGINT", "SIGTERM", "SIGHUP"]) {
+  process.on(event, () => supervisor.close().then(() => process.exit()));
 }
-
-new Supervisor().listen();

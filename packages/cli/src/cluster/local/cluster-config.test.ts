@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { PER_MEMBER_FLAGS } from "@quorate/local-cluster/member-flags";
+import { CommandFailure } from "../confirmation-prompt.ts";
 import {
-  ClusterConfigError,
   checkAgainst,
   endpointsOf,
   flagsOf,
@@ -61,7 +61,7 @@ test("a configuration is read back as it was written", (t) => {
 test("a non-empty directory without cluster.json is rejected", (t) => {
   const directory = freshDirectory(t);
   writeFileSync(join(directory, "thesis.txt"), "");
-  assert.throws(() => readClusterConfig(directory), ClusterConfigError);
+  assert.throws(() => readClusterConfig(directory), CommandFailure);
 });
 
 test("a corrupt cluster.json is rejected with the reason", (t) => {

@@ -21,6 +21,7 @@ import { dirname, join } from "node:path";
 import { hasMajority, PRESUMED_WITNESS, quorumText } from "@quorate/health";
 import { initialClusterOf, memberFlags } from "@quorate/local-cluster/member-flags";
 import type { ListedMember } from "@quorate/local-cluster/member-probes";
+import { CommandFailure } from "../confirmation-prompt.ts";
 import { directoryFlag, ownCommand } from "../suggested-commands.ts";
 
 export interface MemberConfig {
@@ -40,11 +41,6 @@ export interface ClusterConfig {
   readonly vacancies?: readonly MemberConfig[];
   /** The cluster's observers (read replicas outside the Raft membership). Default: none. */
   readonly observers?: readonly MemberConfig[];
-}
-
-/** The cluster in the directory cannot be started as requested. The message says what to do. */
-export class ClusterConfigError extends Error {
-  readonly kind = "ClusterConfigError";
 }
 
 export const MEMBERS_MAX = 7;
@@ -67,36 +63,32 @@ export const DEFAULT_CLIENT_PORTS: readonly number[] = [2379, 22379, 32379, 4237
  * default ports if `basePort` is undefined. `basePort` must not be 0.
  */
 export function newClusterConfig(memberCount: number, basePort: number | undefined): ClusterConfig {
-  const members = Array.from({ length: memberCount }, (_, i): MemberConfig => {
-    const clientPort = basePort === undefined ? DEFAULT_CLIENT_PORTS[i]! : basePort + 2 * i;
-    return { name: `m${i + 1}`, clientPort, peerPort: clientPort + 1 };
-  });
-  return { token: `quorate-${randomBytes(8).toString("hex")}`, members, hasFormed: false };
+  const clientPorts = DEFAULT_CLIENT_PORTS.slice(0, memberCount).map((port, i) =>
+    basePort === undefined ? port : basePort + 2 * i,
+  );
+  return newClusterConfigOnPorts(clientPorts.flatMap((port) => [port, port + 1]));
 }
 
 /** Returns the configuration of a new cluster on the given ports, two for each member. */
 export function newClusterConfigOnPorts(ports: readonly number[]): ClusterConfig {
-  const config = newClusterConfig(ports.length / 2, 1);
-  const members = config.members.map((member, i) => ({
-    ...member,
-    clientPort: ports[2 * i]!,
-    peerPort: ports[2 * i + 1]!,
-  }));
-  return { ...config, members };
+  const members = Array.from({ length: ports.length / 2 }, (_, i): MemberConfig => {
+    return { name: `m${i + 1}`, clientPort: ports[2 * i]!, peerPort: ports[2 * i + 1]! };
+  });
+  return { token: `quorate-${randomBytes(8).toString("hex")}`, members, hasFormed: false };
 }
 
 /**
  * Reads `cluster.json` from `directory`. Returns null if the directory is missing or empty. Throws
- * {@link ClusterConfigError}.
+ * {@link CommandFailure}.
  */
 export function readClusterConfig(directory: string): ClusterConfig | null {
   const file = configFile(directory);
   if (!existsSync(file)) {
     if (existsSync(directory) && !statSync(directory).isDirectory()) {
-      throw new ClusterConfigError(`${directory} is no directory; choose another --data-dir`);
+      throw new CommandFailure(`${directory} is no directory; choose another --data-dir`);
     }
     if (existsSync(directory) && readdirSync(directory).length > 0) {
-      throw new ClusterConfigError(
+      throw new CommandFailure(
         `${directory} is not empty and has no cluster.json, so it is no cluster of this command; choose another --data-dir`,
       );
     }
@@ -106,7 +98,7 @@ export function readClusterConfig(directory: string): ClusterConfig | null {
     return planOf(JSON.parse(readFileSync(file, "utf8").replace(/^\uFEFF/, "")));
   } catch (error) {
     const problem = (error as Error).message;
-    throw new ClusterConfigError(`cannot read ${file} (${problem}); repair it, or choose another --data-dir`, {
+    throw new CommandFailure(`cannot read ${file} (${problem}); repair it, or choose another --data-dir`, {
       cause: error,
     });
   }
@@ -119,7 +111,7 @@ export function writeClusterConfig(directory: string, config: ClusterConfig): vo
     writeFileSync(`${file}.new`, `${JSON.stringify({ format: 1, ...config }, null, 2)}\n`, { mode: 0o600 });
     renameSync(`${file}.new`, file);
   } catch (error) {
-    throw new ClusterConfigError(`cannot use ${directory}: ${(error as Error).message}`, { cause: error });
+    throw new CommandFailure(`cannot use ${directory}: ${(error as Error).message}`, { cause: error });
   }
 }
 
@@ -134,7 +126,7 @@ function makeDirectory(directory: string): void {
 }
 
 /**
- * Throws {@link ClusterConfigError} if the flags contradict the existing cluster, or if the members that still have
+ * Throws {@link CommandFailure} if the flags contradict the existing cluster, or if the members that still have
  * their data are not a quorum, even with the vote of a witness.
  */
 export function checkAgainst(
@@ -147,14 +139,14 @@ export function checkAgainst(
   const instead = "leave the flag out, or choose another --data-dir";
   if (asked.memberCount !== undefined && asked.memberCount !== count) {
     const change = '"cluster add" and "cluster remove" change that while it runs';
-    throw new ClusterConfigError(
+    throw new CommandFailure(
       `the cluster in ${directory} has ${count} members, not ${asked.memberCount}: ${instead}; ${change}`,
     );
   }
   const slots = [...config.members, ...(config.vacancies ?? [])];
   const first = (slots.find(({ name }) => name === "m1") ?? slots[0]!).clientPort;
   if (asked.basePort !== undefined && asked.basePort !== 0 && asked.basePort !== first) {
-    throw new ClusterConfigError(
+    throw new CommandFailure(
       `the cluster in ${directory} has its ports from ${first} on, not from ${asked.basePort}: ${instead}`,
     );
   }
@@ -172,7 +164,7 @@ export function checkAgainst(
     lost.length < count
       ? `recover from the remaining data: ${command("rescue")}`
       : `choose another --data-dir, or restore a backup: ${command("restore BACKUP")}`;
-  throw new ClusterConfigError(
+  throw new CommandFailure(
     `the data of ${lost.join(" and ")} is gone from ${directory}, so ${quorumText(memberStates)}. Put it back, or ${way}`,
   );
 }
@@ -210,13 +202,13 @@ export function flagsOf(
   return [...flags, `--initial-cluster-token=${config.token}`];
 }
 
-/** Returns the flags of `quorate serve` for `observer`, a read replica that replicates from the cluster's members. */
+/** Returns the flags of `quorate serve --observer` for a read replica that replicates from the cluster's members. */
 export function observerFlagsOf(config: ClusterConfig, observer: MemberConfig, directory: string): string[] {
   const { name } = observer;
   const dataDirectory = join(directory, `${name}.observer`);
   const own = { name, dataDirectory, clientUrl: clientUrl(observer), peerUrl: peerUrl(observer) };
   const members = initialClusterOf(config.members.map((each) => ({ name: each.name, peerUrl: peerUrl(each) })));
-  return ["--observer", ...memberFlags(own, members, "existing")];
+  return memberFlags(own, members, "existing");
 }
 
 export function clientUrl(member: MemberConfig): string {

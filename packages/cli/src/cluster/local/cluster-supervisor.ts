@@ -1,6 +1,6 @@
 /**
- * The supervisor of `quorate cluster up`, which runs a whole cluster on one machine. It starts the member processes,
- * prints their events, and stops them all.
+ * The supervisor's front end for `quorate cluster up`, which runs a whole cluster on one machine. It starts the member
+ * processes, prints their events, and stops them all.
  *
  *   starting ──all ready──▶ running ──signal──▶ stopping ──▶ finished
  *      └─a member exits, or a signal─────────────▲
@@ -12,8 +12,7 @@
  * If a member exits after startup, the exit is reported. The member is restarted only with --restart or by `quorate
  * cluster start`, because a user who kills a member wants to see how the others react.
  *
- * Observers (read replicas) are started when the members are ready. They exit and restart like members, but do not
- * count toward the quorum.
+ * Observers (read replicas) are started when the members are ready.
  *
  * Other commands add and remove members through the cluster's API. The supervisor fetches the member list whenever it
  * may have changed, and updates its processes and `cluster.json` to match (member-slots.ts). It is therefore safe to
@@ -22,12 +21,17 @@
 
 import { setTimeout as delay } from "node:timers/promises";
 import { countVotes, PRESUMED_WITNESS } from "@quorate/health";
-import { PER_MEMBER_FLAGS } from "@quorate/local-cluster/member-flags";
 import { isServing, type ListedMember, membersAt } from "@quorate/local-cluster/member-probes";
-import { type MemberExit, MemberProcess, STOP_TIMEOUT_MS } from "@quorate/local-cluster/member-process";
+import {
+  type MemberExit,
+  MemberProcess,
+  type MemberProcessOptions,
+  STOP_TIMEOUT_MS,
+} from "@quorate/local-cluster/member-process";
+import { Supervisor } from "@quorate/local-cluster/supervisor";
 import { Backoff, throwIfBroken } from "@quorate/platform";
 import { ignoresHangup } from "../../launcher-environment.ts";
-import { shownDirectory as shown } from "../suggested-commands.ts";
+import { directoryFlag, ownCommand, shownDirectory } from "../suggested-commands.ts";
 import { listWithWitness } from "./cached-witness.ts";
 import {
   type ClusterConfig,
@@ -41,20 +45,13 @@ import {
   peerUrl,
   writeClusterConfig,
 } from "./cluster-config.ts";
-import { type ControlHandler, ControlServer, type Outcome } from "./control-api.ts";
+import { type ControlHandler, type Outcome, serveControl } from "./control-api.ts";
 import { MemberLogFilter } from "./member-log-filter.ts";
 import { listedAt, quarantine, slotsOf, withMember, withVacancy } from "./member-slots.ts";
 
 export interface ClusterSupervisorOptions {
   readonly config: ClusterConfig;
   readonly directory: string;
-  /** The cluster's directory as the user would type it. */
-  readonly shownDirectory: string;
-  /** Returns the full command line that the user must type for this cluster, such as `quorate cluster start m2`. */
-  commandFor(words: string): string;
-  readonly program: string;
-  /** The command-line arguments of a member process that precede the member's flags. */
-  readonly programArgs: readonly string[];
   /** The user's extra flags, appended to every member's own flags. */
   readonly serveFlags: readonly string[];
   readonly restarts: boolean;
@@ -80,28 +77,49 @@ const RESTART_BACKOFF = new Backoff({ minMs: 1000, maxMs: 30_000 });
 const BACKOFF_RESET_MS = 10_000;
 const COLORS = [36, 33, 35, 32, 34, 31, 96] as const;
 
-interface Member {
+class Member extends MemberProcess {
   readonly config: MemberConfig;
   readonly prefix: string;
-  readonly lines: MemberLogFilter;
-  process: MemberProcess;
-  startedMs: number;
-  restartCount: number;
-  isReady: boolean;
+  readonly lines: MemberLogFilter = new MemberLogFilter();
+  startedMs = 0;
+  restartCount = 0;
+  isReady = false;
   /** True if `cluster stop NAME` has stopped the member. */
-  isStoppedByUser: boolean;
+  isStoppedByUser = false;
   /** True if the member was removed from the cluster. */
-  isRemoved: boolean;
+  isRemoved = false;
+
+  /** The index `i` selects the color of the member's output prefix. */
+  constructor(config: MemberConfig, i: number, options: MemberProcessOptions) {
+    super(config.name, options);
+    this.config = config;
+    const hasColor = process.stdout.isTTY === true && (process.env.NO_COLOR ?? "") === "";
+    const padded = config.name.padEnd("cluster".length);
+    this.prefix = hasColor ? `\x1b[${COLORS[i % COLORS.length]}m${padded} |\x1b[0m ` : `${padded} | `;
+  }
+
+  /** Prints a line about this member. */
+  print(text: string): void {
+    process.stdout.write(`${this.prefix}${text}\n`);
+  }
+
+  get readyText(): string {
+    return `is ready on ${clientUrl(this.config)}, pid ${this.pid}`;
+  }
+
+  override stop(): Promise<void> {
+    return super.stop(() => this.print(`DID NOT STOP within ${STOP_TIMEOUT_MS / 1000} s: KILLED (SIGKILL)`));
+  }
 }
 
-export class ClusterSupervisor implements ControlHandler {
+export class ClusterSupervisor extends Supervisor<Member> implements ControlHandler {
   readonly #options: ClusterSupervisorOptions;
+  readonly #ownCommand = ownCommand();
   #config: ClusterConfig;
-  #members: Member[];
-  readonly #observers: readonly Member[];
   /** Settles when the last queued change of `cluster.json` has finished. */
   #changing: Promise<unknown> = Promise.resolve();
-  #control: ControlServer | null = null;
+  /** Closes the control API; null unless that is open. */
+  #closeControl: (() => Promise<void>) | null = null;
   /**
    * Resolves when the control API has responded to all requests, including a stop request. The supervisor exits only
    * after that.
@@ -116,11 +134,12 @@ export class ClusterSupervisor implements ControlHandler {
     this.#finish = resolve;
   });
 
-  constructor(options: ClusterSupervisorOptions) {
+  constructor(command: readonly string[], options: ClusterSupervisorOptions) {
+    super(command);
     this.#options = options;
     this.#config = options.config;
-    this.#members = options.config.members.map(memberOf);
-    this.#observers = (options.config.observers ?? []).map((config, i) => memberOf(config, this.#members.length + i));
+    for (const config of options.config.members) this.members.push(this.#memberOf(config, this.all.length));
+    for (const config of options.config.observers ?? []) this.observers.push(this.#memberOf(config, this.all.length));
   }
 
   /** Runs the cluster. Resolves with the exit code when every member has exited. */
@@ -130,31 +149,28 @@ export class ClusterSupervisor implements ControlHandler {
     }
     // Standard output was closed (`| head`, a closed terminal), so the cluster is no longer needed.
     process.stdout.on("error", () => this.#stop());
-    const { config, shownDirectory, serveFlags } = this.#options;
+    const { config, directory, serveFlags } = this.#options;
     const extra = serveFlags.length === 0 ? "" : ` with ${serveFlags.join(" ")}`;
     this.#print(
-      `${config.hasFormed ? "restarting" : "starting"} ${count(this.#members.length)} in ${shownDirectory}${extra}`,
+      `${config.hasFormed ? "restarting" : "starting"} ${count(this.members.length)} in ${shownDirectory(directory)}${extra}`,
     );
-    for (const member of this.#members) {
-      if (this.#isLost(member)) this.#printFor(member, this.#lostText(member));
-      else void this.#start(member);
-    }
+    for (const member of this.members) this.#startUnlessLost(member);
     this.#printWhileWaiting();
     await this.#finished;
     await this.#controlClosed;
     return this.#exitCode;
   }
 
-  exitedMembers(): readonly string[] {
-    return this.#all.filter((member) => member.process.hasExited).map((member) => member.config.name);
+  async exitedMembers(): Promise<readonly string[]> {
+    return this.all.filter((member) => member.hasExited).map((member) => member.name);
   }
 
   async restartMembers(names: readonly string[]): Promise<readonly Outcome[]> {
-    const asked = this.#all.filter(({ config }) => names.includes(config.name));
+    const asked = this.all.filter(({ config }) => names.includes(config.name));
     // Start all members before waiting for any, because they may need each other for a quorum.
     const starts = asked.map((member) => {
-      if (this.#state !== "running" || !member.process.hasExited || this.#isLost(member)) return null;
-      this.#printFor(member, "is started again");
+      if (this.#state !== "running" || !member.hasExited || this.#isLost(member)) return null;
+      member.print("is started again");
       return this.#start(member);
     });
     return Promise.all(asked.map((member, i) => this.#outcomeOf(member, starts[i]!)));
@@ -163,17 +179,17 @@ export class ClusterSupervisor implements ControlHandler {
   /** Stops the named members. They stay down until `cluster start` restarts them, even with --restart. */
   async stopMembers(names: readonly string[]): Promise<readonly Outcome[]> {
     const isAll = names.length === 0;
-    const asked = this.#all.filter(({ config }) => isAll || names.includes(config.name));
+    const asked = this.all.filter(({ config }) => isAll || names.includes(config.name));
     if (isAll) {
       this.#print("quorate cluster stop: stopping all members");
       this.#stop();
     }
     return Promise.all(
       asked.map(async (member) => {
-        const { name } = member.config;
-        if (!isAll && member.process.hasExited) return { name, isDone: true, text: "has already exited" };
+        const { name } = member;
+        if (!isAll && member.hasExited) return { name, isDone: true, text: "has already exited" };
         member.isStoppedByUser = true;
-        await (isAll ? member.process.ended() : this.#stopOne(member));
+        await (isAll ? member.ended() : member.stop());
         return { name, isDone: true, text: "has stopped" };
       }),
     );
@@ -199,18 +215,18 @@ export class ClusterSupervisor implements ControlHandler {
       const listed = await this.#reconcile();
       const slot = slotsOf(this.#config).find((each) => each.name === name);
       const memberState = listed === null || slot === undefined ? undefined : listedAt(listed, slot);
-      let member = this.#members.find(({ config }) => config.name === name);
-      if (member?.process.hasExited === false) return { name, isDone: true, text: "runs already" };
-      const isFull = member === undefined && this.#members.length === MEMBERS_MAX;
+      let member = this.members.find(({ config }) => config.name === name);
+      if (member?.hasExited === false) return { name, isDone: true, text: "runs already" };
+      const isFull = member === undefined && this.members.length === MEMBERS_MAX;
       if (!this.#isRunning() || memberState?.name !== "" || isFull) {
         return { name, isDone: false, text: "cannot start: the cluster does not await it" };
       }
       this.#saveConfig(withMember(this.#config, slot!, memberState.isLearner));
       if (member === undefined) {
-        member = memberOf(slot!, this.#members.length);
-        this.#members.push(member);
+        member = this.#memberOf(slot!, this.members.length);
+        this.members.push(member);
       }
-      this.#printFor(member, "joins the cluster");
+      member.print("joins the cluster");
       void this.#start(member, listed!);
       return { name, isDone: true, text: "is started" };
     });
@@ -219,14 +235,23 @@ export class ClusterSupervisor implements ControlHandler {
   settle(): Promise<readonly Outcome[] | null> {
     return this.#serialize(async () => {
       if ((await this.#reconcile()) === null) return null;
-      return this.#members.map(({ config: { name }, process: { hasExited, exitReason } }) => {
+      return this.members.map(({ name, hasExited, exitReason }) => {
         return { name, isDone: !hasExited, text: hasExited ? `has exited: ${exitReason}` : "runs" };
       });
     });
   }
 
-  get #all(): readonly Member[] {
-    return [...this.#members, ...this.#observers];
+  #memberOf(config: MemberConfig, i: number): Member {
+    const member: Member = new Member(config, i, {
+      onLine: (line) => this.#onLogLine(member, line),
+      onExit: (end) => this.#exited(member, end),
+    });
+    return member;
+  }
+
+  /** Returns the command line that the user must type for `quorate cluster WORDS` to reach this cluster. */
+  #command(words: string): string {
+    return `${this.#ownCommand} cluster ${words}${directoryFlag(this.#options.directory)}`;
   }
 
   #serialize<Result>(change: () => Promise<Result>): Promise<Result> {
@@ -253,14 +278,14 @@ export class ClusterSupervisor implements ControlHandler {
   async #reconcile(): Promise<readonly ListedMember[] | null> {
     const listed = await this.#list();
     if (listed === null || this.#state === "stopping") return null;
-    for (const member of this.#members) {
+    for (const member of this.members) {
       // Match the member by peer URL, or else by name, so that a member whose peer URL was updated is not mistaken for
       // a removed member.
-      const memberState = listedAt(listed, member.config) ?? listed.find(({ name }) => name === member.config.name);
+      const memberState = listedAt(listed, member.config) ?? listed.find(({ name }) => name === member.name);
       if (memberState === undefined) await this.#dropMember(member);
       else if (memberState.isLearner !== this.#isLearner(member)) {
         this.#saveConfig(withMember(this.#config, member.config, memberState.isLearner));
-        if (!memberState.isLearner) this.#printFor(member, "votes now");
+        if (!memberState.isLearner) member.print("votes now");
       }
     }
     return listed;
@@ -271,7 +296,7 @@ export class ClusterSupervisor implements ControlHandler {
    * membership change.
    */
   async #list(): Promise<readonly ListedMember[] | null> {
-    const lists = this.#members
+    const lists = this.members
       .filter(({ isReady }) => isReady)
       .map(async ({ config }) => {
         const listed = (await isServing(clientUrl(config), DESPITE_ALARMS)) ? await membersAt(peerUrl(config)) : null;
@@ -283,14 +308,11 @@ export class ClusterSupervisor implements ControlHandler {
 
   async #dropMember(member: Member): Promise<void> {
     member.isRemoved = true;
-    await this.#stopOne(member);
-    const kept = quarantine(this.#options.directory, member.config.name);
+    await member.stop();
+    const kept = quarantine(this.#options.directory, member.name);
     this.#saveConfig(withVacancy(this.#config, member.config));
-    this.#members = this.#members.filter((each) => each !== member);
-    this.#printFor(
-      member,
-      `was removed from the cluster${kept === null ? "" : `; its data is kept in ${shown(kept)}`}`,
-    );
+    this.members = this.members.filter((each) => each !== member);
+    member.print(`was removed from the cluster${kept === null ? "" : `; its data is kept in ${shownDirectory(kept)}`}`);
   }
 
   #saveConfig(config: ClusterConfig): void {
@@ -302,14 +324,19 @@ export class ClusterSupervisor implements ControlHandler {
     return this.#config.members.some(({ name, isLearner }) => name === config.name && isLearner === true);
   }
 
+  #startUnlessLost(member: Member): void {
+    if (this.#isLost(member)) member.print(this.#lostText(member));
+    else void this.#start(member);
+  }
+
   #isLost(member: Member): boolean {
     return (
-      this.#config.hasFormed && !this.#observers.includes(member) && !hasData(this.#options.directory, member.config)
+      this.#config.hasFormed && !this.observers.includes(member) && !hasData(this.#options.directory, member.config)
     );
   }
 
-  #lostText({ config: { name } }: Member): string {
-    const replace = this.#options.commandFor(`cluster replace ${name}`);
+  #lostText({ name }: Member): string {
+    const replace = this.#command(`replace ${name}`);
     return `cannot start: its data is gone. Put its directory back, or let it get the data from the others: ${replace}`;
   }
 
@@ -318,10 +345,9 @@ export class ClusterSupervisor implements ControlHandler {
    * started.
    */
   async #outcomeOf(member: Member, start: Promise<boolean> | null): Promise<Outcome> {
-    const { name } = member.config;
-    const { pid } = member.process;
+    const { name, pid } = member;
     if (this.#state !== "running") return { name, isDone: false, text: "cannot start: the cluster is stopping" };
-    if (start === null && member.process.hasExited) return { name, isDone: false, text: this.#lostText(member) };
+    if (start === null && member.hasExited) return { name, isDone: false, text: this.#lostText(member) };
     if (start === null) return { name, isDone: true, text: `runs already, pid ${pid}` };
     const { running, needed, all, hasWitness } = this.#counts();
     if (running < needed) {
@@ -330,14 +356,14 @@ export class ClusterSupervisor implements ControlHandler {
     }
     const needsWitness = hasWitness && running === needed;
     if (needsWitness && (await Promise.race([start, delay(WITNESS_VOTE_MS, null, { ref: false })])) === null) {
-      const status = this.#options.commandFor("cluster status");
+      const status = `${this.#ownCommand} cluster status`;
       return {
         name,
         isDone: false,
         text: `is started, pid ${pid}, and waits for the witness or another member: ${status}`,
       };
     }
-    if (await start) return { name, isDone: true, text: readyText(member) };
+    if (await start) return { name, isDone: true, text: member.readyText };
     return { name, isDone: false, text: "has exited again; the terminal of quorate cluster up shows why" };
   }
 
@@ -345,38 +371,24 @@ export class ClusterSupervisor implements ControlHandler {
    * Starts a member's process. Resolves with true when it is ready, or false if it exits or the cluster stops first.
    * `listed` is the member list for a joining member.
    */
-  #start(member: Member, listed?: readonly ListedMember[]): Promise<boolean> {
-    const { directory, program, programArgs, serveFlags } = this.#options;
-    const started = new MemberProcess(member.config.name, {
-      onLine: (line) => this.#onLogLine(member, line),
-      onExit: (end) => this.#exited(member, end),
-    });
-    member.process = started;
-    const flags = this.#observers.includes(member)
+  async #start(member: Member, listed?: readonly ListedMember[]): Promise<boolean> {
+    const { directory, serveFlags } = this.#options;
+    const flags = this.observers.includes(member)
       ? observerFlagsOf(this.#config, member.config, directory)
       : flagsOf(this.#config, member.config, directory, listed);
-    started.launch({
-      program,
-      args: [...programArgs, ...flags, ...serveFlags],
-      environment: environmentOfMembers(),
-      // Ctrl-C in the terminal reaches only the supervisor, which then stops the members.
-      hasOwnSession: true,
-    });
+    // Ctrl-C in the terminal reaches only the supervisor, which then stops the members.
+    this.launch(member, [...flags, ...serveFlags], { hasOwnSession: true });
     member.startedMs = performance.now();
-    member.isReady = false;
     member.isStoppedByUser = false;
-    return this.#awaitReady(member, started);
-  }
-
-  async #awaitReady(member: Member, started: MemberProcess): Promise<boolean> {
-    while (!(await isServing(clientUrl(member.config), DESPITE_ALARMS))) {
-      if (started.hasExited || this.#state === "stopping") return false;
-      await new Promise((resolve) => setTimeout(resolve, HEALTH_EVERY_MS));
+    const { pid } = member;
+    for (; ; await delay(HEALTH_EVERY_MS)) {
+      const isReady = await isServing(clientUrl(member.config), DESPITE_ALARMS);
+      // If this process has exited, the health response may have come from another process on its port.
+      if (member.hasExited || member.pid !== pid || this.#state === "stopping") return false;
+      if (isReady) break;
     }
-    // If the member has exited, the health response may have come from another process on its port.
-    if (started.hasExited || this.#state === "stopping") return false;
     member.isReady = true;
-    this.#printFor(member, readyText(member));
+    member.print(member.readyText);
     await this.#formIfReady();
     return true;
   }
@@ -385,22 +397,19 @@ export class ClusterSupervisor implements ControlHandler {
     // Reconcile with the member list at startup, because a membership change may have been interrupted when the cluster
     // last ran.
     if (this.#state === "starting" && this.#config.hasFormed) await this.#reconcileInBackground();
-    const running = this.#members.filter((each) => !each.process.hasExited);
+    const running = this.members.filter((each) => !each.hasExited);
     if (this.#state !== "starting" || running.length === 0 || !running.every(({ isReady }) => isReady)) return;
     this.#state = "running";
-    const { directory, shownDirectory, commandFor } = this.#options;
+    const { directory } = this.#options;
     if (!this.#config.hasFormed) this.#saveConfig({ ...this.#config, hasFormed: true });
-    const observerStarts = Promise.all(this.#observers.map((observer) => this.#start(observer)));
+    const observerStarts = Promise.all(this.observers.map((observer) => this.#start(observer)));
     for (const member of running.filter((each) => this.#isLearner(each))) {
-      this.#printFor(
-        member,
-        `has no vote yet; in another terminal: ${commandFor(`cluster add ${member.config.name}`)}`,
-      );
+      member.print(`has no vote yet; in another terminal: ${this.#command(`add ${member.name}`)}`);
     }
     try {
-      const control = await ControlServer.open(directory, this);
-      if (this.#isRunning()) this.#control = control;
-      else void control.close();
+      const closeControl = await serveControl(directory, this);
+      if (this.#isRunning()) this.#closeControl = closeControl;
+      else void closeControl();
     } catch (error) {
       this.#print(
         `other commands cannot reach this one, so members that exit cannot be restarted: ${(error as Error).message}`,
@@ -408,18 +417,20 @@ export class ClusterSupervisor implements ControlHandler {
     }
     await observerStarts;
     if (!this.#isRunning()) return;
-    const serving = this.#observers.filter(({ isReady }) => isReady).map(({ config }) => config);
+    const serving = this.observers.filter(({ isReady }) => isReady).map(({ config }) => config);
     const observed =
-      serving.length === 0 ? "" : `  ${commandFor(`get greeting --endpoints=${endpointsOf({ members: serving })}`)}\n`;
+      serving.length === 0
+        ? ""
+        : `  ${this.#ownCommand} get greeting --endpoints=${endpointsOf({ members: serving })}\n`;
     const and = serving.length === 0 ? "" : ` and ${count(serving.length, "observer")}`;
     const seconds = ((performance.now() - this.#startedMs) / 1000).toFixed(1);
     const endpoints = endpointsOf(this.#config);
-    const some = running.length < this.#members.length ? `${running.length} of ` : "";
+    const some = running.length < this.members.length ? `${running.length} of ` : "";
     process.stdout.write(
-      `\n${some}${count(this.#members.length)}${and} ready after ${seconds} s. Ctrl-C stops them; the data stays in ${shownDirectory}.\n\n` +
+      `\n${some}${count(this.members.length)}${and} ready after ${seconds} s. Ctrl-C stops them; the data stays in ${shownDirectory(directory)}.\n\n` +
         `  export ETCDCTL_ENDPOINTS=${endpoints}\n` +
-        `  ${commandFor("put greeting hello")}\n${observed}` +
-        `  ${commandFor("cluster status")}\n\n`,
+        `  ${this.#ownCommand} put greeting hello\n${observed}` +
+        `  ${this.#ownCommand} cluster status\n\n`,
     );
   }
 
@@ -429,9 +440,7 @@ export class ClusterSupervisor implements ControlHandler {
 
   #printWhileWaiting(): void {
     const timer = setInterval(() => {
-      const waiting = this.#members
-        .filter((each) => !each.isReady && !each.process.hasExited)
-        .map((each) => each.config.name);
+      const waiting = this.members.filter((each) => !each.isReady && !each.hasExited).map((each) => each.name);
       if (this.#state === "starting")
         this.#print(`still waiting for ${waiting.join(", ")}; --verbose shows all they log`);
       else clearInterval(timer);
@@ -441,13 +450,12 @@ export class ClusterSupervisor implements ControlHandler {
 
   #onLogLine(member: Member, line: string): void {
     if (this.#options.isVerbose) {
-      this.#printFor(member, line);
+      member.print(line);
       return;
     }
     const filtered = member.lines.read(line, performance.now());
     // Hide warnings about unreachable peers while the cluster shuts down, and the warnings of a removed member.
-    if (filtered !== null && this.#state !== "stopping" && !member.isRemoved)
-      this.#printFor(member, this.#withNames(filtered));
+    if (filtered !== null && this.#state !== "stopping" && !member.isRemoved) member.print(this.#withNames(filtered));
   }
 
   #exited(member: Member, { code, reason }: MemberExit): void {
@@ -460,82 +468,68 @@ export class ClusterSupervisor implements ControlHandler {
       case "running":
         if (member.isRemoved) break;
         // A member that learns of its removal exits with 0, so check the member list before reporting a failure.
-        if (code === 0 && !member.isStoppedByUser && this.#members.some(({ isReady }) => isReady)) {
+        if (code === 0 && !member.isStoppedByUser && this.members.some(({ isReady }) => isReady)) {
           void this.#reconcileInBackground().then(() => {
-            if (!member.isRemoved && this.#isRunning() && member.process.hasExited)
-              this.#exitedWhileRunning(member, reason);
+            if (!member.isRemoved && this.#isRunning() && member.hasExited) this.#exitedWhileRunning(member, reason);
           });
         } else this.#exitedWhileRunning(member, reason);
         break;
       case "stopping":
-        this.#printFor(member, isClean ? "stopped" : `exited: ${reason}`);
+        member.print(isClean ? "stopped" : `exited: ${reason}`);
         if (!isClean) this.#exitCode = 1;
         break;
       default:
         this.#state satisfies never;
     }
-    if (this.#members.some((each) => !each.process.hasExited) || this.#awaitsRestart()) return;
+    if (this.members.some((each) => !each.hasExited) || (this.#options.restarts && this.#isRunning())) return;
     if (this.#state === "running") {
       this.#print("no member is left; the data stays, and the same command starts the cluster again");
       this.#stop(1);
     }
-    if (this.#observers.every((each) => each.process.hasExited)) this.#finish();
+    if (this.observers.every((each) => each.hasExited)) this.#finish();
   }
 
   #exitedDuringStartup(member: Member, code: MemberExit["code"], reason: string): void {
-    const { name } = member.config;
-    const { commandFor } = this.#options;
-    this.#printFor(member, `EXITED before the cluster was ready: ${reason}`);
+    const { name } = member;
+    member.print(`EXITED before the cluster was ready: ${reason}`);
     const { running, needed } = this.#counts();
     // Stop the cluster if too few members are left. If this member exited with 0, it was removed from the cluster, and
     // `cluster.json` may overstate the quorum size. In that case one running member is enough.
     if (!this.#config.hasFormed || running < (code === 0 ? 1 : needed)) {
       if (this.#config.hasFormed)
-        this.#print(`too few members are left; if their data is corrupt: ${commandFor("cluster rescue")}`);
+        this.#print(`too few members are left; if their data is corrupt: ${this.#command("rescue")}`);
       this.#stop(1);
       return;
     }
     if (code !== 0)
-      this.#printFor(
-        member,
-        `if its data is corrupt, when the others are ready: ${commandFor(`cluster replace ${name}`)}`,
-      );
+      member.print(`if its data is corrupt, when the others are ready: ${this.#command(`replace ${name}`)}`);
     void this.#formIfReady();
   }
 
   #exitedWhileRunning(member: Member, reason: string): void {
-    this.#printFor(
-      member,
-      `EXITED: ${reason}. ${this.#observers.includes(member) ? "The members keep running" : this.#quorumText()}`,
+    member.print(
+      `EXITED: ${reason}. ${this.observers.includes(member) ? "The members keep running" : this.#quorumText()}`,
     );
     if (this.#isLost(member)) {
-      this.#printFor(member, this.#lostText(member));
+      member.print(this.#lostText(member));
       return;
     }
     if (!this.#options.restarts || member.isStoppedByUser) {
-      const { name } = member.config;
-      if (this.#counts().running > 0 && this.#control !== null) {
-        this.#printFor(
-          member,
-          `to bring it back, in another terminal: ${this.#options.commandFor(`cluster start ${name}`)}`,
-        );
+      const { name } = member;
+      if (this.#counts().running > 0 && this.#closeControl !== null) {
+        member.print(`to bring it back, in another terminal: ${this.#command(`start ${name}`)}`);
       }
       return;
     }
     const lived = performance.now() - member.startedMs > BACKOFF_RESET_MS;
     member.restartCount = lived ? 1 : member.restartCount + 1;
     const delayMs = RESTART_BACKOFF.delayMs(member.restartCount);
-    this.#printFor(member, `is started again in ${delayMs / 1000} s`);
+    member.print(`is started again in ${delayMs / 1000} s`);
     setTimeout(() => {
       // `quorate cluster start` may have restarted the member during the delay.
-      if (this.#state !== "running" || !member.process.hasExited || member.isStoppedByUser || member.isRemoved) return;
-      if (this.#isLost(member)) this.#printFor(member, this.#lostText(member));
-      else void this.#start(member);
+      if (this.#state !== "running" || !member.hasExited || member.isStoppedByUser || member.isRemoved) return;
+      this.#startUnlessLost(member);
     }, delayMs);
-  }
-
-  #awaitsRestart(): boolean {
-    return this.#options.restarts && this.#state === "running";
   }
 
   /** Describes whether the running members still have a quorum, and how many more failures they tolerate. */
@@ -555,12 +549,12 @@ export class ClusterSupervisor implements ControlHandler {
   /** `needed` presumes that a witness votes, which only the members can find out. */
   #counts(): Readonly<Record<"running" | "needed" | "all", number> & { hasWitness: boolean }> {
     // The files of a member that has exited may be out of date.
-    const configs = this.#members.flatMap(({ config, process }) => (process.hasExited ? [] : config));
+    const configs = this.members.flatMap(({ config, hasExited }) => (hasExited ? [] : config));
     const hasWitness = listWithWitness(this.#options.directory, configs) !== undefined;
     const { reachable, needed, voters } = countVotes(
-      this.#members.map((member) => ({
+      this.members.map((member) => ({
         isLearner: this.#isLearner(member),
-        isReachable: !member.process.hasExited,
+        isReachable: !member.hasExited,
         witness: hasWitness ? PRESUMED_WITNESS : undefined,
       })),
     );
@@ -577,35 +571,25 @@ export class ClusterSupervisor implements ControlHandler {
     if (performance.now() - this.#signaledMs < SAME_SIGNAL_MS) return;
     this.#print(`${signal} again: killing what still runs`);
     this.#exitCode = 1;
-    for (const member of this.#all) void member.process.end("SIGKILL");
+    void this.killAll();
   }
 
   #stop(exitCode = 0): void {
     if (this.#state === "stopping") return;
     this.#state = "stopping";
-    this.#controlClosed = this.#control?.close() ?? this.#controlClosed;
+    this.#controlClosed = this.#closeControl?.() ?? this.#controlClosed;
     this.#exitCode = exitCode;
-    for (const member of this.#all) void this.#stopOne(member);
-    if (this.#all.every((member) => member.process.hasExited)) this.#finish();
-  }
-
-  #stopOne(member: Member): Promise<void> {
-    return member.process.stop(() => {
-      this.#printFor(member, `DID NOT STOP within ${STOP_TIMEOUT_MS / 1000} s: KILLED (SIGKILL)`);
-    });
+    for (const member of this.all) void member.stop();
+    if (this.all.every((member) => member.hasExited)) this.#finish();
   }
 
   /** Replaces the member IDs in a log line with the members' names. */
   #withNames(text: string): string {
     let named = text;
-    for (const { lines, config } of this.#members) {
+    for (const { lines, config } of this.members) {
       if (lines.memberId !== null) named = named.replaceAll(lines.memberId, config.name);
     }
     return named;
-  }
-
-  #printFor(member: Member, text: string): void {
-    process.stdout.write(`${member.prefix}${text}\n`);
   }
 
   #print(text: string): void {
@@ -613,42 +597,6 @@ export class ClusterSupervisor implements ControlHandler {
   }
 }
 
-/** Creates a member's initial state. The index `i` selects the color of its output prefix. */
-function memberOf(config: MemberConfig, i: number): Member {
-  return {
-    config,
-    prefix: prefixOf(config.name, i),
-    lines: new MemberLogFilter(),
-    process: new MemberProcess(config.name),
-    startedMs: 0,
-    restartCount: 0,
-    isReady: false,
-    isStoppedByUser: false,
-    isRemoved: false,
-  };
-}
-
 function count(many: number, what = "member"): string {
   return many === 1 ? `1 ${what}` : `${many} ${what}s`;
-}
-
-function readyText({ config, process: started }: Member): string {
-  return `is ready on ${clientUrl(config)}, pid ${started.pid}`;
-}
-
-function prefixOf(name: string, i: number): string {
-  const hasColor = process.stdout.isTTY === true && (process.env.NO_COLOR ?? "") === "";
-  const padded = name.padEnd("cluster".length);
-  return hasColor ? `\x1b[${COLORS[i % COLORS.length]}m${padded} |\x1b[0m ` : `${padded} | `;
-}
-
-/**
- * Returns the environment for member processes: the user's environment, without the variables for the flags that the
- * supervisor sets. A member fails to start if it is given both a flag and that flag's variable. All other ETCD_*
- * variables are passed to every member.
- */
-function environmentOfMembers(): NodeJS.ProcessEnv {
-  const environment = { ...process.env };
-  for (const flag of PER_MEMBER_FLAGS) delete environment[`ETCD_${flag.toUpperCase().replaceAll("-", "_")}`];
-  return environment;
 }

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { type ControlHandler, ControlServer, connectToSupervisor } from "./control-api.ts";
+import { type ControlHandler, connectToSupervisor, serveControl } from "./control-api.ts";
 
 test("the start response of a running cluster up from an earlier release is understood", async (t) => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-control-"));
@@ -12,8 +12,8 @@ test("the start response of a running cluster up from an earlier release is unde
     exitedMembers: () => [],
     restartMembers: async (names: string[]) => names.map((name) => ({ name, isReady: name === "m1", text: "" })),
   };
-  const server = await ControlServer.open(directory, earlier as unknown as ControlHandler);
-  t.after(() => server.close());
+  const close = await serveControl(directory, earlier as unknown as ControlHandler);
+  t.after(close);
   const outcomes = await (await connectToSupervisor(directory))!.restartMembers(["m1", "m2"]);
   assert.deepEqual(
     outcomes.map(({ isDone }) => isDone),

@@ -14,11 +14,14 @@
  * secret.
  */
 import { randomBytes, timingSafeEqual } from "node:crypto";
+import { once } from "node:events";
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, type IncomingMessage, request, type Server, type ServerResponse } from "node:http";
+import { createServer, type IncomingMessage, type RequestOptions, request, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
+import { text as textOf } from "node:stream/consumers";
 import { throwIfBroken } from "@quorate/platform";
+import { CommandFailure } from "../confirmation-prompt.ts";
 import type { MemberConfig } from "./cluster-config.ts";
 
 /** The result of starting or stopping one member. */
@@ -31,7 +34,7 @@ export interface Outcome {
 }
 
 export interface ControlHandler {
-  exitedMembers(): readonly string[];
+  exitedMembers(): Promise<readonly string[]>;
   /** Restarts the named members, and resolves with an outcome for each. Unknown names are ignored. */
   restartMembers(names: readonly string[]): Promise<readonly Outcome[]>;
   /**
@@ -52,43 +55,30 @@ export interface ControlHandler {
   settle(): Promise<readonly Outcome[] | null>;
 }
 
+/** Calls the handler from another process. Each method rejects with {@link CommandFailure} if the request fails. */
+export type ControlClient = ControlHandler;
+
 const HOST = "127.0.0.1";
 /** The timeout of a control API request. It is longer than a starting member needs to replay a large WAL. */
 const RESPONSE_TIMEOUT_MS = 120_000;
 
-/** The server side of the control API, which runs in `quorate cluster up`. */
-export class ControlServer {
-  readonly #server: Server;
-  readonly #file: string;
-
-  private constructor(server: Server, file: string) {
-    this.#server = server;
-    this.#file = file;
-  }
-
-  /** Starts listening and writes `control.json`. Rejects if either fails. */
-  static async open(directory: string, handler: ControlHandler): Promise<ControlServer> {
-    const secret = randomBytes(16).toString("hex");
-    const server = createServer((asked, response) => {
-      void handleRequest(asked, response, handler, secret);
-    });
-    await new Promise<void>((resolve, reject) => {
-      server.once("error", reject);
-      server.listen(0, HOST, resolve);
-    });
-    server.unref();
-    const file = controlFile(directory);
-    const { port } = server.address() as AddressInfo;
-    writeFileSync(`${file}.new`, `${JSON.stringify({ port, secret })}\n`, { mode: 0o600 });
-    renameSync(`${file}.new`, file);
-    return new ControlServer(server, file);
-  }
-
-  /** Stops accepting requests. Resolves when all pending requests have been answered. */
-  close(): Promise<void> {
-    rmSync(this.#file, { force: true });
-    return new Promise((resolve) => this.#server.close(() => resolve()));
-  }
+/**
+ * Starts the server side of the control API in `quorate cluster up`, and writes `control.json`. Rejects if either fails.
+ * Resolves with a function that stops accepting requests, and resolves when all pending ones have been answered.
+ */
+export async function serveControl(directory: string, handler: ControlHandler): Promise<() => Promise<void>> {
+  const secret = randomBytes(16).toString("hex");
+  const server = createServer((asked, response) => void handleRequest(asked, response, handler, secret));
+  await once(server.listen(0, HOST), "listening");
+  server.unref();
+  const file = controlFile(directory);
+  const { port } = server.address() as AddressInfo;
+  writeFileSync(`${file}.new`, `${JSON.stringify({ port, secret })}\n`, { mode: 0o600 });
+  renameSync(`${file}.new`, file);
+  return () => {
+    rmSync(file, { force: true });
+    return new Promise((resolve) => server.close(() => resolve()));
+  };
 }
 
 async function handleRequest(
@@ -103,7 +93,7 @@ async function handleRequest(
   const given = Buffer.from(headers.authorization ?? "");
   const wanted = Buffer.from(secret);
   if (given.length !== wanted.length || !timingSafeEqual(given, wanted)) return end(403, null);
-  if (method === "GET" && url === "/ended") return end(200, handler.exitedMembers());
+  if (method === "GET" && url === "/ended") return end(200, await handler.exitedMembers());
   const [, action, list] = /^\/(start|stop|reserve|admit|settle)\/([\w,-]*)$/.exec(url) ?? [];
   if (method !== "POST" || list === undefined) return end(404, null);
   try {
@@ -127,7 +117,7 @@ function dispatch(action: string, words: readonly string[], handler: ControlHand
 export async function connectToSupervisor(directory: string): Promise<ControlClient | null> {
   try {
     const { port, secret } = JSON.parse(readFileSync(controlFile(directory), "utf8"));
-    const client = new ControlClient(port, secret);
+    const client = clientAt(port, secret);
     await client.exitedMembers();
     return client;
   } catch {
@@ -135,64 +125,40 @@ export async function connectToSupervisor(directory: string): Promise<ControlCli
   }
 }
 
-export class ControlClient {
-  readonly #port: number;
-  readonly #secret: string;
-
-  constructor(port: number, secret: string) {
-    this.#port = port;
-    this.#secret = secret;
-  }
-
-  exitedMembers(): Promise<readonly string[]> {
-    return this.#request("GET", "/ended");
-  }
-
-  async restartMembers(names: readonly string[]): Promise<readonly Outcome[]> {
-    const outcomes = await this.#request<(Outcome & { isReady?: boolean })[]>("POST", `/start/${names.join()}`);
-    // A `cluster up` of an earlier release may still be running, and sends the field `isDone` under the name `isReady`.
-    return outcomes.map(({ name, isDone, isReady, text }) => ({ name, isDone: isReady ?? isDone, text }));
-  }
-
-  /** Stops the named members or, without names, the whole cluster. */
-  stop(names: readonly string[]): Promise<readonly Outcome[]> {
-    return this.#request("POST", `/stop/${names.join()}`);
-  }
-
-  reserve({ name, clientPort, peerPort }: MemberConfig): Promise<Outcome> {
-    return this.#request("POST", `/reserve/${name},${clientPort},${peerPort}`);
-  }
-
-  admit(name: string): Promise<Outcome> {
-    return this.#request("POST", `/admit/${name}`);
-  }
-
-  settle(): Promise<readonly Outcome[] | null> {
-    return this.#request("POST", "/settle/");
-  }
-
-  #request<Answer>(method: string, path: string): Promise<Answer> {
-    return new Promise((resolve, reject) => {
-      const headers = { authorization: this.#secret };
-      const signal = AbortSignal.timeout(RESPONSE_TIMEOUT_MS);
-      const options = { host: HOST, port: this.#port, method, path, headers, signal, agent: false };
-      const asked = request(options, (response) => {
-        const chunks: Buffer[] = [];
-        response.on("data", (chunk: Buffer) => chunks.push(chunk));
-        response.on("error", reject);
-        response.on("end", () => {
-          const text = Buffer.concat(chunks).toString();
-          if (response.statusCode === 404)
-            return reject(new Error("it is of an earlier release: stop it, and start it again"));
-          if (response.statusCode === 500) return reject(new Error(text));
-          if (response.statusCode !== 200) return reject(new Error(`status ${response.statusCode}`));
-          resolve(JSON.parse(text));
+function clientAt(port: number, secret: string): ControlClient {
+  const send = <Answer>(path: string, method = "POST"): Promise<Answer> =>
+    requestJson<Answer>({ host: HOST, port, method, path, headers: { authorization: secret } }).catch(
+      (cause: Error) => {
+        throw new CommandFailure(`quorate cluster up did not report the state of its members: ${cause.message}`, {
+          cause,
         });
-      });
-      asked.on("error", reject);
-      asked.end();
-    });
-  }
+      },
+    );
+  return {
+    exitedMembers: () => send("/ended", "GET"),
+    async restartMembers(names) {
+      const outcomes = await send<(Outcome & { isReady?: boolean })[]>(`/start/${names.join()}`);
+      // A `cluster up` of an earlier release may still be running, and sends the field `isDone` under the name `isReady`.
+      return outcomes.map(({ name, isDone, isReady, text }) => ({ name, isDone: isReady ?? isDone, text }));
+    },
+    stopMembers: (names) => send(`/stop/${names.join()}`),
+    reserve: ({ name, clientPort, peerPort }) => send(`/reserve/${name},${clientPort},${peerPort}`),
+    admit: (name) => send(`/admit/${name}`),
+    settle: () => send("/settle/"),
+  };
+}
+
+async function requestJson<Answer>(options: RequestOptions): Promise<Answer> {
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    const signal = AbortSignal.timeout(RESPONSE_TIMEOUT_MS);
+    request({ ...options, signal, agent: false }, resolve)
+      .on("error", reject)
+      .end();
+  });
+  const body = await textOf(response);
+  if (response.statusCode === 200) return JSON.parse(body);
+  if (response.statusCode === 404) throw new Error("it is of an earlier release: stop it, and start it again");
+  throw new Error(response.statusCode === 500 ? body : `status ${response.statusCode}`);
 }
 
 function controlFile(directory: string): string {

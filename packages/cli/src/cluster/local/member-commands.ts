@@ -10,12 +10,7 @@ import { listWithWitness } from "./cached-witness.ts";
 import { type ClusterConfig, peerUrl } from "./cluster-config.ts";
 import type { Outcome } from "./control-api.ts";
 import { localAddChange, noMember } from "./member-arguments.ts";
-import {
-  changeLocalMembership,
-  requireClusterConfig,
-  requireSupervisor,
-  supervisorResponse,
-} from "./membership-change.ts";
+import { changeLocalMembership, requireClusterConfig, requireSupervisor } from "./membership-change.ts";
 
 const START_OPTIONS: OptionTable = {
   "data-dir": {
@@ -63,8 +58,8 @@ async function start(values: OptionValues, names: readonly string[]): Promise<nu
   const directory = directoryOf(values);
   rejectUnknownNames(names, requireClusterConfig(directory));
   const control = await requireSupervisor(directory);
-  const asked = names.length > 0 ? names : await supervisorResponse(control.exitedMembers());
-  if (asked.length > 0) return printOutcomes(await supervisorResponse(control.restartMembers(asked)));
+  const asked = names.length > 0 ? names : await control.exitedMembers();
+  if (asked.length > 0) return printOutcomes(await control.restartMembers(asked));
   printLine("all members run already");
   return 0;
 }
@@ -75,7 +70,7 @@ async function stop(values: OptionValues, names: readonly string[]): Promise<num
   rejectUnknownNames(names, config);
   const control = await requireSupervisor(directory);
   if (names.length > 0) {
-    const probed = await probeMembers(config, await supervisorResponse(control.exitedMembers()));
+    const probed = await probeMembers(config, await control.exitedMembers());
     const before = await withWitnessViews(probed, directory, config);
     const after = before.map((each) => ({ ...each, isReachable: each.isReachable && !names.includes(each.name) }));
     const stops = hasMajority(after) ? "" : ": nothing can be written";
@@ -85,7 +80,7 @@ async function stop(values: OptionValues, names: readonly string[]): Promise<num
   } else if (values["dry-run"] === true) {
     printLine(`stop all members: the cluster shuts down, and its data stays in ${shownDirectory(directory)}`);
   }
-  return values["dry-run"] === true ? 0 : printOutcomes(await supervisorResponse(control.stop(names)));
+  return values["dry-run"] === true ? 0 : printOutcomes(await control.stopMembers(names));
 }
 
 async function add(values: OptionValues, names: readonly string[]): Promise<number> {

@@ -14,7 +14,6 @@ import { type OptionValues, textOf, UsageError } from "../option-parser.ts";
 import { directoryFlag, directoryOf, ownCommand, shownDirectory } from "../suggested-commands.ts";
 import {
   type ClusterConfig,
-  ClusterConfigError,
   clientUrl,
   hasData,
   MEMBERS_MAX,
@@ -58,13 +57,8 @@ const POLL_INTERVAL_MS = 200;
 
 /** Reads `cluster.json` from the directory. Throws {@link CommandFailure} if it is missing or invalid. */
 export function requireClusterConfig(directory: string): ClusterConfig {
-  try {
-    const config = readClusterConfig(directory);
-    if (config !== null) return config;
-  } catch (error) {
-    if (!(error instanceof ClusterConfigError)) throw error;
-    throw new CommandFailure(error.message, { cause: error });
-  }
+  const config = readClusterConfig(directory);
+  if (config !== null) return config;
   throw new CommandFailure(`there is no cluster in ${directory}; name its directory with --data-dir`);
 }
 
@@ -279,11 +273,11 @@ function joinViaSupervisor(
   return {
     usesJoinTokens: false,
     expect: async () => {
-      for (const slot of joining) throwIfFailed(await supervisorResponse(control.reserve(slot)));
+      for (const slot of joining) throwIfFailed(await control.reserve(slot));
     },
     start: async (url) => {
       const { name } = coming.find((slot) => peerUrl(slot) === url)!;
-      throwIfFailed(await supervisorResponse(control.admit(name)));
+      throwIfFailed(await control.admit(name));
       started.add(name);
     },
     follow: async () => {
@@ -297,12 +291,9 @@ function joinViaSupervisor(
  * whether that member is running. Retries for up to SETTLED_WITHIN_MS, and then rejects with {@link CommandFailure}.
  */
 async function untilSettled(control: ControlClient): Promise<readonly Outcome[]> {
-  for (
-    const deadlineMs = performance.now() + SETTLED_WITHIN_MS;
-    performance.now() < deadlineMs;
-    await sleep(POLL_INTERVAL_MS)
-  ) {
-    const outcomes = await supervisorResponse(control.settle());
+  const deadlineMs = performance.now() + SETTLED_WITHIN_MS;
+  for (; performance.now() < deadlineMs; await sleep(POLL_INTERVAL_MS)) {
+    const outcomes = await control.settle();
     if (outcomes !== null) return outcomes;
   }
   throw new CommandFailure(`no member serves: "${ownCommand()} cluster status" tells why; then call this again`);
@@ -310,13 +301,4 @@ async function untilSettled(control: ControlClient): Promise<readonly Outcome[]>
 
 function throwIfFailed({ name, isDone, text }: Outcome): void {
   if (!isDone) throw new CommandFailure(`${name} ${text}`);
-}
-
-/** Awaits a request to `cluster up`, and converts a failure into a {@link CommandFailure}. */
-export function supervisorResponse<Answer>(asked: Promise<Answer>): Promise<Answer> {
-  return asked.catch((error: Error) => {
-    throw new CommandFailure(`quorate cluster up did not report the state of its members: ${error.message}`, {
-      cause: error,
-    });
-  });
 }

@@ -8,12 +8,12 @@ import { flagAmong, PER_MEMBER_FLAGS } from "@quorate/local-cluster/member-flags
 import { type LogFields, silentLog } from "@quorate/platform";
 import { limitDebugger } from "@quorate/server/exposure";
 import { newDirectoryProblem } from "@quorate/server/unexpanded";
+import { CommandFailure } from "../confirmation-prompt.ts";
 import { type OptionValues, type Subcommand, textOf, UsageError, wholeNumber } from "../option-parser.ts";
 import { DIRECTORY_DEFAULT, directoryFlag, directoryOf, ownCommand, shownDirectory } from "../suggested-commands.ts";
 import { listWithWitness } from "./cached-witness.ts";
 import {
   type ClusterConfig,
-  ClusterConfigError,
   checkAgainst,
   MEMBERS_DEFAULT,
   MEMBERS_MAX,
@@ -93,29 +93,16 @@ async function run(values: OptionValues, serveFlags: readonly string[]): Promise
   const problem = newDirectoryProblem("data-dir", textOf(values, "data-dir") ?? "");
   if (problem !== null) throw new UsageError(problem);
   const directory = directoryOf(values);
-  const command = ownCommand();
-  let config: ClusterConfig;
-  try {
-    config = await loadOrCreateConfig(directory, { memberCount, observerCount, basePort });
-  } catch (error) {
-    if (!(error instanceof ClusterConfigError)) throw error;
-    process.stderr.write(`quorate cluster up: ${error.message}\n`);
-    return 1;
-  }
-  const isOwn = server === undefined;
-  const cluster = new ClusterSupervisor({
+  const config = await loadOrCreateConfig(directory, { memberCount, observerCount, basePort });
+  const own = [process.execPath, ...process.execArgv, process.argv[1]!, "cluster", "member"];
+  const options = {
     config,
     directory,
-    shownDirectory: shownDirectory(directory),
-    commandFor: (words) =>
-      `${command} ${words}${/^cluster (start|add|replace|rescue)/.test(words) ? directoryFlag(directory) : ""}`,
-    program: server ?? process.execPath,
-    programArgs: isOwn ? [...process.execArgv, process.argv[1]!, "cluster", "member"] : [],
     serveFlags,
     restarts: values.restart === true,
     isVerbose: values.verbose === true,
-  });
-  return cluster.run();
+  };
+  return new ClusterSupervisor(server === undefined ? own : [server], options).run();
 }
 
 function logDebuggerWarning(message: string, fields?: LogFields): void {
@@ -124,44 +111,30 @@ function logDebuggerWarning(message: string, fields?: LogFields): void {
 
 /**
  * Returns the configuration of the cluster in the directory, or creates a configuration if there is none. Throws
- * {@link ClusterConfigError}, for example if one of the cluster's ports is in use.
+ * {@link CommandFailure}, for example if one of the cluster's ports is in use.
  */
 async function loadOrCreateConfig(
   directory: string,
-  {
-    memberCount,
-    observerCount,
-    basePort,
-  }: Readonly<Record<"memberCount" | "observerCount" | "basePort", number | undefined>>,
+  asked: Readonly<Record<"memberCount" | "observerCount" | "basePort", number | undefined>>,
 ): Promise<ClusterConfig> {
-  const observed = async (config: ClusterConfig): Promise<ClusterConfig> =>
-    observerCount === undefined ? config : withObservers(config, observerCount);
+  const { memberCount = MEMBERS_DEFAULT, observerCount, basePort } = asked;
   const found = readClusterConfig(directory);
   if (found !== null) {
     await rejectIfRunning(directory);
-    checkAgainst(found, directory, { memberCount, basePort }, listWithWitness(directory, found.members) !== undefined);
-    const config = await observed(found);
-    await rejectPortsInUse(
-      config,
-      `they are the ports of the cluster in ${shownDirectory(directory)}; is it running already? `,
-    );
-    if (config !== found) writeClusterConfig(directory, config);
-    return config;
+    checkAgainst(found, directory, asked, listWithWitness(directory, found.members) !== undefined);
   }
-  const count = memberCount ?? MEMBERS_DEFAULT;
-  const config = await observed(
-    basePort === 0 ? newClusterConfigOnPorts(await freePorts(2 * count)) : newClusterConfig(count, basePort),
-  );
-  await rejectPortsInUse(config, "");
+  let config = found ?? (await newConfig(memberCount, basePort));
+  if (observerCount !== undefined) config = await withObservers(config, observerCount);
+  const why = `they are the ports of the cluster in ${shownDirectory(directory)}; is it running already? `;
+  await rejectPortsInUse(config, found === null ? "" : why);
   // `cluster.json` is written last, so that a failed start leaves no files behind.
-  writeClusterConfig(directory, config);
+  if (config !== found) writeClusterConfig(directory, config);
   return config;
 }
 
-async function freePorts(count: number): Promise<number[]> {
-  const ports: number[] = [];
-  while (ports.length < count) ports.push(await freePort());
-  return ports;
+async function newConfig(memberCount: number, basePort: number | undefined): Promise<ClusterConfig> {
+  if (basePort !== 0) return newClusterConfig(memberCount, basePort);
+  return newClusterConfigOnPorts(await Promise.all(Array.from({ length: 2 * memberCount }, freePort)));
 }
 
 /** The flags of `quorate serve` that need https:// client URLs, which a local cluster does not have. */
@@ -175,7 +148,7 @@ const TLS_FLAGS: readonly string[] = [
 ];
 
 /**
- * Throws {@link ClusterConfigError} if another `quorate cluster up` runs this cluster. The message says how to restart
+ * Throws {@link CommandFailure} if another `quorate cluster up` runs this cluster. The message says how to restart
  * exited members.
  */
 async function rejectIfRunning(directory: string): Promise<void> {
@@ -187,9 +160,7 @@ async function rejectIfRunning(directory: string): Promise<void> {
     ended.length === 0
       ? "Ctrl-C there stops it"
       : `${ended.join(" and ")} ${ended.length === 1 ? "has" : "have"} exited; to restart the missing members: ${command}`;
-  throw new ClusterConfigError(
-    `the cluster in ${shownDirectory(directory)} runs already, in another terminal. ${advice}`,
-  );
+  throw new CommandFailure(`the cluster in ${shownDirectory(directory)} runs already, in another terminal. ${advice}`);
 }
 
 async function rejectPortsInUse(config: ClusterConfig, why: string): Promise<void> {
@@ -205,7 +176,7 @@ async function rejectPortsInUse(config: ClusterConfig, why: string): Promise<voi
     }
   }
   if (taken.length === 0) return;
-  throw new ClusterConfigError(
+  throw new CommandFailure(
     `cannot listen:\n${taken.join("\n")}\n${why}--base-port PORT with another --data-dir starts a cluster elsewhere, ` +
       "--base-port 0 on any free ports",
   );

@@ -107,7 +107,7 @@ export async function openRecoveryContext(values: OptionValues, allowsObserver =
   return { recoveryTarget, values, isRunning, waitNotice, cachedMembers, local };
 }
 
-/** Returns the local cluster in the directory `given`, or null if there is none. Throws ClusterConfigError. */
+/** Returns the local cluster in the directory `given`, or null if there is none. Throws CommandFailure. */
 async function localCluster(given: string | undefined): Promise<RecoveryContext["local"]> {
   if (given === undefined || !existsSync(join(given, "cluster.json"))) return null;
   const directory = resolve(given);
