@@ -4,6 +4,7 @@ import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { Printer, type Result } from "../command-line/result-printer.ts";
 import { badArguments, type CtlGroup } from "../ctl/command.ts";
 import { escapeForTerminal } from "../ctl/terminal.ts";
+import { Columns } from "../history/output-format.ts";
 import { seriesWarnings } from "./clone-detection.ts";
 import {
   type Inventory,
@@ -48,7 +49,7 @@ quorate backup list s3://backups/quorate -w json`,
         const inventory = await (place === undefined
           ? inventoryOfMembers(session)
           : inventoryOfDestination(sourceOf(place, environment), environment));
-        for (const problem of inventory.problems) err(`${shown(problem)}\n`);
+        for (const problem of inventory.problems) err(`${escapeForTerminal(problem)}\n`);
         if (inventory.places.length === 0) throw noDestinationError(inventory);
         printer.print(resultOf(inventory));
         if (place !== undefined) for (const remark of seriesWarnings(inventory.backups)) err(`${remark}\n`);
@@ -72,17 +73,20 @@ export function resultOf({ clusterId, places, backups, problems }: Inventory): R
   const headings = ["TIME", "REVISION", "SIZE", "NAME", ...(clusterId === null ? [] : ["SEEN BY"])];
   const cellsOf = (each: ListedBackup): string[] => {
     const cells = [localTimeText(each.timeMs), String(each.revision), sizeText(each.sizeBytes), each.name];
-    return clusterId === null ? cells : [...cells, shown(each.members.join()) + ownerNote(each, clusterId)];
+    return clusterId === null ? cells : [...cells, escapeForTerminal(each.members.join()) + ownerNote(each, clusterId)];
   };
   const linesOf = (place: string): string[] => {
     const rows = backups.filter((each) => each.place === place).map(cellsOf);
     return rows.length === 0
-      ? [`No backups in ${shown(place)}.\n`]
-      : [`In ${shown(place)}:\n`, ...aligned([headings, ...rows])];
+      ? [`No backups in ${escapeForTerminal(place)}.\n`]
+      : [
+          `In ${escapeForTerminal(place)}:\n`,
+          ...new Columns(headings, Infinity).lines(rows).map((line) => `${line}\n`),
+        ];
   };
   return {
     simple: () => places.flatMap(linesOf),
-    table: () => [[...headings, "PLACE"], backups.map((each) => [...cellsOf(each), shown(each.place)])],
+    table: () => [[...headings, "PLACE"], backups.map((each) => [...cellsOf(each), escapeForTerminal(each.place)])],
     json: () => {
       const listed = backups.map(({ timeMs, ...rest }) => ({ time: new Date(timeMs).toISOString(), ...rest }));
       return JSON.stringify({ clusterId, places, backups: listed, problems });
@@ -96,14 +100,4 @@ function ownerNote(backup: ListedBackup, clusterId: string): string {
   return backup.series === ""
     ? " (no owner marker: perhaps of an earlier release)"
     : " (not recorded by this cluster: perhaps a clone's)";
-}
-
-function aligned(rows: readonly (readonly string[])[]): string[] {
-  const widths = rows[0]!.map((_, i) => rows.reduce((width, row) => Math.max(width, row[i]!.length), 0));
-  const lines = rows.map((row) => row.map((cell, i) => cell.padEnd(widths[i]!)).join("  "));
-  return lines.map((line) => `${line.trimEnd()}\n`);
-}
-
-function shown(text: string): string {
-  return escapeForTerminal(Buffer.from(text));
 }

@@ -31,7 +31,7 @@ export function terminal({ isExact = false, showsHints = isatty(2) && !isExact }
       write: (text) => writeAll(2, Buffer.from(text)),
     },
     out: (bytes) => writeAll(1, isOutShown ? Buffer.from(escapeForTerminal(bytes)) : bytes),
-    err: (text) => writeAll(2, Buffer.from(isErrShown ? escapeForTerminal(Buffer.from(text)) : text)),
+    err: (text) => writeAll(2, Buffer.from(isErrShown ? escapeForTerminal(text) : text)),
     askPassword,
   };
 }
@@ -135,7 +135,8 @@ const UNSAFE_CHARACTERS = /[^\P{Cc}\n\t\r]|\r(?!\n)|[\u202a-\u202e\u2066-\u2069\
  * escape sequences, as with `-w fields`. Printable text in any alphabet is unchanged. Bytes that are not valid UTF-8
  * become \xNN.
  */
-export function escapeForTerminal(bytes: Uint8Array): string {
+export function escapeForTerminal(stored: Uint8Array | string): string {
+  const bytes = typeof stored === "string" ? Buffer.from(stored) : stored;
   return losslessText(bytes).replace(UNSAFE_CHARACTERS, (character) => escaped(character));
 }
 

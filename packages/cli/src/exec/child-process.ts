@@ -53,23 +53,23 @@ export class ChildProgram {
   run(variables: NodeJS.ProcessEnv): Promise<number> {
     const [name, ...rest] = this.#command;
     const [program, args] = withInheritedNohup(name!, rest);
-    const orphanKiller = new OrphanKiller(this.#killAfterMs);
+    const orphanKiller = startOrphanKiller(this.#killAfterMs);
     return new Promise((resolve) => {
       const child = spawn(program, args, {
         stdio: "inherit",
         env: { ...process.env, ...variables },
         detached: this.#hasOwnGroup,
       });
-      if (child.pid !== undefined) orphanKiller.begin(this.#targetOf(child.pid));
+      if (child.pid !== undefined) orphanKiller.write(`${this.#targetOf(child.pid)}\n`);
       this.#child = child;
       child.once("error", (error: NodeJS.ErrnoException) => {
-        orphanKiller.end();
+        orphanKiller.end(STAND_DOWN);
         const isMissing = error.code === "ENOENT";
         process.stderr.write(`quorate exec: ${name}: ${isMissing ? "not found" : reasonOf(error)}\n`);
         resolve(isMissing ? NOT_FOUND : NOT_EXECUTABLE);
       });
       child.once("exit", (code, signal) => {
-        orphanKiller.end();
+        orphanKiller.end(STAND_DOWN);
         resolve(code ?? codeOfSignal(signal!));
       });
     });
@@ -117,37 +117,21 @@ export function codeOfSignal(signal: NodeJS.Signals): number {
 const SCRIPT = 'read target; read line && exit; kill -s TERM -- "$target"; sleep "$1"; kill -s KILL -- "$target"';
 
 /**
- * Terminates the child if this process is killed, for example by the OOM killer. Otherwise the child would keep running
- * after the lock is lost. A helper shell holds the read end of a pipe, which the OS closes when this process dies.
- * Without /bin/sh there is no such protection.
+ * Starts a helper shell that terminates the child if this process is killed, for example by the OOM killer. Otherwise
+ * the child would keep running after the lock is lost. The shell holds the read end of a pipe, which the OS closes when
+ * this process dies. Without /bin/sh there is no such protection.
+ *
+ * Call this before the child starts, so that the child can never be orphaned unnoticed. `killAfterMs` is the grace
+ * period between SIGTERM and SIGKILL. Returns the input of {@link SCRIPT}.
  */
-class OrphanKiller {
-  readonly #input: Writable;
-
-  /**
-   * Starts the helper shell. Call this before the child starts, so that the child can never be orphaned unnoticed.
-   * `killAfterMs` is the grace period between SIGTERM and SIGKILL.
-   */
-  constructor(killAfterMs: number) {
-    const args = ["-c", SCRIPT, "sh", String(Math.ceil(killAfterMs / 1000))];
-    // Run the shell in its own session, so that Ctrl-C does not reach it.
-    const shell = spawn("/bin/sh", args, { stdio: ["pipe", "ignore", "ignore"], detached: true, cwd: "/" });
-    shell.on("error", () => {});
-    shell.stdin.on("error", () => {});
-    shell.unref();
-    this.#input = shell.stdin;
-  }
-
-  /**
-   * Tells the helper shell what to kill if this process dies. `target` is the child's PID, or the negated ID of its
-   * process group.
-   */
-  begin(target: number): void {
-    this.#input.write(`${target}\n`);
-  }
-
-  /** Makes the helper shell exit without killing anything, because the child has exited or never started. */
-  end(): void {
-    this.#input.end("\n\n");
-  }
+function startOrphanKiller(killAfterMs: number): Writable {
+  const args = ["-c", SCRIPT, "sh", String(Math.ceil(killAfterMs / 1000))];
+  // Run the shell in its own session, so that Ctrl-C does not reach it.
+  const shell = spawn("/bin/sh", args, { stdio: ["pipe", "ignore", "ignore"], detached: true, cwd: "/" });
+  shell.on("error", () => {});
+  shell.unref();
+  return shell.stdin.on("error", () => {});
 }
+
+/** The input that makes {@link SCRIPT} exit without killing anything, whether or not it has read a target. */
+const STAND_DOWN = "\n\n";

@@ -138,15 +138,15 @@ export class Output {
   }
 }
 
-/** The maximum column width. A wider cell shifts the rest of its own row, but does not widen the column. */
-const COLUMN_MAX = 64;
-
 /** Aligns rows that arrive in batches into columns. A column widens when a later batch needs more space. */
 export class Columns {
   #headings: readonly string[] | null;
+  readonly #widthMax: number;
   readonly #widths: number[] = [];
 
-  constructor(headings: readonly string[]) {
+  /** A cell that is wider than `widthMax` shifts the rest of its own row, but does not widen the column. */
+  constructor(headings: readonly string[], widthMax = 64) {
+    this.#widthMax = widthMax;
     this.#headings = headings;
   }
 
@@ -157,7 +157,7 @@ export class Columns {
     this.#headings = null;
     for (const row of all) {
       for (const [i, { length }] of row.entries()) {
-        this.#widths[i] = Math.max(this.#widths[i] ?? 0, Math.min(length, COLUMN_MAX));
+        this.#widths[i] = Math.max(this.#widths[i] ?? 0, Math.min(length, this.#widthMax));
       }
     }
     return all.map((row) =>

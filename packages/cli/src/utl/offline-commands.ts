@@ -68,13 +68,12 @@ export const snapshotRestore: Command = {
       throw new CommandError(EXIT.badArguments, "--mark-compacted required if --revision-bump > 0");
     }
     const name = values.text("name");
-    const walDirectory = values.text("wal-dir");
     await restoreSnapshot(
       {
         snapshotPath: operands[0]!,
         name,
         dataDirectory: values.text("data-dir") || `${name}.etcd`,
-        walDirectory: walDirectory === "" ? null : walDirectory,
+        walDirectory: values.text("wal-dir") || null,
         initialCluster: values.text("initial-cluster"),
         initialClusterToken: values.text("initial-cluster-token"),
         initialAdvertisePeerUrls: values.text("initial-advertise-peer-urls"),
@@ -98,7 +97,11 @@ export const snapshotStatus: Command = {
     }
     const path = operands[0]!;
     const printer = printerOf(values);
-    const { hash, revision, totalKeys, sizeBytes, storageVersion } = await statusWithin(path);
+    const status = await statusOf(path, consoleLog(TERMINAL.stderr)).catch((error: unknown) => {
+      // For a missing file, etcdutl names `stat` as the failed operation instead of `open`.
+      throw error instanceof FileError && error.code === "ENOENT" ? new FileError("stat", path, error.cause) : error;
+    });
+    const { hash, revision, totalKeys, sizeBytes, storageVersion } = status;
     printer.print(
       rowResult(
         {
@@ -121,19 +124,6 @@ function printerOf(values: FlagValues): Printer {
 }
 
 /**
- * Returns the status of a snapshot file. For a missing file, the error names `stat` as the failed operation instead of
- * `open`, because etcdutl's error names `stat`.
- */
-async function statusWithin(path: string): ReturnType<typeof statusOf> {
-  try {
-    return await statusOf(path, consoleLog(TERMINAL.stderr));
-  } catch (error) {
-    if (error instanceof FileError && error.code === "ENOENT") throw new FileError("stat", path, error.cause);
-    throw error;
-  }
-}
-
-/**
  * Prints the KV hash of a snapshot or of a stopped member's data directory. Members compare this hash to detect
  * corruption.
  */
@@ -145,11 +135,10 @@ export const hashkv: Command = {
   operandCount: 1,
   async run(values, operands) {
     const printer = printerOf(values);
-    const found = await hashWithin({
-      path: operands[0]!,
-      revision: Number(values.integer("rev")),
-      timeoutMs: timeoutOf(values),
-      log: consoleLog(TERMINAL.stderr),
+    const options = { path: operands[0]!, revision: Number(values.integer("rev")), ...accessOf(values) };
+    const found = await keysHashOf(options).catch((error: { kind?: string }) => {
+      const text = ETCD_MESSAGES.get(error.kind ?? "");
+      throw text === undefined ? error : new CommandError(EXIT.error, text, { cause: error });
     });
     const { hash, hashRevision, compactRevision } = found;
     printer.print(
@@ -162,17 +151,7 @@ export const hashkv: Command = {
   },
 };
 
-/** Computes the hash, and translates the store's errors into etcd's messages. */
-async function hashWithin(options: Parameters<typeof keysHashOf>[0]): ReturnType<typeof keysHashOf> {
-  try {
-    return await keysHashOf(options);
-  } catch (error) {
-    const text = ETCD_MESSAGES.get((error as { kind?: string }).kind ?? "");
-    if (text === undefined) throw error;
-    throw new CommandError(EXIT.error, text, { cause: error });
-  }
-}
-
+/** etcd's messages for the store's errors. */
 const ETCD_MESSAGES: ReadonlyMap<string, string> = new Map([
   ["Compacted", "mvcc: required revision has been compacted"],
   ["FutureRevision", "mvcc: required revision is a future revision"],
@@ -187,9 +166,8 @@ export const defrag: Command = {
   ],
   async run(values) {
     const directory = values.text("data-dir");
-    const log = consoleLog(TERMINAL.stderr);
     try {
-      await defragmentDirectory({ directory, timeoutMs: timeoutOf(values), log });
+      await defragmentDirectory({ directory, ...accessOf(values) });
     } catch (error) {
       if (typeof (error as { kind?: unknown }).kind !== "string") throw error;
       // Keep the error's advice outside the parentheses: the advice ends with a command, and a user might copy a
@@ -222,8 +200,7 @@ export const migrate: Command = {
       directory: values.text("data-dir"),
       targetVersion: targetVersionOf(values.text("target-version")),
       isForced: values.isTrue("force"),
-      timeoutMs: timeoutOf(values),
-      log: consoleLog(TERMINAL.stderr),
+      ...accessOf(values),
     });
   },
 };
@@ -302,8 +279,7 @@ async function exportHere(values: FlagValues, dataDirectory: string): Promise<vo
   const converted = await exportInPlace({
     dataDirectory,
     ...(walDirectory === undefined ? {} : { walDirectory }),
-    timeoutMs: timeoutOf(values),
-    log: consoleLog(TERMINAL.stderr),
+    ...accessOf(values),
   });
   if (converted === null) process.stdout.write(`${dataDirectory} is etcd's data directory now: start etcd on it\n`);
   else
@@ -322,9 +298,13 @@ function optionsOf(values: FlagValues, from: string): Parameters<typeof importEt
     to: values.text("data-dir"),
     ...(walDirectory === "" ? {} : { walDirectory }),
     ...(fromWalDirectory === "" ? {} : { fromWalDirectory }),
-    timeoutMs: timeoutOf(values),
-    log: consoleLog(TERMINAL.stderr),
+    ...accessOf(values),
   };
+}
+
+/** Returns the options of every operation on a data directory: how long to wait for its lock, and where to log. */
+function accessOf(values: FlagValues): { timeoutMs: number; log: ReturnType<typeof consoleLog> } {
+  return { timeoutMs: timeoutOf(values), log: consoleLog(TERMINAL.stderr) };
 }
 
 function print(

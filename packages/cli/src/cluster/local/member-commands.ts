@@ -1,6 +1,7 @@
 /** `quorate cluster start`, `stop` and `add`, which manage the members of a running `quorate cluster up`. */
 
 import { hasMajority, quorumText, type VoterState, witnessViewOf } from "@quorate/health";
+import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { membersAt } from "@quorate/local-cluster/member-probes";
 import { CONFIRMATION_OPTIONS, CommandFailure, confirmPlan, printLine } from "../confirmation-prompt.ts";
 import { CONNECTION_OPTIONS } from "../connection/connection-options.ts";
@@ -71,7 +72,7 @@ async function stop(values: OptionValues, names: readonly string[]): Promise<num
   const control = await requireSupervisor(directory);
   if (names.length > 0) {
     const probed = await probeMembers(config, await control.exitedMembers());
-    const before = await withWitnessViews(probed, directory, config);
+    const before = await withWitnessViews(probed, listWithWitness(directory, config.members));
     const after = before.map((each) => ({ ...each, isReachable: each.isReachable && !names.includes(each.name) }));
     const stops = hasMajority(after) ? "" : ": nothing can be written";
     printLine(`stop ${[...new Set(names)].join(", ")}: after this step ${quorumText(after)}${stops}`);
@@ -86,8 +87,7 @@ async function stop(values: OptionValues, names: readonly string[]): Promise<num
 async function add(values: OptionValues, names: readonly string[]): Promise<number> {
   if (names.length > 1) throw new UsageError("name one member, or none");
   await requireLocalCluster(directoryOf(values));
-  await changeLocalMembership(values, (view) => localAddChange(view, names[0]));
-  return 0;
+  return changeLocalMembership(values, (view) => localAddChange(view, names[0]));
 }
 
 /**
@@ -130,12 +130,7 @@ async function probeMembers({ members }: ClusterConfig, ended: readonly string[]
   );
 }
 
-async function withWitnessViews(
-  members: MemberLiveness[],
-  directory: string,
-  config: ClusterConfig,
-): Promise<MemberLiveness[]> {
-  const list = listWithWitness(directory, config.members);
+async function withWitnessViews(members: MemberLiveness[], list?: CachedMemberList): Promise<MemberLiveness[]> {
   if (list === undefined) return members;
   const reported = await (await import("@quorate/server/recovery")).reportsAtPeerPorts(list, null);
   return members.map((member) => {

@@ -131,12 +131,13 @@ function hasEndpointFlags(values: OptionValues): boolean {
 }
 
 /**
- * Prints the plan, asks for confirmation, and executes it. Rejects with {@link UsageError} or {@link CommandFailure}.
+ * Prints the plan, asks for confirmation, and executes it. Resolves with the exit code. Rejects with
+ * {@link UsageError} or {@link CommandFailure}.
  */
 export async function changeLocalMembership(
   values: OptionValues,
   changeOf: (view: LocalView) => LocalChange,
-): Promise<void> {
+): Promise<number> {
   const waitMs = lifetimeOf({ wait: "5m", ...values }, "wait");
   const directory = directoryOf(values);
   const config = requireClusterConfig(directory);
@@ -164,7 +165,7 @@ export async function changeLocalMembership(
   ];
   const joinStrategy = { ...joinViaSupervisor(control, coming, joining), remarks };
   try {
-    if (!(await executor.execute(change, report, joinStrategy, values, waitMs))) return;
+    if (!(await executor.execute(change, report, joinStrategy, values, waitMs))) return 0;
   } catch (error) {
     // The membership change may have added a learner and then removed it again. So ask `cluster up` to update its
     // processes to match the member list. If that fails, `cluster up` does so at its next start.
@@ -177,6 +178,7 @@ export async function changeLocalMembership(
     if (kept !== undefined)
       printLine(`The old data of ${name} is kept in ${shownDirectory(kept)}, until you delete it.`);
   }
+  return 0;
 }
 
 function viewOf(

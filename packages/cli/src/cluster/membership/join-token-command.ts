@@ -6,6 +6,7 @@ import { backupFlags, backupSettingsOf } from "@quorate/health";
 import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/platform";
 import { invite, inviteObservers } from "@quorate/server/local-ca";
 import { durationOf } from "../../time/time-arguments.ts";
+import { CommandFailure } from "../confirmation-prompt.ts";
 import type { Address } from "../connection/endpoint-client.ts";
 import {
   HOST_MEMBER_OPTIONS,
@@ -58,9 +59,7 @@ async function run(values: OptionValues): Promise<number> {
     process.stdout.write(`On ${where}, within ${lifetimeText(forMs)}:  ${ownCommand()} serve --join ${token}${flag}\n`);
     return 0;
   } catch (error) {
-    if (error instanceof UsageError) throw error;
-    process.stderr.write(`quorate cluster invite: ${(error as Error).message}\n`);
-    return 1;
+    throw error instanceof UsageError ? error : new CommandFailure((error as Error).message, { cause: error });
   }
 }
 

@@ -136,10 +136,7 @@ async function remove(values: OptionValues, names: readonly string[]): Promise<n
   const [name] = names;
   if (name === undefined || names.length > 1) throw new UsageError("name one member");
   const locally = (view: LocalView): LocalChange => localRemoveChange(view, name);
-  if (await isLocalRemoval(values, name)) {
-    await changeLocalMembership(values, locally);
-    return 0;
-  }
+  if (await isLocalRemoval(values, name)) return changeLocalMembership(values, locally);
   return run(values, locally, (report) => removeChange(memberStatesIn(report), name));
 }
 
@@ -166,10 +163,7 @@ async function run(
   const isLocal =
     isLocalClusterNamed(values) ||
     (local !== null && (textOf(values, "data-dir") !== undefined || (await connectToSupervisor(local)) !== null));
-  if (isLocal) {
-    await changeLocalMembership({ wait: "1h", ...values }, localChangeOf);
-    return 0;
-  }
+  if (isLocal) return changeLocalMembership({ wait: "1h", ...values }, localChangeOf);
   const waitMs = lifetimeOf(values, "wait");
   const connection = await resolveConnection(values);
   const executor = new ChangeExecutor(connection);

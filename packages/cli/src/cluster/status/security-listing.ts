@@ -6,7 +6,7 @@ import { printable } from "./status-tables.ts";
 /** Returns the section as complete lines, beginning with an empty one. `checks` is empty if no member responded. */
 export function securityText(checks: readonly SecurityCheck[]): string {
   const lines = checks.length === 0 ? ["Not checked, because no member responded."] : checks.flatMap(linesOf);
-  return `\nInsecure settings:\n${escapeForTerminal(Buffer.from(lines.map(printable).join("\n")))}\n`;
+  return `\nInsecure settings:\n${escapeForTerminal(lines.map(printable).join("\n"))}\n`;
 }
 
 function linesOf(check: SecurityCheck): string[] {

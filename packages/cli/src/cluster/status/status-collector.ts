@@ -290,23 +290,12 @@ function membersIn(memberResults: readonly MemberResult[]): MemberStatus[] {
 function memberOf({ member, response, own, release = "", reportProblem }: MemberResult): MemberStatus {
   const { ID, name, isLearner, peerURLs, clientURLs } = member;
   const listed = { id: idText(ID), name, isLearner, peerUrls: peerURLs, clientUrls: clientURLs };
-  const unknown = { etcdVersion: null, roundTripMs: null };
+  const known = { ...listed, release, etcdVersion: null, roundTripMs: null };
   if ("problem" in response) {
     const { problem } = response;
     const kind = adviceFor(problem) === undefined ? "silent" : "refusing";
     const endpoint = (clientURLs[0] ?? peerURLs[0] ?? "").replace(/^https?:\/\//, "");
-    return {
-      ...listed,
-      ...unknown,
-      kind,
-      report: null,
-      problem,
-      endpoint,
-      errors: [],
-      apiVersion: null,
-      release,
-      isStatusOnly: false,
-    };
+    return { ...known, kind, report: null, problem, endpoint, errors: [], apiVersion: null, isStatusOnly: false };
   }
   const { at, status } = response;
   const report = { id: listed.id, ...(own ?? fallbackReportOf(status, at)), ...statusFieldsOf(status) };
@@ -314,11 +303,10 @@ function memberOf({ member, response, own, release = "", reportProblem }: Member
     endpoint: at.text,
     errors: status.errors,
     apiVersion: status.version,
-    release,
     isStatusOnly: own === undefined && reportProblem === undefined,
     ...(reportProblem === undefined ? {} : { reportProblem }),
   };
-  return { ...listed, ...unknown, ...reported, kind: "reported", report, problem: null };
+  return { ...known, ...reported, kind: "reported", report, problem: null };
 }
 
 type FallbackFields = Pick<SelfReport, "certificates" | "followers" | "isDefragmenting" | "version">;

@@ -113,16 +113,11 @@ async function run(values: OptionValues): Promise<number> {
       ...trustedCaFindings(trustedCaOf(values), Date.now()),
     ]);
     const { health, findings } = diagnosis;
-    const observerIds =
-      report === null
-        ? []
-        : observersOf(report)
-            .map(({ id }) => id)
-            .sort();
+    const observerIds = report && observersOf(report).map(({ id }) => id);
     const security = values.security !== true ? undefined : report === null ? [] : securityChecksOf(report);
     const fingerprint = [
       report && leaderOf(report)?.id,
-      observerIds,
+      observerIds?.sort() ?? [],
       security,
       ...findings.map((each) => [each.kind, each.severity, each.memberId]),
     ];
@@ -217,7 +212,7 @@ function text(
   const backups = backupsText(report?.members ?? []);
   if (backups !== "") lines.push(printable(backups));
   if (health === "healthy") lines.push(`Everything is well: ${leadership}`);
-  return `${escapeForTerminal(Buffer.from(lines.join("\n")))}\n`;
+  return `${escapeForTerminal(lines.join("\n"))}\n`;
 }
 
 const STATUS_ONLY_NOTE = "Members of etcd and of earlier releases do not report on their disks, memory and clients:";

@@ -82,17 +82,9 @@ function observerLines(report: StatusReport): string[] {
   const shown = isMany ? all.filter(({ condition }) => condition !== "well").slice(0, OBSERVER_ROWS_MAX) : all;
   const unlisted = unlistedCount(report, all);
   const rest = unlisted === 0 ? "-w json lists all." : `${unlisted} more are connected, which a member would list.`;
-  const lines = [
-    ...(shown.length === 0
-      ? []
-      : [
-          tableText(
-            OBSERVER_COLUMNS,
-            shown.map((each) => observerRowOf(each, report)),
-          ),
-        ]),
-    ...(isMany || unlisted > 0 ? [printable(`${observersText(all, report)} ${rest}`)] : []),
-  ];
+  const rows = shown.map((each) => observerRowOf(each, report));
+  const lines = rows.length === 0 ? [] : [tableText(OBSERVER_COLUMNS, rows)];
+  if (isMany || unlisted > 0) lines.push(printable(`${observersText(all, report)} ${rest}`));
   return lines.length === 0 ? [] : [...lines, ""];
 }
 
@@ -102,7 +94,7 @@ function observerRowOf(observer: Observer, { members }: StatusReport): string[] 
     source === null ? "" : nameOf(members.find((each) => each.id === source) ?? { id: source, name: "" });
   const endpoint = (clientUrls[0] ?? "").replace(/^https?:\/\//, "");
   return [name, id, endpoint, version, followed, String(appliedIndex), String(lag), conditionText(observer)].map(
-    (cell) => escapeForTerminal(Buffer.from(printable(shortened(cell)))),
+    (cell) => escapeForTerminal(printable(shortened(cell))),
   );
 }
 
