@@ -58,7 +58,7 @@ export const member: CtlGroup = {
           `ETCD_INITIAL_ADVERTISE_PEER_URLS=${quoted(urls.join(","))}`,
           'ETCD_INITIAL_CLUSTER_STATE="existing"',
         ];
-        session.printLine(`${lines.join("\n")}`);
+        session.printLine(lines.join("\n"));
       },
     },
     {
