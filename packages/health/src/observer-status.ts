@@ -63,6 +63,7 @@ export function observersOf(report: ClusterReport): Observer[] {
       const entriesBehind = Math.max(0, committedIndex - reported.appliedIndex);
       return { ...reported, condition, source: null, entriesBehind, unreached: [] };
     })
+    .filter((each, _at, all) => each.condition !== "gone" || !all.some((other) => isSuccessor(other, each)))
     .sort(
       (a, b) =>
         rankOf(a) - rankOf(b) || a.name.localeCompare(b.name, "en", { numeric: true }) || (a.id < b.id ? -1 : 1),
@@ -135,6 +136,12 @@ function latestOf(views: readonly SeenObserver[], limitMs: number): SeenObserver
   const hasLeft = views.some(({ line, silentMs }) => line === "closed" && silentMs <= latest.silentMs + SAME_MOMENT_MS);
   if (hasLeft) return null;
   return open === undefined ? latest : { ...latest, line: "open", silentMs: Math.max(limitMs, latest.silentMs) };
+}
+
+/** True if `later` is the observer `gone` after a resync, which gives it a new ID. The default name identifies nobody. */
+function isSuccessor(later: Observer, gone: Observer): boolean {
+  const isSame = later.name === gone.name && String(later.clientUrls) === String(gone.clientUrls);
+  return isSame && later.condition !== "gone" && gone.name !== "default";
 }
 
 function silenceLimitOf({ electionTimeoutMs = 0 }: SelfReport): number {

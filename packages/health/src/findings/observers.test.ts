@@ -138,3 +138,10 @@ test("an observing learner gets no advice to be promoted, and no plan promotes i
     refusal: "m4 is an observer, and cannot be promoted unless it is started without --observer",
   });
 });
+
+test("an observer that has resynced under a new ID is not reported as gone, unless its name is the default", () => {
+  const kindsWith = (name: string) =>
+    kinds(diagnoseMembers(views([seen(1, { name, line: "broken", silentMs: 9000 }), seen(1, { name, id: "c1" })])));
+  assert.deepEqual(kindsWith("o1"), []);
+  assert.deepEqual(kindsWith("default"), ["observer-gone"]);
+});
