@@ -22,6 +22,7 @@ test("an observer asks only members that it is not connected to, and trusts anot
   const search: ReplacementSearch = {
     seeds: ["old", "new"],
     connected: ["old"],
+    lineage: null,
     supersession: async (url) => (url === "new" ? { clusterId: "8", by: "rescue", atMs: 0 } : null),
     isOtherCaFound: async () => true,
   };
@@ -33,4 +34,18 @@ test("an observer asks only members that it is not connected to, and trusts anot
   const alone = { ...search, seeds: ["old"], connected: [] };
   assert.equal((await findReplacement(alone))?.clusterId, null);
   assert.equal(await findReplacement({ ...alone, isOtherCaFound: async () => false }), null);
+});
+
+test("an observer of a recovery that has yielded follows the other recovery of the same cluster", async () => {
+  const search = (winnerId: string, connected: string[]): ReplacementSearch => ({
+    seeds: ["a", "b"],
+    connected,
+    lineage: { clusterId: "2", replaces: ["1"] },
+    supersession: async (_url, clusterId) =>
+      clusterId === "1" ? { clusterId: winnerId, by: "restore", atMs: 0 } : null,
+    isOtherCaFound: async () => false,
+  });
+  assert.equal((await findReplacement(search("3", [])))?.clusterId, "3");
+  assert.equal(await findReplacement(search("3", ["a"])), null);
+  assert.equal(await findReplacement(search("2", [])), null);
 });

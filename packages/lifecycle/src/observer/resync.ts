@@ -74,12 +74,16 @@ export interface ReplacementSearch {
   readonly seeds: readonly string[];
   /** The peer URLs at which the observer is connected to a member. */
   readonly connected: readonly string[];
+  /** The recovery that created the observer's cluster; null if there was none. */
+  readonly lineage: { readonly clusterId: string; readonly replaces: readonly string[] } | null;
   /**
    * Asks the member at `peerUrl` whether it belongs to a cluster that was created from the observer's cluster by a
    * restore or a disaster recovery, and so replaces it. Resolves with null if not, or if the member does not respond.
+   * With `clusterId`, asks about that cluster instead, and sends no log position.
    */
   supersession(
     peerUrl: string,
+    clusterId?: string,
   ): Promise<{ readonly clusterId: string; readonly by: string; readonly atMs: number } | null>;
   /**
    * Detects that the cluster was created again from scratch. Resolves with true if a voter has the same --join-secret
@@ -97,12 +101,18 @@ export interface ReplacementSearch {
 export async function findReplacement(
   search: ReplacementSearch,
 ): Promise<{ readonly clusterId: string | null; readonly why: string } | null> {
-  const { seeds, connected } = search;
+  const { seeds, connected, lineage } = search;
   // Query only the members that this observer is not connected to. A connected member is known to be in the observer's
   // own cluster. Querying it would also add load: during every leader election, hundreds of observers would do so at
   // once.
   const strangers = seeds.filter((url) => !connected.includes(url));
-  const [news] = (await fanOut(strangers, (url) => search.supersession(url))).answers.values();
+  const ask = async (clusterId?: string) => {
+    const { answers } = await fanOut(strangers, (url) => search.supersession(url, clusterId));
+    return [...answers.values()].find((each) => each.clusterId !== lineage?.clusterId);
+  };
+  // Of two recoveries from one cluster, one yields. Its members join the other, which knows only their common predecessor.
+  const formerId = connected.length === 0 ? lineage?.replaces[0] : undefined;
+  const news = (await ask()) ?? (formerId === undefined ? undefined : await ask(formerId));
   if (news !== undefined) {
     const why = `the cluster was ${news.by === "rescue" ? "rescued" : "restored"} at ${isoTimeText(news.atMs)}`;
     return { clusterId: news.clusterId, why };

@@ -11,6 +11,7 @@
 import type { Resync } from "@quorate/lifecycle";
 import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-deps";
 import type { Decision } from "@quorate/lifecycle/bootstrap/election";
+import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { positionText } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { observeCluster } from "@quorate/lifecycle/observer/discovery";
 import { joinAsLearner } from "@quorate/lifecycle/observer/learner";
@@ -264,8 +265,10 @@ export class ObserverController {
     const found = await findReplacement({
       seeds,
       connected,
-      supersession: async (url) => {
-        const answer = await client.supersession([url], clusterId, id, RESPONSE_TIMEOUT_MS, caller);
+      lineage: lineageOf(state),
+      supersession: async (url, formerId) => {
+        const about = formerId === undefined ? clusterId : BigInt(`0x${formerId}`);
+        const answer = await client.supersession([url], about, id, RESPONSE_TIMEOUT_MS, formerId ? undefined : caller);
         return answer.kind === "answered" ? answer.news : null;
       },
       isOtherCaFound: async () => {
