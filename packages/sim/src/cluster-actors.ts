@@ -80,6 +80,7 @@ export function createActors(cluster: Cluster, active: ActiveCluster): Actor[] {
     ...(cluster.sim.config.profile === "witness"
       ? [new WitnessRules(cluster), new WitnessChanges(cluster, nemesis)]
       : [new MemberChanges(cluster)]),
+    ...(cluster.sim.config.features.has("witness") ? [new WitnessRules(cluster)] : []),
     new VersionUpgrades(cluster),
     cluster.operator,
 

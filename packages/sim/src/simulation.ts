@@ -6,6 +6,8 @@
  *   calls and faults ──▶ faults heal ──▶ every voter serves ──▶ the clients stop ──▶ quiescent ──▶ final checks
  *     spec.seconds                       SERVES_WITHIN_MS                            QUIESCES_WITHIN_MS
  *
+ * A run with servers may go through these phases twice (lifecycle/lifecycle-actors.ts).
+ *
  * Only the opening of a member is asynchronous. It continues in the microtasks between two events.
  */
 import type { ActiveCluster, Actor, PendingCondition } from "./actor.ts";
@@ -17,7 +19,7 @@ import { formatRunSpec, type RunSpec } from "./engine/run-spec.ts";
 import { SimRun, type Step } from "./engine/simulation-run.ts";
 import type { TraceListener } from "./engine/trace.ts";
 import { Deployment } from "./lifecycle/deployment.ts";
-import { createLifecycleActors } from "./lifecycle/lifecycle-actors.ts";
+import { stagesOf } from "./lifecycle/lifecycle-actors.ts";
 import type { Violation } from "./oracles/verdict.ts";
 
 export interface Outcome {
@@ -68,42 +70,45 @@ class Simulation implements ActiveCluster {
   events = 0;
   servedAfterMs: number | null = null;
   sim: SimRun;
-  readonly #nodes: readonly { start(): void }[];
-  actors: readonly Actor[];
+  actors: readonly Actor[] = [];
   serviceManager: ActiveCluster["serviceManager"];
+  readonly #cluster: Cluster;
 
   constructor(sim: SimRun) {
     this.sim = sim;
-    const { profile } = sim.config;
-    const cluster = profile === "lifecycle" || profile === "pki" ? new Deployment(sim) : new Cluster(sim);
-    const actors =
-      cluster instanceof Cluster
-        ? [cluster.invariants, ...createActors(cluster, this)]
-        : createLifecycleActors(cluster);
-    this.#nodes = cluster.nodes;
-    this.serviceManager = cluster.serviceManager;
-    this.actors = [cluster.serviceManager, ...actors];
+    this.#cluster = sim.config.hasServers ? new Deployment(sim) : new Cluster(sim);
+    this.serviceManager = this.#cluster.serviceManager;
   }
 
   async run(faultsMs: number): Promise<void> {
-    const { verdict, trace, time } = this.sim;
+    const { verdict, trace } = this.sim;
+    const cluster = this.#cluster;
+    const workloads = (): Actor[] => [cluster.invariants, ...createActors(cluster, this)];
     try {
-      for (const node of this.#nodes) node.start();
-      await this.#advance(faultsMs);
-      while (this.actors.some((actor) => actor.delaysHealing?.())) await this.#advance(POLL_EVERY_MS);
-      const healedMs = time.nowMs;
-      trace.line("", () => "ALL FAULTS HEAL");
-      this.sim.phase = "healing";
-      for (const actor of this.actors) actor.heal?.();
-      await this.#waitFor(SERVES_WITHIN_MS, (actor) => actor.pendingForService?.());
-      this.servedAfterMs = time.nowMs - healedMs;
-      this.sim.phase = "stopped";
-      await this.#waitFor(QUIESCES_WITHIN_MS, (actor) => actor.pendingForQuiescence?.());
-      for (const actor of this.actors) actor.verify?.();
+      for (const stage of cluster instanceof Deployment ? stagesOf(cluster, workloads) : [workloads]) {
+        this.actors = [cluster.serviceManager, ...stage()];
+        for (const node of cluster.machines) if (node.state === "down") node.start();
+        await this.#runStage(faultsMs);
+      }
     } catch (error) {
       if (verdict.violation === null) verdict.violate("no-failure", "nothing is thrown", `${error}`, { cause: error });
     }
     if (verdict.violation !== null) trace.line("", () => `VIOLATION of ${verdict.violation?.message}`);
+  }
+
+  async #runStage(faultsMs: number): Promise<void> {
+    const { trace, time } = this.sim;
+    await this.#advance(faultsMs);
+    while (this.actors.some((actor) => actor.delaysHealing?.())) await this.#advance(POLL_EVERY_MS);
+    const healedMs = time.nowMs;
+    trace.line("", () => "ALL FAULTS HEAL");
+    this.sim.phase = "healing";
+    for (const actor of this.actors) actor.heal?.();
+    await this.#waitFor(SERVES_WITHIN_MS, (actor) => actor.pendingForService?.());
+    this.servedAfterMs = time.nowMs - healedMs;
+    this.sim.phase = "stopped";
+    await this.#waitFor(QUIESCES_WITHIN_MS, (actor) => actor.pendingForQuiescence?.());
+    for (const actor of this.actors) actor.verify?.();
   }
 
   async #waitFor(limitMs: number, ask: (actor: Actor) => PendingCondition | null | undefined): Promise<void> {

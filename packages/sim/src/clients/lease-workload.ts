@@ -23,7 +23,8 @@ export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
   const hasLeases =
     config.profile === "everything" ||
     prngs.parameter("leases", [true, config.profile === "witness", false, false, false]);
-  if (!isAboutLeases && !hasLeases) return [];
+  // The lease oracles assume one election timeout, on which the minimum TTL depends.
+  if ((!isAboutLeases && !hasLeases) || config.features.has("unequalTimeouts")) return [];
   const requests = new AppliedRequests(cluster);
   const leader = new LeaderAvailability(cluster);
   const lifetimes = new LeaseLifetimes(cluster, requests, leader);

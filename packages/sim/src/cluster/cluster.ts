@@ -40,9 +40,7 @@ export class Cluster extends ClusterView implements SimNodeListener {
   constructor(sim: SimRun, initialMembers: ReadonlyMap<string, Bootstrap> = initialMembersOf(sim.config.memberCount)) {
     super(sim);
     this.network = new SimNetwork(this);
-    this.streams = new SimReplicationStreams(this, this.network, () =>
-      this.operator.history.latest.members.map(({ peerUrls }) => peerUrls[0]!),
-    );
+    this.streams = new SimReplicationStreams(this, this.network, () => this.memberUrls());
     this.witnesses = new SimWitnesses(this);
     this.durability = new Durability(this);
     this.invariants = new RaftInvariants(this, this.durability);
@@ -57,6 +55,11 @@ export class Cluster extends ClusterView implements SimNodeListener {
     const node = new SimNode(this, name, identity);
     (node.isObserver ? this.observers : this.nodes).push(node);
     return node;
+  }
+
+  /** Returns the addresses that the operator gives to an observer. */
+  memberUrls(): string[] {
+    return this.operator.history.latest.members.map(({ peerUrls }) => peerUrls[0]!);
   }
 
   /** Returns the members whose machines are not retired, whether or not they are running. */
@@ -98,7 +101,11 @@ export class Cluster extends ClusterView implements SimNodeListener {
   }
 
   nameOf(id: NodeId): string {
-    return this.machines.find((node) => node.id === id)?.name ?? this.witnesses.get(id)?.name ?? id.toString(16);
+    return (
+      this.machines.find((node) => node.id === id || node.memberId === id)?.name ??
+      this.witnesses.get(id)?.name ??
+      id.toString(16)
+    );
   }
 
   /** Returns a one-line summary of the state of every member and observer. */
@@ -139,8 +146,8 @@ export class Cluster extends ClusterView implements SimNodeListener {
     for (const listener of this.on.opening) listener(node);
   }
 
-  opened(_node: SimNode, parts: MemberResources): void {
-    this.durability.opened(parts);
+  opened(node: SimNode, parts: MemberResources): void {
+    for (const listener of this.on.opened) listener(node, parts);
   }
 
   hostOf(node: SimNode): NodeHost {
@@ -176,8 +183,10 @@ export class Cluster extends ClusterView implements SimNodeListener {
   /** Queries the members' server versions. Never calls `done` synchronously. */
   #askVersions(from: SimNode, ids: readonly NodeId[], done: (versions: readonly (string | null)[]) => void): void {
     const versionOf = (id: NodeId): string | null => {
-      const asked = this.runningMembers().find((node) => node.id === id);
-      return asked !== undefined && this.network.isConnected(from.id, id) ? asked.member.options.serverVersion : null;
+      const asked = this.runningMembers().find((node) => node.memberId === id);
+      return asked !== undefined && this.network.isConnected(from.id, asked.id)
+        ? asked.member.options.serverVersion
+        : null;
     };
     this.sim.time.after(2 * this.network.conditions.delayMs, () => done(ids.map(versionOf)), from.process);
   }

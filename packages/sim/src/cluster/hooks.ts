@@ -2,7 +2,8 @@
  * The callbacks through which the simulated clients, fault injectors, checkers and other components receive a cluster's
  * events.
  */
-import type { Entry, Message, NodeId } from "@quorate/raft";
+import type { MemberResources } from "@quorate/member/testing";
+import type { Entry, Message, NodeId, WitnessRecord } from "@quorate/raft";
 import type { SimRun } from "../engine/simulation-run.ts";
 import type { SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";
@@ -14,6 +15,8 @@ import type { SimProcess } from "./process.ts";
 export interface ClusterHooks {
   /** Called before the member is opened. */
   opening?(node: SimNode): void;
+  /** Called when the member's WAL, database and Raft node are open, before any of them is used. */
+  opened?(node: SimNode, parts: MemberResources): void;
   /** Called when the member is constructed and about to start. */
   started?(node: SimNode): void;
   /** Called after each simulated event of a started member. */
@@ -42,7 +45,20 @@ export abstract class ClusterView {
   readonly nodes: SimNode[] = [];
   /** The machines of all observers (read replicas outside the Raft membership), including retired ones. */
   readonly observers: SimNode[] = [];
-  readonly on: Listeners = { opening: [], started: [], afterEvent: [], sent: [], applying: [], trigger: [], ended: [] };
+  readonly on: Listeners = {
+    opening: [],
+    opened: [],
+    started: [],
+    afterEvent: [],
+    sent: [],
+    applying: [],
+    trigger: [],
+    ended: [],
+  };
+  readonly #removers = new Map<ClusterHooks, () => void>();
+  /** False once the oracles' assumptions no longer hold, for the checks that they have attached to running members. */
+  isChecked = true;
+  abstract readonly witnesses: { get(id: NodeId): { readonly record: WitnessRecord } | undefined };
   abstract readonly ledger: { readonly inheritedIndex: number };
 
   constructor(sim: SimRun) {
@@ -64,9 +80,17 @@ export abstract class ClusterView {
       listeners.push(listener);
       return () => listeners.splice(listeners.indexOf(listener), 1);
     });
-    return () => {
+    const remove = (): void => {
+      this.#removers.delete(hooks);
       for (const end of ends.splice(0)) end?.();
     };
+    this.#removers.set(hooks, remove);
+    return remove;
+  }
+
+  /** Removes all hooks but these. */
+  keepOnly(...kept: readonly ClusterHooks[]): void {
+    for (const [hooks, remove] of this.#removers) if (!kept.includes(hooks)) remove();
   }
 
   /**

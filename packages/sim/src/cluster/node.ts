@@ -70,6 +70,8 @@ export interface SimNodeListener {
    * starts its member in the next simulated event.
    */
   readonly startsMembers?: true;
+  /** The IDs that the open member exchanges with observers. Default: {@link SimNode.historyId}. */
+  readonly identity?: Member["options"]["identity"];
   hostOf(node: SimNode): NodeHost;
   /** Returns the links through which the node's current process reaches the other members. */
   linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "onForcing" | "peerDeps" | "survivors">;
@@ -90,7 +92,10 @@ export interface SimNodeListener {
 
 export class SimNode {
   readonly name: string;
+  /** The machine's ID on the network, which is also the ID of the first member that it runs. */
   readonly id: NodeId;
+  /** The ID of the member that was most recently opened here. */
+  memberId: NodeId;
   readonly isObserver: boolean;
   readonly machine: SimulatedMachine;
   readonly diskCalls: DiskInterceptor;
@@ -139,7 +144,7 @@ export class SimNode {
     };
     this.#listener = listener;
     this.name = name;
-    this.id = identity.memberId;
+    this.id = this.memberId = identity.memberId;
     this.isObserver = identity.kind === "observer";
     this.#identity = identity;
     this.timing = { ...config.machine };
@@ -271,13 +276,16 @@ export class SimNode {
       ...(this.discover === null ? {} : { discover: this.discover }),
       memberOptions: {
         serverVersion: this.serverVersion,
-        identity: { historyId: this.historyId, process: 0n },
+        identity: listener.identity ?? { historyId: this.historyId, process: 0n },
         applyBudget: listener.sim.config.applyBudget,
         snapshotHoldMs: listener.sim.config.snapshotHoldMs,
         watchLimits: listener.sim.config.watchLimits,
         streamLimits: listener.sim.config.streamLimits,
       },
-      opened: (parts) => listener.opened(this, parts),
+      opened: (parts) => {
+        this.memberId = parts.id;
+        listener.opened(this, parts);
+      },
     });
     if (member === null || process.isEnded) return;
     this.state = "up";

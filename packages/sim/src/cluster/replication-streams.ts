@@ -117,13 +117,15 @@ export class SimReplicationStreams {
     }
   }
 
-  #listenerAt(urls: readonly string[]): End | null {
+  /** A member of another cluster rejects the observer by the cluster ID in its request. */
+  #listenerAt(observer: End, urls: readonly string[]): End | null {
     const node = this.#cluster.nodes.find(({ name, state }) => state === "up" && urls.includes(peerUrlOf(name)));
-    return node === undefined ? null : { node, process: node.process };
+    const clusterOf = ({ machine }: SimNode): bigint => machine.resources.state.membership.clusterId;
+    return node === undefined || clusterOf(node) !== clusterOf(observer.node) ? null : { node, process: node.process };
   }
 
   #dial(observer: End, urls: readonly string[], owner: ReplicationStreamListener): ReplicationStream {
-    const member = this.#listenerAt(urls);
+    const member = this.#listenerAt(observer, urls);
     if (member === null) return this.#refused(observer, owner);
     const outbound: Direction = { from: observer, to: member, sent: [], arrived: [] };
     const inbound: Direction = { from: member, to: observer, sent: [], arrived: [] };
@@ -229,7 +231,7 @@ export class SimReplicationStreams {
       });
     const fail = (why: string): void => end(() => new Error(why));
     const limit = process.after(FETCH_MS, () => fail("the request timed out"));
-    const donor = this.#listenerAt(urls);
+    const donor = this.#listenerAt(observer, urls);
     const broken = (): void => fail("the connection has broken");
     if (donor === null) {
       fail("connection refused");

@@ -200,7 +200,7 @@ export class SimHost implements Host, NodeHost {
         await sleep(this.#process, action.delayMs);
         return DONE;
       case "resync":
-        quarantine(paths, `observer-${action.cause}`, filesOn(node.disk));
+        environment.onFiles((files) => quarantine(paths, `observer-${action.cause}`, files));
         makeDurably(node.disk, SNAPSHOT_DIRECTORY);
         return DONE;
       case "follow": {

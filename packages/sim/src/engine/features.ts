@@ -14,6 +14,8 @@ const ONE_IN = {
   steadyWrites: 2,
   randomFaults: 2,
   changes: 2,
+  observers: 2,
+  workloads: 2,
   rotationAfterRecovery: 1,
   caChangesBeforeRecovery: 2,
 };

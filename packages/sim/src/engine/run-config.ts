@@ -65,6 +65,8 @@ export interface RunConfig {
   readonly isExtreme: boolean;
   readonly memberCount: number;
   readonly features: ReadonlySet<Feature>;
+  /** True if each member runs inside the server's identity checks and joins with a token (lifecycle/machine.ts). */
+  readonly hasServers: boolean;
   readonly heartbeatMs: number;
   readonly electionMs: number;
   readonly settings: Partial<MachineSettings>;
@@ -119,6 +121,7 @@ export function runConfigOf(prngs: PrngRegistry, given: ExtraProfile | null = nu
     profile,
     isExtreme: false,
     features: new Set(),
+    hasServers: false,
     memberCount: parameter("members", isAboutRaft ? [3, 3, 3, 3, 4, 5] : [1, 2, 3, 3, 3, 3, 3, 5]),
     heartbeatMs,
     electionMs,
@@ -209,14 +212,16 @@ function extremeOf(usual: RunConfig): RunConfig {
  */
 function lifecycleOf(usual: RunConfig, prngs: PrngRegistry): RunConfig {
   const features = usual.profile === "pki" ? PKI_FEATURES : drawFeatures(prngs);
-  // A revocation takes several round trips, so its 2 s cannot hold on slow links.
-  const delayMs = prngs.parameter("distance", features.has("ca") ? [0.5, 5, 25] : [0.5, 5, 25, 25, 250, 600]);
+  // A revocation takes several round trips, so its 2 s cannot hold on slow links. Nor can the workloads' timeouts.
+  const isNear = features.has("ca") || features.has("workloads");
+  const delayMs = prngs.parameter("distance", isNear ? [0.5, 5, 25] : [0.5, 5, 25, 25, 250, 600]);
   const heartbeatMs = Math.max(100, delayMs);
   const electionTicks = 10;
   const reliable = { lostOneIn: 0, duplicatedOneIn: 0, reorderedOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 };
   return {
     ...usual,
     features,
+    hasServers: true,
     memberCount: prngs.parameter("machines", [3, 3, 3, 3, 5]) - Number(features.has("witness")),
     heartbeatMs,
     electionMs: heartbeatMs * electionTicks,

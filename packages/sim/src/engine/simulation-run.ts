@@ -52,6 +52,7 @@ export class SimRun {
   historyId = 1n;
   #load: "high" | "low" | "idle" = "high";
   #areActorsPaused = false;
+  #stage = 0;
   readonly #only: ReadonlyMap<string, ReadonlySet<number>> | null;
   readonly #numbers: Map<string, number>;
   readonly spec: RunSpec;
@@ -78,7 +79,7 @@ export class SimRun {
   }
 
   get hasObservers(): boolean {
-    return this.spec.hasObservers;
+    return this.spec.hasObservers || this.config.features.has("observers");
   }
 
   get isHighLoad(): boolean {
@@ -92,6 +93,12 @@ export class SimRun {
   forNextCluster(): SimRun {
     this.phase = "stopped";
     return new SimRun(this.spec, null, this);
+  }
+
+  /** Stops the periodic actions so far for good, and begins another fault phase on the same machines. */
+  beginStage(): void {
+    this.#stage++;
+    this.phase = "faults";
   }
 
   /**
@@ -116,8 +123,9 @@ export class SimRun {
    */
   every(actor: string, meanMs: number, act: (rng: Prng) => unknown): void {
     const timing = this.prngs.get(`timing of ${actor}`);
+    const stage = this.#stage;
     const tick = (): void => {
-      if (this.phase === "stopped") return;
+      if (this.phase === "stopped" || this.#stage !== stage) return;
       const isIdle = (this.#load === "idle" || this.#areActorsPaused) && this.phase === "faults";
       const rng = (this.isHighLoad || timing.oneIn(LOW_LOAD_FACTOR)) && !isIdle ? this.step(actor) : null;
       if (rng === null || act(rng) !== false) this.time.after(timing.between(0, 2 * meanMs), tick);

@@ -119,7 +119,7 @@ export const CORRUPTION_FAULTS: readonly Fault[] = [
 function writeOff({ cluster, victim }: FaultContext): boolean {
   const { sim, operator } = cluster;
   const { profile, electionMs } = sim.config;
-  if (victim.state !== "up" || (profile !== "storage" && profile !== "everything") || !operator.writeOff(victim))
+  if (victim.state !== "up" || !["storage", "everything", "lifecycle"].includes(profile) || !operator.writeOff(victim))
     return false;
   const poll = (): void => {
     const isCorrupt = victim.disk.paths("damaged").some((path) => !path.endsWith("/index"));

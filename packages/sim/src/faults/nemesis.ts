@@ -11,6 +11,7 @@ import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Prng } from "../engine/prng.ts";
+import type { RunConfig } from "../engine/run-config.ts";
 import { CORRUPTION_DURING_APPLY } from "./disk-corruption.ts";
 import { DISK_FAULTS } from "./disk-faults.ts";
 import type { Fault } from "./fault.ts";
@@ -48,6 +49,15 @@ const WITNESS_RUN_FAULTS: readonly Fault[] = [
   ...WITNESS_FAULTS,
   FAILOVER_CHECK,
 ];
+
+/** Returns the faults that apply to the run's features. */
+function faultsOf({ profile, hasServers, features }: RunConfig): readonly Fault[] {
+  if (!hasServers) return profile === "witness" ? WITNESS_RUN_FAULTS : FAULTS;
+  // A server answers a wrong disk or a corrupt WAL by rejoining under a new ID, which the incidents cover.
+  const keepingIds = FAULTS.filter((each) => !WRONG_DATA_FAULTS.includes(each) && !/Log$/.test(each.name));
+  if (!features.has("witness")) return keepingIds;
+  return [...keepingIds.filter((each) => each !== MAJORITY_LIVENESS && each !== LEADER_ISOLATION), ...WITNESS_FAULTS];
+}
 
 /** A fault that waits to be injected until a trigger fires (a notable event, such as an election). */
 interface TriggeredFault {
@@ -89,12 +99,15 @@ export class Nemesis implements Actor {
     const weightOf = ({ name, profiles, isAlwaysEnabled }: Fault): number => {
       if (isAlwaysEnabled && profiles.includes(config.profile))
         return prngs.parameter(`fault ${name}`, [4, 16, 16, 64]);
-      if (config.profile === "everything" || (config.profile === "witness" && !profiles.includes("witness")))
+      if (
+        config.profile === "everything" ||
+        config.hasServers ||
+        (config.profile === "witness" && !profiles.includes("witness"))
+      )
         return prngs.parameter(`fault ${name}`, [0, 1, 1, 4]);
       return prngs.parameter(`fault ${name}`, profiles.includes(config.profile) ? [0, 4, 4, 16] : [0, 0, 0, 1]);
     };
-    const faults = config.profile === "witness" ? WITNESS_RUN_FAULTS : FAULTS;
-    this.#weights = new Map(faults.map((fault) => [fault, weightOf(fault)]));
+    this.#weights = new Map(faultsOf(config).map((fault) => [fault, weightOf(fault)]));
     this.#isNoisy = sim.step("noise") !== null;
     if (!this.#isNoisy) this.heal();
     cluster.listen(this);

@@ -52,7 +52,7 @@ export class ClusterChanges {
    * Lets the cluster survive the loss of a machine: with a witness beside an even number of voters if `mayUseWitness`, and
    * otherwise with an odd number of at least three. Call it while no fault is injected.
    */
-  async completeQuorum(mayUseWitness: boolean, rng: Prng): Promise<void> {
+  async completeQuorum(mayUseWitness: boolean, rng: Prng, settle: () => Promise<void>): Promise<void> {
     const { sim, deployment } = this.#cluster;
     const { all, witnesses } = deployment;
     const wantsWitness = (): boolean => mayUseWitness && all.length % 2 === 0;
@@ -62,7 +62,7 @@ export class ClusterChanges {
     while (!wantsWitness() && (all.length < 3 || all.length % 2 === 0)) {
       if (!(await this.#add(rng)))
         throw sim.verdict.violate("liveness", "a settled cluster admits a member", deployment.describe());
-      await this.#operator.settle();
+      await settle();
     }
     const { clusterId, witness } = all[0]!.node.member.state.membership;
     if (!wantsWitness() || witness !== null) return;
@@ -93,14 +93,23 @@ export class ClusterChanges {
     });
   }
 
-  async #add(rng: Prng): Promise<boolean> {
+  /** Runs `cluster replace` for a member whose machine is lost. */
+  async replace(id: bigint, rng: Prng): Promise<void> {
+    const { deployment } = this.#cluster;
+    await this.#add(rng, id);
+    await deployment.until("a replaced member is removed", () =>
+      deployment.all.every(({ running }) => running?.member.state.membership.isRemoved(id)),
+    );
+  }
+
+  async #add(rng: Prng, replaces = 0n): Promise<boolean> {
     const { sim, deployment, members } = this.#cluster;
     const certify = this.#ca === null ? () => {} : this.#ca.invite(rng);
     if (certify === null || members.length >= MEMBERS_MAX) return false;
     const peers = deployment.all.map(({ url }) => peerOf(url));
     const machine = deployment.addEmpty();
     certify(members.at(-1)!);
-    const token = { memberId: randomId(rng), replaces: 0n, untilMs: TOKEN_UNTIL_MS, authority: Buffer.alloc(16) };
+    const token = { memberId: randomId(rng), replaces, untilMs: TOKEN_UNTIL_MS, authority: Buffer.alloc(16) };
     sim.trace.line(machine.name, () => "JOINS");
     machine.directory.joinToken = encodeJoinToken({ ...token, peers }, TOKEN_SECRET);
     machine.powerOn();
@@ -175,7 +184,6 @@ export class ClusterChanges {
         if (!hasNoLeader()) host.end("kill", 0);
       }
       await this.#until("a minority loses its leader", hasNoLeader);
-      if (sim.config.features.has("incidents")) await this.#operator.acceptLossOfOthers(at);
     }
     if (await this.#operator.recover(at, by === "restore" ? this.#backup : null, rng)) {
       await this.#until("all members serve the recovered cluster", () =>

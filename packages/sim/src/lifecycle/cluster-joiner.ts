@@ -59,7 +59,7 @@ export class Joiner {
     const entry = planEntry(stored, token);
     if (entry === "awaitLeader") return { ...stored!, members: [], token: "" };
     if (entry === "bootstrap") {
-      if (admission === "token" && this.#machine.server === null) return this.#initialMember;
+      if (admission === "token" && this.#machine.node.requests === null) return this.#initialMember;
       const rng = sim.prngs.get("ids");
       const { memberId, clusterId } = stored ?? { memberId: randomId(rng), clusterId: randomId(rng) };
       const own = { id: memberId, name, peerUrls: [url], clientUrls: [], isLearner: false };

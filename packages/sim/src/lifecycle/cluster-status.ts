@@ -34,7 +34,7 @@ export function status(deployment: Deployment, asked: Member): readonly Finding[
   const members = asked.state.membership
     .members()
     .map(({ id, name, isLearner, peerUrls, clientUrls }): ReportedMember => {
-      const server = deployment.machineAt(peerUrls)?.serving;
+      const server = deployment.machineAt(peerUrls)?.running;
       const report = server?.memberId === id ? server.report() : null;
       const answer =
         report === null
@@ -66,17 +66,21 @@ export async function unmergedCopiesOf(deployment: Deployment, findings: readonl
   for (const finding of findings.filter(({ kind }) => kind === "unmerged-writes")) {
     const isNamed = ({ url, server }: Machine): boolean =>
       finding.title.includes(url) || (server !== null && finding.memberId === idText(server.memberId));
-    for (const machine of deployment.all.filter(isNamed)) {
-      // Start all reads before awaiting any, so that all directories are copied at the same instant. Otherwise the
-      // machine could move its member's directory into quarantine between two reads.
-      const reads = machine.directory
-        .memberDirectories()
-        .map((path) => readCopy(deployment, machine, path).catch(unreadable));
-      for (const copy of await Promise.all(reads))
-        if (copy !== null) unmergedCopies.push({ ...copy, machine, finding });
+    for (const machine of [...deployment.all, ...deployment.observing].filter(isNamed)) {
+      for (const copy of await readAllCopies(deployment, machine)) unmergedCopies.push({ ...copy, machine, finding });
     }
   }
   return unmergedCopies;
+}
+
+/** Reads the machine's current and quarantined member directories. */
+export async function readAllCopies(deployment: Deployment, machine: Machine): Promise<Copy[]> {
+  // Start all reads before awaiting any, so that all directories are copied at the same instant. Otherwise the machine
+  // could move its member's directory into quarantine between two reads.
+  const reads = machine.directory
+    .memberDirectories()
+    .map((path) => readCopy(deployment, machine, path).catch(unreadable));
+  return (await Promise.all(reads)).filter((copy) => copy !== null);
 }
 
 /** Reads a member directory in the state that it has at the time of the call. */

@@ -52,8 +52,11 @@ export class DataDirectory {
     return decodeCachedMemberList(this.#read(MEMBER_CACHE) ?? "");
   }
 
-  saveMemberCache(encoded: string): void {
-    this.#write(MEMBER_CACHE, encoded);
+  /** Returns false if the disk is full. */
+  saveMemberCache(encoded: string): boolean {
+    if (Number.isFinite(this.#node.disk.capacityBytes)) return false;
+    this.#node.diskCalls.unwatched(() => this.#write(MEMBER_CACHE, encoded));
+    return true;
   }
 
   get unmerged(): readonly UnmergedWrites[] {

@@ -1,10 +1,10 @@
 /**
  * The operational incidents that the simulator stages, such as a restore, a `cluster rescue` (recovery from quorum
  * loss) or a cloned VM. Each incident begins when all machines are voters of one cluster. It finishes with all machines
- * powered on and connected. The simulated operator then cleans up the result (operator.ts).
+ * powered on and connected. The operator then follows the advice of `cluster status` (advice-oracle.ts).
  */
 import { compareLogEnds } from "@quorate/health";
-import { isCorruption, writeMarker } from "@quorate/lifecycle";
+import { isCorruption } from "@quorate/lifecycle";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { HistoryDiverged, LogRollbackDetected } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
@@ -34,6 +34,8 @@ export interface Incident {
   readonly weight: number;
   /** True if the incident needs an odd number of voters, and so no witness. */
   readonly needsOddCount?: true;
+  /** True if only members and recoveries write to the disks, so that the oracles of Raft still apply. */
+  readonly keepsDisks?: true;
   /**
    * When the operator may issue and revoke credentials and rotate the CA during the incident: at any time, or in the
    * cluster that a recovery creates. By default never, because the incident may undo what the commands acknowledge.
@@ -42,13 +44,16 @@ export interface Incident {
   run(context: IncidentContext): Promise<void>;
 }
 
+const RECOVERY = { commands: "afterRecovery", keepsDisks: true } as const;
+
 export const INCIDENTS: readonly Incident[] = [
-  { name: "rescueBesideMajority", weight: 3, run: rescueWhileMajorityRuns, commands: "afterRecovery" },
-  { name: "rescueOfMinority", weight: 1, run: rescueOfMinority, commands: "afterRecovery" },
-  { name: "restoreOfBackup", weight: 2, run: restoreOfBackup, commands: "afterRecovery" },
-  { name: "twoOperators", weight: 2, run: twoOperators },
+  { name: "rescueBesideMajority", weight: 3, run: rescueWhileMajorityRuns, ...RECOVERY },
+  { name: "rescueOfMinority", weight: 1, run: rescueOfMinority, ...RECOVERY },
+  { name: "restoreOfBackup", weight: 2, run: restoreOfBackup, ...RECOVERY },
+  { name: "lostMachines", weight: 4, run: lostMachines, keepsDisks: true },
+  { name: "twoOperators", weight: 2, run: twoOperators, keepsDisks: true },
+  { name: "twoRestoresOfStopped", weight: 2, run: twoRestoresOfStopped, keepsDisks: true },
   { name: "forcedStart", weight: 2, run: forcedStart },
-  { name: "twoRestoresOfStopped", weight: 2, run: twoRestoresOfStopped },
   { name: "clonedVm", weight: 2, run: clonedVm },
   { name: "movedMember", weight: 2, run: movedMember },
   { name: "movedCluster", weight: 1, run: movedCluster },
@@ -112,6 +117,20 @@ async function rescueOfMinority(context: IncidentContext): Promise<void> {
   await context.pause(4);
   heal();
   for (const machine of majority) machine.powerOn();
+}
+
+/** Destroys some machines, one after another, while others are partitioned or off. The advice of status must do the rest. */
+async function lostMachines(context: IncidentContext): Promise<void> {
+  const { deployment, rng, machines, pause } = context;
+  const away = machines.filter(() => rng.oneIn(2));
+  const heal = rng.oneIn(2) ? deployment.partition(away) : null;
+  if (heal === null) for (const machine of away) machine.powerOff();
+  for (const machine of machines.slice(1 + rng.below(machines.length - 1))) {
+    await pause(6);
+    deployment.scrap(machine);
+  }
+  heal?.();
+  for (const machine of away) machine.powerOn();
 }
 
 /**
@@ -355,11 +374,6 @@ async function reinstalledMachine({ deployment, writers, machines, pause }: Inci
   const namesSplit = ({ serving }: Machine): boolean =>
     serving !== null && status(deployment, serving.member).some(({ kind }) => kind === "split");
   await deployment.until("both sides name a split", () => namesSplit(victim) && namesSplit(asked));
-  const { clusterId } = victim.server!;
-  writeMarker(DATA, "switchRequested", asked.joiner.issueToken(others.map(({ url }) => url)), victim.directory.files);
-  await deployment.until("a member leaves its cluster when asked to", () => victim.server!.clusterId !== clusterId);
-  victim.isForeign = false;
-  deployment.sim.count("splitsEnded");
 }
 
 /** Cuts the power of all machines. The first machine to restart has a corrupt WAL, and must wait for a leader. */

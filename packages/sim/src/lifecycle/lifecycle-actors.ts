@@ -12,12 +12,16 @@
  */
 import type { Actor, PendingCondition } from "../actor.ts";
 import type { Prng } from "../engine/prng.ts";
+import { ObserverProvisioning } from "../operator/observer-provisioning.ts";
+import { WitnessCommands } from "../operator/witness-commands.ts";
 import { BuiltInCa } from "../pki/pki-actors.ts";
 import { PkiCluster } from "../pki/pki-cluster.ts";
+import { AdviceOracle } from "./advice-oracle.ts";
 import { ClusterChanges, MEMBERS_MAX } from "./cluster-changes.ts";
 import type { Deployment } from "./deployment.ts";
 import { chooseIncident, faultyBootstrap, type Incident } from "./incidents.ts";
 import { Operator } from "./operator.ts";
+import { RaftOracles } from "./raft-oracles.ts";
 import { RandomFaults } from "./random-faults.ts";
 import { SilentLossOracle } from "./silent-loss-oracle.ts";
 import { SplitBrainOracle } from "./split-brain-oracle.ts";
@@ -27,16 +31,48 @@ const INCIDENTS_MAX = 3;
 /** The longest time before an incident in which the random faults, changes and commands run alone. */
 const GAP_MS_MAX = 6000;
 
-export function createLifecycleActors(deployment: Deployment): Actor[] {
-  const { sim, all } = deployment;
-  const { features } = sim.config;
+/** Returns the functions that create the actors of each stage. `workloads` creates those of a run without servers. */
+export function stagesOf(deployment: Deployment, workloads: () => Actor[]): (() => Actor[])[] {
+  const { sim, network, streams, serviceManager, calls, witnesses } = deployment;
+  const { features, electionMs } = sim.config;
   const cluster = new PkiCluster(deployment);
+  const first = (): Actor[] => {
+    const commands = new WitnessCommands(deployment);
+    const addWitness = (): boolean => {
+      const leader = deployment.leader();
+      if (leader?.machine.isReady) commands.run(leader, "/share");
+      return deployment.operator.history.latest.witness === null && sim.phase === "faults";
+    };
+    if (features.has("witness")) sim.every("witness", electionMs / 4, addWitness);
+    return workloads();
+  };
+  const second = (): Actor[] => {
+    for (const node of deployment.runningNodes()) node.kill();
+    deployment.keepOnly(network, streams, serviceManager, calls, cluster);
+    witnesses.onWrite = witnesses.onDelete = () => {};
+    sim.beginStage();
+    return createLifecycleActors(cluster);
+  };
+  // Machines with a shared secret draw their member IDs, which the first stage must know beforehand.
+  return features.has("workloads") && !features.has("secret") ? [first, second] : [second];
+}
+
+function createLifecycleActors(cluster: PkiCluster): Actor[] {
+  const { sim, deployment } = cluster;
+  const { all } = deployment;
+  const { features } = sim.config;
+  const raft = new RaftOracles(deployment);
+  if (sim.hasObservers) new ObserverProvisioning(deployment);
   const faults = new RandomFaults(cluster);
   const ca = features.has("ca") ? new BuiltInCa(cluster, faults) : null;
   const writers = new Writers(deployment);
   new SplitBrainOracle(deployment, writers);
-  const operator = new Operator(deployment, writers, new SilentLossOracle(deployment, writers));
+  const loss = new SilentLossOracle(deployment, writers);
+  const operator = new Operator(deployment, writers, loss);
   const changes = new ClusterChanges(cluster, ca, faults, operator);
+  const advice = new AdviceOracle(deployment, operator, changes, loss);
+  const completeQuorum = (mayUseWitness: boolean, rng: Prng): Promise<void> =>
+    changes.completeQuorum(mayUseWitness && features.has("witness"), rng, () => advice.settle());
   for (const feature of features) sim.count(feature);
   if (features.has("changes")) {
     deployment.every("members", [0, 1000, 1000], (rng) => changes.change(rng.pick(["add", "remove"] as const), rng));
@@ -44,6 +80,7 @@ export function createLifecycleActors(deployment: Deployment): Actor[] {
       changes.change(rng.pick(["restore", "rescue"] as const), rng),
     );
   }
+  const beganMs = sim.time.nowMs;
   let hasIncidents = features.has("incidents");
 
   /** Runs `work` without random faults, changes and commands of the CA. */
@@ -64,7 +101,7 @@ export function createLifecycleActors(deployment: Deployment): Actor[] {
   const settle = async (): Promise<void> => {
     ca?.heal();
     await deployment.until("the commands of the CA end", () => cluster.commandCount === 0);
-    await operator.settle();
+    await advice.settle();
     await deployment.until("the hosts of the CA converge", () => (ca?.pending() ?? null) === null);
   };
 
@@ -92,10 +129,10 @@ export function createLifecycleActors(deployment: Deployment): Actor[] {
       await deployment.sleep(0);
       const bootstrap = features.has("secret") ? sim.step("bootstrap") : null;
       await (bootstrap === null ? settle() : runIncident({ run: faultyBootstrap }, bootstrap));
-      await changes.completeQuorum(features.has("witness"), sim.prngs.get("quorums"));
+      await completeQuorum(true, sim.prngs.get("quorums"));
     });
     const hasGaps = ca !== null || features.has("randomFaults") || features.has("changes");
-    const untilMs = sim.spec.seconds * 1000;
+    const untilMs = beganMs + sim.spec.seconds * 1000;
     for (let count = 0; count < INCIDENTS_MAX && (count === 0 || sim.time.nowMs < untilMs); count++) {
       const rng = sim.step("incidents");
       if (rng === null || all.length > MEMBERS_MAX) continue;
@@ -104,10 +141,11 @@ export function createLifecycleActors(deployment: Deployment): Actor[] {
       await undisturbed(async () => {
         // The end of the faults starts all stopped machines in the next event.
         await (hasGaps ? settle() : deployment.sleep(0));
-        await changes.completeQuorum(features.has("witness") && incident.needsOddCount !== true, rng);
+        await completeQuorum(incident.needsOddCount !== true, rng);
         if (ca !== null) await deployment.until("the hosts of the CA converge", () => ca.pending() === null);
         sim.trace.line("", () => `INCIDENT ${incident.name}`);
         sim.count(incident.name);
+        if (incident.keepsDisks !== true) raft.endChecks();
         if (sim.config.network.delayMs >= 250) sim.count("incidentsOnSlowLinks");
         await runIncident(incident, rng);
       });
@@ -124,7 +162,7 @@ export function createLifecycleActors(deployment: Deployment): Actor[] {
     const done = (): void => {
       lastCheck = null;
     };
-    deployment.watch(operator.settle().then(done));
+    deployment.watch(advice.settle().then(done));
   };
   const own = { delaysHealing: () => hasIncidents || changes.isBusy, heal, pendingForService: () => lastCheck };
   return [faults, own, ...(ca === null ? [] : [ca])];

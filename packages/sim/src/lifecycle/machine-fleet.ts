@@ -1,16 +1,11 @@
 /**
- * The machines of a life-cycle run (a simulation of restores, cloned VMs and similar incidents), and the network
- * between them. Unlike a Cluster, a Fleet does not track membership. A machine only has an address and a disk, and the
- * production code on it decides which member it runs. Several clusters may run at the same time.
+ * A cluster whose machines run servers. A machine only has an address and a disk, and the production code on it decides
+ * which member it runs. Several clusters may therefore run on a fleet at the same time.
  */
 import type { NodeId } from "@quorate/raft";
-import { Calls } from "../clients/rpc-calls.ts";
-import { ClusterView } from "../cluster/hooks.ts";
-import { SimNetwork } from "../cluster/network.ts";
+import { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import { SimProcess } from "../cluster/process.ts";
-import { ServiceManager } from "../cluster/service-manager.ts";
-import { SimWitnesses } from "../cluster/witness-storage.ts";
+import { ProcessEnded, SimProcess } from "../cluster/process.ts";
 import type { Prng } from "../engine/prng.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
 
@@ -25,19 +20,13 @@ export interface Addressed {
   readonly name: string;
   readonly url: string;
   readonly node: SimNode;
-  /** The server of the most recently opened member, or null if no member has been opened. */
-  readonly server: { readonly memberId: NodeId } | null;
   describe(): string;
 }
 
-export class Fleet<Machine extends Addressed> extends ClusterView {
-  /** The machines that have not been decommissioned. */
+export class Fleet<Machine extends Addressed> extends Cluster {
+  /** The members' machines that have not been decommissioned. */
   readonly all: Machine[] = [];
-  readonly ledger = { inheritedIndex: 0 };
-  readonly network: SimNetwork;
-  readonly serviceManager: ServiceManager;
-  readonly calls: Calls;
-  readonly witnesses: SimWitnesses;
+  readonly #observing: Machine[] = [];
   /**
    * How machines are admitted to the cluster. With "secret" they discover each other through --join-secret. With
    * "token" they start as one cluster, and rejoin with join tokens.
@@ -63,22 +52,28 @@ export class Fleet<Machine extends Addressed> extends ClusterView {
   readonly #withoutWitness = new Set<readonly Machine[]>();
 
   constructor(sim: SimRun) {
-    super(sim);
+    super(sim, new Map());
     const { time, prngs, config } = sim;
-    this.network = new SimNetwork(this);
-    this.serviceManager = new ServiceManager(this);
-    this.calls = new Calls(this);
-    this.witnesses = new SimWitnesses(this);
     this.admission = config.features.has("secret") ? "secret" : "token";
     this.witnesses.intercept(({ node, fail }) => !this.reachesWitness(node) && (fail() ?? true));
     const machine = { timing: config.machine, clock: { rate: 1, wallAheadMs: 0 } };
     this.outside = new SimProcess(time, prngs.get("outside"), machine, () => time.wantMicrotasks());
   }
 
+  /** The observers' machines that have not been decommissioned. */
+  get observing(): Machine[] {
+    return this.#observing.filter(({ node }) => node.state !== "retired");
+  }
+
   add(machine: Machine): void {
-    this.all.push(machine);
-    this.nodes.push(machine.node);
-    this.onAdded();
+    const { node } = machine;
+    (node.isObserver ? this.#observing : this.all).push(machine);
+    (node.isObserver ? this.observers : this.nodes).push(node);
+    if (!node.isObserver) this.onAdded();
+  }
+
+  override memberUrls(): string[] {
+    return this.all.map(({ url }) => url);
   }
 
   /** Powers the machine off permanently. */
@@ -89,31 +84,31 @@ export class Fleet<Machine extends Addressed> extends ClusterView {
     this.onScrapped(machine);
   }
 
-  nameOf(id: NodeId): string {
-    const found = this.all.find(({ server }) => server?.memberId === id) ?? this.all.find(({ node }) => node.id === id);
-    return found?.name ?? this.witnesses.get(id)?.name ?? id.toString(16);
-  }
-
   machineAt(urls: readonly string[]): Machine | undefined {
-    return urls.map((wanted) => this.all.find(({ url }) => url === wanted)).find((each) => each !== undefined);
+    return [...this.all, ...this.observing].find(({ url }) => urls.includes(url));
   }
 
   /** Returns a one-line summary of the state of every machine. */
-  describe(): string {
-    return this.all.map((machine) => machine.describe()).join("; ");
+  override describe(): string {
+    return [...this.all, ...this.observing].map((machine) => machine.describe()).join("; ");
   }
 
   reachesWitness(node: SimNode): boolean {
     return ![...this.#withoutWitness].flat().some((each) => each.node === node);
   }
 
-  /** Partitions these machines from the others and from the witness, until the returned function is called. */
+  /**
+   * Partitions these machines from the others and from the witness, until the returned function is called. Each observer
+   * is on either side, or reaches both.
+   */
   partition(side: readonly Machine[]): () => void {
     const { network, sim } = this;
     sim.trace.line("", () => `${side.map(({ name }) => name).join(" ")} PARTITIONED`);
     const others = this.all.filter((each) => !side.includes(each));
-    const cuts = side.flatMap(({ node: a }) =>
-      others.flatMap(({ node: b }) => [network.cut(a.id, b.id), network.cut(b.id, a.id)]),
+    const [near, far] = [[...side], others];
+    for (const each of this.observing) sim.prngs.get("sides of observers").pick([near, far, [], []]).push(each);
+    const cuts = near.flatMap(({ node: a }) =>
+      far.flatMap(({ node: b }) => [network.cut(a.id, b.id), network.cut(b.id, a.id)]),
     );
     this.#withoutWitness.add(side);
     return () => {
@@ -162,7 +157,9 @@ export class Fleet<Machine extends Addressed> extends ClusterView {
   watch(work: Promise<unknown>): void {
     const { time, verdict } = this.sim;
     time.wantMicrotasks();
-    work.catch((cause: unknown) => verdict.violate("no-failure", "nothing is thrown", `${cause}`, { cause }));
+    work.catch((cause: unknown) => {
+      if (!(cause instanceof ProcessEnded)) verdict.violate("no-failure", "nothing is thrown", `${cause}`, { cause });
+    });
   }
 
   /** Starts an actor whose steps are, depending on the seed, one of `intervalsMs` apart on average. 0 means never. */
@@ -178,11 +175,11 @@ export class Fleet<Machine extends Addressed> extends ClusterView {
   }
 
   /** Waits for the condition. Rejects with a liveness Violation of `rule` on timeout. */
-  async until(rule: string, condition: () => boolean): Promise<void> {
+  async until(rule: string, condition: () => boolean, detail = (): string => ""): Promise<void> {
     const { time, config, verdict } = this.sim;
     const untilMs = time.nowMs + WITHIN_MS + WITHIN_TIMEOUTS * config.electionMs;
     while (!condition()) {
-      if (time.nowMs > untilMs) throw verdict.violate("liveness", rule, this.describe());
+      if (time.nowMs > untilMs) throw verdict.violate("liveness", rule, this.describe() + detail());
       await this.sleep(config.heartbeatMs);
     }
   }

@@ -5,10 +5,10 @@
  */
 import { type Admission, type Exit, type Files, type Inspection, inspect } from "@quorate/lifecycle";
 import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
-import type { Bootstrap, MemberResources, ProcessPlatform } from "@quorate/member/testing";
+import { ObserverDiverged } from "@quorate/member";
+import type { Bootstrap, MemberResources } from "@quorate/member/testing";
 import { roleName } from "@quorate/raft";
-import { simLeaderLink } from "../cluster/leader-link.ts";
-import { type NodeHost, peerUrlOf, type Repairs, SimNode, type SimNodeListener } from "../cluster/node.ts";
+import { type NodeHost, peerUrlOf, SimNode, type SimNodeListener } from "../cluster/node.ts";
 import { ProcessEnded } from "../cluster/process.ts";
 import { DATA, type HostEnvironment, SimHost } from "../cluster/supervisor-host.ts";
 import type { SimRun } from "../engine/simulation-run.ts";
@@ -16,15 +16,7 @@ import { Joiner } from "./cluster-joiner.ts";
 import { DataDirectory } from "./data-directory.ts";
 import type { Fleet } from "./machine-fleet.ts";
 import { MemberServer } from "./member-server.ts";
-
-/**
- * A database repair handler that always fails. These simulations never corrupt a database, so any repair attempt is an
- * error.
- */
-const NO_REPAIRS: Repairs = {
-  offer: () => Promise.reject(new Error("a member asks for another database")),
-  repair: () => Promise.reject(new Error("a member repairs its database")),
-};
+import { ObserverTasks } from "./observer-tasks.ts";
 
 export class Machine implements SimNodeListener, HostEnvironment {
   readonly startsMembers = true;
@@ -35,6 +27,8 @@ export class Machine implements SimNodeListener, HostEnvironment {
   readonly node: SimNode;
   readonly directory: DataDirectory;
   readonly joiner: Joiner;
+  /** Null on a member's machine. */
+  readonly observer: ObserverTasks | null;
   /** The server of the most recently opened member, or null if no member has been opened. */
   server: MemberServer | null = null;
   buildFromEtcd: HostEnvironment["buildFromEtcd"] = null;
@@ -63,11 +57,12 @@ export class Machine implements SimNodeListener, HostEnvironment {
     this.sim = fleet.sim;
     this.name = name;
     this.url = peerUrlOf(name);
-    this.admission = fleet.admission;
+    this.admission = initialMember.kind === "observer" ? "flags" : fleet.admission;
     this.node = new SimNode(this, name, initialMember);
     this.directory = new DataDirectory(this.node, this.sim);
     this.joiner = new Joiner(fleet, this, initialMember);
-    this.node.discover = (stored) => this.joiner.identify(stored);
+    this.observer = this.node.isObserver ? new ObserverTasks(fleet, this) : null;
+    this.node.discover = (stored) => (this.observer ?? this.joiner).identify(stored);
   }
 
   get openServer(): MemberServer | null {
@@ -152,31 +147,36 @@ export class Machine implements SimNodeListener, HostEnvironment {
   }
 
   hostOf(node: SimNode): NodeHost {
-    return new SimHost(node, this, NO_REPAIRS, this);
+    return new SimHost(node, this, this.#fleet.repairs, this);
   }
 
-  linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "onForcing" | "peerDeps"> {
-    const fleet = this.#fleet;
-    const { network } = fleet;
+  get identity(): SimNodeListener["identity"] {
+    const current = () => this.server!.identity;
     return {
-      leaderLink: simLeaderLink(node, fleet, network),
+      get historyId() {
+        return current().historyId;
+      },
+      get process() {
+        return current().process;
+      },
+    };
+  }
+
+  linksOf(node: SimNode): ReturnType<SimNodeListener["linksOf"]> {
+    const { peerDeps, ...links } = this.#fleet.linksOf(node);
+    return {
+      ...links,
       onForcing: (forcing) => {
         const { process } = node;
         recordForcedStart(forcing, [this.url], DATA, node.machine.platformOf({ clock: process, timers: process }));
       },
-      peerDeps: {
-        network: (owner) => network.endpoint(node, owner, this.server),
-        openWitness: ({ id }) => fleet.witnesses.open(node, id),
-        fetchVersions: (members, done) => {
-          const versions = members.map(({ peerUrls }) => fleet.machineAt(peerUrls)?.node.serverVersion ?? null);
-          node.process.after(2 * network.conditions.delayMs, () => done(versions));
-        },
-      },
+      peerDeps: { ...peerDeps, network: (owner) => this.#fleet.network.endpoint(node, owner, this.server) },
     };
   }
 
   opening(node: SimNode): void {
     node.machine.isRemoved = false;
+    this.#fleet.opening(node);
   }
 
   opened(node: SimNode, parts: MemberResources): void {
@@ -184,31 +184,34 @@ export class Machine implements SimNodeListener, HostEnvironment {
     // after it renamed a directory to member/ but before it fsynced that rename.
     node.disk.syncDirectory(DATA);
     this.server = new MemberServer(this.#fleet, this, parts);
+    this.#fleet.opened(node, parts);
   }
 
-  started(): void {
+  started(node: SimNode): void {
     const server = this.server!;
-    this.sim.trace.line(this.name, () => `is up as ${server.memberId.toString(16)} of ${server.clusterId}`);
+    this.sim.trace.line(this.name, () => `is ${server.memberId.toString(16)} of ${server.clusterId}`);
+    this.#fleet.started(node);
     server.start();
   }
 
   afterEvent(node: SimNode): void {
-    node.host.poll();
+    this.#fleet.afterEvent(node);
     if (!node.process.isEnded && !node.host.isInterrupted) this.openServer?.afterEvent();
   }
 
   ended(node: SimNode): void {
-    for (const listener of this.#fleet.on.ended) listener(node, node.process);
+    this.#fleet.ended(node);
   }
 
-  failed(_node: SimNode, rule: string, error: unknown): void {
+  failed(node: SimNode, rule: string, error: unknown): void {
     this.sim.trace.line(this.name, () => `fails: ${error}`);
-    if (this.isFailureAllowed(error)) return;
-    throw this.sim.verdict.violate("no-failure", rule, `${this.name}: ${error}`, { cause: error });
+    // ObserverRules rejects a divergence for as long as there is only one history.
+    if (!this.isFailureAllowed(error) && !(error instanceof ObserverDiverged)) this.#fleet.failed(node, rule, error);
   }
 
   exited(node: SimNode, exit: Exit): void {
     const { trace, verdict, config } = this.sim;
+    if (exit.kind === "failed" || exit.kind === "stopped") return this.#fleet.exited(node, exit);
     const reason = exit.kind === "cannotRejoin" ? exit.cause : exit.kind;
     this.wasRejectedAsCopy = reason === "cloned" && this.isCopy;
     if (!this.wasRejectedAsCopy && reason !== "superseded" && reason !== "removed") {

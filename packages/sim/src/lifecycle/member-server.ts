@@ -72,6 +72,9 @@ export interface ServerMachine extends Addressed {
   readonly joiner: { readonly flag: string | null; untilVoter(server: MemberServer): Promise<void> };
   /** The peer URLs of --new-addresses. */
   readonly newUrls: readonly string[];
+  /** True if the machine runs a cluster with a different CA, which no client trusts. */
+  readonly isForeign: boolean;
+  readonly observer: { check(server: MemberServer): Promise<Interruption | null> } | null;
 }
 
 /** The response to a request for a peer stream. `header` is the identity that the responding process claims. */
@@ -90,6 +93,7 @@ export class MemberServer implements Routing, Caller {
   readonly id: NodeId;
   readonly process: SimProcess;
   readonly memberId: NodeId;
+  readonly identity: MemberIdentity;
   /** The cluster ID in hexadecimal. */
   readonly clusterId: string;
   /** The time at which the server opened to clients, or null before that. */
@@ -117,7 +121,6 @@ export class MemberServer implements Routing, Caller {
    * peer's server, to which this server sends its messages for that peer.
    */
   readonly #callers = new Map<NodeId, MemberServer>();
-  readonly #identity: MemberIdentity;
   readonly #monitor: IdentityMonitor;
   readonly #splits: SplitDetector;
   readonly #diverged: DivergedPeers;
@@ -138,13 +141,16 @@ export class MemberServer implements Routing, Caller {
     const platform = node.machine.platformOf({ clock: this.process, timers: this.process });
     this.#listedMembers = membersAtLogEnd(parts, node.machine.settings.maxLearners);
     this.#diverged = new DivergedPeers(DATA, () => this.member.state.membership, platform);
-    this.#identity = new MemberIdentity(parts, url, DATA, platform);
+    this.identity = new MemberIdentity(parts, node.isObserver ? "" : url, DATA, platform);
+    // A crash at one of these disk calls would be an exception in a promise that nobody awaits.
+    const update = this.identity.update.bind(this.identity);
+    this.identity.update = (change) => !this.process.isEnded && node.diskCalls.unwatched(() => update(change));
     this.#monitor = new IdentityMonitor({
-      identity: this.#identity,
+      identity: this.identity,
       member: () => this.member,
       inquire: (...request) => this.#inquire(...request),
       firstPeers: parts.initialPeers,
-      canMove: true,
+      canMove: !node.isObserver,
       unmerged: (record) => {
         directory.unmerged = withRecord(directory.unmerged, record);
       },
@@ -195,7 +201,8 @@ export class MemberServer implements Routing, Caller {
   }
 
   start(): void {
-    this.process.deliver(() => this.#fleet.watch(this.#moveAndStart()));
+    const { observer } = this.#machine;
+    this.process.deliver(() => (observer === null ? this.#fleet.watch(this.#moveAndStart()) : this.#observe(observer)));
   }
 
   /** Call after each event of the process. */
@@ -212,15 +219,15 @@ export class MemberServer implements Routing, Caller {
       this.servingSinceMs = sim.time.nowMs;
       this.replaces = lineageOf(this.member.state)?.replaces ?? [];
       sim.trace.line(this.#machine.name, () => "opens to clients");
-      this.#fleet.watch(this.#machine.joiner.untilVoter(this));
+      if (this.#machine.observer === null) this.#fleet.watch(this.#machine.joiner.untilVoter(this));
     };
     this.#fleet.watch(this.#monitor.ready().then(() => this.process.deliver(open)));
   }
 
   saveMemberCache(): void {
     const encoded = encodeCachedMemberList(cachedMemberListOf(this.member));
-    if (encoded !== this.#savedMemberCache) this.#machine.directory.saveMemberCache(encoded);
-    this.#savedMemberCache = encoded;
+    if (encoded !== this.#savedMemberCache && this.#machine.directory.saveMemberCache(encoded))
+      this.#savedMemberCache = encoded;
   }
 
   machineOf(memberId: NodeId, urls: readonly string[]): NodeId {
@@ -239,11 +246,11 @@ export class MemberServer implements Routing, Caller {
     const [own, other] = [this.#machine, server.#machine];
     if (!this.hasStarted || !this.#fleet.admits(own, other) || !this.#fleet.admits(other, own)) return false;
     if (this.#streams.get(memberId) === server || this.member.state.membership.isRemoved(memberId)) return true;
-    return this.#monitor.gate.judgeRequest(memberId, server.#identity.header, server.#machine.url).kind === "admitted";
+    return this.#monitor.gate.judgeRequest(memberId, server.identity.header, server.#machine.url).kind === "admitted";
   }
 
   isOtherHistory(peer: Routing): boolean {
-    return this.#monitor.gate.isOtherHistory((peer as MemberServer).#identity.claim);
+    return this.#monitor.gate.isOtherHistory((peer as MemberServer).identity.claim);
   }
 
   hasStream(memberId: NodeId): boolean {
@@ -289,12 +296,24 @@ export class MemberServer implements Routing, Caller {
     })).selfReport();
   }
 
+  #observe(observer: NonNullable<ServerMachine["observer"]>): void {
+    this.member.start();
+    this.hasStarted = this.#isListed = true;
+    const tick = (): void => {
+      if (this.#isEnding) return;
+      this.#monitor.tick();
+      this.#fleet.watch(observer.check(this).then((news) => news && this.#interrupt(news)));
+      this.process.after(4 * TICK_MS, tick);
+    };
+    tick();
+  }
+
   async #moveAndStart(): Promise<void> {
     const { process, member } = this;
     const { joiner, newUrls, name, sim } = this.#machine;
     const move = new Move({
       member,
-      identity: this.#identity,
+      identity: this.identity,
       monitor: this.#monitor,
       members: this.#listedMembers,
       newUrls,
@@ -353,7 +372,7 @@ export class MemberServer implements Routing, Caller {
     const fleet = this.#fleet;
     const { gate } = this.#monitor;
     const url = fleet.sim.prngs.get("dials").pick(gate.urlsOf(id, peerUrls));
-    const [sender, header] = [this.#sender(), gate.header];
+    const [sender, header] = [this.sender(), gate.header];
     const respond = (to: ServerMachine) =>
       to.running === null || !fleet.admits(this.#machine, to)
         ? null
@@ -411,7 +430,7 @@ export class MemberServer implements Routing, Caller {
     sim.trace.line(name, () => `is interrupted: ${interruption.kind}`);
   }
 
-  #sender(): Sender {
+  sender(): Sender {
     const { clusterId, memberId, member } = this;
     return { clusterId, memberId: idText(memberId), peerUrl: this.#machine.url, position: positionText(member) };
   }

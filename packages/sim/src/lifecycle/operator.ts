@@ -7,8 +7,9 @@ import { compareLogEnds, type SelfReport } from "@quorate/health";
 import { stage, stagedIn, takeRecoveryLocks, writeMarker } from "@quorate/lifecycle";
 import type { CachedMemberList } from "@quorate/lifecycle/directory/member-list-cache";
 import { type NewClusterOptions, newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
-import { planRecovery, type RecoveryPlan } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
+import { type Candidate, planRecovery, type RecoveryPlan } from "@quorate/lifecycle/disaster-recovery/recovery-plan";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
+import type { RunningPeer } from "@quorate/lifecycle/disaster-recovery/surviving-members";
 import { recordsOfCopy, withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText, type Member } from "@quorate/membership";
 import { DATA } from "../cluster/supervisor-host.ts";
@@ -26,6 +27,7 @@ import type { Writers } from "./write-clients.ts";
 
 const BUILT = `${DATA}/recovering/member`;
 const RAISED_BY = 1_000_000_000;
+const UNREAD = { problem: "its record cannot be read" };
 const MERGES = {
   rescue: "mergesAfterRescue",
   secondRecovery: "mergesOfRivals",
@@ -70,7 +72,7 @@ export class Operator {
    */
   async restoreStopped(at: Machine, backup: Copy, rng: Prng): Promise<void> {
     const old = at.directory.memberCache!;
-    const own = old.members.find(({ id }) => id === old.memberId)!;
+    const own = old.members.find(({ id }) => id === old!.memberId)!;
     this.#deployment.sim.trace.line(at.name, () => "gets the command RESTORE");
     await this.#build(
       at,
@@ -82,41 +84,9 @@ export class Operator {
     this.#loss.declareRestore(idText(old.clusterId), backup.keys);
   }
 
-  /** Call when all other disks are destroyed, and with them the writes that `survivor` lacks. */
-  async acceptLossOfOthers(survivor: Machine): Promise<void> {
-    this.#loss.declareRestore(survivor.server!.clusterId, (await readCopy(this.#deployment, survivor)).keys);
-  }
-
-  /**
-   * Cleans up after a simulated incident. Call when all machines are on and connected. Waits until only one cluster
-   * remains, checks for silently lost writes, and follows the advice of `cluster status`. Then lets all machines
-   * rejoin. After that, every acknowledged write must be in the cluster's history.
-   */
-  async settle(): Promise<void> {
-    const deployment = this.#deployment;
-    const { sim, all } = deployment;
-    const isFenced = ({ contents }: Machine): boolean => contents === "superseded" || contents === "diverged";
-    const isSettled = (): boolean => isOneCluster(all.filter((each) => !isFenced(each)));
-    await deployment.until("every member serves one cluster, or is fenced", isSettled);
-    // Members of a replaced cluster have stopped serving by now, but their last requests may still be in transit. Wait
-    // for those requests to arrive.
-    await deployment.sleep(sim.config.electionMs);
-    await deployment.until("every member serves one cluster, or is fenced", isSettled);
-    const survivors = all.filter((each) => !isFenced(each));
-    await this.#mergeAll(survivors);
-    for (const machine of all.filter(isFenced)) {
-      if (machine.contents === "superseded" && deployment.admission === "token") {
-        machine.joiner.flag = machine.joiner.issueToken(survivors.map(({ url }) => url));
-      }
-    }
-    await deployment.until("all machines are voters of one cluster again", () => isOneCluster(all) && isComplete(all));
-    // If `cluster merge` has to run again, check afterwards that nothing is left to merge. It may have to: a power
-    // failure can undo the quarantine of an old member's files. That member then reconnects, after its writes were
-    // already merged into the cluster.
-    const left = (await this.#mergeAll(all)) ? await this.#loss.validate(all) : [];
-    if (left.length > 0)
-      throw sim.verdict.violate("no-silent-loss", "a merge resolves its finding", left[0]!.finding.title);
-    const ids = all.map(({ server }) => server!.memberId);
+  /** Call when an incident is resolved, and all machines are voters of one cluster. */
+  noteSettled(): void {
+    const ids = this.#deployment.all.map(({ server }) => server!.memberId);
     for (const id of this.#settledIds) if (!ids.includes(id)) this.#formerIds.add(id);
     this.#settledIds = ids;
   }
@@ -124,18 +94,26 @@ export class Operator {
   /** Resolves with the reason why the command is rejected, or with null on success. */
   async #recover(at: Machine, backup: Copy | null, rng: Prng): Promise<string | null> {
     const deployment = this.#deployment;
-    const old = at.directory.memberCache;
-    const own = old?.members.find(({ id }) => id === old.memberId);
+    let old = at.directory.memberCache;
+    const own = old?.members.find(({ id }) => id === old!.memberId);
     if (old === null || own === undefined || at.running === null) return "the member here does not tell how it is";
     const copy = backup ?? (await readCopy(deployment, at));
     if (await this.#hasSuccessor(at, old)) return "the cluster goes on without this member already";
-    const running = await this.#collectReports(at, old);
-    if (!running.has(own)) return "the member here does not tell how it is";
     const source = { ...copy, path: at.name, writtenMs: 0 };
-    const peers = [...running].map(([member, report]) => ({ member, url: member.peerUrls[0]!, report }));
+    let running = await this.#collectReports(at, old);
+    const observed = backup === null ? await this.#readObserver(at, running, copy) : null;
+    if (observed !== null) {
+      old = { ...observed.roster!, memberId: own.id };
+      running = await this.#collectReports(at, old);
+    }
+    if (!running.some(({ member }) => member.id === own.id)) return "the member here does not tell how it is";
+    const copies = observed === null ? [source] : [source, observed];
+    const { witness } = at.node.member.state.membership;
+    const stored = witness && deployment.witnesses.get(witness.id)!;
+    const reading = stored && (stored.isDeleted || !deployment.reachesWitness(at.node) ? UNREAD : stored.record);
     let plan: RecoveryPlan<typeof source>;
     try {
-      plan = planRecovery({ backup: backup && source, copies: [source], old, own, running: peers, nowMs: 0 });
+      plan = planRecovery({ backup: backup && source, copies, old, own, running, witness: reading, nowMs: 0 });
     } catch (error) {
       if (error instanceof RefusedError) return error.message;
       throw error;
@@ -152,6 +130,8 @@ export class Operator {
     this.#fenceWitness(at);
     stage(BUILT, DATA, backup === null ? "rescued" : "restored", at.directory.files);
     if (backup !== null) this.#loss.declareRestore(clusterId, backup.keys);
+    else this.#loss.declareRescue(plan.losses);
+    if (plan.copy === observed) deployment.sim.count("rescuesFromObservers");
     await deployment.until("a running member adopts a staged directory", () => stagedIn(DATA, at.node.disk) === null);
     return at.directory.memberCache?.clusterId === old.clusterId ? "the member has called the rescue off" : null;
   }
@@ -174,11 +154,27 @@ export class Operator {
   }
 
   /** Returns the status reports of the members that respond. */
-  async #collectReports(at: Machine, { clusterId, members }: CachedMemberList): Promise<Map<Member, SelfReport>> {
+  async #collectReports(at: Machine, { clusterId, members }: CachedMemberList): Promise<RunningPeer[]> {
     const report = ({ running }: Machine): SelfReport | null =>
       running?.clusterId === idText(clusterId) ? running.report() : null;
     const reports = await Promise.all(members.map(({ peerUrls }) => this.#request(at, peerUrls, report)));
-    return new Map(members.flatMap((member, i) => (reports[i] ? [[member, reports[i]] as const] : [])));
+    return members.flatMap((member, i) => (reports[i] ? { member, url: member.peerUrls[0]!, report: reports[i] } : []));
+  }
+
+  /** Reads the most advanced observer that a running member lists and that responds, if it is ahead of `best`. */
+  async #readObserver(at: Machine, running: readonly RunningPeer[], best: Copy): Promise<(Copy & Candidate) | null> {
+    const deployment = this.#deployment;
+    const ids = running.flatMap(({ report }) => report?.observers?.listed.map(({ id }) => id) ?? []);
+    const isAhead = ({ running: server, node }: Machine): boolean =>
+      server !== null &&
+      ids.includes(idText(server.memberId)) &&
+      deployment.network.isConnected(node.id, at.node.id) &&
+      compareLogEnds(server.member.consensus.lastEntry, best.lastEntry) > 0;
+    const [observer] = deployment.observing
+      .filter(isAhead)
+      .sort((a, b) => b.node.raft.lastIndex - a.node.raft.lastIndex);
+    if (observer === undefined) return null;
+    return { ...(await readCopy(deployment, observer)), path: observer.name, writtenMs: 0, isObservers: true };
   }
 
   async #hasSuccessor(at: Machine, { clusterId, memberId, members }: CachedMemberList): Promise<boolean> {
@@ -189,27 +185,11 @@ export class Operator {
   }
 
   /**
-   * Checks for silently lost writes. Then runs `cluster merge` for each data directory in which `cluster status`
-   * reports writes that the cluster lacks. The merge copies those writes into the cluster. Resolves with true if any
-   * such directory was reported.
-   */
-  async #mergeAll(survivors: readonly Machine[]): Promise<boolean> {
-    const unmergedCopies = await this.#loss.validate(survivors);
-    for (const finding of new Set(unmergedCopies.map((each) => each.finding))) {
-      await this.#merge(
-        survivors,
-        unmergedCopies.filter((each) => each.finding === finding),
-      );
-    }
-    return unmergedCopies.length > 0;
-  }
-
-  /**
    * Simulates `cluster merge`, which copies the writes that the cluster lacks from an old data directory into the
    * cluster. `unmergedCopies` are all the directories that one problem reported by `cluster status` points to. If that
    * problem names several machines, the merge follows its advice and uses the first.
    */
-  async #merge(survivors: readonly Machine[], unmergedCopies: readonly UnmergedCopy[]): Promise<void> {
+  async merge(survivors: readonly Machine[], unmergedCopies: readonly UnmergedCopy[]): Promise<void> {
     const { sim, all } = this.#deployment;
     const { finding } = unmergedCopies[0]!;
     const machine =
@@ -233,7 +213,11 @@ export class Operator {
     sim.trace.line(machine.name, () => `MERGES ${keys.length} keys`);
     sim.count(record === null ? "mergesOfDiverged" : MERGES[record.cause ?? "rescue"]);
     await Promise.all(keys.map((key) => this.#writers.writeUntilAcknowledged(survivors, key)));
-    if (isDiverged) return void writeMarker(DATA, "merged", "", machine.directory.files);
+    if (isDiverged) {
+      writeMarker(DATA, "merged", "", machine.directory.files);
+      const isReported = ({ running }: Machine) => running?.report().divergedPeers?.includes(finding.memberId!);
+      return this.#deployment.until("a merged member tells its cluster", () => !all.some(isReported));
+    }
     for (const { clusterId, peerUrl } of recordsOf(copy))
       for (const { directory } of all)
         directory.unmerged = withoutMerged(directory.unmerged, clusterId, copy.revision, peerUrl);
@@ -248,26 +232,4 @@ export class Operator {
     const from = { id: at.node.id, process: deployment.outside };
     return deployment.request(from, urls, deployment.sim.config.electionMs, handle);
   }
-}
-
-/** True if all these machines serve as voters of one cluster, and one of them is its leader. */
-function isOneCluster(machines: readonly Machine[]): boolean {
-  const cluster = machines[0]?.serving?.cluster;
-  return (
-    machines.every(({ serving }) => serving !== null && serving.cluster === cluster && !serving.member.isLearner) &&
-    machines.some(({ node }) => node.member.consensus.isLeader)
-  );
-}
-
-/** True if the cached member list of each of these running machines has exactly these machines as voters. */
-function isComplete(machines: readonly Machine[]): boolean {
-  return machines.every(({ directory }) => {
-    const voters = directory.memberCache?.members.filter(({ isLearner }) => !isLearner) ?? [];
-    return (
-      voters.length === machines.length &&
-      machines.every(({ server, url }) =>
-        voters.some(({ id, peerUrls }) => id === server!.memberId && peerUrls.includes(url)),
-      )
-    );
-  });
 }

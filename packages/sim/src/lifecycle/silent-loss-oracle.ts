@@ -1,11 +1,12 @@
 /**
  * Checks that no acknowledged write is lost silently. Each write must be in the surviving cluster's history, or else in
- * a data directory that `cluster status` (packages/health) reports to the operator. The exception is a restore: the
- * operator who restores a backup accepts the loss of the writes that the backup lacks.
+ * a data directory that `cluster status` (packages/health) reports to the operator. There are two exceptions. The
+ * operator who restores a backup accepts the loss of the writes that the backup lacks. And a write may be on no disk any
+ * more, if the plan of a rescue has warned of a loss.
  */
 import type { Finding } from "@quorate/health";
 import { keysOf } from "../recovery/snapshot-file.ts";
-import { status, type UnmergedCopy, unmergedCopiesOf } from "./cluster-status.ts";
+import { readAllCopies, status, type UnmergedCopy, unmergedCopiesOf } from "./cluster-status.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";
 import type { AcknowledgedWrite, Writers } from "./write-clients.ts";
@@ -15,6 +16,7 @@ export class SilentLossOracle {
   readonly #writers: Writers;
   /** For each restore, the ID of the cluster that it replaced and the keys in its backup. */
   readonly #restores: { readonly clusterId: string; readonly keys: ReadonlySet<string> }[] = [];
+  #isLossAnnounced = false;
   readonly #discarded = new Set<AcknowledgedWrite>();
 
   constructor(deployment: Deployment, writers: Writers) {
@@ -36,6 +38,11 @@ export class SilentLossOracle {
     for (const write of this.#writers.acknowledged) if (!keys.has(write.key)) this.#discarded.add(write);
   }
 
+  /** Records what the plan of a rescue has said would be lost. */
+  declareRescue(losses: readonly string[]): void {
+    this.#isLossAnnounced ||= !losses.some((text) => text.includes("no acknowledged write is missing"));
+  }
+
   /**
    * Checks that no acknowledged write was lost silently. Call when `survivors` serve one cluster and all other machines
    * have stopped serving. Resolves with the data directories in which `cluster status` reports writes that the cluster
@@ -51,8 +58,16 @@ export class SilentLossOracle {
     const findings = status(deployment, node.member);
     const unmergedCopies = await unmergedCopiesOf(deployment, findings);
     const missing = due.filter(({ key }) => !surviving.has(key));
-    const lost = missing.filter(({ key }) => !unmergedCopies.some(({ keys }) => keys.has(key)));
-    if (missing.length > 0) sim.count("writesHeldElsewhere", missing.length);
+    let lost = missing.filter(({ key }) => !unmergedCopies.some(({ keys }) => keys.has(key)));
+    if (missing.length > lost.length) sim.count("writesHeldElsewhere", missing.length - lost.length);
+    if (lost.length > 0 && this.#isLossAnnounced) {
+      const machines = [...deployment.all, ...deployment.observing];
+      const copies = (await Promise.all(machines.map((each) => readAllCopies(deployment, each)))).flat();
+      for (const write of lost) if (!copies.some(({ keys }) => keys.has(write.key))) this.#discarded.add(write);
+      lost = lost.filter((write) => !this.#discarded.has(write));
+      sim.count("lossesAnnounced");
+    }
+    this.#isLossAnnounced = false;
     if (lost.length === 0) return unmergedCopies;
     const rule = "an acknowledged write is in the surviving history, or status names the member that holds it";
     throw sim.verdict.violate(

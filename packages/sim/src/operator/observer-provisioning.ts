@@ -49,7 +49,7 @@ export class ObserverProvisioning extends ClusterActor<Cluster> implements Actor
     const memberId = (BigInt(rng.below(2 ** 31)) << 32n) | BigInt(rng.below(2 ** 31)) | 1n;
     const identity: Bootstrap = { kind: "observer", memberId, clusterId: 0n, members: [], token: "" };
     const node = cluster.addNode(`o${cluster.observers.length + 1}`, identity);
-    node.discover = async () => {
+    node.discover ??= async () => {
       const asked = sim.prngs.get("observers' discovery").pickIfAny(cluster.reachedBy(node));
       const members = asked?.requests?.members() ?? [];
       if (asked === null || members.length === 0) throw new BootstrapError("no member of the cluster answers");

@@ -45,9 +45,10 @@ export class Operator implements Actor {
 
   /**
    * True if other actors may add and remove members: no member is counted as lost, and no replacement is in progress.
+   * A cluster with servers changes only by join tokens (lifecycle/cluster-changes.ts).
    */
   get allowsChanges(): boolean {
-    return this.#writtenOff.size === 0 && !this.#isPlanning;
+    return this.#writtenOff.size === 0 && !this.#isPlanning && !this.#cluster.sim.config.hasServers;
   }
 
   /** Returns an unused machine name. */

@@ -64,7 +64,7 @@ export class Durability extends Checker<ClusterView> {
     const failedSegments = new Set<string>();
     node.diskCalls.watch((call, path, error) => {
       if (call === "writeDurably" && failedSegments.has(path)) {
-        this.#lost(node.id, "a log is not written after a failed write", `writes ${path} again`);
+        this.#lost(node.memberId, "a log is not written after a failed write", `writes ${path} again`);
       }
       if ((error as { code?: string } | null)?.code !== "EIO") return;
       if (path.endsWith(".wal")) failedSegments.add(path);
@@ -79,7 +79,7 @@ export class Durability extends Checker<ClusterView> {
   }
 
   /** Called when a member has opened its WAL and database, before it uses them. */
-  opened(parts: MemberResources): void {
+  opened(_node: SimNode, parts: MemberResources): void {
     const { id, logStorage, wal } = parts;
     const promised = this.#durable.get(id) ?? {
       log: new DurableLog(),
@@ -103,12 +103,12 @@ export class Durability extends Checker<ClusterView> {
   }
 
   afterEvent(node: SimNode): void {
-    const promised = this.#durable.get(node.id);
+    const promised = this.#durable.get(node.memberId);
     const { backend } = node.member.state;
     if (promised === undefined || promised.flushedIndex === backend.flushedIndex) return;
     promised.flushedIndex = backend.flushedIndex;
     if (backend.flushedIndex > (this.#failedAt.get(backend) ?? Number.POSITIVE_INFINITY)) {
-      this.#lost(node.id, "a database commits nothing after a failed sync", `flushes ${backend.flushedIndex}`);
+      this.#lost(node.memberId, "a database commits nothing after a failed sync", `flushes ${backend.flushedIndex}`);
     }
   }
 
@@ -146,7 +146,7 @@ export class Durability extends Checker<ClusterView> {
     const rule = "the database survives a crash";
     // Skip databases with injected corruption. A corrupt last record in the manifest (the database's journal of
     // commits) looks like a torn write, so the database may lose that commit. The WAL still has the commit's entries.
-    if (this.cluster.nodes.some((node) => node.id === id && hasCorruptDatabase(node))) return;
+    if (this.cluster.nodes.some((node) => node.memberId === id && hasCorruptDatabase(node))) return;
     if (flushedIndex < promised.flushedIndex && !promised.isRepaired) {
       this.#lost(id, rule, `had index ${promised.flushedIndex}, has ${flushedIndex}`);
     }

@@ -34,15 +34,19 @@ const LEARNERS_MAX = 1;
 
 export class MemberHistory {
   /** All member lists, in ascending index order. */
-  readonly lists: MemberList[];
+  readonly lists: MemberList[] = [];
   /** Listeners for each change that takes effect. They must not terminate a process. */
   readonly onChange: ((change: MembershipChange, node: SimNode) => void)[] = [];
 
-  /** When this constructor runs, the cluster must have only the machines of its initial members. */
   constructor(cluster: ClusterView) {
-    const members = cluster.nodes.map(({ id, name }) => ({ id, peerUrls: [peerUrlOf(name)], isLearner: false }));
-    this.lists = [{ index: members.length, members, witness: null, removed: [], change: null }];
+    this.begin(cluster.nodes);
     cluster.listen(this);
+  }
+
+  /** Sets the members that bootstrap the cluster. */
+  begin(nodes: readonly SimNode[]): void {
+    const members = nodes.map(({ id, name }) => ({ id, peerUrls: [peerUrlOf(name)], isLearner: false }));
+    this.lists[0] = { index: members.length, members, witness: null, removed: [], change: null };
   }
 
   get latest(): MemberList {

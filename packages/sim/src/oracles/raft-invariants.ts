@@ -47,8 +47,6 @@ type KnownEntry = Entry & { readonly previousTerm: number };
 
 export class RaftInvariants extends Checker<ClusterView> implements Actor {
   protected readonly oracle = "state-machine-safety";
-  /** Returns true if `id` is a witness whose stored record keeps a member without the entry from getting its vote. */
-  isCoveredByWitness: (id: NodeId, entry: Entry) => boolean = () => false;
   readonly #request: RaftRequestView = new RaftRequestView();
   readonly #durability: Durability;
   readonly #running: Map<NodeId, Watched> = new Map();
@@ -71,12 +69,12 @@ export class RaftInvariants extends Checker<ClusterView> implements Actor {
   constructor(cluster: ClusterView, durability: Durability) {
     super(cluster);
     this.#durability = durability;
-    durability.onDurable = (id, log, entries) => this.#remember(id, log, entries);
+    durability.onDurable = (id, log, entries) => cluster.isChecked && this.#remember(id, log, entries);
   }
 
   /** Called when the member is about to start. */
   started(node: SimNode): void {
-    const { id, member, raft } = node;
+    const { memberId: id, member, raft } = node;
     const watched: Watched = {
       node,
       term: 0,
@@ -94,7 +92,11 @@ export class RaftInvariants extends Checker<ClusterView> implements Actor {
       this.fail("a member starts with the term and vote that it has stored", detail, "election-safety");
     }
     // Entries that the member cannot apply in one event-loop turn are passed to `apply` again in the next turn.
-    beforeEachCall(member.state, "apply", (entries, first) => this.#checkApplied(watched, entries.slice(first)));
+    beforeEachCall(
+      member.state,
+      "apply",
+      (entries, first) => this.cluster.isChecked && this.#checkApplied(watched, entries.slice(first)),
+    );
   }
 
   /**
@@ -105,7 +107,7 @@ export class RaftInvariants extends Checker<ClusterView> implements Actor {
     for (const key of this.#votes.keys()) if (key.startsWith(`${id} `)) this.#votes.delete(key);
   }
 
-  ended({ id }: SimNode): void {
+  ended({ memberId: id }: SimNode): void {
     this.#running.delete(id);
   }
 
@@ -113,7 +115,7 @@ export class RaftInvariants extends Checker<ClusterView> implements Actor {
    * Checks that a Raft message depends only on state that is already on the sender's disk. Otherwise a crash could make
    * the sender vote twice in a term, or lose an entry that was committed thanks to the sender's acknowledgment.
    */
-  sent({ id: from, name }: SimNode, message: Message): void {
+  sent({ memberId: from, name }: SimNode, message: Message): void {
     const log = this.#durability.logOf(from)!;
     if (message.reject) return;
     if (message.type === MessageType.VoteResp) {
@@ -147,8 +149,8 @@ export class RaftInvariants extends Checker<ClusterView> implements Actor {
   }
 
   afterEvent(node: SimNode): void {
-    const watched = this.#running.get(node.id)!;
-    const { id, name, raft, member } = node;
+    const watched = this.#running.get(node.memberId)!;
+    const { memberId: id, name, raft, member } = node;
     const { backend, store } = member.state;
     const { term, committed, role } = raft;
     if (term < watched.term)
@@ -241,7 +243,7 @@ export class RaftInvariants extends Checker<ClusterView> implements Actor {
       const detail = `${this.cluster.nameOf(known)} and ${leader.node.name} lead term ${leader.term}`;
       this.fail("one leader per term, once", detail, "election-safety");
     }
-    this.#leaders.set(leader.term, leader.node.id);
+    this.#leaders.set(leader.term, leader.node.memberId);
     this.sim.count("elections");
     this.cluster.trigger(leader.node, "elected");
     leader.unprovenIndex = leader.node.raft.lastIndex;
@@ -252,7 +254,7 @@ export class RaftInvariants extends Checker<ClusterView> implements Actor {
    * leader's own term is durable, because only then does this checker know the leader's whole log.
    */
   #checkCompleteness(leader: Watched): void {
-    const log = this.#durability.logOf(leader.node.id)!;
+    const log = this.#durability.logOf(leader.node.memberId)!;
     if (leader.role !== Role.Leader) leader.unprovenIndex = 0;
     if (log.termAt(leader.unprovenIndex) !== leader.term) return;
     const last = Math.min(leader.unprovenIndex, this.#applied.length - 1);
@@ -299,7 +301,7 @@ export class RaftInvariants extends Checker<ClusterView> implements Actor {
     if (newest === undefined || !isSameConfig(newest, config)) this.#configs = [config, ...this.#configs.slice(0, 1)];
     const holders = (voters: readonly NodeId[]): number =>
       voters.filter(
-        (id) => this.#durability.logOf(id)?.holds(entry.index, entry.term) ?? this.isCoveredByWitness(id, entry),
+        (id) => this.#durability.logOf(id)?.holds(entry.index, entry.term) ?? this.#isCoveredByWitness(id, entry),
       ).length;
     const isQuorum = (voters: readonly NodeId[]): boolean => holders(voters) > Math.floor(voters.length / 2);
     const isCommittedIn = ({ voters, votersOutgoing }: ConfState): boolean =>
@@ -316,6 +318,14 @@ export class RaftInvariants extends Checker<ClusterView> implements Actor {
       const detail = `${name} applies ${entry.term}/${entry.index}, on the disks of ${holders(config.voters)} of ${config.voters.length}`;
       this.fail("what is applied is durable on a quorum", detail, "durable-before-said");
     }
+  }
+
+  /** True if `id` is a witness whose stored record keeps a member without the entry from getting its vote. */
+  #isCoveredByWitness(id: NodeId, { index, term }: Entry): boolean {
+    const record = this.cluster.witnesses.get(id)?.record;
+    if (record === undefined || record.leaderTerm < term) return false;
+    if (record.leaderTerm === term && record.lastIndex !== null && record.lastIndex < index) return false;
+    return this.#durability.logOf(record.leader)!.holds(index, term);
   }
 
   /**

@@ -22,6 +22,7 @@ export const ORACLES = [
   "one-cluster",
   "no-split-brain",
   "no-silent-loss",
+  "advice",
   "observers",
   "revocation",
   "ca-rotation",

@@ -34,7 +34,6 @@ export class WitnessRules extends Checker<Cluster> implements Actor {
     cluster.witnesses.onWrite = (node, before, after) => this.#checkWrite(node, before, after);
     cluster.witnesses.onDelete = () => this.#checkRecordExists();
     cluster.operator.history.onChange.push(() => this.#checkRecordExists());
-    cluster.invariants.isCoveredByWitness = (id, entry) => this.#isCovered(id, entry);
   }
 
   started(node: SimNode): void {
@@ -82,13 +81,6 @@ export class WitnessRules extends Checker<Cluster> implements Actor {
     const { witness } = operator.history.latest;
     if (witness === null || witnesses.get(witness.id)?.isDeleted === false) return;
     this.fail("the cluster's witness has a record", this.cluster.nameOf(witness.id), "membership");
-  }
-
-  #isCovered(id: NodeId, { index, term }: Entry): boolean {
-    const record = this.cluster.witnesses.get(id)?.record;
-    if (record === undefined || record.leaderTerm < term) return false;
-    if (record.leaderTerm === term && record.lastIndex !== null && record.lastIndex < index) return false;
-    return this.cluster.durability.logOf(record.leader)!.holds(index, term);
   }
 
   #checkWrite(node: SimNode, before: WitnessRecord, after: WitnessRecord): void {

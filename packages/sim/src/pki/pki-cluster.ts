@@ -134,6 +134,7 @@ export class PkiCluster implements PeerNetwork, Actor {
   }
 
   trigger(node: SimNode, name: string): void {
+    if (node.isObserver) return;
     const host = this.members.find(({ machine }) => machine.node === node)!;
     const { time } = this.sim;
     if (!host.files.exists || (name !== "caught up" && name !== "peer port opens")) return;
@@ -153,6 +154,7 @@ export class PkiCluster implements PeerNetwork, Actor {
   }
 
   ended(node: SimNode): void {
+    if (node.isObserver) return;
     const host = this.members.find(({ machine }) => machine.node === node)!;
     host.running = null;
     host.files.dropCache();
